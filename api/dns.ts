@@ -6,7 +6,7 @@ import type { Subject } from "../dns/naming.ts";
 import { dataText } from "../dns/record.ts";
 import type { DnsReport, DnsState } from "../dns/report.ts";
 import type { Origin, TracedRecord } from "../dns/trace.ts";
-import type { ZoneCount } from "../dns/zone-counter.ts";
+import type { ZoneCount } from "../dns/zones.ts";
 import { NetError } from "../lib/error.ts";
 import type { ApiState } from "./state.ts";
 
@@ -66,8 +66,8 @@ export interface ZonesBody extends DnsReport {
 }
 
 /** The local zones with the number of their names and records, and how the server does. */
-export async function zonesBody({ countZones, aliases, report }: DnsState): Promise<ZonesBody> {
-  const entries = [...(await countZones())].map(([zone, count]) => ({ zone, ...count }));
+export function zonesBody({ zoneCounts, aliases, report }: DnsState): ZonesBody {
+  const entries = [...zoneCounts()].map(([zone, count]) => ({ zone, ...count }));
   return { ...report(), zones: entries.sort((a, b) => (a.zone < b.zone ? -1 : 1)), aliases };
 }
 

@@ -110,9 +110,9 @@ function nameRoutes(state: ApiState): Route[] {
       readQuery(query, []);
       return { status: 200, body: recordStream(dnsOf(state).records()), contentType: JSON_TYPE };
     }),
-    get("/v1/dns/zones", async ({ query }) => {
+    get("/v1/dns/zones", ({ query }) => {
       readQuery(query, []);
-      return good(await zonesBody(dnsOf(state)));
+      return good(zonesBody(dnsOf(state)));
     }),
     get("/v1/dns/query", ({ query }) => {
       const { name = "", type } = readQuery(query, ["name", "type"]);

@@ -24,7 +24,6 @@ import { DnsServer } from "./server.ts";
 import type { DnsSettings } from "./settings.ts";
 import { traceName } from "./trace.ts";
 import type { Zone } from "./zone.ts";
-import { ZoneCounter } from "./zone-counter.ts";
 
 /** Memory reserved for the names that workers answer by themselves; only what is used is taken. Room for 300,000 names;
  *  the main thread answers for those that find none. More would make the collector lazy, which counts it as in use. */
@@ -74,7 +73,6 @@ export class AgentDns {
   readonly forwarder: Forwarder;
   readonly #settings: DnsSettings;
   readonly #vipRanges: readonly Prefix[];
-  readonly #counter: ZoneCounter;
   readonly #keeper: DnsKeeper;
   readonly #host: HostResolver;
   readonly #log: Log;
@@ -114,7 +112,6 @@ export class AgentDns {
     this.names = new Names(this.#namesOptions);
     if (mesos !== undefined) this.names.zones.prepare(mesos.zone);
     this.names.begin(view.snapshot());
-    this.#counter = new ZoneCounter(this.names.zones, systemClock);
     this.forwarder = startForwarder({ zones: [], listen, cacheBytes, log });
     this.#attempt("upstreams", () => this.#keepUpstreams());
     // The addresses are there before the server asks for them, or it would only have them at its second try.
@@ -156,8 +153,7 @@ export class AgentDns {
       },
       explain: (name, type) => this.forwarder.explain(name, type),
       report: () => this.#report(),
-      countZones: () => this.#counter.count(),
-      zoneCounts: () => this.#counter.last(),
+      zoneCounts: () => zones.counts(),
       times: () => this.forwarder.times(),
     };
   }

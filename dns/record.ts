@@ -103,11 +103,3 @@ export function writeAddress(data: AddressData, to: Uint8Array, at: number): voi
   }
   to[octet] = value;
 }
-
-/** Text whose order is that of the records of one type before rotation: addresses by their octets, services by
- *  priority, weight, port and target, the rest by their names. */
-export function orderOf(data: RecordData): string {
-  if (data.type === "A" || data.type === "AAAA") return String.fromCharCode(...addressBytes(data));
-  if (data.type !== "SRV") return dataText(data);
-  return String.fromCharCode(data.priority, data.weight, data.port) + data.target;
-}

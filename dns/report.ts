@@ -3,7 +3,7 @@ import type { Explained, ForwarderStatus, ZoneTimes } from "./forward/forwarder.
 import type { Name } from "./name.ts";
 import type { DnsRecord } from "./record.ts";
 import type { NameTrace } from "./trace.ts";
-import type { ZoneCounts } from "./zone-counter.ts";
+import type { ZoneCount } from "./zones.ts";
 
 /** The DNS server of this node as the HTTP API and commands show it: all that this gives is data. */
 export interface DnsState {
@@ -17,10 +17,8 @@ export interface DnsState {
   /** The upstreams of a name outside the local zones; undefined when it has none. */
   readonly explain: (name: Name, type: number) => Explained | undefined;
   readonly report: () => DnsReport;
-  /** What each zone holds, counted now. */
-  readonly countZones: () => Promise<ZoneCounts>;
-  /** The same as it was last counted, some seconds ago; empty before the first count. */
-  readonly zoneCounts: () => ZoneCounts;
+  /** What each zone holds. */
+  readonly zoneCounts: () => ReadonlyMap<Name, ZoneCount>;
   /** How long clients waited for names of others, by forward zone. */
   readonly times: () => ReadonlyMap<Name, ZoneTimes>;
 }

@@ -67,7 +67,7 @@ export class DnsServer {
   readonly #cancels = new Set<Cancel>();
   readonly #bound: Bound[] = [];
   /** Names to publish, by change. */
-  readonly #due: Generator<Name>[] = [];
+  readonly #due: Iterator<Name>[] = [];
   #publishing = false;
   readonly #cookies: ServerCookies;
   readonly #limit: RateLimit;

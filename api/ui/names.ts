@@ -5,12 +5,12 @@ import type { ApiState } from "../state.ts";
 import type { FactSource, NameOrigin, NamesView, NameView, Upstream } from "./shape.ts";
 import { byText } from "./window.ts";
 
-/** How the DNS server of this node does. Rejects with a NetError where there is none. */
-export async function namesView(state: ApiState, query: URLSearchParams): Promise<NamesView> {
+/** How the DNS server of this node does. Throws a NetError where there is none. */
+export function namesView(state: ApiState, query: URLSearchParams): NamesView {
   readQuery(query, []);
   const dns = dnsOf(state);
   const { listening, waiting, problems, forwarding } = dns.report();
-  const zones = Array.from(await dns.countZones(), ([zone, { names, records }]) => ({ zone, names, records }));
+  const zones = Array.from(dns.zoneCounts(), ([zone, { names, records }]) => ({ zone, names, records }));
   return {
     listening,
     waiting,

@@ -1,10 +1,10 @@
 import { CLASS, RCODE, TYPE } from "../codes.ts";
 import { HEADER_BYTES } from "../message.ts";
 import { isUnder, type Name, nameBytes, writeName } from "../name.ts";
-import type { NameData } from "../name-records.ts";
 import { type AddressData, type DnsRecord, writeAddress } from "../record.ts";
 import { encodeReply } from "../reply.ts";
 import { negativeSoa, type Zone } from "../zone.ts";
+import type { NameData } from "../zones.ts";
 import { A_BYTES, AAAA_BYTES, ENTRY_WORDS, OTHER_TYPES } from "./layout.ts";
 
 /** An entry that is to be written: what it holds, and how much room it needs. */
@@ -14,13 +14,14 @@ export interface LocalEntry {
   readonly keyBytes: number;
   readonly a: readonly DnsRecord[];
   readonly aaaa: readonly DnsRecord[];
-  readonly soa: Uint8Array;
+  /** Where the SOA record of its negative answers is. */
+  readonly soa: number;
   readonly otherTypes: boolean;
 }
 
 /** Bytes of an entry. */
-export function sizeOfEntry({ keyBytes, a, aaaa, soa }: LocalEntry): number {
-  return ENTRY_WORDS * 4 + keyBytes + a.length * A_BYTES + aaaa.length * AAAA_BYTES + soa.length;
+export function sizeOfEntry({ keyBytes, a, aaaa }: LocalEntry): number {
+  return ENTRY_WORDS * 4 + keyBytes + a.length * A_BYTES + aaaa.length * AAAA_BYTES;
 }
 
 /** Writes an entry at a word's offset. Leaves no garbage, since a million are written one after another. */
@@ -32,12 +33,11 @@ export function writeEntry(
 ): void {
   words[offset] = keyBytes | (otherTypes ? OTHER_TYPES : 0);
   words[offset + 1] = a.length | (aaaa.length << 16);
-  words[offset + 2] = soa.length;
+  words[offset + 2] = soa;
   let at = (offset + ENTRY_WORDS) * 4;
   for (let index = 0; index < keyBytes; index++) bytes[at++] = key[index] ?? 0;
   for (const record of a) at = writeAddressRecord(record, bytes, at);
   for (const record of aaaa) at = writeAddressRecord(record, bytes, at);
-  bytes.set(soa, at);
 }
 
 function writeAddressRecord({ ttl, data }: DnsRecord, bytes: Uint8Array, at: number): number {
@@ -61,8 +61,14 @@ function put16(bytes: Uint8Array, offset: number, value: number): void {
 /** Makes entries of what is known of names. */
 export class EntryMaker {
   readonly #key = new Uint8Array(256);
-  /** SOA records as they follow a question, by zone and by the bytes of the name that is asked for. */
-  readonly #soas = new Map<Zone, Map<number, Uint8Array>>();
+  /** Places of SOA records as they follow a question, by zone and by the bytes of the name that is asked for. */
+  readonly #soas = new WeakMap<Zone, Map<number, number>>();
+  readonly #share: (soa: Uint8Array) => number | undefined;
+
+  /** `share` tells where a SOA record is in the table; undefined when there is no room for it. */
+  constructor(share: (soa: Uint8Array) => number | undefined) {
+    this.#share = share;
+  }
 
   /** The bytes of a name, in a buffer that is used again, and how many; 0 for one that can't be sent. */
   keyOf(name: Name): { readonly key: Uint8Array; readonly keyBytes: number } {
@@ -76,24 +82,25 @@ export class EntryMaker {
     if (a.length > 0xffff || aaaa.length > 0xffff || recordsOf(TYPE.CNAME).length > 0) return undefined;
     const otherTypes = sets.some(({ type }) => type !== TYPE.A && type !== TYPE.AAAA);
     const { key, keyBytes } = this.keyOf(name);
-    return { key, keyBytes, a, aaaa, soa: this.#soaOf(name, keyBytes, zone), otherTypes };
+    const soa = this.#soaOf(name, keyBytes, zone);
+    return soa === undefined ? undefined : { key, keyBytes, a, aaaa, soa, otherTypes };
   }
 
   /** Names of one length in one zone have the same record, unless the names in it point to labels below the zone. */
-  #soaOf(name: Name, keyBytes: number, zone: Zone): Uint8Array {
+  #soaOf(name: Name, keyBytes: number, zone: Zone): number | undefined {
     const child = childOf(name, zone.name);
     const { mname, rname } = zone.soa;
-    if (child !== undefined && (isUnder(mname, child) || isUnder(rname, child))) return encodeSoa(name, zone);
+    if (child === undefined || isUnder(mname, child) || isUnder(rname, child))
+      return this.#share(encodeSoa(name, zone));
     let byLength = this.#soas.get(zone);
     if (byLength === undefined) {
       byLength = new Map();
       this.#soas.set(zone, byLength);
     }
-    // The apex is as long as no name below it.
     const known = byLength.get(keyBytes);
     if (known !== undefined) return known;
-    const made = encodeSoa(name, zone);
-    byLength.set(keyBytes, made);
+    const made = this.#share(encodeSoa(name, zone));
+    if (made !== undefined) byLength.set(keyBytes, made);
     return made;
   }
 }

@@ -34,9 +34,9 @@ export const ARENA = 4096;
 export const EMPTY = 0;
 export const REMOVED = 1;
 
-/** Words of an entry before its name: bytes of the name with flags above, numbers of A and AAAA records, bytes of the
- *  negative answer's SOA record. Then, in bytes: name, A records, AAAA records, SOA record, each ready for the wire
- *  with pointers to the question. */
+/** Words of an entry before its name: bytes of the name with flags above, numbers of A and AAAA records, where the
+ *  negative answer's SOA record is (a word with its length, then its bytes). Then, in bytes: name, A records, AAAA
+ *  records. All records are ready for the wire, with pointers to the question. */
 export const ENTRY_WORDS = 3;
 /** Flag of an entry: the name has records of other types, which the main thread answers. */
 export const OTHER_TYPES = 0x10000;

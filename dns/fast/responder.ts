@@ -95,7 +95,8 @@ export class Responder {
     if (type === TYPE.AAAA && counts >>> 16 > 0) return this.#choose(second, counts >>> 16, AAAA_BYTES);
     const address = type === TYPE.A || type === TYPE.AAAA;
     if (!address && (type >= TYPE.IXFR || (head & OTHER_TYPES) !== 0)) return false;
-    return this.#choose(second + (counts >>> 16) * AAAA_BYTES, 0, words[entry + 2] ?? 0);
+    const soa = words[entry + 2] ?? 0;
+    return this.#choose((soa + 1) * 4, 0, words[soa] ?? 0);
   }
 
   #choose(from: number, count: number, size: number): true {

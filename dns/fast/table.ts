@@ -2,7 +2,8 @@ import type { Answer } from "../forward/answer.ts";
 import type { AnswerTable } from "../forward/cache.ts";
 import type { Question } from "../forward/question.ts";
 import type { Name } from "../name.ts";
-import type { NameData } from "../name-records.ts";
+import { SIZE_CLASSES, sizeClass, wordsOfClass } from "../store/size-class.ts";
+import type { NameData } from "../zones.ts";
 import { answerBytes, answerKey, encodeAnswer } from "./answer-entry.ts";
 import { EntryMaker, sizeOfEntry, writeEntry } from "./entry.ts";
 import {
@@ -38,9 +39,11 @@ export class SharedTable implements AnswerTable {
   readonly memory: SharedArrayBuffer;
   readonly #words: Int32Array;
   readonly #bytes: Uint8Array;
+  readonly #entries = new EntryMaker((soa) => this.#shareSoa(soa));
+  /** Where each SOA record is, by its bytes. They differ in little but a pointer, so they are few, and stay. */
+  readonly #soas = new Map<string, number>();
   /** Free blocks by the class of their size. */
-  readonly #entries = new EntryMaker();
-  readonly #free: number[][] = Array.from({ length: 128 }, () => []);
+  readonly #free: number[][] = Array.from({ length: SIZE_CLASSES }, () => []);
   #retired: Retired[] = [];
   #end = ARENA;
   #live = 0;
@@ -108,6 +111,14 @@ export class SharedTable implements AnswerTable {
   /** Tells the workers the time, seconds of the monotonic clock. */
   setSeconds(seconds: number): void {
     Atomics.store(this.#words, CONTROL.seconds, seconds);
+  }
+
+  #shareSoa(soa: Uint8Array): number | undefined {
+    const key = soa.toBase64();
+    const offset =
+      this.#soas.get(key) ?? this.#store(Buffer.concat([new Uint8Array(Int32Array.of(soa.length).buffer), soa]));
+    if (offset !== undefined) this.#soas.set(key, offset);
+    return offset;
   }
 
   #store(entry: Uint8Array): number | undefined {
@@ -190,10 +201,10 @@ export class SharedTable implements AnswerTable {
   }
 
   #wordsOf(entry: number): number {
-    const [head = 0, counts = 0, size = 0] = this.#words.subarray(entry, entry + ENTRY_WORDS);
+    const [head = 0, counts = 0] = this.#words.subarray(entry, entry + ENTRY_WORDS);
     const key = ENTRY_WORDS * 4 + (head & 0xffff);
     if ((head & ANSWER_ENTRY) !== 0) return Math.ceil((key + answerBytes(this.#bytes, entry * 4 + key)) / 4);
-    return Math.ceil((key + (counts & 0xffff) * A_BYTES + (counts >>> 16) * AAAA_BYTES + size) / 4);
+    return Math.ceil((key + (counts & 0xffff) * A_BYTES + (counts >>> 16) * AAAA_BYTES) / 4);
   }
 
   #slots(): { first: number; log2: number; mask: number } {
@@ -242,17 +253,6 @@ export class SharedTable implements AnswerTable {
     for (const { offset, words } of unread) this.#free[sizeClass(words)]?.push(offset);
     if (unread.length > 0) this.#retired = this.#retired.filter(({ epoch }) => epoch >= oldest);
   }
-}
-
-/** Sizes of blocks: 4, 5, 6, 7, 8, 10, 12, 14, 16, 20 … words, so that no more than a fifth is wasted. */
-function sizeClass(words: number): number {
-  const log2 = Math.max(2, 31 - Math.clz32(words));
-  const quarters = Math.ceil(words / 2 ** (log2 - 2)) - 4;
-  return log2 * 4 + Math.max(0, quarters);
-}
-
-function wordsOfClass(size: number): number {
-  return (4 + (size % 4)) * 2 ** (Math.floor(size / 4) - 2);
 }
 
 function hashOf(key: Uint8Array, keyBytes: number): number {

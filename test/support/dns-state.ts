@@ -3,9 +3,7 @@ import { DCOS_RANGES, Names } from "../../dns/names.ts";
 import { aliases } from "../../dns/naming.ts";
 import type { DnsReport, DnsState } from "../../dns/report.ts";
 import { traceName } from "../../dns/trace.ts";
-import { ZoneCounter } from "../../dns/zone-counter.ts";
 import { FactView } from "../../facts/view.ts";
-import { systemClock } from "../../lib/clock.ts";
 import { NOW } from "./api-state.ts";
 import { sampleTask, taskFact } from "./facts.ts";
 
@@ -47,7 +45,6 @@ export function dnsState(count = 1): { readonly dns: DnsState; readonly names: N
   });
   names.begin(view.snapshot());
   const { zones } = names;
-  const counter = new ZoneCounter(zones, systemClock);
   const dns: DnsState = {
     aliases: aliases(),
     answers: (name, type) => recordsAt(name, type, { zones, aliases: aliases() }),
@@ -56,8 +53,7 @@ export function dnsState(count = 1): { readonly dns: DnsState; readonly names: N
       traceName(name, type, { zones, aliases: aliases(), sources: names.sources(view.snapshot()) }),
     explain: (name) => (name.endsWith(".example") ? { zone: "", upstreams: [], kept: undefined } : undefined),
     report: () => REPORT,
-    countZones: () => counter.count(),
-    zoneCounts: () => counter.last(),
+    zoneCounts: () => zones.counts(),
     times: () => new Map(),
   };
   return { dns, names };

@@ -7,7 +7,6 @@ import { DCOS_RANGES, Names } from "../../dns/names.ts";
 import { aliases } from "../../dns/naming.ts";
 import type { DnsState } from "../../dns/report.ts";
 import { traceName } from "../../dns/trace.ts";
-import { ZoneCounter } from "../../dns/zone-counter.ts";
 import type { AssignmentFact, NodeFact } from "../../facts/fact.ts";
 import { type Health, keyOfTask, type Task } from "../../facts/task.ts";
 import { type FactChange, FactView } from "../../facts/view.ts";
@@ -235,7 +234,6 @@ function assignmentOf(id: string, index: number, now: number): AssignmentFact {
 
 function dnsOf(names: Names, view: FactView): DnsState {
   const { zones } = names;
-  const counter = new ZoneCounter(zones, systemClock);
   return {
     aliases: aliases(),
     answers: (name, type) => recordsAt(name, type, { zones, aliases: aliases() }),
@@ -243,9 +241,8 @@ function dnsOf(names: Names, view: FactView): DnsState {
     trace: (name, type) =>
       traceName(name, type, { zones, aliases: aliases(), sources: names.sources(view.snapshot()) }),
     explain: () => undefined,
-    report: () => ({ ...REPORT, fastNames: [...counter.last().values()].reduce((sum, { names }) => sum + names, 0) }),
-    countZones: () => counter.count(),
-    zoneCounts: () => counter.last(),
+    report: () => ({ ...REPORT, fastNames: [...zones.counts().values()].reduce((sum, { names }) => sum + names, 0) }),
+    zoneCounts: () => zones.counts(),
     times: () => new Map(),
   };
 }

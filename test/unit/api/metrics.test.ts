@@ -101,7 +101,6 @@ describe("the metrics page", () => {
     const traffic = new Traffic();
     traffic.count("/health", 503);
     sample.dns = dnsState().dns;
-    await sample.dns.countZones();
     const sources = { state: sample.state, traffic, loopDelays: loopDelays() };
     const registry = new Registry();
     // Prometheus' own histograms can't be given counts, only durations: they have a test of their own.

@@ -147,7 +147,7 @@ describe("the names of addresses", function () {
         for (const { say } of new Map(steps.map((each) => [each.key, each])).values()) say(fresh);
         expect(long.zones()).to.deep.equal(fresh.zones());
         expect(long.content()).to.deep.equal(fresh.content());
-        expect(long.names.zones.size).to.equal(fresh.names.zones.size);
+        expect(long.names.zones.counts()).to.deep.equal(fresh.names.zones.counts());
       }),
       { numRuns: 300 },
     );

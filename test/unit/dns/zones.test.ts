@@ -1,8 +1,9 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { type DnsRecord, dataText } from "../../../dns/record.ts";
+import { addressData, type DnsRecord, dataText, isSendable } from "../../../dns/record.ts";
 import { dcosZone } from "../../../dns/zone.ts";
 import { Zones } from "../../../dns/zones.ts";
+import { formatIp, parseIp } from "../../../lib/address.ts";
 
 const record = (name: string, number: number): DnsRecord => ({
   name: `${name}.zk`,
@@ -12,10 +13,7 @@ const record = (name: string, number: number): DnsRecord => ({
 const ZONE = [dcosZone("zk")];
 
 function contentOf(zones: Zones): string[] {
-  return [...zones]
-    .flatMap(({ data }) => data.sets.flatMap(({ records }) => records))
-    .map(({ name, data }) => `${name} ${dataText(data)}`)
-    .sort();
+  return [...zones.records()].map(({ name, data }) => `${name} ${dataText(data)}`).sort();
 }
 
 describe("the zones", () => {
@@ -36,11 +34,71 @@ describe("the zones", () => {
         const fresh = new Zones(ZONE);
         for (const [origin, made] of last) fresh.put(origin, made);
         expect(contentOf(zones)).to.deep.equal(contentOf(fresh));
-        expect(zones.size).to.equal(fresh.size);
+        expect(zones.counts()).to.deep.equal(fresh.counts());
         for (const each of ["a.zk", "b.a.zk", "c.b.a.zk", "d.zk", "b.zk", "zk"])
           expect(zones.exists(each)).to.equal(fresh.exists(each));
       }),
     );
+  });
+
+  it("give back records of every type as they came, and all memory when they have gone", () => {
+    const [u16, u32] = [fc.nat(0xffff), fc.integer({ min: 0, max: 2 ** 32 - 1 })];
+    const target = fc.oneof(fc.constantFrom("", "a.zk", "\\046.example"), fc.domain());
+    const data = fc.oneof(
+      fc.oneof(fc.ipV4(), fc.ipV6()).map((text) => addressData(formatIp(parseIp(text)))),
+      fc.record({ type: fc.constant("SRV"), priority: u16, weight: u16, port: u16, target }),
+      fc.record({ type: fc.constantFrom("CNAME", "NS", "PTR"), target }),
+      fc.record({
+        ...{ type: fc.constant("SOA"), mname: target, rname: target },
+        ...{ serial: u32, refresh: u32, retry: u32, expire: u32, minimum: u32 },
+      }),
+    );
+    const any = fc.record({ name: fc.constantFrom("a.zk", "c.b.a.zk"), ttl: fc.constant(2 ** 32 - 1), data });
+    const origin = fc.constantFrom("", "one", "größer".repeat(500));
+    const textsOf = (all: DnsRecord[]) =>
+      all.map(({ name, ttl, data }) => `${name} ${ttl} ${data.type} ${dataText(data)}`).sort();
+    fc.assert(
+      fc.property(fc.array(fc.tuple(origin, fc.array(any, { maxLength: 60, size: "max" }))), (steps) => {
+        const zones = new Zones(ZONE);
+        const [empty, apex] = [zones.bytes, [...zones.records()]];
+        const last = new Map();
+        for (const [key, list] of steps) {
+          zones.put(key, list);
+          last.set(key, list.filter(isSendable));
+          const wanted = new Set(textsOf([apex, ...last.values()].flat()));
+          expect(textsOf([...zones.records()])).to.deep.equal([...wanted]);
+        }
+        for (const key of [...zones.origins()]) if (last.has(key)) zones.put(key, []);
+        zones.settle().toArray();
+        expect(zones.bytes).to.equal(empty);
+      }),
+      { numRuns: 40 },
+    );
+  });
+
+  it("list each record that stays once, while others come and go", () => {
+    const zones = new Zones(ZONE);
+    for (let index = 0; index < 300; index++) zones.put(`old${index}`, [record(`old${index}`, 1)]);
+    const seen = [];
+    for (const { name } of zones.records()) {
+      if (!name.startsWith("old")) continue;
+      seen.push(name);
+      for (const more of "abcdefgh") zones.put(`${more}${name}`, [record(`${more}${name}`, 1)]);
+      zones.put(`a${name}`, []);
+      zones.settle().toArray();
+    }
+    expect([seen.length, new Set(seen).size]).to.deep.equal([300, 300]);
+  });
+
+  it("count names and records by zone, small zones together, and take under 100 bytes for each", () => {
+    const zones = new Zones(ZONE);
+    for (let index = 0; index < 5000; index++) zones.put(`task/${index}`, [record(`app-${index}`, 1)]);
+    for (const last of [1, 2, 3]) zones.open({ ...dcosZone(`${last}.0.0.10.in-addr.arpa`), countedAs: "in-addr.arpa" });
+    expect(Object.fromEntries(zones.counts())).to.deep.equal({
+      zk: { names: 5001, records: 5002 },
+      "in-addr.arpa": { names: 3, records: 6 },
+    });
+    expect(zones.bytes / 5000).to.be.below(100);
   });
 
   it("name what became different, and nothing else", () => {

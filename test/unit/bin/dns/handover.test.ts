@@ -8,11 +8,13 @@ import { localZones, taskWith } from "../../../support/dns.ts";
 
 const upstream = { ip: parseIp("fd00::53"), port: 5353 };
 
-/** All records in their order, without how many origins they have. */
+/** All records by name, those of one name in their order. */
 function contentOf(zones: Zones) {
-  return [...zones].flatMap(({ data: { zone, sets } }) =>
-    sets.flatMap(({ records }) => records.map(({ name, ttl, data }) => ({ zone: zone.name, name, ttl, data }))),
-  );
+  return [...zones]
+    .sort((a, b) => a.name.localeCompare(b.name))
+    .flatMap(({ data: { zone, sets } }) =>
+      sets.flatMap(({ records }) => records.map(({ name, ttl, data }) => ({ zone: zone.name, name, ttl, data }))),
+    );
 }
 
 describe("the handover of names", () => {

@@ -1,0 +1,76 @@
+import { SIZE_CLASSES, sizeClass, wordsOfClass } from "./size-class.ts";
+
+const PAGE_BITS = 12;
+const PAGE_WORDS = 2 ** PAGE_BITS;
+
+/** The address of no block. */
+export const NULL = 0;
+
+/** An array of 32-bit integers, 0 until they are set, that grows without being copied. */
+export class Words {
+  readonly #pages: Int32Array[] = [];
+
+  get(at: number): number {
+    return this.#pages[at >>> PAGE_BITS]?.[at & (PAGE_WORDS - 1)] ?? 0;
+  }
+
+  set(at: number, value: number): void {
+    let page = this.#pages[at >>> PAGE_BITS];
+    if (page === undefined) {
+      page = new Int32Array(PAGE_WORDS);
+      this.#pages[at >>> PAGE_BITS] = page;
+    }
+    page[at & (PAGE_WORDS - 1)] = value;
+  }
+
+  /** Returns the sum. */
+  add(at: number, more: number): number {
+    const sum = this.get(at) + more;
+    this.set(at, sum);
+    return sum;
+  }
+}
+
+/** Blocks of words, allocated and freed by hand. A million of them are nothing to the garbage collector, and take a
+ *  fifth of the memory of as many objects. */
+export class Arena extends Words {
+  /** The first free block of each size class; each names the next. */
+  readonly #free = new Int32Array(SIZE_CLASSES);
+  #end = NULL + 1;
+  #used = 0;
+
+  /** Words in blocks that aren't free. */
+  get used(): number {
+    return this.#used;
+  }
+
+  /** The address of a block, whose content is arbitrary. */
+  allocate(words: number): number {
+    const size = sizeClass(words);
+    const free = this.#free[size] ?? NULL;
+    this.#used += wordsOfClass(size);
+    if (free !== NULL) {
+      this.#free[size] = this.get(free);
+      return free;
+    }
+    const block = this.#end;
+    this.#end += wordsOfClass(size);
+    return block;
+  }
+
+  free(block: number, words: number): void {
+    const size = sizeClass(words);
+    this.#used -= wordsOfClass(size);
+    this.set(block, this.#free[size] ?? NULL);
+    this.#free[size] = block;
+  }
+
+  /** The address of a block with the same beginning and another size. One of no words is {@link NULL}. */
+  resize(block: number, before: number, after: number): number {
+    if (sizeClass(before) === sizeClass(after)) return block;
+    const moved = after === 0 ? NULL : this.allocate(after);
+    for (let index = 0; index < Math.min(before, after); index++) this.set(moved + index, this.get(block + index));
+    if (before > 0) this.free(block, before);
+    return moved;
+  }
+}

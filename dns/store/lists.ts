@@ -1,0 +1,67 @@
+import { type Arena, NULL } from "./arena.ts";
+
+/** Lists of addresses in an arena. A list is named by the word that holds it: {@link NULL} when it is empty, its only
+ *  item, or the negated address of a block with the length and the items. */
+export class Lists {
+  readonly #arena: Arena;
+
+  constructor(arena: Arena) {
+    this.#arena = arena;
+  }
+
+  length(list: number): number {
+    const held = this.#arena.get(list);
+    return held < 0 ? this.#arena.get(-held) : Number(held !== NULL);
+  }
+
+  at(list: number, index: number): number {
+    const held = this.#arena.get(list);
+    return held < 0 ? this.#arena.get(-held + 1 + index) : held;
+  }
+
+  items(list: number): number[] {
+    const items: number[] = [];
+    for (let index = 0, length = this.length(list); index < length; index++) items.push(this.at(list, index));
+    return items;
+  }
+
+  replace(list: number, items: readonly number[]): void {
+    const first = this.#resize(list, items.length);
+    for (const [index, item] of items.entries()) this.#arena.set(first + index, item);
+  }
+
+  insert(list: number, index: number, item: number): void {
+    const arena = this.#arena;
+    const length = this.length(list);
+    const first = this.#resize(list, length + 1);
+    for (let at = first + length; at > first + index; at--) arena.set(at, arena.get(at - 1));
+    arena.set(first + index, item);
+  }
+
+  remove(list: number, index: number): void {
+    const arena = this.#arena;
+    const length = this.length(list);
+    const first = 1 - arena.get(list);
+    for (let at = index; at < length - 1; at++) arena.set(first + at, arena.get(first + at + 1));
+    this.#resize(list, length - 1);
+  }
+
+  /** Keeps the items that fit. Returns where the first one is. */
+  #resize(list: number, length: number): number {
+    const arena = this.#arena;
+    const head = length === 0 ? NULL : this.at(list, 0);
+    const block = arena.resize(-arena.get(list), blockWords(this.length(list)), blockWords(length));
+    if (length < 2) {
+      arena.set(list, head);
+      return list;
+    }
+    arena.set(list, -block);
+    arena.set(block, length);
+    arena.set(block + 1, head);
+    return block + 1;
+  }
+}
+
+function blockWords(length: number): number {
+  return length < 2 ? 0 : length + 1;
+}

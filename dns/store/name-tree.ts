@@ -1,0 +1,79 @@
+import type { Name } from "../name.ts";
+import { type Arena, NULL } from "./arena.ts";
+import { TextIndex } from "./text-index.ts";
+
+const DOT = 0x2e;
+/** Room for the longest name, every byte escaped. */
+const TEXT = Buffer.alloc(1024);
+
+/** Names as a tree of labels, so that what they end in is stored once. A node is the address of its user's fields, and
+ *  stays while it, or a node below it, is held. */
+export class NameTree {
+  readonly #arena: Arena;
+  readonly #index: TextIndex;
+  /** Offset of a node's reference count. */
+  readonly #holders: number;
+  readonly #root: number;
+
+  /** `fields`: words at the start of each node that are the user's. They begin as 0. */
+  constructor(arena: Arena, fields: number) {
+    this.#arena = arena;
+    this.#holders = fields;
+    this.#index = new TextIndex(arena, fields + 1);
+    this.#root = this.hold(this.#index.add(NULL, TEXT, 0, 0));
+  }
+
+  /** {@link NULL} when the name has no node. */
+  find(name: Name): number {
+    return this.#descend(name, false);
+  }
+
+  /** The node of a name that can go on the wire, held once more. */
+  intern(name: Name): number {
+    return this.hold(this.#descend(name, true));
+  }
+
+  hold(node: number): number {
+    this.#arena.add(node + this.#holders, 1);
+    return node;
+  }
+
+  release(node: number): void {
+    if (this.#arena.add(node + this.#holders, -1) > 0) return;
+    const parent = this.parentOf(node);
+    this.#index.delete(node);
+    this.release(parent);
+  }
+
+  /** {@link NULL} above the root. */
+  parentOf(node: number): number {
+    return this.#index.scopeOf(node);
+  }
+
+  nameOf(node: number): Name {
+    let end = 0;
+    for (let at = node; at !== this.#root; at = this.parentOf(at)) {
+      if (end > 0) TEXT[end++] = DOT;
+      end = this.#index.copyText(at, TEXT, end);
+    }
+    return TEXT.toString("latin1", 0, end);
+  }
+
+  /** Of all nodes; see {@link TextIndex.map}. */
+  names(): Generator<Name> {
+    return this.#index.map((node) => this.nameOf(node));
+  }
+
+  #descend(name: Name, create: boolean): number {
+    let node = this.#root;
+    if (name === "") return node;
+    for (let end = TEXT.write(name); end >= 0 && node !== NULL; ) {
+      let start = end;
+      while (start > 0 && TEXT[start - 1] !== DOT) start--;
+      const child = this.#index.find(node, TEXT, start, end);
+      node = child === NULL && create ? this.#index.add(this.hold(node), TEXT, start, end) : child;
+      end = start - 1;
+    }
+    return node;
+  }
+}

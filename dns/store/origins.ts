@@ -1,0 +1,34 @@
+import { type Arena, NULL } from "./arena.ts";
+import { Lists } from "./lists.ts";
+import { TextIndex } from "./text-index.ts";
+
+/** The records that each origin has. */
+export class Origins {
+  /** The one field of an entry is its list. */
+  readonly #index: TextIndex;
+  readonly #lists: Lists;
+  /** As long as the longest origin so far. */
+  #text = Buffer.alloc(0);
+
+  constructor(arena: Arena) {
+    this.#index = new TextIndex(arena, 1);
+    this.#lists = new Lists(arena);
+  }
+
+  /** Gives an origin other records, and returns those that it had. With none it is forgotten. */
+  swap(origin: string, records: readonly number[]): readonly number[] {
+    const bytes = Buffer.byteLength(origin);
+    if (bytes > this.#text.length) this.#text = Buffer.alloc(bytes);
+    this.#text.write(origin);
+    const found = this.#index.find(NULL, this.#text, 0, bytes);
+    const entry = found === NULL ? this.#index.add(NULL, this.#text, 0, bytes) : found;
+    const before = this.#lists.items(entry);
+    this.#lists.replace(entry, records);
+    if (records.length === 0) this.#index.delete(entry);
+    return before;
+  }
+
+  keys(): Generator<string> {
+    return this.#index.map((entry) => this.#text.toString("utf8", 0, this.#index.copyText(entry, this.#text, 0)));
+  }
+}

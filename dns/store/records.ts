@@ -1,0 +1,152 @@
+import { formatIp, ipFromBytes } from "../../lib/address.ts";
+import { TYPE } from "../codes.ts";
+import type { Name } from "../name.ts";
+import { type DnsRecord, type RecordData, typeOf, writeAddress } from "../record.ts";
+import type { Arena } from "./arena.ts";
+import type { NameTree } from "./name-tree.ts";
+
+/** Words of a record: the node of its name, its TTL, its reference count above its type, and its data. */
+const FIELD = { owner: 0, ttl: 1, counted: 2, data: 3 } as const;
+const ONE_HOLDER = 0x100;
+
+/** The data of a type: so many numbers, then so many nodes of names. */
+interface Layout {
+  readonly type: RecordData["type"];
+  readonly numbers: number;
+  readonly names: number;
+}
+
+const LAYOUTS: ReadonlyMap<number, Layout> = new Map(
+  (
+    [
+      { type: "A", numbers: 1, names: 0 },
+      { type: "AAAA", numbers: 4, names: 0 },
+      { type: "SRV", numbers: 2, names: 1 },
+      { type: "SOA", numbers: 5, names: 2 },
+      { type: "CNAME", numbers: 0, names: 1 },
+      { type: "NS", numbers: 0, names: 1 },
+      { type: "PTR", numbers: 0, names: 1 },
+    ] as const
+  ).map((layout) => [TYPE[layout.type], layout]),
+);
+
+const ADDRESS = Buffer.alloc(16);
+
+/** Records in an arena, each named by its address. A record holds the nodes of the names in it. */
+export class Records {
+  readonly #arena: Arena;
+  readonly #tree: NameTree;
+
+  constructor(arena: Arena, tree: NameTree) {
+    this.#arena = arena;
+    this.#tree = tree;
+  }
+
+  /** Stores a record that can go on the wire, with one holder. */
+  store({ name, ttl, data }: DnsRecord): number {
+    const arena = this.#arena;
+    const words = this.#wordsOf(data);
+    const record = arena.allocate(FIELD.data + words.length);
+    arena.set(record + FIELD.owner, this.#tree.intern(name));
+    arena.set(record + FIELD.ttl, ttl);
+    arena.set(record + FIELD.counted, ONE_HOLDER | typeOf(data));
+    for (const [index, word] of words.entries()) arena.set(record + FIELD.data + index, word);
+    return record;
+  }
+
+  /** Counts holders that come or go; returns how many there are then. */
+  addHolders(record: number, count: number): number {
+    return Math.floor(this.#arena.add(record + FIELD.counted, count * ONE_HOLDER) / ONE_HOLDER);
+  }
+
+  free(record: number): void {
+    const { numbers, names } = this.#layoutOf(record);
+    for (let index = numbers; index < numbers + names; index++) this.#tree.release(this.#word(record, index));
+    this.#tree.release(this.ownerOf(record));
+    this.#arena.free(record, FIELD.data + numbers + names);
+  }
+
+  /** The node of its name. */
+  ownerOf(record: number): number {
+    return this.#arena.get(record + FIELD.owner);
+  }
+
+  /** `name`: its own, which the caller has at hand. */
+  read(record: number, name: Name): DnsRecord {
+    return { name, ttl: this.#arena.get(record + FIELD.ttl) >>> 0, data: this.#dataOf(record) };
+  }
+
+  /** The order before rotation: by type; addresses by their octets, services by priority, weight, port and target, the
+   *  rest by their names. 0 for equal content, whatever the TTL. */
+  compare(a: number, b: number): number {
+    const byType = this.#typeOf(a) - this.#typeOf(b);
+    if (byType !== 0) return byType;
+    const { numbers, names } = this.#layoutOf(a);
+    for (let index = 0; index < numbers + names; index++) {
+      const difference = this.#word(a, index) - this.#word(b, index);
+      if (difference === 0) continue;
+      if (index < numbers) return difference;
+      return this.#name(a, index) < this.#name(b, index) ? -1 : 1;
+    }
+    return 0;
+  }
+
+  #wordsOf(data: RecordData): number[] {
+    const tree = this.#tree;
+    switch (data.type) {
+      case "A":
+        writeAddress(data, ADDRESS, 0);
+        return [ADDRESS.readInt32BE(0)];
+      case "AAAA":
+        writeAddress(data, ADDRESS, 0);
+        return [0, 4, 8, 12].map((at) => ADDRESS.readInt32BE(at));
+      case "SRV":
+        return [(data.priority << 16) | data.weight, data.port, tree.intern(data.target)];
+      case "SOA": {
+        const { serial, refresh, retry, expire, minimum, mname, rname } = data;
+        return [serial, refresh, retry, expire, minimum, tree.intern(mname), tree.intern(rname)];
+      }
+      default:
+        return [tree.intern(data.target)];
+    }
+  }
+
+  #dataOf(record: number): RecordData {
+    const { type } = this.#layoutOf(record);
+    const word = (index: number): number => this.#word(record, index);
+    const first = word(0);
+    switch (type) {
+      case "A":
+        return { type, address: formatIp({ family: 4, value: BigInt(first) }) };
+      case "AAAA":
+        for (let index = 0; index < 4; index++) ADDRESS.writeUInt32BE(word(index), 4 * index);
+        return { type, address: formatIp(ipFromBytes(ADDRESS)) };
+      case "SRV":
+        return { type, priority: first >>> 16, weight: first & 0xffff, port: word(1), target: this.#name(record, 2) };
+      case "SOA": {
+        const times = { refresh: word(1), retry: word(2), expire: word(3), minimum: word(4) };
+        return { type, mname: this.#name(record, 5), rname: this.#name(record, 6), serial: first, ...times };
+      }
+      default:
+        return { type, target: this.#name(record, 0) };
+    }
+  }
+
+  #word(record: number, index: number): number {
+    return this.#arena.get(record + FIELD.data + index) >>> 0;
+  }
+
+  #name(record: number, index: number): Name {
+    return this.#tree.nameOf(this.#word(record, index));
+  }
+
+  #typeOf(record: number): number {
+    return this.#arena.get(record + FIELD.counted) % ONE_HOLDER;
+  }
+
+  #layoutOf(record: number): Layout {
+    const layout = LAYOUTS.get(this.#typeOf(record));
+    if (layout === undefined) throw new Error(`there is no record at ${record}`);
+    return layout;
+  }
+}
