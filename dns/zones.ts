@@ -10,7 +10,7 @@ import { apexRecords, type Zone } from "./zone.ts";
 /** Words of a name's node: the list of its records in their order, how many names at and below it have records, and
  *  the last round in which it changed. */
 const NODE = { records: 0, inhabited: 1, touched: 2, words: 3 } as const;
-/** Records of a name that has so many stay decoded, up to a number in all: each change and each query reads them all. */
+/** Records of a name that has so many stay decoded, up to a number in all: every change and query reads them all. */
 const MANY_RECORDS = 32;
 const DECODED_MOST = 50_000;
 

@@ -8,6 +8,7 @@ import {
   readU8,
   readU16Network,
 } from "./attribute.ts";
+import type { Request } from "./netlink.ts";
 import { type Message, type Netlink, NLM_F_REQUEST } from "./netlink.ts";
 import type { SetTypes } from "./nft-batch.ts";
 import { readRawElements } from "./nft-elements.ts";
@@ -67,8 +68,8 @@ export function readSetTypes(socket: Netlink, family: string, table: string, set
   });
 }
 
-/** Elements of a set or map with these types, each once: while the kernel enlarges a hash table, a dump may come by an
- *  element twice. Throws a NetError with errno ENOENT when the set is missing. */
+/** Elements of a set or map with these types, each once. Throws a NetError with errno ENOENT when the set is
+ *  missing. */
 export function readElements(
   socket: Netlink,
   family: string,
@@ -76,25 +77,43 @@ export function readElements(
   set: string,
   types: SetTypes,
 ): NftElement[] {
-  const message = setRequest(NFT_MSG_GETSETELEM, family, table, set);
-  const tried = () => `list set ${family} ${table} ${set}`;
-  const elements = new Map<string, NftElement>();
-  for (const list of socket.dump({ message, tried }, (answer) => decodeElements(answer, types))) {
-    for (const element of list) elements.set(element.key.join(" "), element);
-  }
-  return [...elements.values()];
+  const request = elementsRequest(family, table, set);
+  return steadyDump(
+    () => socket.dump(request, (answer) => decodeElements(answer, types)).flat(),
+    ({ key }) => key.join(" "),
+  );
 }
 
 /** Elements of a set or map in the kernel's form, each once. Throws a NetError with errno ENOENT when the set is
  *  missing. */
 export function readAllRawElements(socket: Netlink, family: string, table: string, set: string): NftRawElement[] {
-  const message = setRequest(NFT_MSG_GETSETELEM, family, table, set);
-  const tried = () => `list set ${family} ${table} ${set}`;
-  const elements = new Map<string, NftRawElement>();
-  for (const list of socket.dump({ message, tried }, ({ payload }) => readRawElements(payload))) {
-    for (const element of list) elements.set(element.key, element);
+  const request = elementsRequest(family, table, set);
+  return steadyDump(
+    () => socket.dump(request, ({ payload }) => readRawElements(payload)).flat(),
+    ({ key }) => key,
+  );
+}
+
+function elementsRequest(family: string, table: string, set: string): Request {
+  return {
+    message: setRequest(NFT_MSG_GETSETELEM, family, table, set),
+    tried: () => `list set ${family} ${table} ${set}`,
+  };
+}
+
+const ELEMENT_DUMPS = 4;
+
+/** The kernel resumes a dump by counting, and resizes hash tables in the background without marking the dump as
+ *  interrupted. Then some elements come twice and others not at all, so a dump with doubles is repeated. A set that
+ *  packets fill may never rest: of that, all that was seen counts. */
+export function steadyDump<T>(dump: () => T[], keyOf: (element: T) => string): T[] {
+  const seen = new Map<string, T>();
+  for (let attempt = 0; attempt < ELEMENT_DUMPS; attempt++) {
+    const elements = dump();
+    if (new Set(elements.map(keyOf)).size === elements.length) return elements;
+    for (const element of elements) seen.set(keyOf(element), element);
   }
-  return [...elements.values()];
+  return [...seen.values()];
 }
 
 /** Names of the chains of a table. Throws a NetError with errno ENOENT when the table is missing. */

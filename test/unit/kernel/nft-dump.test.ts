@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { Message, Netlink, Request } from "../../../kernel/netlink.ts";
-import { readElements } from "../../../kernel/nft-dump.ts";
+import { readElements, steadyDump } from "../../../kernel/nft-dump.ts";
 import { fieldTypesNamed } from "../../../kernel/nft-fields.ts";
 
 const KEY = fieldTypesNamed("ipv4_addr") ?? [];
@@ -23,5 +23,17 @@ describe("the elements of a set", () => {
     } as unknown as Netlink;
     const elements = readElements(socket, "inet", "t", "s", { key: KEY, data: undefined });
     expect(elements.map(({ key }) => key.join())).to.deep.equal(["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
+  });
+});
+
+describe("a dump of a set that the kernel resizes meanwhile", () => {
+  const read = (...dumps: string[]) => steadyDump(() => [...(dumps.shift() ?? "")], String).join("");
+
+  it("is repeated, since each double stands for an element that was skipped", () => {
+    expect(read("abca", "dcba", "never asked for")).to.equal("dcba");
+  });
+
+  it("gives all that was seen when the set never rests", () => {
+    expect(read("aa", "bb", "cc", "dd", "ee")).to.equal("abcd");
   });
 });
