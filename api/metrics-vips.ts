@@ -1,6 +1,6 @@
 import type { VipMetrics } from "../l4lb/metric.ts";
 import type { VipReport } from "../l4lb/report.ts";
-import type { VipRow } from "../l4lb/row.ts";
+import { backendsOf, type VipRow } from "../l4lb/row.ts";
 import { serviceName } from "../l4lb/service.ts";
 import { countBy, counter, gauge, labelled, type Metric, type MetricSources } from "./metric.ts";
 
@@ -33,7 +33,7 @@ export const VIP_METRICS: readonly Metric[] = [
   gauge(
     "dcos_net_l4lb_backends",
     "Backends of all services.",
-    own((vips) => sum(vips, ({ backends }) => backends.length)),
+    own((vips) => sum(vips, ({ service }) => service.backends.length)),
   ),
   gauge(
     "dcos_net_l4lb_unreachable_vips",
@@ -52,12 +52,8 @@ export const VIP_METRICS: readonly Metric[] = [
   ),
   gauge("dcos_net_l4lb_local_backends", "Backends that are this node's own tasks.", (sources) => {
     const self = sources.state.self.id;
-    return own((vips) =>
-      sum(
-        vips,
-        ({ backends }) => backends.filter(({ members }) => members.some(({ fact }) => fact.owner === self)).length,
-      ),
-    )(sources);
+    const isHere = ({ members }: Pick<VipRow, "members">): boolean => members.some(({ fact }) => fact.owner === self);
+    return own((vips) => sum(vips, (row) => (isHere(row) ? backendsOf(row).filter(isHere).length : 0)))(sources);
   }),
   labelled("gauge", "dcos_net_l4lb_drained_backends", "cause", "Backends that get no new connections.", ({ state }) => {
     const vips = state.vips()?.current();

@@ -1,6 +1,6 @@
+import { backendsOf } from "../l4lb/row.ts";
 import type { TraceHop, VipQuestion } from "../l4lb/trace-words.ts";
-import type { Family } from "../lib/address.ts";
-import { formatIp } from "../lib/address.ts";
+import { type Family, formatIp } from "../lib/address.ts";
 import { nearest } from "../lib/nearest.ts";
 import { readChoice, readNumber, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
@@ -39,13 +39,16 @@ export function vipTraceBody(state: ApiState, query: URLSearchParams): VipTraceB
     suggest: (word, among) => nearest(word, among),
     now: state.now(),
   });
-  const services = rows.map(({ service: { protocol, ip, port }, backends }) => ({
-    ...{ protocol, ip: formatIp(ip), port, family: ip.family },
-    backends: backends.map((backend) => ({
-      ...{ ip: formatIp(backend.ip), port: backend.port, weight: backend.weight },
-      task: backend.members.map(({ fact }) => fact.body.id).join(" "),
-    })),
-  }));
+  const services = rows.map((row) => {
+    const { protocol, ip, port } = row.service;
+    return {
+      ...{ protocol, ip: formatIp(ip), port, family: ip.family },
+      backends: backendsOf(row).map((backend) => ({
+        ...{ ip: formatIp(backend.ip), port: backend.port, weight: backend.weight },
+        task: backend.members.map(({ fact }) => fact.body.id).join(" "),
+      })),
+    };
+  });
   return { hops, services };
 }
 

@@ -1,7 +1,7 @@
 import type { BackendCounters } from "../l4lb/dataplane.ts";
 import type { Vip } from "../l4lb/label.ts";
 import type { ServiceState, VipReport, VipState } from "../l4lb/report.ts";
-import type { Member, VipBackend, VipRow } from "../l4lb/row.ts";
+import { backendsOf, type Member, type VipBackend, type VipRow } from "../l4lb/row.ts";
 import { backendName, serviceName } from "../l4lb/service.ts";
 import { formatIp } from "../lib/address.ts";
 import { VIP_ZONE } from "../lib/dcos-names.ts";
@@ -116,7 +116,7 @@ function entryOf(
     vip: vipName(vip),
     protocol: vip.protocol,
     backend: rows.flatMap((row) =>
-      row.backends.map((each) => backendOf(each, now, carried.get(carriedKey(row, each)))),
+      backendsOf(row).map((each) => backendOf(each, now, carried.get(carriedKey(row, each)))),
     ),
     addresses: rows.map((row) => addressOf(row, vips)),
     scheduler: service.scheduler,

@@ -2,7 +2,7 @@ import { type Fact, factName } from "../facts/fact.ts";
 import { changesFromGossip, type GossipedValue } from "../facts/gossiped.ts";
 import { Publisher } from "../facts/publisher.ts";
 import { FactView } from "../facts/view.ts";
-import type { LogEntry } from "../gossip/owner-log.ts";
+import type { LogEntry } from "../gossip/log-entry.ts";
 import type { NodeState } from "../gossip/state.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Log } from "../lib/log.ts";

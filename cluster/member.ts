@@ -60,14 +60,17 @@ export class ClusterMember {
   readonly publisher: Publisher;
   readonly gossip: GossipNode;
   readonly counts: MemberCounts = { refusedFacts: 0, overLimit: 0, nameConflicts: 0 };
-  readonly #options: MemberOptions;
+  /** Without the former state, which is as large as all facts. */
+  readonly #options: Omit<MemberOptions, "state">;
+  readonly #savedAt: number | undefined;
   readonly #members = new Map<string, KnownMember>();
   #transport: Transport | undefined;
   /** What is wrong with the id, and until when that counts, monotonic milliseconds. */
   #conflict: { readonly problem: string; readonly until: number } | undefined;
 
-  private constructor(options: MemberOptions) {
-    const { id, address, seeds, clock, random, state } = options;
+  private constructor({ state, ...options }: MemberOptions) {
+    const { id, address, seeds, clock, random } = options;
+    this.#savedAt = state?.savedAt;
     this.id = id;
     this.#options = options;
     this.#members.set(id, { id, address, status: "alive", since: clock.now() });
@@ -84,6 +87,7 @@ export class ClusterMember {
       clock,
       random,
       emit: (event) => this.#onEvent(event),
+      decoded: (owner, name) => this.view.said(owner, name),
       ...(state === undefined ? {} : { state }),
     });
   }
@@ -201,8 +205,8 @@ export class ClusterMember {
   }
 
   #onMember({ name: id, address }: MemberRecord, status: MemberStatus): void {
-    const { clock, state, log } = this.#options;
-    const since = status === "remembered" ? (state?.savedAt ?? clock.now()) : clock.now();
+    const { clock, log } = this.#options;
+    const since = status === "remembered" ? (this.#savedAt ?? clock.now()) : clock.now();
     const before = this.#members.get(id)?.status;
     if (status === "forgotten") this.#members.delete(id);
     else this.#members.set(id, { id, address, status, since });

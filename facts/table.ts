@@ -6,25 +6,16 @@ export interface TableRules<F, V> {
    *  them and what is handed to it, never on their order. */
   readonly choose: (candidates: Iterable<F>, key: string) => V | undefined;
   readonly same: (a: V, b: V) => boolean;
-}
-
-/** What the only owner says. */
-class SingleOwner<F> {
-  readonly owner: string;
-  readonly fact: F;
-
-  constructor(owner: string, fact: F) {
-    this.owner = owner;
-    this.fact = fact;
-  }
+  /** The fact that was chosen. */
+  readonly factOf: (shown: V) => F;
 }
 
 /** One kind of facts: for each key what every owner says, and what is shown of it. Keys are noted when something that
  *  matters to them changes, and looked at once, when the batch ends: the cost is that of the keys noted. */
-export class Table<F, V> {
+export class Table<F extends { readonly owner: string }, V> {
   readonly #rules: TableRules<F, V>;
-  /** By key: the fact, or, in the rare case of several owners, the fact of each. */
-  readonly #candidates = new Map<string, SingleOwner<F> | Map<string, F>>();
+  /** By key: the fact of each owner. Most keys have one, which is shown: those aren't here. */
+  readonly #candidates = new Map<string, readonly F[]>();
   readonly #dirty = new Set<string>();
   #shown = TrieMap.empty<V>();
 
@@ -36,36 +27,34 @@ export class Table<F, V> {
     return this.#shown;
   }
 
-  put(key: string, owner: string, fact: F): void {
-    const before = this.#candidates.get(key);
-    if (before instanceof Map) before.set(owner, fact);
-    else if (before === undefined || before.owner === owner) this.#candidates.set(key, new SingleOwner(owner, fact));
-    else {
-      const both = [
-        [before.owner, before.fact],
-        [owner, fact],
-      ] as const;
-      this.#candidates.set(key, new Map(both));
-    }
-    this.#dirty.add(key);
+  /** In the place of what its owner said before. */
+  put(key: string, fact: F): void {
+    this.replace(key, [...this.candidates(key).filter(({ owner }) => owner !== fact.owner), fact]);
   }
 
   drop(key: string, owner: string): void {
-    const before = this.#candidates.get(key);
-    const isThere = before instanceof Map ? before.delete(owner) : before?.owner === owner;
-    if (!isThere) return;
-    if (!(before instanceof Map) || before.size === 0) this.#candidates.delete(key);
+    this.replace(
+      key,
+      this.candidates(key).filter((fact) => fact.owner !== owner),
+    );
+  }
+
+  /** In the place of what all owners said before. */
+  replace(key: string, facts: readonly F[]): void {
+    if (facts.length === 0 && this.candidates(key).length === 0) return;
+    this.#candidates.set(key, facts);
     this.#dirty.add(key);
   }
 
-  candidates(key: string): Iterable<F> {
-    const found = this.#candidates.get(key);
-    if (found instanceof Map) return found.values();
-    return found === undefined ? [] : [found.fact];
+  candidates(key: string): readonly F[] {
+    const listed = this.#candidates.get(key);
+    if (listed !== undefined) return listed;
+    const shown = this.#shown.get(key);
+    return shown === undefined ? [] : [this.#rules.factOf(shown)];
   }
 
-  keys(): Iterable<string> {
-    return this.#candidates.keys();
+  touchAll(): void {
+    for (const key of [...this.#candidates.keys(), ...this.#shown.keys()]) this.#dirty.add(key);
   }
 
   /** Notes that what is shown for this key may have changed for a reason outside of this table. */
@@ -81,8 +70,11 @@ export class Table<F, V> {
     const removed: Entry<V>[] = [];
     for (const key of this.#dirty) {
       const before = this.#shown.get(key);
-      const after = this.#rules.choose(this.candidates(key), key);
+      const candidates = this.candidates(key);
+      const after = this.#rules.choose(candidates, key);
       onLooked?.(key, after);
+      if (candidates.length === (after === undefined ? 0 : 1)) this.#candidates.delete(key);
+      else this.#candidates.set(key, candidates);
       if (after === undefined) {
         if (before === undefined) continue;
         this.#shown = this.#shown.without(key);

@@ -1,5 +1,5 @@
-import type { NetworkMode, Observer, Runtime, Task, TaskAgent, TaskPort } from "./task.ts";
-import { hostModePorts, type MesosPort, mergePorts } from "./task-mesos-ports.ts";
+import { type NetworkMode, type Observer, type Runtime, type Task, type TaskAgent, taskPort } from "./task.ts";
+import { hostModePorts, mergePorts } from "./task-mesos-ports.ts";
 import { healthOf, type MesosTask } from "./task-mesos-read.ts";
 
 /** What a task needs to be known besides itself. */
@@ -28,7 +28,7 @@ export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: 
     addresses: task.status.addresses,
     mode,
     runtime: RUNTIMES[task.container ?? ""] ?? "other",
-    ports: (mode === "host" ? hostModePorts(merged) : merged).map(withoutNetwork),
+    ports: (mode === "host" ? hostModePorts(merged) : merged).map(taskPort),
     agentPorts: task.agentPorts,
     ...(task.l7 !== undefined && { l7: task.l7 }),
     state: task.state,
@@ -52,8 +52,4 @@ function modeOf({ attachment, status }: MesosTask, agent: TaskAgent): NetworkMod
   if (addresses.length > 0 && addresses.every(({ address }) => agent.addresses.includes(address))) return "host";
   if (attachment !== undefined && attachment !== "host") return attachment;
   return addresses.some(({ network }) => network !== undefined) ? "container" : "host";
-}
-
-function withoutNetwork({ network: _, ...port }: MesosPort): TaskPort {
-  return port;
 }

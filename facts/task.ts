@@ -77,6 +77,21 @@ export interface TaskPort {
   readonly balance?: PortBalance;
 }
 
+/** A port with the fields that are given, in their canonical order: gossip then needs no bytes beside the task. */
+export function taskPort(
+  given: Pick<TaskPort, "protocol" | "vips"> & { readonly [K in keyof TaskPort]: TaskPort[K] | undefined },
+): TaskPort {
+  const { protocol, host, container, name, vips, balance } = given;
+  return {
+    protocol,
+    ...(host !== undefined && { host }),
+    ...(container !== undefined && { container }),
+    ...(name !== undefined && { name }),
+    vips,
+    ...(balance !== undefined && { balance }),
+  };
+}
+
 /** One port as discovery information publishes it, before any merge: what service records are made of. */
 export interface DiscoveryPort {
   readonly protocol: Protocol;

@@ -5,6 +5,7 @@ import type {
   CertificateFact,
   DrainFact,
   Fact,
+  FactKind,
   NodeFact,
   PoolFact,
   StatusFact,
@@ -12,7 +13,6 @@ import type {
   VipFact,
 } from "./fact.ts";
 import { IndexedKeys } from "./indexed-keys.ts";
-import { OwnedFacts } from "./owned.ts";
 import { Table } from "./table.ts";
 import type { TaskAgent } from "./task.ts";
 import type { TrieMap } from "./trie.ts";
@@ -48,8 +48,11 @@ export interface Snapshot {
   readonly pools: TrieMap<PoolFact>;
 }
 
-/** Stands for the owner in the table of lost tasks, which has one fact for each key. */
-const LOST = "";
+/** Kinds of which several owners may speak under one key; the others are shown by `<owner>/<key>`. */
+const SHARED_KEYS: ReadonlySet<string> = new Set<FactKind>(["node", "assignment", "task"]);
+
+/** A table, to whoever hands it facts of its own kind alone. */
+type AnyTable = Pick<Table<Fact, unknown>, "put" | "drop" | "candidates">;
 
 /** What leads from the snapshot before to the snapshot with this generation. */
 export interface ViewDelta {
@@ -83,7 +86,7 @@ export type ViewReader = (delta: ViewDelta, snapshot: Snapshot) => void;
  *  node facts (another master's word, another overlay epoch) cost as much as there are tasks from masters, or
  *  assignments. What is shown depends on which facts and verdicts have come, not on the order in which they came. */
 export class FactView {
-  readonly #owned = new OwnedFacts();
+  readonly #owned = new IndexedKeys<Fact>();
   readonly #liveness = new Map<string, Liveness>();
   readonly #voices = new Voices();
   /** Keys of the tasks that masters reported, by their agent's id and its addresses. */
@@ -94,13 +97,14 @@ export class FactView {
   readonly #readers = new Set<ViewReader>();
   readonly #nodes: Table<NodeFact, NodeView>;
   readonly #assignments: Table<AssignmentFact, AssignmentFact>;
-  readonly #statuses: Table<StatusFact, StatusFact>;
+  readonly #statuses = tableOf<StatusFact>();
   readonly #tasks: Table<TaskFact, TaskFact>;
-  readonly #lostTasks: Table<TaskFact, TaskFact>;
-  readonly #vips: Table<VipFact, VipFact>;
-  readonly #drains: Table<DrainFact, DrainFact>;
-  readonly #certificates: Table<CertificateFact, CertificateFact>;
-  readonly #pools: Table<PoolFact, PoolFact>;
+  readonly #lostTasks = tableOf<TaskFact>();
+  readonly #vips = tableOf<VipFact>();
+  readonly #drains = tableOf<DrainFact>();
+  readonly #certificates = tableOf<CertificateFact>();
+  readonly #pools = tableOf<PoolFact>();
+  readonly #byKind: ReadonlyMap<string, AnyTable>;
   readonly #context: ChoiceContext;
   #snapshot: Snapshot;
   #isNotifying = false;
@@ -111,15 +115,21 @@ export class FactView {
     this.#nodes = new Table({
       choose: ([fact]) => (fact === undefined ? undefined : { fact, liveness: context.livenessOf(fact.owner) }),
       same: (a, b) => a.fact === b.fact && a.liveness === b.liveness,
+      factOf: ({ fact }) => fact,
     });
-    this.#assignments = new Table({ choose: (facts) => chooseAssignment(facts, context.epoch), same: Object.is });
-    this.#statuses = new Table({ choose: ([fact]) => fact, same: Object.is });
-    this.#tasks = new Table({ choose: (facts) => chooseTask(facts, context), same: Object.is });
-    this.#lostTasks = new Table({ choose: ([fact]) => fact, same: Object.is });
-    this.#vips = new Table({ choose: ([fact]) => fact, same: Object.is });
-    this.#drains = new Table({ choose: ([fact]) => fact, same: Object.is });
-    this.#certificates = new Table({ choose: ([fact]) => fact, same: Object.is });
-    this.#pools = new Table({ choose: ([fact]) => fact, same: Object.is });
+    this.#assignments = tableOf((facts) => chooseAssignment(facts, context.epoch));
+    this.#tasks = tableOf((facts) => chooseTask(facts, context));
+    const byKind: Record<FactKind, AnyTable> = {
+      node: this.#nodes,
+      assignment: this.#assignments,
+      status: this.#statuses,
+      task: this.#tasks,
+      vip: this.#vips,
+      drain: this.#drains,
+      certificate: this.#certificates,
+      pool: this.#pools,
+    };
+    this.#byKind = new Map(Object.entries(byKind));
     this.#snapshot = this.#shown(0);
   }
 
@@ -138,6 +148,12 @@ export class FactView {
   hearsMaster(): boolean {
     const { master, livenessOf } = this.#context;
     return master !== undefined && livenessOf(master.owner) === "alive";
+  }
+
+  /** What an owner says under a name (`factName`), shown or not. */
+  said(owner: string, name: string): Fact | undefined {
+    const slash = name.indexOf("/");
+    return slash < 0 ? undefined : this.#find({ owner, kind: name.slice(0, slash), key: name.slice(slash + 1) });
   }
 
   /** What each owner says of a task, ends of it included. */
@@ -188,10 +204,10 @@ export class FactView {
     return {
       livenessOf,
       isLost({ id, addresses }) {
-        const nodes = [voices.speakersOf(id), ...addresses.map((address) => voices.hostsAt(address))];
-        return nodes.some(({ size }) => size > 0) && !nodes.some((owners) => owners.values().some(isAlive));
+        const nodes = [...voices.speakersOf(id), ...addresses.flatMap((address) => [...voices.hostsAt(address)])];
+        return nodes.length > 0 && !nodes.some(isAlive);
       },
-      isSpokenFor: (agent) => voices.speakersOf(agent).values().some(isAlive),
+      isSpokenFor: (agent) => voices.speakersOf(agent).some(isAlive),
       get master() {
         return voices.master;
       },
@@ -219,10 +235,10 @@ export class FactView {
   #take(change: FactChange): void {
     switch (change.type) {
       case "put":
-        this.#replace(this.#owned.put(change.fact), change.fact);
+        this.#replace(this.#find(change.fact), change.fact);
         break;
       case "remove":
-        this.#replace(this.#owned.remove(change.owner, change.name), undefined);
+        this.#replace(this.said(change.owner, change.name), undefined);
         break;
       case "owner":
         this.#judge(change.owner, change.liveness);
@@ -232,13 +248,13 @@ export class FactView {
 
   #judge(owner: string, liveness: Liveness | "forgotten"): void {
     if (liveness === "forgotten") {
-      for (const fact of this.#owned.forget(owner)) this.#replace(fact, undefined);
+      for (const fact of [...this.#owned.at(owner)]) this.#replace(fact, undefined);
       this.#liveness.delete(owner);
       return;
     }
     if (this.#liveness.get(owner) === liveness) return;
     this.#liveness.set(owner, liveness);
-    for (const fact of this.#owned.of(owner)) {
+    for (const fact of this.#owned.at(owner)) {
       if (fact.kind === "node") this.#touchNode(fact);
       else if (fact.kind === "task") this.#tasks.touch(fact.key);
     }
@@ -268,8 +284,7 @@ export class FactView {
       this.#lost.add(agent, key);
       this.#agentOfLost.set(key, agent);
     }
-    if (lost === undefined || this.#context.isSpokenFor(lost.body.agent.id)) this.#lostTasks.drop(key, LOST);
-    else this.#lostTasks.put(key, LOST, lost);
+    this.#lostTasks.replace(key, lost === undefined || this.#context.isSpokenFor(lost.body.agent.id) ? [] : [lost]);
   }
 
   #replace(before: Fact | undefined, after: Fact | undefined): void {
@@ -285,67 +300,24 @@ export class FactView {
     const { places, master, epoch } = this.#voices.update(owner, before, after);
     for (const place of places) this.#touchPlace(place);
     if (master) for (const place of this.#fromMasters.places()) this.#touchPlace(place);
-    if (epoch) for (const key of this.#assignments.keys()) this.#assignments.touch(key);
+    if (epoch) this.#assignments.touchAll();
   }
 
   #enter(fact: Fact): void {
-    switch (fact.kind) {
-      case "node":
-        this.#nodes.put(fact.key, fact.owner, fact);
-        break;
-      case "assignment":
-        this.#assignments.put(fact.key, fact.owner, fact);
-        break;
-      case "status":
-        this.#statuses.put(`${fact.owner}/${fact.key}`, fact.owner, fact);
-        break;
-      case "task":
-        this.#tasks.put(fact.key, fact.owner, fact);
-        this.#indexFromMaster(fact);
-        break;
-      case "vip":
-        this.#vips.put(`${fact.owner}/${fact.key}`, fact.owner, fact);
-        break;
-      case "drain":
-        this.#drains.put(`${fact.owner}/${fact.key}`, fact.owner, fact);
-        break;
-      case "certificate":
-        this.#certificates.put(`${fact.owner}/${fact.key}`, fact.owner, fact);
-        break;
-      case "pool":
-        this.#pools.put(`${fact.owner}/${fact.key}`, fact.owner, fact);
-        break;
-    }
+    this.#byKind.get(fact.kind)?.put(tableKey(fact), fact);
+    this.#owned.add(fact.owner, fact);
+    if (fact.kind === "task") this.#indexFromMaster(fact);
   }
 
   #leave(fact: Fact): void {
-    switch (fact.kind) {
-      case "node":
-        this.#nodes.drop(fact.key, fact.owner);
-        break;
-      case "assignment":
-        this.#assignments.drop(fact.key, fact.owner);
-        break;
-      case "status":
-        this.#statuses.drop(`${fact.owner}/${fact.key}`, fact.owner);
-        break;
-      case "task":
-        this.#tasks.drop(fact.key, fact.owner);
-        this.#unindexFromMaster(fact);
-        break;
-      case "vip":
-        this.#vips.drop(`${fact.owner}/${fact.key}`, fact.owner);
-        break;
-      case "drain":
-        this.#drains.drop(`${fact.owner}/${fact.key}`, fact.owner);
-        break;
-      case "certificate":
-        this.#certificates.drop(`${fact.owner}/${fact.key}`, fact.owner);
-        break;
-      case "pool":
-        this.#pools.drop(`${fact.owner}/${fact.key}`, fact.owner);
-        break;
-    }
+    this.#byKind.get(fact.kind)?.drop(tableKey(fact), fact.owner);
+    this.#owned.delete(fact.owner, fact);
+    if (fact.kind === "task") this.#unindexFromMaster(fact);
+  }
+
+  #find(named: NamedFact): Fact | undefined {
+    const candidates = this.#byKind.get(named.kind)?.candidates(tableKey(named));
+    return candidates?.find(({ owner }) => owner === named.owner);
   }
 
   #indexFromMaster({ key, body }: TaskFact): void {
@@ -355,10 +327,22 @@ export class FactView {
   /** Another master may have reported the same task there: then it stays. */
   #unindexFromMaster({ key, body }: TaskFact): void {
     if (body.observer !== "master") return;
-    const others = [...this.#tasks.candidates(key)].filter((fact) => fact.body.observer === "master");
+    const others = this.#tasks.candidates(key).filter((fact) => fact.body.observer === "master");
     const kept = new Set(others.flatMap((fact) => placesOf(fact.body.agent)));
     for (const place of placesOf(body.agent)) if (!kept.has(place)) this.#fromMasters.delete(place, key);
   }
+}
+
+/** A table that shows facts as they are: the only one of each key, unless `choose` says which. */
+function tableOf<F extends Fact>(choose = ([fact]: Iterable<F>): F | undefined => fact): Table<F, F> {
+  return new Table<F, F>({ choose, same: Object.is, factOf: (fact) => fact });
+}
+
+/** What tells a fact from all others. The kind may be one that only newer releases know. */
+type NamedFact = Readonly<Record<"owner" | "kind" | "key", string>>;
+
+function tableKey({ owner, kind, key }: NamedFact): string {
+  return SHARED_KEYS.has(kind) ? key : `${owner}/${key}`;
 }
 
 function placesOf({ id, addresses }: TaskAgent): readonly string[] {

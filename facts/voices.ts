@@ -38,12 +38,12 @@ export class Voices {
   }
 
   /** Owners that claim to know all tasks of this agent. */
-  speakersOf(agent: string): ReadonlySet<string> {
+  speakersOf(agent: string): IteratorObject<string> {
     return this.#speakers.at(agent);
   }
 
   /** Owners that have this address. */
-  hostsAt(address: string): ReadonlySet<string> {
+  hostsAt(address: string): IteratorObject<string> {
     return this.#hosts.at(address);
   }
 

@@ -1,8 +1,9 @@
 import { messageOf, NetError } from "../lib/error.ts";
+import type { LogEntry } from "./log-entry.ts";
 import { type MemberRecord, memberRecord, STATES } from "./member.ts";
 import type { Coverage, DigestEntry, Message, Packet, Position } from "./message.ts";
 import { BUCKETS } from "./names.ts";
-import type { Delta, LogEntry } from "./owner-log.ts";
+import type { Delta } from "./owner-log.ts";
 import { WIRE } from "./settings.ts";
 import { Counter, Reader, type Sink, Writer } from "./wire.ts";
 

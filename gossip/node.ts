@@ -8,7 +8,7 @@ import type { Message, Outgoing, Packet, Position, Via } from "./message.ts";
 import { Names } from "./names.ts";
 import type { Delta } from "./owner-log.ts";
 import { Reconciler } from "./reconcile.ts";
-import { Replica, type ValueChange } from "./replica.ts";
+import { Replica, type ReplicaOptions, type ValueChange } from "./replica.ts";
 import { Rumors, timesToSend } from "./rumors.ts";
 import { DEFAULT_SETTINGS, type GossipSettings } from "./settings.ts";
 import type { NodeState } from "./state.ts";
@@ -36,6 +36,7 @@ export interface NodeOptions {
   /** 0 ≤ number < 1. */
   readonly random: () => number;
   readonly emit: (event: GossipEvent) => void;
+  readonly decoded?: ReplicaOptions["decoded"];
   readonly settings?: GossipSettings;
   /** Shared between the nodes of a simulation. */
   readonly names?: Names;
@@ -88,11 +89,11 @@ export class GossipNode {
   readonly #since: number;
   #isDisplaced = false;
 
-  constructor(options: NodeOptions) {
+  constructor({ state, ...options }: NodeOptions) {
     checkName(options.name);
     for (const address of [options.address, ...options.seeds]) checkAddress(address);
     this.#options = options;
-    const { name: self, clock, random, state, emit, names = new Names(), settings = DEFAULT_SETTINGS } = options;
+    const { name: self, clock, random, emit, names = new Names(), settings = DEFAULT_SETTINGS } = options;
     const now = (): number => clock.monotonic();
     const summary = this.#summary;
     this.#settings = settings;
@@ -105,6 +106,7 @@ export class GossipNode {
       summary,
       settings,
       now,
+      decoded: options.decoded,
       onChange: (owner, changes) => emit({ type: "facts", owner, changes }),
       onRefused: (owner, reason) => emit({ type: "refused", owner, reason }),
     });

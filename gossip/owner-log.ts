@@ -1,13 +1,5 @@
+import { backedBy, hasValue, type LogEntry, valueBytes } from "./log-entry.ts";
 import { utf8Length } from "./wire.ts";
-
-/** A fact as it travels: opaque bytes under a key, or the removal of it (`value` undefined). Never changed once
- *  made. */
-export interface LogEntry {
-  readonly key: string;
-  /** Version of its owner that this write made. */
-  readonly version: number;
-  readonly value: Uint8Array | undefined;
-}
 
 /** All that an owner wrote with versions in (from, to], as far as it is still valid, in the order of versions. */
 export interface Delta {
@@ -23,8 +15,8 @@ export interface Delta {
 }
 
 /** Upper bound of the bytes that an entry takes in a delta. */
-function entrySize({ key, value }: Pick<LogEntry, "key" | "value">): number {
-  return utf8Length(key) + (value?.length ?? 0) + 16;
+function entrySize(entry: Pick<LogEntry, "key" | "value">): number {
+  return utf8Length(entry.key) + (valueBytes(entry) ?? 0) + 16;
 }
 
 /** Bytes of a delta besides its entries, at most. */
@@ -78,7 +70,7 @@ export class OwnerLog {
     let bytes = this.#bytes - this.#removalBytes;
     for (const { key, value } of writes) {
       const before = this.get(key);
-      if (before?.value !== undefined) {
+      if (before !== undefined && hasValue(before)) {
         count--;
         bytes -= entrySize(before);
       }
@@ -106,7 +98,7 @@ export class OwnerLog {
     this.#entries.push(entry);
     this.#bytes += entrySize(entry);
     this.#version = entry.version;
-    if (entry.value === undefined) {
+    if (!hasValue(entry)) {
       this.#removalBytes += entrySize(entry);
       this.#removals ??= new Map();
       this.#removals.set(entry.version, now);
@@ -116,6 +108,15 @@ export class OwnerLog {
     }
     this.#index?.set(entry.key, entry);
     return before;
+  }
+
+  /** Drops the bytes of a fact where an object that never changes can stand for them. */
+  back(key: string, decoded: object): void {
+    const entry = this.get(key);
+    if (entry === undefined) return;
+    const backed = backedBy(entry, decoded);
+    this.#entries[this.#search(entry.version)] = backed;
+    this.#index?.set(key, backed);
   }
 
   /** Notes that everything up to `version` is known: what lay between was replaced by what is here. */

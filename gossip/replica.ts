@@ -1,9 +1,10 @@
 import { equalBytes } from "../lib/bytes.ts";
 import { NetError } from "../lib/error.ts";
 import { hashNumber } from "./hash.ts";
+import { hasValue, type LogEntry } from "./log-entry.ts";
 import type { Position } from "./message.ts";
 import type { Names } from "./names.ts";
-import { type Delta, type LogEntry, OwnerLog } from "./owner-log.ts";
+import { type Delta, OwnerLog } from "./owner-log.ts";
 import { type GossipSettings, WIRE } from "./settings.ts";
 import type { Summary } from "./summary.ts";
 import { utf8Length } from "./wire.ts";
@@ -27,6 +28,8 @@ export interface ReplicaOptions {
   readonly now: () => number;
   /** Called with each change of an owner's facts, the own ones included. */
   readonly onChange: (owner: string, changes: readonly ValueChange[]) => void;
+  /** What the reader has made of a fact that it was told of. Where its JSON is the fact, that isn't held twice. */
+  readonly decoded?: ((owner: string, key: string) => object | undefined) | undefined;
   /** Called once when an owner's facts exceed a bound and are not taken any more. */
   readonly onRefused: (owner: string, reason: string) => void;
 }
@@ -68,7 +71,7 @@ export class Replica {
   /** Writes facts of this node; what is unchanged costs nothing. Returns the position before, undefined when nothing
    *  changed. Throws a NetError, changing nothing, when a key or value is malformed or a bound would be exceeded. */
   write(changes: readonly ValueChange[]): Position | undefined {
-    const { self, now, onChange } = this.#options;
+    const { self, now } = this.#options;
     const log = this.#own();
     const last = new Map(changes.map((change) => [change.key, change]));
     const real = [...last.values()].filter((change) => isReal(log, change));
@@ -78,7 +81,7 @@ export class Replica {
     this.#change(log, () => {
       for (const { key, value } of real) log.put({ key, version: log.version + 1, value }, now());
     });
-    onChange(self, real);
+    this.#tell(self, real);
     return before;
   }
 
@@ -133,12 +136,7 @@ export class Replica {
 
   /** Facts of an owner, without removals. */
   facts(owner: string): readonly LogEntry[] {
-    return (
-      this.#logs
-        .get(owner)
-        ?.entries()
-        .filter(({ value }) => value !== undefined) ?? []
-    );
+    return this.#logs.get(owner)?.entries().filter(hasValue) ?? [];
   }
 
   get(owner: string, key: string): Uint8Array | undefined {
@@ -236,7 +234,7 @@ export class Replica {
         if (!isSame(before?.value, entry.value)) changes.push({ key: entry.key, value: entry.value });
       });
     });
-    if (changes.length > 0) this.#options.onChange(delta.owner, changes);
+    this.#tell(delta.owner, changes);
     return "applied";
   }
 
@@ -281,13 +279,24 @@ export class Replica {
 
   #report(owner: string, former: OwnerLog | undefined, log: OwnerLog | undefined): void {
     const changes: ValueChange[] = [];
-    for (const { key, value } of former?.entries() ?? []) {
-      if (value !== undefined && log?.get(key)?.value === undefined) changes.push({ key, value: undefined });
+    for (const { key } of former?.entries().filter(hasValue) ?? []) {
+      if (!hasValue(log?.get(key))) changes.push({ key, value: undefined });
     }
     for (const { key, value } of log?.entries() ?? []) {
       if (!isSame(former?.get(key)?.value, value)) changes.push({ key, value });
     }
-    if (changes.length > 0) this.#options.onChange(owner, changes);
+    this.#tell(owner, changes, log?.entries());
+  }
+
+  /** `stored`: the entries that are new in the owner's log. */
+  #tell(owner: string, changes: readonly ValueChange[], stored: readonly ValueChange[] = changes): void {
+    const { onChange, decoded } = this.#options;
+    if (changes.length > 0) onChange(owner, changes);
+    if (decoded === undefined) return;
+    for (const { key } of stored) {
+      const fact = decoded(owner, key);
+      if (fact !== undefined) this.#logs.get(owner)?.back(key, fact);
+    }
   }
 
   #change(log: OwnerLog, action: () => void): void {

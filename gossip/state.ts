@@ -1,5 +1,5 @@
+import type { LogEntry } from "./log-entry.ts";
 import type { MemberRecord } from "./member.ts";
-import type { LogEntry } from "./owner-log.ts";
 
 /** What a node keeps over a restart. */
 export interface NodeState {

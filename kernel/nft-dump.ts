@@ -8,8 +8,7 @@ import {
   readU8,
   readU16Network,
 } from "./attribute.ts";
-import type { Request } from "./netlink.ts";
-import { type Message, type Netlink, NLM_F_REQUEST } from "./netlink.ts";
+import { type Message, type Netlink, NLM_F_REQUEST, type Request } from "./netlink.ts";
 import type { SetTypes } from "./nft-batch.ts";
 import { readRawElements } from "./nft-elements.ts";
 import { fieldTypesOf, formatValue, valueLength } from "./nft-fields.ts";

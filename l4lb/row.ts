@@ -1,5 +1,5 @@
 import type { TaskFact } from "../facts/fact.ts";
-import type { Family, Ip } from "../lib/address.ts";
+import type { Ip } from "../lib/address.ts";
 import type { Membership } from "./declare.ts";
 import type { Drain } from "./drain.ts";
 import type { Vip } from "./label.ts";
@@ -24,8 +24,6 @@ export interface VipBackend extends Backend {
 export interface VipRow {
   readonly vip: Vip;
   readonly service: Service;
-  /** In the order of the service's backends. */
-  readonly backends: readonly VipBackend[];
   /** All of its tasks, also those that are no backends at present. */
   readonly members: readonly Member[];
   /** No node of a backend can be reached: it is kept as it was last, since nothing better is known. */
@@ -36,6 +34,7 @@ export interface VipRow {
 
 /** Affinity unless a label says otherwise: each connection may go to another backend. */
 const NO_AFFINITY = 0;
+const NO_PROBLEMS: readonly string[] = [];
 
 /** The row of a virtual IP at the address `ip`; undefined when none of its tasks has a backend of that family. Lost
  *  tasks count only when there are no others. */
@@ -45,35 +44,39 @@ export function rowOf(vip: Vip, ip: Ip, all: Iterable<Member>): VipRow | undefin
     .sort((a, b) => (a.task < b.task ? -1 : 1));
   if (members.length === 0) return undefined;
   const lost = members.every((member) => member.lost);
-  const backends = backendsOf(
-    lost ? members : members.filter((member) => !member.lost),
-    ip.family,
-    vip.protocol === "udp",
-  );
   const problems: string[] = [];
   const scheduler = agreed<Scheduler>("L4LB_SCHEDULER", members, ({ scheduler }) => scheduler, problems) ?? "wlc";
   const affinity = agreed<number>("L4LB_AFFINITY", members, ({ affinity }) => affinity, problems) ?? NO_AFFINITY;
   const { protocol, port } = vip;
-  const plain = backends.map(({ ip, port, weight }) => ({ ip, port, weight }));
+  const plain = backendsOf({ members, lost, service: { protocol, ip } }).map(({ ip, port, weight }) => ({
+    ip,
+    port,
+    weight,
+  }));
   return {
     vip,
     service: { protocol, ip, port, scheduler, affinity, backends: plain },
-    backends,
     members,
     lost,
-    problems,
+    problems: problems.length === 0 ? NO_PROBLEMS : problems,
   };
 }
 
-/** Datagrams have no connections that could end: what is drained gets none from the first moment. */
-function backendsOf(members: readonly Member[], family: Family, isUdp: boolean): VipBackend[] {
+/** The backends of a row with their tasks, in the order of its service. */
+export function backendsOf({
+  members,
+  lost,
+  service,
+}: Pick<VipRow, "members" | "lost"> & { readonly service: Pick<Service, "protocol" | "ip"> }): VipBackend[] {
   const backends = new Map<string, VipBackend>();
   for (const member of members) {
     const { drain, balance } = member;
-    if (drain !== undefined && (isUdp || drain.isOver)) continue;
+    if (member.lost && !lost) continue;
+    // Datagrams have no connections that could end: what is drained gets none from the first moment.
+    if (drain !== undefined && (service.protocol === "udp" || drain.isOver)) continue;
     const weight = drain === undefined ? balance.weight : 0;
     for (const place of member.places) {
-      if (place.ip.family !== family) continue;
+      if (place.ip.family !== service.ip.family) continue;
       const name = backendName(place);
       const there = backends.get(name);
       backends.set(name, {

@@ -1,15 +1,17 @@
 import type { Entry } from "../facts/delta.ts";
 import { Drained } from "../facts/drained.ts";
 import type { TaskFact } from "../facts/fact.ts";
+import { IndexedKeys } from "../facts/indexed-keys.ts";
 import type { TrieMap } from "../facts/trie.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
-import type { Family, Ip } from "../lib/address.ts";
+import { equalIp, type Family, type Ip } from "../lib/address.ts";
 import type { VipPools } from "./address.ts";
 import type { Standing } from "./address-book.ts";
-import { type Declared, declare, type Membership } from "./declare.ts";
-import { type DrainCause, Drains } from "./drain.ts";
+import { declare } from "./declare.ts";
+import { type Drain, type DrainCause, Drains } from "./drain.ts";
 import type { Vip } from "./label.ts";
 import { type NameKey, VipNames } from "./names.ts";
+import { equalServices } from "./plan.ts";
 import { type Member, rowOf, type VipRow } from "./row.ts";
 import { Rows, type ServiceChange } from "./rows.ts";
 import { serviceName } from "./service.ts";
@@ -34,19 +36,11 @@ export interface VipChanges {
   readonly names: readonly NameKey[];
 }
 
-/** A task whose labels, or health, matter to virtual IPs. */
-export interface KnownTask extends Declared {
-  readonly fact: TaskFact;
-  readonly lost: boolean;
-}
-
-/** One virtual IP with the tasks that declare it. */
+/** One virtual IP that tasks declare. */
 interface KnownVip {
   /** `vipText`. */
   readonly id: string;
   readonly vip: Vip;
-  /** Keys of tasks. */
-  readonly tasks: Set<string>;
   /** Its rows at present, one for each family that it has. */
   rows: readonly VipRow[];
   /** Families in which its name needs an address for it. */
@@ -66,9 +60,11 @@ export class VipTable {
   readonly #drains: Drains;
   readonly #drained = new Drained();
   readonly #own: readonly string[];
-  readonly #tasks = new Map<string, KnownTask>();
-  /** Keys of the tasks with something wrong in their labels. */
-  readonly #troubled = new Set<string>();
+  /** The same members by task, and by virtual IP. */
+  readonly #tasks = new Map<string, readonly Member[]>();
+  readonly #members = new IndexedKeys<Member>();
+  /** Tasks with something wrong in their labels. */
+  readonly #troubled = new Map<string, { readonly fact: TaskFact; readonly problems: readonly string[] }>();
   readonly #vips = new Map<string, KnownVip>();
   /** Virtual IPs by name, in both families. */
   readonly #byName = new Map<string, readonly string[]>();
@@ -105,13 +101,13 @@ export class VipTable {
     for (const { key, after } of lostTasks.changed) this.#enter(key, after, true, now);
     for (const { key, value } of tasks.added) this.#enter(key, value, false, now);
     for (const { key, after } of tasks.changed) this.#enter(key, after, false, now);
-    if (isDrained) for (const [key, { fact }] of this.#tasks) this.#note(key, fact, now);
+    if (isDrained) this.#drainAll(now);
     return this.#settle();
   }
 
   /** Ends what drained tasks have left when their time is over. */
   tick(): VipChanges {
-    for (const key of this.#drains.expire(this.#options.now())) this.#touch(key);
+    for (const key of this.#drains.expire(this.#options.now())) this.#drain(key, this.#drains.of(key));
     return this.#settle();
   }
 
@@ -135,7 +131,7 @@ export class VipTable {
   *unserved(): Generator<{ readonly id: string; readonly vip: Vip; readonly members: readonly Member[] }> {
     for (const known of this.#vips.values()) {
       const isServed = known.rows.some((row) => this.rows.get(serviceName(row.service)) === row);
-      if (!isServed) yield { id: known.id, vip: known.vip, members: [...this.#membersOf(known)] };
+      if (!isServed) yield { id: known.id, vip: known.vip, members: [...this.#members.at(known.id)] };
     }
   }
 
@@ -147,69 +143,66 @@ export class VipTable {
   /** True when a task that this node reports is a backend of the name in this family. */
   hosts({ name, family }: NameKey): boolean {
     const { node } = this.#options;
-    for (const vip of this.vipsOf(name)) {
-      const { tasks } = this.#vips.get(vip) ?? { tasks: [] };
-      for (const key of tasks) {
-        const task = this.#tasks.get(key);
-        if (task === undefined || task.lost || task.fact.owner !== node) continue;
-        if (membershipIn(vip, task)?.places.some(({ ip }) => ip.family === family)) return true;
-      }
-    }
-    return false;
+    const isHosted = ({ lost, fact, places }: Member): boolean =>
+      !lost && fact.owner === node && places.some(({ ip }) => ip.family === family);
+    return this.vipsOf(name).some((vip) => this.#members.at(vip).some(isHosted));
   }
 
   /** What is wrong with labels, by task, and which virtual IPs want the same address and port. */
   *problems(): Generator<string, void, undefined> {
-    for (const key of this.#troubled) {
-      const task = this.#tasks.get(key);
-      if (task === undefined) continue;
-      const { fact, problems } = task;
+    for (const { fact, problems } of this.#troubled.values()) {
       for (const problem of problems) yield `task ${fact.body.id} of ${fact.body.framework.name}: ${problem}`;
     }
     yield* this.rows.conflicts();
     yield* this.rows.problems();
   }
 
-  /** A task and what its labels come to; undefined for one that has none, or that isn't there. */
-  task(key: string): KnownTask | undefined {
-    return this.#tasks.get(key);
+  /** What is wrong with the labels of one task. */
+  problemsOf(task: string): readonly string[] {
+    return this.#troubled.get(task)?.problems ?? [];
   }
 
   #enter(key: string, fact: TaskFact, lost: boolean, now: number): void {
-    this.#leave(key, true);
     const { state, ports } = fact.body;
     const isBackend = (state === "running" || state === "killing") && ports.some(({ vips }) => vips.length > 0);
     if (!isBackend) {
-      this.#drains.note(key, undefined, now, now);
+      this.#leave(key);
       return;
     }
     const isOwn = fact.body.agent.addresses.some((address) => this.#own.includes(address));
-    const declared = declare(fact.body, isOwn, this.#names.families);
-    const memberships = declared.memberships.map((membership) => this.#join(membership, key));
-    this.#tasks.set(key, { memberships, problems: declared.problems, fact, lost });
-    if (declared.problems.length > 0) this.#troubled.add(key);
-    this.#note(key, fact, now);
+    const { memberships, problems } = declare(fact.body, isOwn, this.#names.families);
+    if (problems.length > 0) this.#troubled.set(key, { fact, problems });
+    else this.#troubled.delete(key);
+    const drain = this.#note(key, fact, now);
+    const members = memberships.map(({ places, balance, ...declared }) => {
+      // As it is known here, so that it is in memory once.
+      const { id, vip } = this.#vips.get(declared.id) ?? this.#create(declared.id, declared.vip);
+      return { id, vip, places, balance, task: key, fact, lost, drain };
+    });
+    this.#replace(key, members);
   }
 
-  /** A task is gone; `stays` when it is about to come back. */
-  #leave(key: string, stays = false): void {
-    this.#touch(key);
-    if (!stays) this.#drains.note(key, undefined, 0, 0);
-    for (const { id } of this.#tasks.get(key)?.memberships ?? []) this.#vips.get(id)?.tasks.delete(key);
-    this.#tasks.delete(key);
+  #leave(key: string): void {
+    this.#drains.note(key, undefined, 0, 0);
+    this.#replace(key, []);
     this.#troubled.delete(key);
   }
 
-  /** The membership with the virtual IP as it is known here, so that it is in memory once. */
-  #join(membership: Membership, task: string): Membership {
-    const known = this.#vips.get(membership.id) ?? this.#create(membership.id, membership.vip);
-    known.tasks.add(task);
-    this.#dirty.add(known.id);
-    return { ...membership, id: known.id, vip: known.vip };
+  #replace(task: string, members: readonly Member[]): void {
+    for (const member of this.#tasks.get(task) ?? []) {
+      this.#members.delete(member.id, member);
+      this.#dirty.add(member.id);
+    }
+    for (const member of members) {
+      this.#members.add(member.id, member);
+      this.#dirty.add(member.id);
+    }
+    if (members.length === 0) this.#tasks.delete(task);
+    else this.#tasks.set(task, members);
   }
 
   #create(id: string, vip: Vip): KnownVip {
-    const known: KnownVip = { id, vip, tasks: new Set(), rows: [], families: [] };
+    const known: KnownVip = { id, vip, rows: [], families: [] };
     this.#vips.set(id, known);
     const { place } = vip;
     if (place.kind === "ip") this.#names.take(place.ip);
@@ -225,17 +218,26 @@ export class VipTable {
     else this.#byName.set(place.name, others);
   }
 
-  #touch(key: string): void {
-    for (const { id } of this.#tasks.get(key)?.memberships ?? []) this.#dirty.add(id);
+  #drainAll(now: number): void {
+    for (const [key, [member]] of this.#tasks) {
+      if (member !== undefined) this.#drain(key, this.#note(key, member.fact, now));
+    }
+  }
+
+  #drain(task: string, drain: Drain | undefined): void {
+    const members = this.#tasks.get(task) ?? [];
+    if (members.every((member) => Bun.deepEquals(member.drain, drain))) return;
+    this.#replace(
+      task,
+      members.map((member) => ({ ...member, drain })),
+    );
   }
 
   /** Notes whether a task is drained, since `since` unless an operator's word is older. */
-  #note(key: string, fact: TaskFact, since: number): void {
-    const now = this.#options.now();
-    const before = this.#drains.of(key);
+  #note(key: string, fact: TaskFact, since: number): Drain | undefined {
     const asked = this.#drained.since(key, fact);
-    this.#drains.note(key, causeOf(fact, asked), Math.min(since, asked ?? since), now);
-    if (!Bun.deepEquals(before, this.#drains.of(key))) this.#touch(key);
+    this.#drains.note(key, causeOf(fact, asked), Math.min(since, asked ?? since), this.#options.now());
+    return this.#drains.of(key);
   }
 
   #settle(): VipChanges {
@@ -257,7 +259,7 @@ export class VipTable {
   #wantAddresses(known: KnownVip): void {
     const { place } = known.vip;
     if (place.kind === "ip") {
-      if (known.tasks.size === 0) this.#names.free(place.ip);
+      if (!this.#members.has(known.id)) this.#names.free(place.ip);
       return;
     }
     const wanted = this.#familiesOf(known);
@@ -270,44 +272,37 @@ export class VipTable {
   }
 
   /** Those of its backends. */
-  #familiesOf({ id, tasks }: KnownVip): readonly Family[] {
-    const found = new Set<Family>();
-    for (const key of tasks) {
-      for (const { ip } of membershipIn(id, this.#tasks.get(key))?.places ?? []) found.add(ip.family);
-    }
-    return FAMILIES.filter((family) => found.has(family));
+  #familiesOf({ id }: KnownVip): readonly Family[] {
+    return FAMILIES.filter((family) =>
+      this.#members.at(id).some(({ places }) => places.some(({ ip }) => ip.family === family)),
+    );
   }
 
   #rebuild(id: string): void {
     const known = this.#vips.get(id);
     if (known === undefined) return;
-    const members = [...this.#membersOf(known)];
+    const members = [...this.#members.at(id)];
     for (const row of known.rows) this.rows.drop(row);
     known.rows = FAMILIES.flatMap((family) => {
       const ip = this.#addressOf(known.vip, family);
-      return (ip && rowOf(known.vip, ip, members)) ?? [];
+      const row = ip && rowOf(known.vip, ip, members);
+      return row === undefined ? [] : keepingService(row, known.rows);
     });
     for (const row of known.rows) this.rows.put(row);
-    if (known.tasks.size === 0) this.#forget(known);
+    if (members.length === 0) this.#forget(known);
   }
 
   #addressOf({ place }: Vip, family: Family): Ip | undefined {
     if (place.kind === "ip") return place.ip.family === family ? place.ip : undefined;
     return this.#names.standing({ name: place.name, family })?.address;
   }
-
-  *#membersOf({ id, tasks }: KnownVip): Generator<Member> {
-    for (const key of tasks) {
-      const task = this.#tasks.get(key);
-      const membership = membershipIn(id, task);
-      if (task === undefined || membership === undefined) continue;
-      yield { ...membership, task: key, fact: task.fact, lost: task.lost, drain: this.#drains.of(key) };
-    }
-  }
 }
 
-function membershipIn(vip: string, task: Declared | undefined): Membership | undefined {
-  return task?.memberships.find(({ id }) => id === vip);
+/** The row with the former object of its service where that is unchanged: the data plane holds that one. */
+function keepingService(row: VipRow, before: readonly VipRow[]): VipRow {
+  const { service } = row;
+  const same = before.find((each) => equalIp(each.service.ip, service.ip) && equalServices(each.service, service));
+  return same === undefined ? row : { ...row, service: same.service };
 }
 
 /** Why a task gets no new connections, the gravest first; undefined when it does. */

@@ -40,7 +40,7 @@ function unserved(name: string, { table }: VipTraceInput): TraceHop | undefined 
 
 function reasonsOf(members: readonly Member[], table: VipTable): string {
   const reasons = members.flatMap(({ task, fact: { body } }) => {
-    return (table.task(task)?.problems ?? []).map((problem) => `${body.id}: ${problem}`);
+    return table.problemsOf(task).map((problem) => `${body.id}: ${problem}`);
   });
   return reasons.join("; ") || "its tasks have no address";
 }

@@ -1,10 +1,13 @@
 /** Bytes of a label in DNS at most (RFC 1035 section 2.3.4). */
 const LABEL_BYTES = 63;
+/** Most names are labels as they are. */
+const READY = /^(?!-)[-a-z0-9]*(?<!-)$/;
 
 /** The label that DC/OS makes of a task's or framework's name: lower case; letters and digits stay, `-`, `_` and `.`
  *  become `-`, all else is dropped; no dash at either end. At 63 characters, dashes at the end make room for letters
  *  and digits that follow. Empty when nothing is left. (mesos_state:label/1) */
 export function dcosLabel(text: string): string {
+  if (text.length <= LABEL_BYTES && READY.test(text)) return text;
   const all = labelCharacters(text).replace(/^-+/, "");
   const cut = all.slice(0, LABEL_BYTES);
   const label = cut.replace(/-+$/, "");

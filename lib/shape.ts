@@ -31,13 +31,15 @@ export function maybe<T>(parser: Parser<T>): Maybe<T> {
   return { maybe: parser };
 }
 
+const CONTROL = /\p{Cc}/u;
+
 /** Text without control characters, `least` … `most` UTF-16 units long, that is valid Unicode. */
 export function text(most: number, least = 1): Parser<string> {
   return (value, at) => {
     if (typeof value !== "string") throw new ShapeError(at, `expected text, got ${kindOf(value)}`);
     if (value.length < least) throw new ShapeError(at, "is empty");
     if (value.length > most) throw new ShapeError(at, `is longer than ${most} characters`);
-    if (/\p{Cc}/u.test(value)) throw new ShapeError(at, "contains a control character");
+    if (CONTROL.test(value)) throw new ShapeError(at, "contains a control character");
     if (!value.isWellFormed()) throw new ShapeError(at, "is not valid Unicode");
     return value;
   };
@@ -126,13 +128,14 @@ export function object<T>(shape: Shape<T>, strict: "strict" | "lenient" = "lenie
     const unknown = strict === "strict" ? Object.keys(given).find((name) => !known.has(name)) : undefined;
     if (unknown !== undefined)
       throw new ShapeError(join(at, unknown), `is not a known key; known are ${[...known].join(", ")}`);
-    const entries: [string, unknown][] = [];
+    const found: Record<string, unknown> = {};
     for (const [name, parser] of fields) {
       const field = fieldOf(given, name);
-      if (typeof parser === "function") entries.push([name, parser(required(field, join(at, name)), join(at, name))]);
-      else if (field !== undefined) entries.push([name, parser.maybe(field, join(at, name))]);
+      if (field !== undefined)
+        found[name] = (typeof parser === "function" ? parser : parser.maybe)(field, join(at, name));
+      else if (typeof parser === "function") throw new ShapeError(join(at, name), "is missing");
     }
-    return Object.fromEntries(entries) as T;
+    return found as T;
   };
 }
 
@@ -140,7 +143,8 @@ export function object<T>(shape: Shape<T>, strict: "strict" | "lenient" = "lenie
 export function ipText(value: unknown, at: string): string {
   const ip = typeof value === "string" ? tryParseIp(value) : undefined;
   if (ip === undefined) throw new ShapeError(at, `expected an IP address, got ${quote(value)}`);
-  return formatIp(ip);
+  // IPv4 has one spelling; the given text is in one piece, where a formatted one is a rope of seven.
+  return ip.family === 4 ? String(value) : formatIp(ip);
 }
 
 /** Address with prefix length in canonical text, of one family when given. */
@@ -167,11 +171,6 @@ function plainObject(value: unknown, at: string): object {
 export function fieldOf(value: unknown, name: string): unknown {
   if (typeof value !== "object" || value === null || !Object.hasOwn(value, name)) return undefined;
   return (value as Readonly<Record<string, unknown>>)[name];
-}
-
-function required(value: unknown, at: string): unknown {
-  if (value === undefined) throw new ShapeError(at, "is missing");
-  return value;
 }
 
 function join(at: string, name: string): string {

@@ -1,6 +1,6 @@
 import type { BackendCounters } from "../../l4lb/dataplane.ts";
 import type { VipReport } from "../../l4lb/report.ts";
-import type { Member, VipBackend, VipRow } from "../../l4lb/row.ts";
+import { backendsOf, type Member, type VipBackend, type VipRow } from "../../l4lb/row.ts";
 import { backendName, serviceName } from "../../l4lb/service.ts";
 import { formatIp } from "../../lib/address.ts";
 import { count } from "../../lib/count.ts";
@@ -8,8 +8,7 @@ import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import { vipTraceBody } from "../vip-trace.ts";
 import { currentVips, vipName } from "../vips.ts";
-import type { BackendRow, Condition, VipRowView, VipsView, VipView } from "./shape.ts";
-import { CONDITIONS } from "./shape.ts";
+import { type BackendRow, CONDITIONS, type Condition, type VipRowView, type VipsView, type VipView } from "./shape.ts";
 import { nodeOfTask } from "./tasks.ts";
 import { byText, hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
 
@@ -111,8 +110,9 @@ function carriedOf(vips: VipReport): Carried {
 }
 
 /** Its backends, and the places of tasks that are none at present. */
-function placesOf({ backends, members, service }: VipRow): readonly VipBackend[] {
-  const places = new Map(backends.map((backend) => [backendName(backend), backend]));
+function placesOf(row: VipRow): readonly VipBackend[] {
+  const { members, service } = row;
+  const places = new Map(backendsOf(row).map((backend) => [backendName(backend), backend]));
   for (const member of members)
     for (const place of member.places) {
       const name = backendName(place);

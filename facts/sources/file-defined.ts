@@ -8,45 +8,48 @@ export interface Twice {
   readonly other: string;
 }
 
+interface Definition {
+  readonly file: string;
+  readonly task: Task;
+}
+
 /** The tasks that several files define together. Of a task that two define, that of the file whose name sorts first
  *  counts. A change of one file costs what there is in that file. */
 export class DefinedTasks {
-  /** By file, then key. */
-  readonly #files = new Map<string, ReadonlyMap<string, Task>>();
-  /** Files of each task, the one that counts first. */
-  readonly #definers = new Map<string, readonly string[]>();
-  /** Keys of tasks that several files define. */
-  readonly #shared = new Set<string>();
-  /** What was told last. */
-  readonly #told = new Map<string, Task>();
-  readonly #touched = new Set<string>();
+  readonly #files = new Map<string, readonly Task[]>();
+  /** By key: the definition that counts, and where there are others, those in their order. */
+  readonly #counting = new Map<string, Definition>();
+  readonly #overruled = new Map<string, readonly Definition[]>();
+  /** What was told last of the tasks that may have changed since. */
+  readonly #told = new Map<string, Task | undefined>();
 
   /** Takes what a file defines now: nothing for one that is gone. */
   set(file: string, tasks: readonly Task[]): void {
-    const before = this.#files.get(file);
-    const after = new Map(tasks.map((task) => [keyOfTask(task), task]));
-    for (const key of before?.keys() ?? []) if (!after.has(key)) this.#define(key, file, false);
-    for (const key of after.keys()) {
-      if (before?.has(key) !== true) this.#define(key, file, true);
-      this.#touched.add(key);
-    }
-    if (after.size === 0) this.#files.delete(file);
-    else this.#files.set(file, after);
+    const gone = new Map(this.definedIn(file).map((task) => [keyOfTask(task), task]));
+    const defined = [...new Map(tasks.map((task) => [keyOfTask(task), task]))].map(([key, task]) => {
+      const before = gone.get(key);
+      gone.delete(key);
+      // Others hold the former object, too.
+      if (before !== undefined && sameTask(before, task)) return before;
+      this.#define(key, file, task);
+      return task;
+    });
+    for (const key of gone.keys()) this.#define(key, file, undefined);
+    if (defined.length === 0) this.#files.delete(file);
+    else this.#files.set(file, defined);
   }
 
-  /** What a file defines, by key. */
-  definedIn(file: string): ReadonlyMap<string, Task> {
-    return this.#files.get(file) ?? new Map();
+  definedIn(file: string): readonly Task[] {
+    return this.#files.get(file) ?? [];
   }
 
   /** For each file with such a task, one of them. */
   twice(): Map<string, Twice> {
     const found = new Map<string, Twice>();
-    for (const key of this.#shared) {
-      const [other, ...files] = this.#definers.get(key) ?? [];
-      for (const file of files) {
-        const id = this.#files.get(file)?.get(key)?.id;
-        if (other !== undefined && id !== undefined && !found.has(file)) found.set(file, { id, other });
+    for (const [key, definitions] of this.#overruled) {
+      const other = this.#counting.get(key)?.file;
+      for (const { file, task } of definitions) {
+        if (other !== undefined && !found.has(file)) found.set(file, { id: task.id, other });
       }
     }
     return found;
@@ -56,29 +59,25 @@ export class DefinedTasks {
   settle(): TaskDelta {
     const put: Task[] = [];
     const removed: ReturnType<typeof refOf>[] = [];
-    for (const key of this.#touched) {
-      const [file] = this.#definers.get(key) ?? [];
-      const task = file === undefined ? undefined : this.#files.get(file)?.get(key);
-      const before = this.#told.get(key);
-      if (task !== undefined && !sameTask(before, task)) {
-        put.push(task);
-        this.#told.set(key, task);
-      } else if (task === undefined && before !== undefined) {
-        removed.push(refOf(before));
-        this.#told.delete(key);
-      }
+    for (const [key, before] of this.#told) {
+      const task = this.#counting.get(key)?.task;
+      if (task !== undefined && !sameTask(before, task)) put.push(task);
+      else if (task === undefined && before !== undefined) removed.push(refOf(before));
     }
-    this.#touched.clear();
+    this.#told.clear();
     return { put, removed };
   }
 
-  #define(key: string, file: string, isDefined: boolean): void {
-    const others = (this.#definers.get(key) ?? []).filter((each) => each !== file);
-    const files = isDefined ? [...others, file].sort() : others;
-    if (files.length === 0) this.#definers.delete(key);
-    else this.#definers.set(key, files);
-    if (files.length > 1) this.#shared.add(key);
-    else this.#shared.delete(key);
-    this.#touched.add(key);
+  #define(key: string, file: string, task: Task | undefined): void {
+    const counting = this.#counting.get(key);
+    if (!this.#told.has(key)) this.#told.set(key, counting?.task);
+    const before = counting === undefined ? [] : [counting, ...(this.#overruled.get(key) ?? [])];
+    const all = before.filter((each) => each.file !== file);
+    if (task !== undefined) all.push({ file, task });
+    const [first, ...others] = all.sort((a, b) => (a.file < b.file ? -1 : 1));
+    if (first === undefined) this.#counting.delete(key);
+    else this.#counting.set(key, first);
+    if (others.length === 0) this.#overruled.delete(key);
+    else this.#overruled.set(key, others);
   }
 }

@@ -14,17 +14,18 @@ import {
 } from "../../lib/shape.ts";
 import { l7LabelsOf } from "../l7-labels.ts";
 import { LIMIT } from "../limit.ts";
-import type {
-  Framework,
-  Health,
-  NetworkMode,
-  PortBalance,
-  Protocol,
-  Runtime,
-  Task,
-  TaskAddress,
-  TaskPort,
-  TaskState,
+import {
+  type Framework,
+  type Health,
+  type NetworkMode,
+  type PortBalance,
+  type Protocol,
+  type Runtime,
+  type Task,
+  type TaskAddress,
+  type TaskPort,
+  type TaskState,
+  taskPort,
 } from "../task.ts";
 import { portNumber, protocol } from "../task-shape.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "./agent.ts";
@@ -186,15 +187,14 @@ function portOf(definition: PortDefinition, mode: NetworkMode, at: string): Task
   if (container === undefined && host === undefined) throw new ShapeError(at, "needs 'container' or 'host'");
   if (mode === "host" && container !== undefined && host !== undefined && container !== host)
     throw new ShapeError(at, "has two port numbers, but a task in host mode has only those of its node");
-  const balance = balanceOfPort(definition);
-  const shared = {
+  const numbers = mode === "host" ? { container: container ?? host } : { host, container };
+  return taskPort({
     protocol: definition.protocol ?? "tcp",
-    ...(name !== undefined && { name }),
+    ...numbers,
+    name,
     vips,
-    ...(balance !== undefined && { balance }),
-  };
-  if (mode === "host") return { ...shared, container: container ?? host ?? 0 };
-  return { ...shared, ...(host !== undefined && { host }), ...(container !== undefined && { container }) };
+    balance: balanceOfPort(definition),
+  });
 }
 
 function balanceOfPort({ scheduler, affinity, weight }: PortDefinition): PortBalance | undefined {

@@ -202,7 +202,7 @@ class FileSource implements Source {
    *  task may stand there now. */
   #lastRead(name: string, refused: readonly TaskProblem[]): Task[] {
     if (refused.length === 0) return [];
-    const before = new Map([...this.#defined.definedIn(name).values()].map((task) => [task.id, task]));
+    const before = new Map(this.#defined.definedIn(name).map((task) => [task.id, task]));
     return refused.flatMap((problem) => {
       const task = before.get(problem.id);
       return task === undefined || (problem.name ?? task.name) !== task.name ? [] : task;

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { type LogEntry, OwnerLog } from "../../../gossip/owner-log.ts";
+import type { LogEntry } from "../../../gossip/log-entry.ts";
+import { OwnerLog } from "../../../gossip/owner-log.ts";
 
 /** So many keys that a log has an index of them. */
 const KEYS = 40;
