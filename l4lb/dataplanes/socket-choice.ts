@@ -1,10 +1,20 @@
-import { type Backend, backendName } from "../service.ts";
+import { type Backend, backendName, type Scheduler } from "../service.ts";
 import { MH_ENTRIES, type Slot } from "./socket-layout.ts";
 
 /** A slot as it is before anybody has drawn it. */
 export type NewSlot = Omit<Slot, "total">;
 
 const FULL = 0xffff_ffff;
+
+/** True when it doesn't matter which backend has which slot. */
+export function isRandom(scheduler: Scheduler): boolean {
+  return scheduler === "wlc" || scheduler === "rr";
+}
+
+/** The slot with this number, where all backends that have weight have the same. */
+export function evenSlot(backend: Backend, number: number): NewSlot {
+  return backend.weight > 0 ? { backend, threshold: FULL, alias: number } : { backend, threshold: 0, alias: 0 };
+}
 
 /** The slots of a service's backends: first those with weight, then those without, each in the order given. Walker's
  *  alias method, in the form of Vose: two random numbers and at most two look-ups choose among any number of backends

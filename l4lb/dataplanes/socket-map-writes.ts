@@ -1,6 +1,7 @@
 import type { BpfMap } from "../../kernel/bpf-map.ts";
+import type { Backend, ServiceKey } from "../service.ts";
 import type { SocketMaps } from "./socket-foundation.ts";
-import { MAPS, type MapName } from "./socket-layout.ts";
+import { MAPS, type MapName, writeEndpoint, writePair, writeSlotKey } from "./socket-layout.ts";
 
 /** Writes a key at an offset of a view. */
 export type WriteKey = (view: DataView, offset: number) => void;
@@ -79,4 +80,28 @@ class Rows {
     if (offset === this.#view.byteLength) this.#view = new DataView(this.#view.buffer.transfer(offset * 2));
     write(this.#view, offset);
   }
+}
+
+export function endpointOf(key: ServiceKey): WriteKey {
+  return (view, offset) => writeEndpoint(view, offset, key.protocol, key);
+}
+
+export function pairOf(key: ServiceKey, backend: Backend): WriteKey {
+  return (view, offset) => writePair(view, offset, key, backend);
+}
+
+export function slotOf(version: bigint, number: number): WriteKey {
+  return (view, offset) => writeSlotKey(view, offset, version, number);
+}
+
+export function versionOf(version: bigint): WriteKey {
+  return (view, offset) => view.setBigUint64(offset, version, true);
+}
+
+export function numberOf(number: number): WriteKey {
+  return (view, offset) => view.setUint32(offset, number, true);
+}
+
+export function atOffset<T>(write: (view: DataView, offset: number, value: T) => void, value: T): WriteKey {
+  return (view, offset) => write(view, offset, value);
 }

@@ -1,7 +1,7 @@
 import { compareIp } from "../../lib/address.ts";
 import type { BackendCounters, ServiceCounters } from "../dataplane.ts";
-import { type Backend, compareBackends, type Service } from "../service.ts";
-import { maglevTable, type NewSlot, slotsOf } from "./socket-choice.ts";
+import { type Backend, backendName, compareBackends, type Service, type ServiceKey } from "../service.ts";
+import { isRandom, maglevTable, type NewSlot, slotsOf } from "./socket-choice.ts";
 import { connectionsIn } from "./socket-connections.ts";
 import { MapDump, pairName, slotPlaces } from "./socket-dump.ts";
 import type { SocketMaps } from "./socket-foundation.ts";
@@ -11,6 +11,7 @@ import {
   hasTable,
   MEMBER_VALUE,
   numberKey,
+  pairKey,
   SERVICE_VALUE,
   type ServiceValue,
   SLOT_VALUE,
@@ -62,7 +63,10 @@ function backendsOf(service: string, value: ServiceValue, contents: Contents): B
     present.set(number, slot);
   }
   const backends = [...present.values()].map(({ backend }) => backend).sort(compareBackends);
-  const due = slotsOf(backends);
+  // Changes in place leave the slots in any order.
+  const inOrder = [...present].sort(([a], [b]) => a - b).map(([, { backend }]) => backend);
+  if (new Set(inOrder.map(backendName)).size < inOrder.length) return undefined;
+  const due = slotsOf(isRandom(value.scheduler) ? inOrder : backends);
   const chosen = backends.filter(({ weight }) => weight > 0);
   if (chosen.length !== value.choices) return undefined;
   if (!due.every((slot, number) => equalSlots(slot, present.get(number)))) return undefined;
@@ -113,6 +117,12 @@ export function readCounters(maps: SocketMaps): ServiceCounters[] {
     counters.push({ key, backends: backends.sort((a, b) => compareIp(a.ip, b.ip) || a.port - b.port) });
   }
   return counters;
+}
+
+/** What a member has counted itself. */
+export function totalOf(maps: SocketMaps, key: ServiceKey, backend: Backend): bigint {
+  const value = maps.members.get(pairKey(key, backend));
+  return value === undefined ? 0n : new DataView(value.buffer).getBigUint64(MEMBER_VALUE.total, true);
 }
 
 function totalAt({ values }: MapDump, place: number | undefined): bigint {

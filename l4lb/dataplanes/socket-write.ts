@@ -5,25 +5,31 @@ import { type Backend, backendName, type Service, type ServiceKey, serviceName }
 import { checkService } from "./check-service.ts";
 import { maglevTable, slotsOf } from "./socket-choice.ts";
 import type { SocketMaps } from "./socket-foundation.ts";
+import type { LargeServices } from "./socket-large.ts";
 import {
   addressKey,
   hasTable,
   isMapped,
-  MEMBER_VALUE,
-  pairKey,
   type ServiceValue,
   serviceAt,
   serviceKey,
   slotAt,
   slotKey,
   writeAddress,
-  writeEndpoint,
-  writePair,
   writeService,
   writeSlot,
-  writeSlotKey,
 } from "./socket-layout.ts";
-import { MapWrites, type WriteKey } from "./socket-map-writes.ts";
+import {
+  atOffset,
+  endpointOf,
+  MapWrites,
+  numberOf,
+  pairOf,
+  slotOf,
+  versionOf,
+  type WriteKey,
+} from "./socket-map-writes.ts";
+import { totalOf } from "./socket-read.ts";
 import { takeVersions } from "./socket-version.ts";
 
 /** One change, with what the kernel has of its service. */
@@ -45,20 +51,23 @@ export interface Written {
 }
 
 /** Carries out changes in the maps. Each service goes from one state to the other in one step: first its new backends
- *  are written beside the present ones, then the service names them, then what it named before is deleted. */
-export function writeChanges(maps: SocketMaps, changes: readonly Change[]): Written {
+ *  are written beside the present ones, then the service names them, then what it named before is deleted. Small
+ *  changes of large services are made in place. */
+export function writeChanges(maps: SocketMaps, changes: readonly Change[], large: LargeServices): Written {
   const outcome = new Array<Error | undefined>(changes.length).fill(undefined);
   const bereft: number[] = [];
   for (let start = 0; start < changes.length; ) {
     const end = endOfRun(changes, start);
     const steps: Step[] = [];
-    for (let index = start; index < end; index++) {
-      const change = changes[index];
-      if (change === undefined) continue;
+    for (const [offset, change] of changes.slice(start, end).entries()) {
+      const index = start + offset;
       outcome[index] = refusalOf(change);
-      if (outcome[index] === undefined) steps.push(stepOf(maps, change, index));
+      if (outcome[index] !== undefined) continue;
+      const patched = large.patch(maps, change);
+      if (patched === undefined) steps.push(stepOf(maps, change, index));
+      else if (patched.isBereft) bereft.push(index);
     }
-    bereft.push(...writeRun(maps, steps, outcome));
+    bereft.push(...writeRun(maps, steps, outcome, large));
     start = end;
   }
   return { outcome, bereft };
@@ -110,14 +119,13 @@ function stepOf(maps: SocketMaps, change: Change, index: number): Step {
   return { index, key, exists: value !== undefined, present, before, wanted };
 }
 
-/** What a member has counted itself. */
-function totalOf(maps: SocketMaps, key: ServiceKey, backend: Backend): bigint {
-  const value = maps.members.get(pairKey(key, backend));
-  return value === undefined ? 0n : new DataView(value.buffer).getBigUint64(MEMBER_VALUE.total, true);
-}
-
 /** Gives the numbers of the changes that took a backend from connections. */
-function writeRun(maps: SocketMaps, steps: readonly Step[], outcome: (Error | undefined)[]): number[] {
+function writeRun(
+  maps: SocketMaps,
+  steps: readonly Step[],
+  outcome: (Error | undefined)[],
+  large: LargeServices,
+): number[] {
   let version = takeVersions(maps.state, steps.length);
   const writes = new MapWrites(maps, outcome);
   const values = new Map<Step, ServiceValue>();
@@ -139,6 +147,7 @@ function writeRun(maps: SocketMaps, steps: readonly Step[], outcome: (Error | un
     const failed = outcome[step.index] !== undefined;
     const value = values.get(step);
     if (failed && value !== undefined) takeBack(writes, step, value);
+    else if (step.wanted !== undefined && value !== undefined) large.written(step.wanted, value);
     return !failed && deleteBefore(writes, step);
   });
   writes.flush();
@@ -221,28 +230,4 @@ function deleteVersion(writes: MapWrites, value: ServiceValue): void {
   const { version, backends } = value;
   for (let number = 0; number < backends; number++) writes.delete("slots", slotOf(version, number));
   if (hasTable(value)) writes.delete("tables", versionOf(version));
-}
-
-function endpointOf(key: ServiceKey): WriteKey {
-  return (view, offset) => writeEndpoint(view, offset, key.protocol, key);
-}
-
-function pairOf(key: ServiceKey, backend: Backend): WriteKey {
-  return (view, offset) => writePair(view, offset, key, backend);
-}
-
-function slotOf(version: bigint, number: number): WriteKey {
-  return (view, offset) => writeSlotKey(view, offset, version, number);
-}
-
-function versionOf(version: bigint): WriteKey {
-  return (view, offset) => view.setBigUint64(offset, version, true);
-}
-
-function numberOf(number: number): WriteKey {
-  return (view, offset) => view.setUint32(offset, number, true);
-}
-
-function atOffset<T>(write: (view: DataView, offset: number, value: T) => void, value: T): WriteKey {
-  return (view, offset) => write(view, offset, value);
 }

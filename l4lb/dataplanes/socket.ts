@@ -4,6 +4,7 @@ import type { Service } from "../service.ts";
 import { ConnectionEnder } from "./socket-end.ts";
 import { fingerprint } from "./socket-fingerprint.ts";
 import { SocketFoundation, type SocketPlaces } from "./socket-foundation.ts";
+import { LargeServices } from "./socket-large.ts";
 import { serviceKey } from "./socket-layout.ts";
 import { readCounters, readServices } from "./socket-read.ts";
 import { sweep } from "./socket-sweep.ts";
@@ -19,6 +20,7 @@ export function openSocketDataplane(places: SocketPlaces): Dataplane {
 class SocketDataplane implements Dataplane {
   readonly kind = "socket";
   readonly #ender = new ConnectionEnder();
+  readonly #large = new LargeServices();
   #broken: ReadonlySet<string> = new Set();
   /** The fingerprint of what was read last; undefined when we have changed it since. */
   #read: bigint | undefined;
@@ -53,7 +55,7 @@ class SocketDataplane implements Dataplane {
     const maps = this.foundation.maps();
     if (maps === undefined) return changes.map(() => unprepared());
     this.#read = undefined;
-    const { outcome, bereft } = writeChanges(maps, changes);
+    const { outcome, bereft } = writeChanges(maps, changes, this.#large);
     if (bereft.length === 0) return outcome;
     const concerned = new Set(bereft.map((index) => keyOf(changes[index])));
     try {

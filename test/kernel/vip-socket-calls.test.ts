@@ -3,6 +3,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
 import { expect } from "chai";
+import fc from "fast-check";
 import { CgroupLink } from "../../kernel/bpf-link.ts";
 import { BpfMap } from "../../kernel/bpf-map.ts";
 import { type CgroupHook, closeProgram, loadProgram } from "../../kernel/bpf-program.ts";
@@ -527,5 +528,37 @@ describe("virtual IPs at the system calls of sockets", function () {
     for (const name of ["members", "services", "addresses"] as const) {
       expect(map(name).dump().count, name).to.equal(1);
     }
+  });
+
+  it("a large service changes in place, and its backends keep their counts", async () => {
+    const port = await greet("any", "0.0.0.0");
+    const weights = new Map(Array.from({ length: 260 }, (_, index) => [index, 1]));
+    const large = (): Service => {
+      const backends = [...weights]
+        .sort(([a], [b]) => a - b)
+        .map(([index, weight]) => ({ ip: parseIp(`127.1.${index >> 8}.${index & 255}`), port, weight }));
+      return { ...service("tcp 11.0.0.1:80", []), backends };
+    };
+    const version = () => map("services").dump().values.subarray(0, 8).toHex();
+    const totals = () => new Map(plane.counters()[0]?.backends.map(({ ip, total }) => [ip.value, total]));
+    want(large());
+    const first = version();
+    // The last slots are those that move.
+    const change = fc.tuple(fc.integer({ min: 240, max: 270 }), fc.constantFrom(0, 1, undefined));
+    for (const changes of fc.sample(fc.array(change, { maxLength: 6 }), { numRuns: 100, seed: 1 })) {
+      for (let call = 0; call < 5; call++) expect(await greetingOf("11.0.0.1")).to.equal("any");
+      const before = totals();
+      for (const [index, weight] of changes) {
+        if (weight === undefined) weights.delete(index);
+        else weights.set(index, weight);
+      }
+      want(large());
+      expect([plane.read(), plane.prepare().made, version()]).to.deep.equal([[large()], [], first]);
+      for (const [ip, total] of totals()) expect(total).to.equal(before.get(ip) ?? 0);
+    }
+    weights.set(0, 2);
+    want(large());
+    expect(plane.read()).to.deep.equal([large()]);
+    expect(version(), "with unequal weights").not.to.equal(first);
   });
 });

@@ -1,0 +1,170 @@
+import type { Change } from "../dataplane.ts";
+import { type Backend, backendName, compareBackends, joinBackends, type Service, serviceName } from "../service.ts";
+import { evenSlot, isRandom } from "./socket-choice.ts";
+import type { SocketMaps } from "./socket-foundation.ts";
+import { type ServiceValue, serviceAt, serviceKey, slotAt, slotKey, writeService, writeSlot } from "./socket-layout.ts";
+import { atOffset, endpointOf, MapWrites, numberOf, pairOf, slotOf } from "./socket-map-writes.ts";
+import { totalOf } from "./socket-read.ts";
+
+/** Below so many backends a service is written anew in a millisecond. */
+const LARGE_FROM = 200;
+/** Backends that may come and go in one change in place; one that changes its weight does both. */
+const PATCH_MOST = 64;
+
+/** A service as we have left it in the maps. */
+interface Arrangement {
+  readonly service: Service;
+  readonly value: ServiceValue;
+  /** Its backends by the numbers of their slots. */
+  readonly slots: readonly Backend[];
+}
+
+interface Patch {
+  readonly before: Arrangement;
+  readonly after: Arrangement;
+  readonly going: readonly Backend[];
+  readonly coming: readonly Backend[];
+  /** Numbers of the slots that differ, or that only one of the two has. */
+  readonly touched: readonly number[];
+}
+
+/** Changes large services in place: the last slots fill the gaps. That takes services that choose at random among equal
+ *  weights, since no slot refers to another there. At every moment a client gets a backend of one of the two states. */
+export class LargeServices {
+  readonly #known = new Map<string, Arrangement>();
+
+  /** Notes a service that was written whole. */
+  written(service: Service, value: ServiceValue): void {
+    if (!isPatchable(service)) return;
+    const slots = service.backends.toSorted((a, b) => b.weight - a.weight);
+    this.#known.set(serviceName(service), { service, value, slots });
+  }
+
+  /** Undefined when the service has to be written whole. `isBereft`: a backend that went has had connections. */
+  patch(maps: SocketMaps, change: Change): { readonly isBereft: boolean } | undefined {
+    const name = serviceName(change.do === "put" ? change.service : change.key);
+    const known = this.#known.get(name);
+    this.#known.delete(name);
+    // A service that was found damaged has no `before`.
+    if (known === undefined || change.do !== "put" || change.before === undefined) return undefined;
+    const patch = plan(known, change.service);
+    const totals = patch && readTotals(maps, patch);
+    if (patch === undefined || totals === undefined || !write(maps, patch, totals)) return undefined;
+    this.#known.set(name, patch.after);
+    return { isBereft: without(patch.going, patch.coming).some((gone) => totals.get(backendName(gone)) !== 0n) };
+  }
+}
+
+function isPatchable({ scheduler, backends }: Service): boolean {
+  if (backends.length < LARGE_FROM || !isRandom(scheduler)) return false;
+  const usual = backends.find(({ weight }) => weight > 0)?.weight;
+  return usual !== undefined && backends.every(({ weight }) => weight === usual || weight === 0);
+}
+
+function plan(before: Arrangement, service: Service): Patch | undefined {
+  const { scheduler, affinity, backends } = before.service;
+  if (service.scheduler !== scheduler || service.affinity !== affinity || !isPatchable(service)) return undefined;
+  const going: Backend[] = [];
+  const coming: Backend[] = [];
+  joinBackends(backends, service.backends, (from = -1, to = -1) => {
+    const [old, young] = [backends[from], service.backends[to]];
+    if (old?.weight === young?.weight) return;
+    if (old !== undefined) going.push(old);
+    if (young !== undefined) coming.push(young);
+  });
+  const count = going.length + coming.length;
+  if (count === 0 || count > PATCH_MOST) return undefined;
+  const { slots, choices } = rearranged(before, going, coming);
+  const touched: number[] = [];
+  for (let number = 0; number < Math.max(slots.length, before.slots.length); number++) {
+    if (slots[number] !== before.slots[number]) touched.push(number);
+  }
+  const value = { ...before.value, choices, backends: slots.length };
+  return { before, after: { service, value, slots }, going, coming, touched };
+}
+
+/** Backends with weight stay in the first slots; each one that comes or goes moves two others at most. */
+function rearranged(before: Arrangement, going: readonly Backend[], coming: readonly Backend[]) {
+  const slots = [...before.slots];
+  let { choices } = before.value;
+  const move = (from: number, to: number) => slots.copyWithin(to, from, from + 1);
+  for (const backend of going) {
+    let gap = slots.findIndex((each) => compareBackends(each, backend) === 0);
+    if (gap < choices) {
+      move(--choices, gap);
+      gap = choices;
+    }
+    move(slots.length - 1, gap);
+    slots.pop();
+  }
+  for (const backend of coming) {
+    slots.push(backend);
+    if (backend.weight === 0) continue;
+    move(choices, slots.length - 1);
+    slots[choices++] = backend;
+  }
+  return { slots, choices };
+}
+
+/** The connections counted so far, by backend, of those that move or go. Undefined when the maps aren't as we left
+ *  them. */
+function readTotals(maps: SocketMaps, { before, going, touched }: Patch): ReadonlyMap<string, bigint> | undefined {
+  const { service, value, slots } = before;
+  const present = maps.services.get(serviceKey(service));
+  if (present === undefined || !Bun.deepEquals(serviceAt(new DataView(present.buffer), 0), value)) return undefined;
+  const totals = new Map(going.map((backend) => [backendName(backend), totalOf(maps, service, backend)]));
+  for (const number of touched) {
+    const expected = slots[number];
+    if (expected === undefined) continue;
+    const bytes = maps.slots.get(slotKey(value.version, number));
+    const slot = bytes && slotAt(new DataView(bytes.buffer), 0);
+    if (slot === undefined || compareBackends(slot.backend, expected) !== 0) return undefined;
+    totals.set(backendName(expected), slot.total + (totals.get(backendName(expected)) ?? 0n));
+  }
+  return totals;
+}
+
+/** False when the kernel refused something. */
+function write(maps: SocketMaps, patch: Patch, totals: ReadonlyMap<string, bigint>): boolean {
+  const { before, after, going, coming, touched } = patch;
+  const { service, value } = after;
+  const refusals: (Error | undefined)[] = [];
+  const writes = new MapWrites(maps, refusals);
+  const setSlots = (from: number, to: number): void => {
+    for (const number of touched) {
+      const backend = after.slots[number];
+      if (backend === undefined || number < from || number >= to) continue;
+      const slot = { ...evenSlot(backend, number), total: totals.get(backendName(backend)) ?? 0n };
+      writes.set("slots", 0, slotOf(value.version, number), atOffset(writeSlot, slot));
+    }
+  };
+  const trim = ({ slots }: Arrangement, members: readonly Backend[]): void => {
+    for (const number of touched) if (number >= slots.length) writes.delete("slots", slotOf(value.version, number));
+    for (const backend of members) writes.delete("members", pairOf(service, backend));
+    writes.flush();
+  };
+  // First all that needs room in the maps, which no client draws yet.
+  for (const backend of coming) writes.set("members", 0, pairOf(service, backend), numberOf(backend.weight));
+  setSlots(before.slots.length, value.backends);
+  writes.flush();
+  if (refusals.length > 0) {
+    trim(before, without(coming, going));
+    return false;
+  }
+  const steps = [
+    () => setSlots(0, Math.min(value.choices, before.slots.length)),
+    () => writes.set("services", 0, endpointOf(service), atOffset(writeService, value)),
+    () => setSlots(value.choices, before.slots.length),
+  ];
+  for (const step of steps) {
+    step();
+    writes.flush();
+    if (refusals.length > 0) return false;
+  }
+  trim(after, without(going, coming));
+  return true;
+}
+
+function without(backends: readonly Backend[], others: readonly Backend[]): Backend[] {
+  return backends.filter((backend) => !others.some((other) => compareBackends(backend, other) === 0));
+}
