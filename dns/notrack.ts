@@ -3,6 +3,11 @@ import { formatIp, type Ip } from "../lib/address.ts";
 /** The nftables table of the DNS server; whatever is in it is ours. */
 export const NOTRACK_TABLE = "dcos_dns";
 
+const SIDES = [
+  { chain: "queries", address: "daddr", port: "dport" },
+  { chain: "answers", address: "saddr", port: "sport" },
+] as const;
+
 /**
  * nft commands that replace our table, as one transaction: queries to the server's own addresses, and its answers, are
  * not tracked as connections.
@@ -16,13 +21,6 @@ export function notrackCommands(addresses: readonly Ip[], port: number): string[
     const own = addresses.filter((ip) => ip.family === family).map(formatIp);
     return own.length === 0 ? [] : [{ family, own }];
   });
-  const rules = families.flatMap(({ family }) => {
-    const protocol = family === 4 ? "ip" : "ip6";
-    return [
-      `${protocol} daddr @own${family} meta l4proto { tcp, udp } th dport ${port} notrack`,
-      `${protocol} saddr @own${family} meta l4proto { tcp, udp } th sport ${port} notrack`,
-    ];
-  });
   return [
     ...notrackRemoval(),
     `add table inet ${NOTRACK_TABLE}`,
@@ -30,10 +28,18 @@ export function notrackCommands(addresses: readonly Ip[], port: number): string[
       const type = family === 4 ? "ipv4_addr" : "ipv6_addr";
       return `add set inet ${NOTRACK_TABLE} own${family} { type ${type} ; elements = { ${own.join(", ")} } ; }`;
     }),
+    ...SIDES.flatMap(({ chain, address }) => [
+      `add chain inet ${NOTRACK_TABLE} ${chain}`,
+      ...families.map(({ family }) => {
+        const isOwn = `${family === 4 ? "ip" : "ip6"} ${address} @own${family}`;
+        return `add rule inet ${NOTRACK_TABLE} ${chain} ${isOwn} meta l4proto { tcp, udp } notrack`;
+      }),
+    ]),
     // Before connection tracking looks at a packet, which it does at priority -200.
     ...["prerouting", "output"].flatMap((hook) => [
       `add chain inet ${NOTRACK_TABLE} ${hook} { type filter hook ${hook} priority raw ; policy accept ; }`,
-      ...rules.map((rule) => `add rule inet ${NOTRACK_TABLE} ${hook} ${rule}`),
+      // Every packet of the host comes here, and comparing a port costs a fraction of a look-up in a set.
+      ...SIDES.map((side) => `add rule inet ${NOTRACK_TABLE} ${hook} th ${side.port} ${port} jump ${side.chain}`),
     ]),
   ];
 }

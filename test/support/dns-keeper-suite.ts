@@ -40,7 +40,7 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
     expect(kernel.link(DEVICE)?.kind).to.equal(own.kind);
     expect(globals()).to.deep.equal(PREFIXES);
     expect(kernel.addresses(DEVICE).some(({ scope, tentative }) => scope === "global" && tentative)).to.equal(false);
-    expect(rules()?.match(/ notrack/g)).to.have.length(8);
+    expect(rules()?.match(/ notrack| jump /g)).to.have.length(8);
     expect(own.pass()).to.deep.equal([]);
   });
 
@@ -67,7 +67,7 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
       damage();
       expect(own.pass()).to.not.deep.equal([]);
       expect(globals()).to.deep.equal(PREFIXES);
-      expect(rules()?.match(/ notrack/g)).to.have.length(8);
+      expect(rules()?.match(/ notrack| jump /g)).to.have.length(8);
       expect(own.pass()).to.deep.equal([]);
     });
   }
