@@ -1,7 +1,6 @@
 import { mesosCaller } from "../../cluster/mesos-sources.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { AgentDns, TABLE_BYTES } from "../../dns/agent-dns.ts";
-import { collectBeside } from "../../dns/fast/collect.ts";
+import { AgentDns } from "../../dns/agent-dns.ts";
 import { listenOf, type MesosDnsConfig } from "../../dns/mesos/config.ts";
 import { dnsSettings } from "../../dns/settings.ts";
 import type { NodeFact } from "../../facts/fact.ts";
@@ -39,7 +38,6 @@ export class RunningDns {
   readonly #mesosDns: MesosDns | undefined;
   readonly #mesosNamed = Promise.withResolvers<void>();
   readonly #unsubscribe: () => void;
-  readonly #stopCollecting: () => void;
   readonly #ending = Promise.withResolvers<void>();
   #hasEnded = false;
   /** Ranges of the overlays, as the server has them. */
@@ -63,7 +61,6 @@ export class RunningDns {
     const known = source.current()?.cluster;
     if (known !== undefined) this.update(known);
     mesosDns?.start();
-    this.#stopCollecting = collectBeside(TABLE_BYTES, systemClock);
     if (mesosDns === undefined) this.#mesosNamed.resolve();
     // Masters are asked from time to time, and where this node hears sooner of a task, soon after that.
     this.#unsubscribe = view.subscribe(({ tasks, nodes }) => {
@@ -103,7 +100,6 @@ export class RunningDns {
     this.#hasEnded = true;
     this.#ending.resolve();
     this.#unsubscribe();
-    this.#stopCollecting();
     await this.#mesosDns?.stop();
     // An agent that ends before it has begun to answer leaves that to the standby that is there already.
     const isAnswering = findStandby(files, runDir) === undefined || this.dns.isListening();
