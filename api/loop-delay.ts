@@ -1,8 +1,9 @@
 import type { Cancel, Clock } from "../lib/clock.ts";
+import { every } from "../lib/every.ts";
 import { Histogram } from "../lib/histogram.ts";
 
-/** Time between two looks, milliseconds: what holds the event loop for longer is seen. */
-const LOOK_MS = 20;
+/** Time between two looks, milliseconds: what holds the event loop for longer is always seen. */
+const LOOK_MS = 125;
 /** Seconds. */
 const BOUNDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
@@ -13,14 +14,5 @@ export function loopDelays(): Histogram {
 
 /** Measures into `delays` until called off. */
 export function watchLoop(clock: Clock, delays: Histogram): Cancel {
-  let cancel: Cancel;
-  const look = (): void => {
-    const due = clock.monotonic() + LOOK_MS;
-    cancel = clock.schedule(LOOK_MS, () => {
-      delays.observe(Math.max(0, clock.monotonic() - due) / 1000);
-      look();
-    });
-  };
-  look();
-  return () => cancel();
+  return every(clock, LOOK_MS, (lateMs) => delays.observe(lateMs / 1000));
 }

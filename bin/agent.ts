@@ -19,11 +19,12 @@ import type { RunningVips } from "./l4lb/start.ts";
 import { vipStatusOf } from "./l4lb/status.ts";
 import { holdRunDir } from "./run-dir.ts";
 
-/** Passes are at least this far apart, however much changes: the kernel reports every neighbour that any link resolves,
- *  which on a busy host never ends, and a pass among 4,000 peers reads 24,000 objects. What changes after a quiet time
- *  is looked at without this wait. With the poll of 0.5 s before it, it stays well within the 5 s in which a foreign
- *  deletion must be repaired. */
+/** Passes are at least this far apart, however much changes: on a busy host links and routes never rest, and a pass
+ *  among 4,000 peers reads 24,000 objects. What changes after a quiet time is looked at without this wait. With the
+ *  poll before it, it stays within the 5 s in which a foreign deletion must be repaired. */
 const LEAST_GAP_MS = 2000;
+/** Time between two readings of what the kernel doesn't announce: its settings, and files. */
+const READ_BACK_MS = 2000;
 const FIRST_RETRY_MS = 500;
 /** Below the 5 s in which a foreign deletion must be repaired. */
 const LONGEST_RETRY_MS = 4000;
@@ -110,6 +111,7 @@ class RunningAgent implements Agent {
   #newsDue: Cancel | undefined;
   #repaired: AgentStatus["repaired"] = [];
   #repairs = 0;
+  #polls = 0;
 
   constructor(parts: AgentParts) {
     const { config, source, kernel, files, log, clock = systemClock } = parts;
@@ -220,9 +222,11 @@ class RunningAgent implements Agent {
   }
 
   #lookAtKernel(): void {
-    const { kernel, log } = this.#parts;
+    const { config, kernel, log } = this.#parts;
     try {
-      if (kernel.changed() || this.#keeper.disturbed()) this.#loop?.request();
+      const isThorough = ++this.#polls * config.kernel_poll_ms >= READ_BACK_MS;
+      if (isThorough) this.#polls = 0;
+      if (kernel.changed() || (isThorough && this.#keeper.disturbed())) this.#loop?.request();
     } catch (error) {
       // A pass reads everything anew, so nothing is lost by not knowing what has changed.
       log.warn("can't ask the kernel for changes", { problem: messageOf(error) });

@@ -374,6 +374,7 @@ export class ClusterMode implements ClusterSource {
       const signs = { hasHeard: member.hasHeard(), expectsOthers: member.expectsOthers() };
       if (!this.#settling.look({ ...signs, hasCaughtUp: member.gossip.hasCaughtUp })) return;
       cancel();
+      member.flush();
       this.#settled();
     });
     this.#cancels.push(cancel);

@@ -71,8 +71,9 @@ export class HostWatch {
     const { kernel, wish } = this.#options;
     const { address, address6 } = this.#facts.addresses;
     const isThere = hasAddress(kernel, address) && (address6 === undefined || hasAddress(kernel, address6));
+    if (isThere && this.#isCertain) return this.#facts.addresses;
     const { advertise, toward } = wish();
-    if (isThere && (this.#isCertain || toward.length === 0)) return this.#facts.addresses;
+    if (isThere && toward.length === 0) return this.#facts.addresses;
     const found = await ownAddresses(kernel, { advertise, toward });
     this.#isCertain ||= toward.length > 0;
     return found;

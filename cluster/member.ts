@@ -12,6 +12,7 @@ import { startTransport, type Transport, type TransportOptions } from "../gossip
 import type { Clock } from "../lib/clock.ts";
 import type { NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
+import { PacedView } from "./paced-view.ts";
 
 /** Time after which a conflict that isn't seen any more is over, milliseconds. */
 const CONFLICT_MS = 30_000;
@@ -64,6 +65,9 @@ export class ClusterMember {
   readonly #options: Omit<MemberOptions, "state">;
   readonly #savedAt: number | undefined;
   readonly #members = new Map<string, KnownMember>();
+  /** The same as a list, which stays one object until a member changes. */
+  #listed: readonly KnownMember[] | undefined;
+  readonly #paced: PacedView;
   #transport: Transport | undefined;
   /** What is wrong with the id, and until when that counts, monotonic milliseconds. */
   #conflict: { readonly problem: string; readonly until: number } | undefined;
@@ -74,6 +78,7 @@ export class ClusterMember {
     this.id = id;
     this.#options = options;
     this.#members.set(id, { id, address, status: "alive", since: clock.now() });
+    this.#paced = new PacedView(this.view, clock, options.onChange);
     // Before gossip, which shows what the former self knew while it is made.
     this.publisher = new Publisher({
       owner: id,
@@ -90,6 +95,7 @@ export class ClusterMember {
       decoded: (owner, name) => this.view.said(owner, name),
       ...(state === undefined ? {} : { state }),
     });
+    this.#paced.flush();
   }
 
   /** Shows what the former self knew, then listens and joins. Throws a NetError when the port is taken. */
@@ -117,6 +123,7 @@ export class ClusterMember {
     this.transport.closeStreams();
     this.transport.send(this.gossip.move(address));
     this.#members.set(this.id, { id: this.id, address, status: "alive", since: this.#options.clock.now() });
+    this.#listed = undefined;
   }
 
   /** What is wrong with this node's id; undefined while no other node has it. */
@@ -126,7 +133,13 @@ export class ClusterMember {
   }
 
   members(): Iterable<KnownMember> {
-    return this.#members.values();
+    this.#listed ??= [...this.#members.values()];
+    return this.#listed;
+  }
+
+  /** Makes the view show all that gossip has brought; under load it lags by a fraction of a second. */
+  flush(): void {
+    this.#paced.flush();
   }
 
   isAlive(id: string): boolean {
@@ -161,11 +174,13 @@ export class ClusterMember {
    *  while it may be alive. */
   forget(id: string): void {
     if (this.#members.has(id)) this.transport.send(this.gossip.forget(id));
+    this.#paced.flush();
   }
 
   /** Leaves the network. With `goodbye` the others count this node as gone at once. */
   stop(goodbye: boolean): void {
     this.transport.stop(goodbye);
+    this.#paced.flush();
   }
 
   #write(values: readonly GossipedValue[]): void {
@@ -201,7 +216,9 @@ export class ClusterMember {
   #onFacts(owner: string, values: readonly GossipedValue[]): void {
     const onRefused = (error: NetError): void => this.#refused(error.message);
     const known = (bytes: Uint8Array) => this.publisher.writes(bytes);
-    this.view.apply(changesFromGossip(owner, values, onRefused, known));
+    this.#paced.take(changesFromGossip(owner, values, onRefused, known));
+    // Whoever publishes reads the view next.
+    if (owner === this.id) this.#paced.flush();
   }
 
   #onMember({ name: id, address }: MemberRecord, status: MemberStatus): void {
@@ -210,8 +227,9 @@ export class ClusterMember {
     const before = this.#members.get(id)?.status;
     if (status === "forgotten") this.#members.delete(id);
     else this.#members.set(id, { id, address, status, since });
+    this.#listed = undefined;
     if (status !== before) log.info("member", { node: id, address: parseEndpoint(address).host, status });
-    this.view.apply(judgement(id, status));
+    this.#paced.take(judgement(id, status));
   }
 
   #onConflict(address: string, remedy: string, lastsMs = CONFLICT_MS): void {

@@ -1,10 +1,11 @@
-import type { FactView } from "../facts/view.ts";
+import type { FactView, Snapshot } from "../facts/view.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { equalIp, type Ip, type Prefix, parseIp } from "../lib/address.ts";
 import { systemClock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
+import { memoLast } from "../lib/memo.ts";
 import { type Alias, recordsAt } from "./answer.ts";
 import { DnsKeeper } from "./apply.ts";
 import { type Endpoint, endpointText } from "./endpoint.ts";
@@ -85,6 +86,7 @@ export class AgentDns {
   readonly #unsubscribe: () => void;
   /** What was wrong at the last look, by what was tried. */
   readonly #problems = new Map<string, string>();
+  readonly #clusterOf = memoLast((nodes: Snapshot["nodes"]) => clusterOf({ nodes }, this.#namesOptions));
   #hasPassed = false;
   #hasMesosNames = false;
   #isAnswering = false;
@@ -286,7 +288,7 @@ export class AgentDns {
    *  resolv.conf named before us. */
   #forwardZones(): ForwardZone[] {
     const { upstreams, forwardZones } = this.#settings;
-    const { masters: all, node } = clusterOf(this.#view.snapshot(), this.#namesOptions);
+    const { masters: all, node } = this.#clusterOf(this.#view.snapshot().nodes);
     const masters = this.#mesosZone === undefined ? all : all.filter((address) => !node.includes(address));
     const others = upstreams ?? this.#host.upstreams().map((ip) => ({ ip, port: DNS_PORT }));
     const mesos = masters.slice(0, MESOS_DNS.most).map((address) => ({ ip: parseIp(address), port: MESOS_DNS.port }));

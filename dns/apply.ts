@@ -1,5 +1,6 @@
 import { describeOperation } from "../kernel/encode.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
+import { tableReader } from "../kernel/nft-table-reader.ts";
 import type { Ip } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import { DEVICE_KINDS, type DeviceKind, type DeviceState, devicePlan, deviceRemoval } from "./device.ts";
@@ -21,10 +22,12 @@ export class DnsKeeper {
   readonly #options: DnsKeeperOptions;
   /** How nft lists our table; it writes rules in its own words, so the listing is compared with itself. */
   #listing: string | undefined;
+  readonly #list: () => string | undefined;
   #kind: DeviceKind | undefined;
 
   constructor(options: DnsKeeperOptions) {
     this.#options = options;
+    this.#list = tableReader(options.kernel, NOTRACK_TABLE);
   }
 
   /** Kind of the link that was made here; undefined when it was there before, or isn't there yet. */
@@ -142,7 +145,7 @@ export class DnsKeeper {
 
   #table(): string | undefined {
     try {
-      return this.#options.kernel.nftables.table("inet", NOTRACK_TABLE);
+      return this.#list();
     } catch {
       // Where nftables is unavailable there is no table of ours; where one is wanted, setting it up tells why it fails.
       return undefined;

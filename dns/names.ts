@@ -73,6 +73,7 @@ export class Names {
 
   /** The ranges whose addresses have their names here from now on. */
   ranges(ranges: readonly Prefix[], snapshot: Snapshot): void {
+    if (Bun.deepEquals(ranges, this.#ranges)) return;
     this.#ranges = ranges;
     this.#claim(snapshot);
   }
@@ -82,7 +83,9 @@ export class Names {
     for (const { key, value } of tasks.added) this.#task(key, recordsOf({ kind: "task", task: value.body }));
     for (const { key, after } of tasks.changed) this.#task(key, recordsOf({ kind: "task", task: after.body }));
     for (const { key } of tasks.removed) this.#task(key, []);
-    if (nodes.added.length + nodes.changed.length + nodes.removed.length > 0) this.#cluster(snapshot);
+    const isRenamed = nodes.changed.some(({ before, after }) => !isSameNode(before.fact.body, after.fact.body));
+    if (isRenamed || nodes.added.length + nodes.removed.length > 0) this.#cluster(snapshot);
+    else if (nodes.changed.length > 0) this.#roles(snapshot);
   }
 
   /** The virtual IPs that there are now; `key` tells them apart. */
@@ -137,14 +140,17 @@ export class Names {
     this.zones.put(`node/${key}`, this.#reverse.claimed(recordsOf({ kind: "node", node })));
   }
 
-  #cluster(snapshot: Snapshot): void {
+  #roles(snapshot: Snapshot): void {
     this.zones.put("cluster", recordsOf({ kind: "cluster", cluster: clusterOf(snapshot, this.#options) }));
+  }
+
+  #cluster(snapshot: Snapshot): void {
+    this.#roles(snapshot);
     this.#forgetNodes(snapshot);
     this.#claim(snapshot);
     for (const [key, { fact }] of snapshot.nodes) {
       const { name, addresses } = fact.body;
-      const before = this.#nodes.get(key);
-      if (before?.name === name && before.addresses.join() === addresses.join()) continue;
+      if (isSameNode(this.#nodes.get(key), fact.body)) continue;
       this.#nodes.set(key, { name, addresses });
       this.#node(key, { name, addresses });
     }
@@ -173,9 +179,13 @@ export class Names {
   }
 }
 
+function isSameNode(before: NamedNode | undefined, { name, addresses }: NamedNode): boolean {
+  return before?.name === name && Bun.deepEquals(before.addresses, addresses);
+}
+
 /** Where the leading Mesos master is, by the newest word of a node that is alive. Versions that don't say it only tell
  *  when they heard the leader last: there the node that heard it last is taken for it. */
-function leaderOf({ nodes }: Snapshot): readonly string[] {
+function leaderOf({ nodes }: Pick<Snapshot, "nodes">): readonly string[] {
   const facts = [...nodes.values()].flatMap(({ fact, liveness }) => (liveness === "alive" ? fact : []));
   const last = newestBy(facts, ({ body }) => body.speaks.leading?.since);
   const address = last?.body.speaks.leading?.address;
@@ -193,7 +203,7 @@ function newestBy(facts: readonly NodeFact[], since: (fact: NodeFact) => number 
 
 /** The cluster as the node facts tell it. */
 export function clusterOf(
-  snapshot: Snapshot,
+  snapshot: Pick<Snapshot, "nodes">,
   { node, publicAddresses }: Pick<NamesOptions, "node" | "publicAddresses">,
 ): Cluster {
   const facts = [...snapshot.nodes.values()].map(({ fact }) => fact);

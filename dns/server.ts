@@ -2,6 +2,7 @@ import { addressIn, sendDatagram } from "../kernel/datagram.ts";
 import { formatIp, type Ip, ipFromBytes } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
+import { every } from "../lib/every.ts";
 import type { Log } from "../lib/log.ts";
 import { EXTENDED_ERROR, RCODE } from "./codes.ts";
 import { ServerCookies } from "./cookie.ts";
@@ -138,15 +139,17 @@ export class DnsServer {
 
   /** Workers tell from it how old answers are. */
   #tellTime(): void {
-    this.#table.setSeconds(Math.floor(this.#options.clock.monotonic() / 1000));
-    this.#later(TIME_MS, () => this.#tellTime());
+    const { clock } = this.#options;
+    const tell = (): void => this.#table.setSeconds(Math.floor(clock.monotonic() / 1000));
+    tell();
+    this.#cancels.add(every(clock, TIME_MS, tell));
   }
 
   #publishSome(): void {
     for (let left = PUBLISHED_AT_ONCE; left > 0; left--) {
       const name = this.#nextDue();
       if (name === undefined) return;
-      this.#table.put(name, this.#options.zones.get(name));
+      this.#table.put(name, this.#options.zones.outline(name));
     }
     if (this.#publishing) return;
     this.#publishing = true;

@@ -1,3 +1,4 @@
+import { TYPE } from "./codes.ts";
 import { type Name, parentOf } from "./name.ts";
 import { type DnsRecord, isSendable, typeOf } from "./record.ts";
 import { Arena, NULL } from "./store/arena.ts";
@@ -10,9 +11,9 @@ import { apexRecords, type Zone } from "./zone.ts";
 /** Words of a name's node: the list of its records in their order, how many names at and below it have records, and
  *  the last round in which it changed. */
 const NODE = { records: 0, inhabited: 1, touched: 2, words: 3 } as const;
-/** Records of a name that has so many stay decoded, up to a number in all: every change and query reads them all. */
+/** Records of a name that has so many stay decoded, up to a number in all: every query reads them all. */
 const MANY_RECORDS = 32;
-const DECODED_MOST = 50_000;
+const DECODED_MOST = 20_000;
 
 /** Records of one type at a name, in their order before rotation; never changes. */
 export interface RecordSet {
@@ -133,8 +134,36 @@ export class Zones implements ZoneLookup {
   }
 
   get(name: Name): NameData | undefined {
+    const records = this.#recordsAt(name);
+    const read = (record: number): DnsRecord => this.#records.read(record, name);
+    if (records.length < MANY_RECORDS) return this.#dataOf(name, records.map(read));
+    if (this.#decoded.size > DECODED_MOST) this.#decoded.clear();
+    return this.#dataOf(
+      name,
+      records.map((record) => this.#decoded.getOrInsertComputed(record, read)),
+    );
+  }
+
+  /** What the workers need of a name: all its addresses, and one record of each other type. */
+  outline(name: Name): NameData | undefined {
+    let last = 0;
+    const needed = this.#recordsAt(name).filter((record) => {
+      const before = last;
+      last = this.#records.typeOf(record);
+      return last !== before || last === TYPE.A || last === TYPE.AAAA;
+    });
+    return this.#dataOf(
+      name,
+      needed.map((record) => this.#records.read(record, name)),
+    );
+  }
+
+  #recordsAt(name: Name): number[] {
     const node = this.#tree.find(name);
-    const records = node === NULL ? [] : this.#read(node, name);
+    return node === NULL ? [] : this.#lists.items(node + NODE.records);
+  }
+
+  #dataOf(name: Name, records: readonly DnsRecord[]): NameData | undefined {
     if (records.length === 0) return undefined;
     const zone = this.#zoneAround(name);
     if (zone === undefined) throw new Error(`${name} is outside all zones`);
@@ -177,14 +206,6 @@ export class Zones implements ZoneLookup {
   /** The records of all those names. */
   *records(): Generator<DnsRecord> {
     for (const { data } of this) for (const { records } of data.sets) yield* records;
-  }
-
-  #read(node: number, name: Name): DnsRecord[] {
-    const records = this.#lists.items(node + NODE.records);
-    const read = (record: number): DnsRecord => this.#records.read(record, name);
-    if (records.length < MANY_RECORDS) return records.map(read);
-    if (this.#decoded.size > DECODED_MOST) this.#decoded.clear();
-    return records.map((record) => this.#decoded.getOrInsertComputed(record, read));
   }
 
   /** One origin more has this content; the TTL is that of the first. {@link NULL} outside all zones. */

@@ -66,7 +66,12 @@ export class TaskWords {
     }
     if (last === undefined) this.#publisher.take({ kind: "task", key });
     // What a master reported first is this node's own word all the same: older versions ask for that.
-    else this.#publisher.put({ kind: "task", key, body: isOwn ? { ...last, observer: "node" } : last });
+    else
+      this.#publisher.put({
+        kind: "task",
+        key,
+        body: isOwn && last.observer !== "node" ? { ...last, observer: "node" } : last,
+      });
   }
 }
 

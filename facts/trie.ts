@@ -147,10 +147,15 @@ function remove<T>(node: TrieNode<T>, hash: number, key: string, shift: number):
   return { bitmap: left === undefined ? node.bitmap & ~bit : node.bitmap, children };
 }
 
-function* walk<T>(node: TrieNode<T>): Generator<readonly [string, T]> {
-  if (isLeaf(node))
-    for (let leaf: Leaf<T> | undefined = node; leaf !== undefined; leaf = leaf.next) yield [leaf.key, leaf.value];
-  else for (const child of node.children) yield* walk(child);
+/** Without recursion: each entry would pass through a generator on every level. */
+function* walk<T>(root: TrieNode<T>): Generator<readonly [string, T]> {
+  const stack = [root];
+  for (let node = stack.pop(); node !== undefined; node = stack.pop()) {
+    if (isLeaf(node)) {
+      yield [node.key, node.value];
+      if (node.next !== undefined) stack.push(node.next);
+    } else stack.push(...node.children.toReversed());
+  }
 }
 
 function* differences<T>(before: TrieNode<T> | undefined, after: TrieNode<T> | undefined): Generator<Difference<T>> {

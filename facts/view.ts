@@ -1,3 +1,4 @@
+import { IndexedKeys } from "../lib/indexed-keys.ts";
 import { type ChoiceContext, chooseAssignment, chooseLostTask, chooseTask, type Liveness } from "./choose.ts";
 import { type Changes, isQuiet } from "./delta.ts";
 import type {
@@ -12,7 +13,6 @@ import type {
   TaskFact,
   VipFact,
 } from "./fact.ts";
-import { IndexedKeys } from "./indexed-keys.ts";
 import { Table } from "./table.ts";
 import type { TaskAgent } from "./task.ts";
 import type { TrieMap } from "./trie.ts";
@@ -166,10 +166,15 @@ export class FactView {
     return this.#fromMasters.at(agent);
   }
 
-  /** Takes a batch of changes as one: one snapshot, and one delta if anything that is shown became different. */
-  apply(batch: Iterable<FactChange>): void {
+  /** Takes changes that are shown with the next `apply`. */
+  stage(batch: Iterable<FactChange>): void {
     if (this.#isNotifying) throw new Error("a reader of the view must not change it");
     for (const change of batch) this.#take(change);
+  }
+
+  /** Takes a batch of changes as one: one snapshot, and one delta if anything that is shown became different. */
+  apply(batch: Iterable<FactChange>): void {
+    this.stage(batch);
     const delta: ViewDelta = {
       generation: this.#snapshot.generation + 1,
       nodes: this.#nodes.settle(),

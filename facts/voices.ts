@@ -1,5 +1,5 @@
+import { IndexedKeys } from "../lib/indexed-keys.ts";
 import type { NodeFact } from "./fact.ts";
-import { IndexedKeys } from "./indexed-keys.ts";
 
 /** Who has the newest complete snapshot of the leading Mesos master. */
 export interface MasterVoice {

@@ -361,12 +361,13 @@ class Running implements Transport {
     if (this.#isStopped) return;
     const { clock, node } = this.#options;
     const at = node.nextWake();
-    if (this.#cancel !== undefined && at >= this.#wakeAt) return;
+    if (this.#cancel !== undefined && at === this.#wakeAt) return;
     this.#cancel?.();
     this.#cancel = undefined;
     this.#wakeAt = at;
     if (at === Number.POSITIVE_INFINITY) return;
-    this.#cancel = clock.schedule(Math.max(0, at - clock.monotonic()), () => this.#tick());
+    // Timers drop fractions, and one that comes early has to be set again.
+    this.#cancel = clock.schedule(Math.max(0, Math.ceil(at - clock.monotonic())), () => this.#tick());
   }
 
   #tick(): void {

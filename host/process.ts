@@ -48,11 +48,14 @@ export function processesIn(namespaces: ReadonlySet<string>): ProcessId[] {
   });
 }
 
+/** A JVM has hundreds. */
+const THREADS_ASKED = 7;
+
 /** The network namespace of most threads of a process. `/proc/<pid>/ns/net` is that of the main thread alone, and an
  *  agent, a plugin or a runtime sends its main thread into containers now and then. */
 export function homeNetnsOf(pid: number): string | undefined {
   try {
-    const threads = readdirSync(`/proc/${pid}/task`);
+    const threads = readdirSync(`/proc/${pid}/task`).slice(0, THREADS_ASKED);
     const identities = threads.flatMap((thread) => netnsIdentity(`/proc/${pid}/task/${thread}/ns/net`) ?? []);
     const groups = [...Map.groupBy(identities, (identity) => identity).values()];
     return groups.sort((one, other) => other.length - one.length)[0]?.[0];

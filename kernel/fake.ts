@@ -301,7 +301,11 @@ export class FakeKernel implements Kernel {
     const verb: (stack: FakeStack, operation: Extract<Operation, { do: Name }>) => void = VERBS[operation.do as Name];
     verb(this.stack, operation);
     serveLinkLocals(this.stack);
-    this.stack.version++;
+    if (this.isWatched(operation)) this.stack.version++;
+  }
+
+  private isWatched(operation: Operation): boolean {
+    return !("neighbor" in operation) || this.link(operation.neighbor.dev)?.kind === "vxlan";
   }
 
   /** What Linux does when a setting changes, beside remembering it. */

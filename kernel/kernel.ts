@@ -289,7 +289,8 @@ export interface Kernel {
   /** Watches the link of this name and, on all links, the routes of table main to single addresses; other changes
    *  are not reported. May report a change where there was none. */
   watchHostRoutes(dev: string): Watch;
-  /** Something in links, addresses, routes, rules or neighbours changed since the last call; true on the first call. */
+  /** Something in links, addresses, routes, rules or the neighbours of tunnels changed since the last call; true on the
+   *  first call. */
   changed(): boolean;
   close(): void;
 }

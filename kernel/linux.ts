@@ -19,7 +19,7 @@ import type {
   Watch,
 } from "./kernel.ts";
 import { decodeLink, linkDump, linkGet, type OpenNetns } from "./link.ts";
-import { decodeFdb, decodeNeighbor, fdbDump, neighborDump } from "./neighbor.ts";
+import { decodeFdb, decodeNeighbor, fdbDump, linkOfNeighbor, neighborDump } from "./neighbor.ts";
 import { NETLINK_ROUTE, Netlink, type Request } from "./netlink.ts";
 import { createNetns, deleteNetns, inNetns, openNetns, ownNetns } from "./netns.ts";
 import type { Nftables } from "./nftables.ts";
@@ -243,7 +243,12 @@ class LinuxKernel implements Kernel {
       this.watcher = this.enter(() => Netlink.open(NETLINK_ROUTE, WATCHED_GROUPS));
       return true;
     }
-    return this.watcher.drain();
+    // Neighbours of other links are resolved and forgotten for as long as there is traffic.
+    const tunnels = new Map<number, boolean>();
+    return this.watcher.drain((message) => {
+      const link = linkOfNeighbor(message);
+      return link === undefined || tunnels.getOrInsertComputed(link, () => this.linkAt(link)?.kind === "vxlan");
+    });
   }
 
   close(): void {

@@ -67,6 +67,11 @@ function dump(family: number, index: number): Uint8Array {
   return writer.u8(family).u8(0).u16(0).u32(0).u16(0).u8(0).u8(0).attributeU32(NDA_IFINDEX, index).finish();
 }
 
+/** Index of the link that news of a neighbour or forwarding entry is about; undefined for other messages. */
+export function linkOfNeighbor({ type, payload }: Message): number | undefined {
+  return type >= RTM_NEWNEIGH && type <= RTM_GETNEIGH ? readU32(payload, 4) : undefined;
+}
+
 /** A resolved neighbour of the link with this index; undefined for other links, incomplete and NOARP entries. */
 export function decodeNeighbor({ payload }: Message, index: number): Omit<Neighbor, "dev"> | undefined {
   const family = readU8(payload, 0);

@@ -1,10 +1,10 @@
 import type { Entry } from "../facts/delta.ts";
 import { Drained } from "../facts/drained.ts";
 import type { TaskFact } from "../facts/fact.ts";
-import { IndexedKeys } from "../facts/indexed-keys.ts";
 import type { TrieMap } from "../facts/trie.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import { equalIp, type Family, type Ip } from "../lib/address.ts";
+import { IndexedKeys } from "../lib/indexed-keys.ts";
 import type { VipPools } from "./address.ts";
 import type { Standing } from "./address-book.ts";
 import { declare } from "./declare.ts";

@@ -82,7 +82,12 @@ export function ipFromBytes(bytes: Uint8Array): Ip {
   if (bytes.length !== 4 && bytes.length !== 16)
     throw invalid("address of bytes", String(bytes.length), "4 or 16 bytes");
   let value = 0n;
-  for (const byte of bytes) value = (value << 8n) | BigInt(byte);
+  // Each step with a bigint allocates, so they are as few as can be.
+  for (let at = 0; at < bytes.length; at += 4) {
+    let word = 0;
+    for (let index = at; index < at + 4; index++) word = word * 256 + (bytes[index] ?? 0);
+    value = at === 0 ? BigInt(word) : (value << 32n) | BigInt(word);
+  }
   return { family: bytes.length === 4 ? 4 : 6, value };
 }
 

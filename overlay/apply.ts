@@ -1,6 +1,8 @@
 import type { Kernel, Operation } from "../kernel/kernel.ts";
+import { tableReader } from "../kernel/nft-table-reader.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
+import { memoLast } from "../lib/memo.ts";
 import type { Cluster } from "./cluster.ts";
 import { cniFiles } from "./cni-config.ts";
 import { type CniFileChanges, cniFileChanges, removeCniFiles, writeCniFiles } from "./cni-files.ts";
@@ -64,9 +66,12 @@ class Keeper implements OverlayKeeper {
   #isolation: { readonly commands: string; readonly listing: string | undefined } | undefined;
   /** The table of the last good pass: a change found while it stays the same is a foreign one. */
   #settled: DesiredState | undefined;
+  readonly #list: () => string | undefined;
+  readonly #cniFiles = memoLast(cniFiles);
 
   constructor(options: OverlayOptions) {
     this.#options = options;
+    this.#list = tableReader(options.kernel, ISOLATION_TABLE);
   }
 
   reconcile(cluster: Cluster, self: string, removing = true): OverlayReport {
@@ -146,7 +151,7 @@ class Keeper implements OverlayKeeper {
     const wanted = desired.isolation.join("\n");
     if (wanted === "" && this.#isolation?.commands === "") return "absent";
     try {
-      const listing = this.#options.kernel.nftables.table("inet", ISOLATION_TABLE);
+      const listing = this.#list();
       if (listing === undefined) return "absent";
       return this.#isolation?.commands === wanted && this.#isolation.listing === listing ? "fits" : "differs";
     } catch {
@@ -157,7 +162,9 @@ class Keeper implements OverlayKeeper {
 
   #fileChanges(desired: DesiredState): CniFileChanges | undefined {
     const { files, cni } = this.#options;
-    return cni === undefined ? undefined : cniFileChanges(files, cni.dir, cniFiles(desired.networks, cni.dataDir));
+    return cni === undefined
+      ? undefined
+      : cniFileChanges(files, cni.dir, this.#cniFiles(desired.networks, cni.dataDir));
   }
 
   #carryOut(
@@ -193,7 +200,7 @@ class Keeper implements OverlayKeeper {
     if (plan.isolation.length === 0 && this.#isolation?.commands === commands) return;
     this.#isolation = {
       commands,
-      listing: commands === "" ? undefined : kernel.nftables.table("inet", ISOLATION_TABLE),
+      listing: commands === "" ? undefined : this.#list(),
     };
   }
 

@@ -38,6 +38,7 @@ function deafAmong(looks: readonly ContainerLook[], { facts, now }: Observed): D
   const byAddress = new Map(looks.flatMap((look) => look.addresses.map(({ ip }) => [ip, look] as const)));
   const found: DeafSeen[] = [];
   for (const { body, observedAt } of facts().tasks.values()) {
+    if (!body.addresses.some(({ address }) => byAddress.has(address))) continue;
     if (body.state !== "running" || now() - observedAt < BEGINS_MS) continue;
     for (const wanted of backendsOf(body)) {
       const look = byAddress.get(wanted.address);

@@ -10,8 +10,10 @@ import type {
   VipsSeen,
 } from "../../diagnosis/observations.ts";
 import type { DnsReport } from "../../dns/report.ts";
+import type { Snapshot } from "../../facts/view.ts";
 import type { VipRow } from "../../l4lb/row.ts";
 import type { PoolReport } from "../../l7lb/report.ts";
+import { memoLast } from "../../lib/memo.ts";
 
 /** A running agent without what is found of it. */
 export type Observed = Omit<ApiState, "findings" | "paths">;
@@ -25,7 +27,7 @@ const IDLE_TOLD = 20;
  *  is a default route. */
 export function observe(state: Observed, problem: string | undefined, hasOutside = true): Observations {
   const dns = state.dns()?.report();
-  const told = [...troublesOfOthers(state)];
+  const told = troublesOfOthers(state.facts().nodes, state.self.id);
   const tls = state.tls();
   return {
     overlay: overlaySeen(state),
@@ -139,9 +141,9 @@ function* idleIn(rows: Iterable<VipRow>): Generator<IdleSeen> {
   }
 }
 
-function* troublesOfOthers({ facts, self }: Observed): Generator<ToldSeen> {
-  for (const [node, { fact }] of facts().nodes) {
-    if (node === self.id) continue;
-    for (const trouble of fact.body.troubles ?? []) yield { node, name: fact.body.name, ...trouble };
-  }
-}
+const troublesOfOthers = memoLast((nodes: Snapshot["nodes"], self: string): readonly ToldSeen[] =>
+  [...nodes].flatMap(([node, { fact }]) => {
+    const { name, troubles = [] } = fact.body;
+    return node === self ? [] : troubles.map((trouble) => ({ node, name, ...trouble }));
+  }),
+);

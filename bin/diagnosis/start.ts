@@ -3,7 +3,9 @@ import type { ClusterSource } from "../../cluster/source.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { Journal } from "../../diagnosis/journal.ts";
 import type { DetourSeen, HolderSeen, MissingSeen, Observations, PathSeen } from "../../diagnosis/observations.ts";
+import type { Peer } from "../../diagnosis/paths/prober.ts";
 import type { NodeTrouble } from "../../facts/fact.ts";
+import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
@@ -13,6 +15,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import type { Log } from "../../lib/log.ts";
+import { memoLast } from "../../lib/memo.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { troublesOfContainers } from "./container-troubles.ts";
 import { detoursIn } from "./detours.ts";
@@ -21,7 +24,7 @@ import { descriptors, folderTroubles, uplink } from "./host.ts";
 import { NarrowPaths } from "./narrow-paths.ts";
 import { isThere, type Observed, observe } from "./observe.ts";
 import { holderOf } from "./port-holder.ts";
-import { Connections, judged, Probes, type Target } from "./tunnel-probes.ts";
+import { Connections, judged, Probes } from "./tunnel-probes.ts";
 
 /** Time between two looks at kernel and host, milliseconds. */
 const LOOK_MS = 2000;
@@ -55,6 +58,7 @@ export class RunningDiagnosis {
   readonly #toHosts: Connections;
   readonly #rules: ForeignRules;
   readonly #narrow = new NarrowPaths();
+  readonly #tunnelEnds = memoLast(tunnelEnds);
   readonly #problems = new Set<string>();
   #holders = new Map<string, HolderSeen | undefined>();
   #seen: Observations = {};
@@ -115,7 +119,9 @@ export class RunningDiagnosis {
 
   #observations(state: Observed): Observations {
     const { source } = this.#parts;
-    const paths = this.paths();
+    // Nothing would be found in a report on a thousand good paths.
+    const isCalm = this.#tunnel.isCalm && this.#narrow.most.size === 0;
+    const paths = judged(isCalm ? [] : this.#tunnel.report(), this.#throughTunnel);
     this.#narrow.follow(paths);
     const known = observe(state, source.problem(), this.#hasOutside);
     const waiting = known.dns?.waiting.map(({ address }) => {
@@ -148,7 +154,7 @@ export class RunningDiagnosis {
       this.#attempt("tunnel", () => this.#followTunnel(cluster, state));
       this.#attempt("routes", () => {
         const look = { turn: this.#looks, astrayBefore: new Set(this.#detours.keys()) };
-        const detours = detoursIn(kernel, cluster, source.self.id, nameIn(state), look);
+        const detours = detoursIn(kernel, cluster, source.self.id, nameIn(state.facts()), look);
         this.#see({ detours: this.#lasting(detours) });
       });
       this.#attempt("firewall", () => {
@@ -200,16 +206,10 @@ export class RunningDiagnosis {
 
   #followTunnel(cluster: Cluster, state: Observed): void {
     const { kernel, source } = this.#parts;
-    const own = cluster.nodes.find(({ name }) => name === source.self.id);
+    const members = state.gossip() === undefined ? undefined : state.members();
+    const { own, peers } = this.#tunnelEnds(cluster, source.self.id, state.facts().nodes, members);
     const link = kernel.link(`vtep${cluster.vni}`);
-    if (own === undefined || link === undefined) return;
-    const isHeard = new Set([...state.members()].flatMap(({ id, status }) => (status === "alive" ? id : [])));
-    const nameOf = nameIn(state);
-    const targets = cluster.nodes.flatMap(({ name, vtep }): Target[] => {
-      if (name === source.self.id || (state.gossip() !== undefined && !isHeard.has(name))) return [];
-      return [{ node: name, name: nameOf(name), ip: vtep.ip.ip }];
-    });
-    this.#tunnel.follow(own.vtep.ip.ip, link.mtu, targets);
+    if (own !== undefined && link !== undefined) this.#tunnel.follow(own, link.mtu, peers);
   }
 
   /** Pings the hosts of nodes that gossip has lost, to tell a dead host from a dead agent and from a firewall. */
@@ -220,9 +220,9 @@ export class RunningDiagnosis {
       this.#underlay.stop();
       return;
     }
-    const nameOf = nameIn(state);
-    const targets = sought.flatMap(({ id, ip }): Target[] =>
-      ip?.family === 4 ? [{ node: id, name: nameOf(id), ip }] : [],
+    const nameOf = nameIn(state.facts());
+    const targets = sought.flatMap(({ id, ip }): Peer[] =>
+      ip?.family === 4 ? [{ node: id, name: nameOf(id), endpoint: ip }] : [],
     );
     this.#underlay.follow(own, PING_BYTES, targets);
   }
@@ -230,7 +230,7 @@ export class RunningDiagnosis {
   #missing(state: Observed): MissingSeen[] {
     const { gossip_port: gossipPort } = this.#parts.config;
     const pinged = new Map(this.#underlay.report().map((path) => [path.node, path]));
-    const nameOf = nameIn(state);
+    const nameOf = nameIn(state.facts());
     return missingMembers(state).map(({ id, ip, since }) => {
       const address = ip === undefined ? "" : formatIp(ip);
       const path = pinged.get(id);
@@ -264,16 +264,33 @@ interface MissingMember extends Pick<MemberState, "id" | "since"> {
   readonly ip: Ip | undefined;
 }
 
-function missingMembers({ members, self, isSettled }: Observed): MissingMember[] {
-  if (!isSettled()) return [];
-  return [...members()].flatMap(({ id, status, since, address }) => {
-    if (id === self.id || !isThere(status) || status === "alive") return [];
-    return [{ id, since, ip: tryParseIp(parseEndpoint(address).host) }];
-  });
+function missingMembers({ members, self, isSettled }: Observed): readonly MissingMember[] {
+  return isSettled() ? missingAmong(members(), self.id) : [];
 }
 
-function nameIn({ facts }: Observed): (node: string) => string {
-  const { nodes } = facts();
+const missingAmong = memoLast((members: Iterable<MemberState>, self: string) =>
+  [...members].flatMap(({ id, status, since, address }) => {
+    if (id === self || !isThere(status) || status === "alive") return [];
+    return [{ id, since, ip: tryParseIp(parseEndpoint(address).host) }];
+  }),
+);
+
+/** Of this node, and of the others that gossip hears: all of them in a static cluster, which has no `members`. */
+function tunnelEnds(
+  cluster: Cluster,
+  self: string,
+  nodes: Snapshot["nodes"],
+  members: Iterable<MemberState> | undefined,
+) {
+  const heard = members && new Set([...members].flatMap(({ id, status }) => (status === "alive" ? id : [])));
+  const nameOf = nameIn({ nodes });
+  const peers = cluster.nodes
+    .filter(({ name }) => name !== self && heard?.has(name) !== false)
+    .map(({ name, vtep }): Peer => ({ node: name, name: nameOf(name), endpoint: vtep.ip.ip }));
+  return { own: cluster.nodes.find(({ name }) => name === self)?.vtep.ip.ip, peers };
+}
+
+function nameIn({ nodes }: Pick<Snapshot, "nodes">): (node: string) => string {
   return (node) => nodes.get(node)?.fact.body.name ?? node;
 }
 

@@ -1,5 +1,5 @@
 import type { PathSeen } from "../../diagnosis/observations.ts";
-import { PathProber } from "../../diagnosis/paths/prober.ts";
+import { PathProber, type Peer } from "../../diagnosis/paths/prober.ts";
 import { EchoSocket } from "../../kernel/echo.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { isNoRoute, probe } from "../../l4lb/probe.ts";
@@ -10,12 +10,6 @@ import { systemClock } from "../../lib/clock.ts";
 const CONNECT_MS = 1000;
 /** What a connection has shown holds for so long, milliseconds. */
 const SHOWN_MS = 10_000;
-
-export interface Target {
-  readonly node: string;
-  readonly name: string;
-  readonly ip: Ip;
-}
 
 /** Probes from one address of this node to others, while there are any. */
 export class Probes {
@@ -29,7 +23,7 @@ export class Probes {
   }
 
   /** `full`: bytes of the longest packet that should pass. Throws a NetError while this node hasn't the address. */
-  follow(from: Ip, full: number, targets: readonly Target[]): void {
+  follow(from: Ip, full: number, peers: readonly Peer[]): void {
     const place = `${formatIp(from)} ${full}`;
     if (place !== this.#place) {
       this.stop();
@@ -38,7 +32,11 @@ export class Probes {
       this.#prober = new PathProber({ port, clock: systemClock, random: Math.random, full });
       this.#place = place;
     }
-    this.#prober?.setPeers(targets.map(({ node, name, ip }) => ({ node, name, endpoint: ip })));
+    this.#prober?.setPeers(peers);
+  }
+
+  get isCalm(): boolean {
+    return this.#prober?.isCalm ?? true;
   }
 
   report(): readonly PathSeen[] {

@@ -18,6 +18,8 @@ const USUAL_SIZES = [
 const LEAST_SIZE = 576;
 /** Times that the sizes are tried, while not even the least comes back. */
 const SEARCHES = 3;
+/** Clocks may differ by so much: beyond it, what nodes date can't be compared. */
+export const CLOCK_MS = 30_000;
 
 interface Outstanding {
   readonly at: number;
@@ -64,6 +66,13 @@ export class Path {
   /** True when nothing is to be done for it until its next turn. */
   get isIdle(): boolean {
     return this.#out.size === 0 && !this.isDoubtful && !this.wantsFull;
+  }
+
+  /** True when nothing was lost of late, and the peer's clock agrees with ours. */
+  get isCalm(): boolean {
+    return (
+      !this.#small.includes(false) && this.#fullPassed !== false && Math.abs(this.#heard?.clockMs ?? 0) <= CLOCK_MS
+    );
   }
 
   /** Sizes to be tried together, now that full packets are known not to pass; each time they are asked for is one

@@ -1,5 +1,5 @@
 import type { Echo } from "../../kernel/echo.ts";
-import { equalIp, formatIp, type Ip } from "../../lib/address.ts";
+import { formatIp, type Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
 import type { PathSeen } from "../observations.ts";
@@ -73,6 +73,7 @@ export class PathProber {
   readonly #session: number;
   readonly #stop: () => void;
   readonly #wall: FineClock;
+  #peers: readonly Peer[] = [];
   #all: readonly Probed[] = [];
   #byEndpoint = new Map<string, Probed>();
   /** The few that a turn has to look at. */
@@ -89,11 +90,8 @@ export class PathProber {
   /** Probes these from now on, and forgets others. */
   setPeers(peers: readonly Peer[]): void {
     const { full } = this.#options;
-    const isSame = (peer: Peer, index: number) => {
-      const known = this.#all[index]?.peer;
-      return known?.node === peer.node && known.name === peer.name && equalIp(known.endpoint, peer.endpoint);
-    };
-    if (peers.length === this.#all.length && peers.every(isSame)) return;
+    if (peers === this.#peers) return;
+    this.#peers = peers;
     this.#all = peers.map((peer) => {
       const endpoint = formatIp(peer.endpoint);
       const known = this.#byEndpoint.get(endpoint);
@@ -101,6 +99,11 @@ export class PathProber {
     });
     this.#byEndpoint = new Map(this.#all.map((each) => [each.endpoint, each]));
     this.#busy = new Set(this.#all.filter(({ path }) => !path.isIdle));
+  }
+
+  /** True when no path has anything to complain of. */
+  get isCalm(): boolean {
+    return this.#all.every(({ path }) => path.isCalm);
   }
 
   report(): PathSeen[] {

@@ -1,5 +1,6 @@
 import { age } from "../../lib/age.ts";
 import type { DetourSeen, DropperSeen, MissingSeen, PathSeen } from "../observations.ts";
+import { CLOCK_MS } from "../paths/path.ts";
 import type { Found, Row } from "../row.ts";
 
 /** Share of probes that may be lost before anybody notices; more than the second makes transfers crawl. */
@@ -7,8 +8,6 @@ const LOSS = { degraded: 0.05, failing: 0.1 } as const;
 const JUDGED_BY = 20;
 /** A probe of the other side that came so lately shows that its direction works. */
 const HEARD_MS = 15_000;
-/** Clocks may differ by so much: beyond it, what nodes date can't be compared. */
-const CLOCK_MS = 30_000;
 
 /** The ways between this node and the others. */
 export const PATH_ROWS: readonly Row[] = [

@@ -79,7 +79,7 @@ export class Records {
   /** The order before rotation: by type; addresses by their octets, services by priority, weight, port and target, the
    *  rest by their names. 0 for equal content, whatever the TTL. */
   compare(a: number, b: number): number {
-    const byType = this.#typeOf(a) - this.#typeOf(b);
+    const byType = this.typeOf(a) - this.typeOf(b);
     if (byType !== 0) return byType;
     const { numbers, names } = this.#layoutOf(a);
     for (let index = 0; index < numbers + names; index++) {
@@ -140,12 +140,12 @@ export class Records {
     return this.#tree.nameOf(this.#word(record, index));
   }
 
-  #typeOf(record: number): number {
+  typeOf(record: number): number {
     return this.#arena.get(record + FIELD.counted) % ONE_HOLDER;
   }
 
   #layoutOf(record: number): Layout {
-    const layout = LAYOUTS.get(this.#typeOf(record));
+    const layout = LAYOUTS.get(this.typeOf(record));
     if (layout === undefined) throw new Error(`there is no record at ${record}`);
     return layout;
   }

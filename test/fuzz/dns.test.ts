@@ -31,7 +31,7 @@ describe("the DNS server, given garbage,", () => {
   zones.put("fixed", recordsOf({ kind: "fixed" }));
   zones.put("task", recordsOf({ kind: "task", task: taskWith() }));
   const table = new SharedTable(1 << 20);
-  for (const name of zones.settle()) table.put(name, zones.get(name));
+  for (const name of zones.settle()) table.put(name, zones.outline(name));
   const responder = new Responder(table.memory, false);
   const authority = { zones, aliases: aliases(), recursion: false };
 

@@ -125,7 +125,7 @@ export function attemptCases(current: () => Fixture): void {
     for (const change of [
       address("add", "br0", "10.1.0.1/24"),
       address("add", "br0", "fd00::1/64", { noDad: true }),
-      neighbor("add", "br0", "10.1.0.2", "02:00:00:00:00:05"),
+      neighbor("add", "vx0", "10.1.0.2", "02:00:00:00:00:05"),
       fdb("add", "vx0", "02:00:00:00:00:05", "192.0.2.1"),
       route("add", "10.9.0.0/24", { dev: "br0", table: 42 }),
       route("add", "fd09::/64", { dev: "br0", table: 42 }),
@@ -136,6 +136,14 @@ export function attemptCases(current: () => Fixture): void {
       kernel.apply([change]);
       expect(kernel.changed(), describeOperation(change)).to.equal(true);
     }
+  });
+
+  it("a neighbour on a link that is no tunnel is no change", () => {
+    const { kernel } = current();
+    kernel.apply([bridge("br0")]);
+    kernel.changed();
+    kernel.apply([neighbor("add", "br0", "10.1.0.2", "02:00:00:00:00:05")]);
+    expect(kernel.changed()).to.equal(false);
   });
 
   it("a refusal is no change", () => {

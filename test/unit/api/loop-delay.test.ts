@@ -7,9 +7,9 @@ describe("the delay of the event loop", () => {
     const clock = fakeClock();
     const delays = loopDelays();
     const stop = watchLoop(clock, delays);
-    await clock.advance(100);
+    await clock.advance(625);
     expect([delays.sum, delays.cumulative.at(-1)]).to.deep.equal([0, 5]);
-    clock.spend(320);
+    clock.spend(425);
     await clock.advance(0);
     expect(delays.sum).to.equal(0.3);
     stop();

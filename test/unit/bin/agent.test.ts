@@ -62,9 +62,9 @@ describe("the agent", () => {
     return found;
   }
 
-  /** A neighbour of the underlay that goes and comes, ten times a second. */
-  async function churn(seconds: number): Promise<void> {
-    const neighbor = { dev: "eth0", ip: parseIp("10.0.0.9"), mac: "52:54:00:00:00:09", permanent: false };
+  /** A neighbour that goes and comes, ten times a second. */
+  async function churn(seconds: number, dev = "vtep1024"): Promise<void> {
+    const neighbor = { dev, ip: parseIp("10.0.0.9"), mac: "52:54:00:00:00:09", permanent: false };
     for (let tick = 0; tick < seconds * 10; tick++) {
       const here = tick % 2 === 0;
       kernel.apply([here ? { do: "neighbor.replace", neighbor } : { do: "neighbor.delete", neighbor }]);
@@ -81,6 +81,13 @@ describe("the agent", () => {
     const before = status().counts.passes;
     await churn(60);
     expect(status().counts.passes - before).to.be.within(10, 31);
+  });
+
+  it("makes only its regular passes for neighbours that aren't on the tunnel", async () => {
+    await clock.advance(5000);
+    const before = status().counts.passes;
+    await churn(60, "eth0");
+    expect(status().counts.passes - before).to.equal(2);
   });
 
   it("repairs a foreign deletion within 5 s, also while neighbours come and go", async () => {

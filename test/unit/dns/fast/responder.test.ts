@@ -17,7 +17,7 @@ class Both {
 
   put(origin: string, records: readonly DnsRecord[]): void {
     this.zones.put(origin, records);
-    for (const name of this.zones.settle()) this.table.put(name, this.zones.get(name));
+    for (const name of this.zones.settle()) this.table.put(name, this.zones.outline(name));
   }
 
   /** What is given when there were too many large answers. */

@@ -10,7 +10,7 @@ const nameOf = (index: number): string => `app-${index}.zk`;
 function put(zones: Zones, table: SharedTable, index: number, address: string | undefined): void {
   const records = address === undefined ? [] : [{ name: nameOf(index), ttl: 5, data: { type: "A", address } as const }];
   zones.put(`${index}`, records);
-  for (const name of zones.settle()) table.put(name, zones.get(name));
+  for (const name of zones.settle()) table.put(name, zones.outline(name));
 }
 
 /** The address that a worker answers, as four numbers; undefined when it leaves the question to the main thread. */
