@@ -1,6 +1,7 @@
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
+import { withTimeLimit } from "../lib/time-limit.ts";
 import { type Access, checkChange, type Owner, type Peer } from "./access.ts";
 import { readJson } from "./body.ts";
 import { Bucket } from "./bucket.ts";
@@ -70,12 +71,12 @@ export function application({ routes, traffic, access, clock, log }: Application
     if (route.method === "POST") checkChange(request, peer, { ...access, ownerOf: noted }, tried);
     const reading = route.method === "POST" ? readJson(request, tried) : undefined;
     const acceptsGzip = /\bgzip\b/.test(request.headers.get("accept-encoding") ?? "");
-    const body = await (reading && within(BODY_MS, reading, clock, () => slowAsker(tried)));
-    return within(
+    const body = await (reading && withTimeLimit(BODY_MS, reading, clock, () => Promise.reject(slowAsker(tried))));
+    return withTimeLimit(
       ANSWER_MS,
       Promise.resolve(route.answer({ name: nameIn(exchange.path, route), query, body, acceptsGzip })),
       clock,
-      () => slowAnswer(tried),
+      () => Promise.reject(slowAnswer(tried)),
     );
   }
 
@@ -137,13 +138,6 @@ function routeOf(routes: readonly Route[], { request, path, tried }: Exchange): 
   const allow = here.flatMap((each) => (each.method === "GET" ? ["GET", "HEAD"] : [each.method])).join(", ");
   const refused = { tried, said: `the method must be ${allow}`, remedy: "GET / lists paths with their methods" };
   throw new HttpError(405, "unsupported", refused, { Allow: allow });
-}
-
-/** What `work` gives, unless it takes longer than `limitMs`. */
-function within<T>(limitMs: number, work: Promise<T>, clock: Clock, tooLate: () => NetError): Promise<T> {
-  const { promise, reject } = Promise.withResolvers<T>();
-  const cancel = clock.schedule(limitMs, () => reject(tooLate()));
-  return Promise.race([work, promise]).finally(cancel);
 }
 
 function slowAsker(tried: string): NetError {

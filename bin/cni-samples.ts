@@ -1,5 +1,5 @@
 import { formatPrefix, type Prefix } from "../lib/address.ts";
-import { listHead } from "../overlay/cni-config.ts";
+import { CAPABILITIES, listHead } from "../overlay/cni-config.ts";
 import { bridgeOf } from "./cni-subnet.ts";
 
 /** Who reads a CNI configuration. */
@@ -30,8 +30,7 @@ export function sampleConfig(consumer: Consumer, name: string, subnets: readonly
   // Mesos hands over host ports by itself, reads a single plugin, and parses only the result of configurations without
   // a version.
   if (consumer === "mesos") return { path: `<network_cni_config_dir>/${name}.conf`, text: pretty({ name, ...plugin }) };
-  const capabilities = { portMappings: true, ips: true, mac: true, bandwidth: true };
-  const list = { ...listHead(name), plugins: [{ ...plugin, capabilities }] };
+  const list = { ...listHead(name), plugins: [{ ...plugin, capabilities: CAPABILITIES }] };
   return { path: `/etc/cni/net.d/${consumer === "podman" ? "87" : "10"}-${name}.conflist`, text: pretty(list) };
 }
 

@@ -59,13 +59,8 @@ export function builtInRelay(): Uint8Array | undefined {
  *  relay the executable has the names itself. A file that has such a name is saved beside it and comes back with
  *  {@link uninstallPlugins}. Each name changes in one step, so that a runtime that calls it meanwhile gets the old or
  *  the new plugin. Installing again replaces our own files and leaves what was saved. */
-export function installPlugins(
-  files: Files,
-  executable: string,
-  dir: string,
-  names: readonly string[],
-  relay = builtInRelay(),
-): InstallStep[] {
+export function installPlugins(files: Files, executable: string, dir: string, names: readonly string[]): InstallStep[] {
+  const relay = builtInRelay();
   mkdirSync(dir, { recursive: true });
   removeUnfinished(dir);
   const body = join(dir, `.dcos-net.${process.pid}.tmp`);

@@ -27,6 +27,9 @@ export function listHead(name: string) {
 /** Where our mark is in a file: `"dcosNet": {"managed": true}`. */
 export const MARK = { dcosNet: { managed: true } } as const;
 
+/** What runtimes may ask of our plugin in a list. */
+export const CAPABILITIES = { portMappings: true, ips: true, mac: true, bandwidth: true } as const;
+
 /**
  * CNI configuration of these networks: file name → text. Two files for each network: `<name>.conf` is what Mesos
  * reads, one plugin and no `cniVersion`, so that results have the only shape that Mesos parses (0.2.0); the list
@@ -42,11 +45,15 @@ export function cniFiles(networks: readonly LocalNetwork[], dataDir: string | un
     // Mesos looks for the IPAM plugin before it takes the file, and ours is there wherever `dcos` is.
     const own = { ...plugin, ipam: { ...plugin.ipam, type: "dcos-ipam" } };
     files.set(`${network.name}.conf`, json({ name: network.name, ...own, ...MARK }));
-    const capabilities = { portMappings: true, ips: true, mac: true, bandwidth: true };
     // Several runtimes share it, and each would take the others' containers for garbage.
     files.set(
       listFile(network.name),
-      json({ ...listHead(network.name), disableGC: true, plugins: [{ ...plugin, capabilities }], ...MARK }),
+      json({
+        ...listHead(network.name),
+        disableGC: true,
+        plugins: [{ ...plugin, capabilities: CAPABILITIES }],
+        ...MARK,
+      }),
     );
   }
   return files;

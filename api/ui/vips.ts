@@ -1,3 +1,4 @@
+import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { BackendCounters } from "../../l4lb/dataplane.ts";
 import type { VipReport } from "../../l4lb/report.ts";
 import { backendsOf, type Member, type VipBackend, type VipRow } from "../../l4lb/row.ts";
@@ -80,9 +81,8 @@ export function vipView(state: ApiState, query: URLSearchParams): VipView {
   const { vip = "", protocol = "tcp" } = readQuery(query, ["vip", "protocol"]);
   const vips = currentVips(state.vips());
   const group = listVips(vips).find((each) => each.name === vip && each.protocol === protocol);
-  const colon = vip.lastIndexOf(":");
-  const name = vip.slice(0, colon).replace(/^\[(.*)\]$/, "$1");
-  const question = new URLSearchParams({ name, port: vip.slice(colon + 1), protocol });
+  const { host: name, port } = parseEndpoint(vip);
+  const question = new URLSearchParams({ name, port: String(port), protocol });
   const { hops } = vipTraceBody(state, question);
   const service = group?.rows[0]?.service;
   const carried = carriedOf(vips);

@@ -7,7 +7,7 @@ import { Zones } from "../../dns/zones.ts";
 import { processOf } from "../../host/process.ts";
 import { findStandby, standbyPath } from "../../host/standby.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { within } from "../../lib/within.ts";
+import { waitAtMost } from "../../lib/time-limit.ts";
 import type { App } from "../app.ts";
 import { readHandover } from "../dns/handover.ts";
 import { daemonLog, endSignal } from "./daemon.ts";
@@ -53,7 +53,7 @@ async function linger(app: App, runDir: string): Promise<void> {
   const path = standbyPath(runDir);
   const ended = endSignal();
   app.files.replace(path, `${JSON.stringify(processOf(process.pid))}\n`, 0o644);
-  await within(LINGER_MS, ended);
+  await waitAtMost(LINGER_MS, ended);
   // It may be the next standby's by now.
   if (findStandby(app.files, runDir)?.pid === process.pid) app.files.remove(path);
   await server.stop();

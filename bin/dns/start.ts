@@ -12,7 +12,7 @@ import { formatPrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import { within } from "../../lib/within.ts";
+import { waitAtMost } from "../../lib/time-limit.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { agentMesosDns } from "./agent-mesos-dns.ts";
 import { startStandby } from "./handover.ts";
@@ -84,7 +84,7 @@ export class RunningDns {
     const { files, config } = this.#parts;
     const hasStandby = findStandby(files, config.run_dir) !== undefined;
     const all = Promise.all([named, this.#mesosNamed.promise]);
-    if (hasStandby) await within(NAMED_MS, Promise.race([all, this.#ending.promise]));
+    if (hasStandby) await waitAtMost(NAMED_MS, Promise.race([all, this.#ending.promise]));
     if (this.#hasEnded) return;
     this.dns.listen();
     if (!hasStandby) return;

@@ -1,7 +1,7 @@
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { ECHO } from "../../gossip/transport.ts";
 import { equalBytes } from "../../lib/bytes.ts";
-import { within } from "../../lib/within.ts";
+import { waitAtMost } from "../../lib/time-limit.ts";
 
 const NONCE_BYTES = 8;
 /** Any may be lost. */
@@ -32,7 +32,7 @@ export async function datagramsPass(endpoint: string, ownPort: number): Promise<
   try {
     for (let tries = 0; tries < TRIES && !isAnswered; tries++) {
       socket.send(Buffer.concat([ECHO.asked, nonce]), port, host);
-      await within(GAP_MS, promise);
+      await waitAtMost(GAP_MS, promise);
     }
     return isAnswered;
   } finally {

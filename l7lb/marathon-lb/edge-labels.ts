@@ -1,6 +1,4 @@
-import type { LabelProblem } from "./port.ts";
-
-type Labels = Readonly<Record<string, string>>;
+import type { LabelProblem, Labels } from "./port.ts";
 
 /** Labels of Edge-LB's auto pools below `edgelb.<group>.`, and the labels of marathon-lb that say the same. */
 const SAME: Readonly<Record<string, string>> = {

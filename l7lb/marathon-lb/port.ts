@@ -46,7 +46,7 @@ export interface LabelProblem {
   readonly closes: boolean;
 }
 
-type Labels = Readonly<Record<string, string>>;
+export type Labels = Readonly<Record<string, string>>;
 
 /** Stands for the value of a label that the facts of a task have no room for. */
 export const UNREADABLE = "\0";

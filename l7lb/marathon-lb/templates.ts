@@ -1,9 +1,7 @@
 import { type Directive, trusted } from "../directive.ts";
 import type { Backend } from "../pool.ts";
-import type { LabelProblem } from "./port.ts";
+import type { LabelProblem, Labels } from "./port.ts";
 import { BadValue, shown } from "./values.ts";
-
-type Labels = Readonly<Record<string, string>>;
 
 /** Labels that replace parts of marathon-lb's own configuration by text. */
 const TEMPLATE = new RegExp(

@@ -29,7 +29,7 @@ function benchmark(name: string, engine: DockerEngine, missing: () => string | u
     run: async (runs) => {
       const node = await DockerNode.start({ engine });
       try {
-        await node.until("the networks are there", async () => (await node.docker("network", "ls")).includes("closed"));
+        await node.until("the networks are there", async () => (await node.networks()).includes("closed"));
         await node.docker("network", "create", "plain");
         await node.docker("network", "create", "--ipv6", "--subnet", "fd99::/64", "plain6");
         const started = await startTimes(node, runs);

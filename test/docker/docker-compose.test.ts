@@ -32,7 +32,7 @@ describeDocker("a Compose file with networks of our driver", ["docker-compose", 
 
   before(async () => {
     node = await DockerNode.start({ engine: DOCKER });
-    await node.until("the overlay is a network", async () => (await node.docker("network", "ls")).includes("closed"));
+    await node.until("the overlay is a network", async () => (await node.networks()).includes("closed"));
     await node.machine.write("/run/test/compose.yaml", JSON.stringify(PROJECT));
   });
   after(() => node?.stop());

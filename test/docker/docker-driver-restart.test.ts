@@ -19,15 +19,13 @@ describeDockers("Docker containers that outlive engine and agent", PROGRAMS, fun
   before(async () => {
     node = await DockerNode.start({ engine, liveRestore: true });
     await node.cni(1, "netns-near");
-    await node.until("the network is there", async () => (await networks()).includes("dcos"));
+    await node.until("the network is there", async () => (await node.networks()).includes("dcos"));
   });
   after(() => node.stop());
   afterEach(async () => {
     await node.clear();
     expect(await node.leftovers()).to.deep.equal([]);
   });
-
-  const networks = async () => lines(await node.docker("network", "ls", "--format", "{{.Name}}"));
 
   const RESTARTS: Readonly<Record<string, () => Promise<void>>> = {
     "the agent is killed and starts": async () => {
@@ -140,7 +138,7 @@ describeDockers("Docker containers that end with their engine", PROGRAMS, functi
   before(async () => {
     node = await DockerNode.start({ engine });
     await node.until("the network is there", async () => {
-      return lines(await node.docker("network", "ls", "--format", "{{.Name}}")).includes("dcos");
+      return (await node.networks()).includes("dcos");
     });
   });
   after(() => node.stop());

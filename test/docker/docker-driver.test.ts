@@ -17,7 +17,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function
 
   before(async () => {
     node = await DockerNode.start({ engine });
-    await node.until("the networks are there", async () => (await networks()).includes("closed"));
+    await node.until("the networks are there", async () => (await node.networks()).includes("closed"));
   });
   after(() => node.stop());
   afterEach(async () => {
@@ -25,16 +25,14 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function
     expect(await node.leftovers()).to.deep.equal([]);
   });
 
-  const networks = async () => lines(await node.docker("network", "ls", "--format", "{{.Name}}"));
-
   it("has a network for each overlay with the upper half of the node's subnet, and again when it is removed", async () => {
-    expect(await networks()).to.include.members(["dcos", "closed"]);
+    expect(await node.networks()).to.include.members(["dcos", "closed"]);
     const subnets = await node.docker("network", "inspect", "dcos", "--format", SUBNETS);
     expect(subnets.trim()).to.equal("9.0.0.128/25 fd01:b::8000:0:0/81");
     await node.docker("network", "create", "other");
     await node.docker("network", "rm", "dcos");
-    await node.until("the network is back", async () => (await networks()).includes("dcos"));
-    expect(await networks()).to.include("other");
+    await node.until("the network is back", async () => (await node.networks()).includes("dcos"));
+    expect(await node.networks()).to.include("other");
     await node.docker("network", "rm", "other");
   });
 
@@ -42,11 +40,11 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function
     const extra = { name: "extra", subnet: "10.65.0.0/16", prefix: 24 };
     const only6 = { name: "only6", subnet6: "fd06:b::/64", prefix6: 80 };
     await node.changeCluster({ ...CLUSTER, overlays: [...CLUSTER.overlays, extra, only6] });
-    await node.until("the new network is there", async () => (await networks()).includes("extra"));
+    await node.until("the new network is there", async () => (await node.networks()).includes("extra"));
     if (engine.release < 28) {
       await node.until("the agent says what is missing", async () => (await node.logs()).includes("only6 has no IPv4"));
     } else {
-      await node.until("IPv6 suffices", async () => (await networks()).includes("only6"));
+      await node.until("IPv6 suffices", async () => (await node.networks()).includes("only6"));
       await node.run("six", "--network", "only6");
       await node.until("the other node is reached", () => node.pings("six", "fd06:b::1:0:0:1"));
       await node.docker("rm", "--force", "six");
@@ -59,10 +57,10 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function
       return (await node.machine.run(["ip", "link", "show", "m-extra"])).code !== 0;
     });
     await node.until("the agent says why the network stays", async () => (await node.logs()).includes("extra stays"));
-    expect(await networks()).to.include("extra");
+    expect(await node.networks()).to.include("extra");
     await node.docker("rm", "--force", "web");
-    await node.until("the network is gone", async () => !(await networks()).includes("extra"));
-    expect(await networks(), "what the agent did not make").to.include("by-hand");
+    await node.until("the network is gone", async () => !(await node.networks()).includes("extra"));
+    expect(await node.networks(), "what the agent did not make").to.include("by-hand");
     await node.docker("rm", "--force", "other");
     await node.docker("network", "rm", "by-hand");
     expect((await node.machine.run(["ip", "link", "show", "d-extra"])).code, "the bridge").not.to.equal(0);
@@ -180,7 +178,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function
     expect(await node.refusal("network", "create", "--driver", "dcos", "--subnet", "9.0.7.0/25", "x")).to.include(
       "--ipam-driver dcos",
     );
-    expect(await networks()).not.to.include("x");
+    expect(await node.networks()).not.to.include("x");
   });
 
   it("makes a network of this host where Docker chooses the addresses, as Compose asks for it", async () => {

@@ -1,15 +1,12 @@
 import { expect } from "chai";
 import { homeNetnsOf, inhabitedNetns, netnsIdentity, processesIn } from "../../host/process.ts";
 import { inNetns, openNetns } from "../../kernel/netns.ts";
+import { needsRoot } from "../support/needs-root.ts";
 
 describe("the processes of a network namespace", function () {
   this.timeout(60_000);
 
-  before(function () {
-    if (process.getuid?.() === 0) return;
-    console.log("      skipped: entering a namespace needs root");
-    this.skip();
-  });
+  before(needsRoot);
 
   it("are those that live in it, and none that only looks in", async () => {
     const resident = Bun.spawn(["unshare", "--net", "sh", "-c", "echo in; exec sleep 1h"]);

@@ -148,6 +148,10 @@ export class DockerNode {
     return (await this.machine.must(this.#argv(argv), { timeoutMs: 120_000 })).trim();
   }
 
+  async networks(): Promise<string[]> {
+    return lines(await this.docker("network", "ls", "--format", "{{.Name}}"));
+  }
+
   /** What the command line client says when it fails. */
   async refusal(...argv: readonly string[]): Promise<string> {
     const { code, stderr } = await this.machine.run(this.#argv(argv), { timeoutMs: 120_000 });

@@ -80,7 +80,7 @@ describe("readPort", () => {
   });
 });
 
-describe("unreadLabels", () => {
+describe("unreadTemplates", () => {
   it("names labels that are text for a configuration", () => {
     const labels = { HAPROXY_0_BACKEND_HEAD: "x", HAPROXY_HTTP_FRONTEND_ACL: "x", HAPROXY_0_VHOST: "x" };
     // Marathon takes any name.

@@ -1,0 +1,19 @@
+import { type Clock, systemClock } from "./clock.ts";
+
+/** What `work` gives, or after `limitMs` what `tooLate` gives. Leaves no timer behind, which would keep the process
+ *  alive. */
+export function withTimeLimit<T>(
+  limitMs: number,
+  work: Promise<T>,
+  clock: Clock,
+  tooLate: () => Promise<T>,
+): Promise<T> {
+  const { promise, resolve } = Promise.withResolvers<T>();
+  const cancel = clock.schedule(limitMs, () => resolve(tooLate()));
+  return Promise.race([work, promise]).finally(cancel);
+}
+
+/** Waits for `work`, but no longer than `limitMs`. */
+export async function waitAtMost(limitMs: number, work: Promise<unknown>): Promise<void> {
+  await withTimeLimit(limitMs, work, systemClock, () => Promise.resolve());
+}
