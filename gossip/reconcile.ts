@@ -47,6 +47,8 @@ const DATAGRAM_WANTS = 64;
 const PATIENCE_MS = 300;
 /** Time after which an unanswered request is given up, milliseconds. */
 const FORLORN_MS = 60_000;
+/** With more owners than this missing, a node asks one peer alone, until that is silent for so many milliseconds. */
+const BACKLOG = { owners: 128, patienceMs: 2000 } as const;
 /** Bytes of a datagram kept for its head. */
 const HEAD = 350;
 
@@ -58,6 +60,8 @@ export class Reconciler {
   /** What is known to exist elsewhere and lacks here, with the time when it was last asked for. */
   readonly #wanted = new Map<string, PendingRequest>();
   #startedAt = Number.NEGATIVE_INFINITY;
+  /** Who was last asked by stream and still owes the answer. */
+  #source: { readonly peer: string; readonly askedAt: number } | undefined;
 
   constructor(options: ReconcilerOptions) {
     this.#options = options;
@@ -66,7 +70,7 @@ export class Reconciler {
   /** Starts a comparison when the peer's root differs. */
   compare(peer: string, root: Root): void {
     const { now, send, settings, summary } = this.#options;
-    if (summary.isEqual(root) || now() - this.#startedAt < settings.reconcileGapMs) return;
+    if (summary.isEqual(root) || now() - this.#startedAt < settings.reconcileGapMs || this.#isCatchingUp()) return;
     this.#startedAt = now();
     send("datagram", peer, { type: "buckets", hashes: summary.buckets.slice() });
   }
@@ -80,7 +84,7 @@ export class Reconciler {
   onBuckets(via: Via, peer: string, hashes: Uint32Array): void {
     const { names, summary } = this.#options;
     const differing = summary.differing(hashes);
-    if (differing.length === 0) return;
+    if (differing.length === 0 || this.#isCatchingUp()) return;
     const count = differing.reduce((sum, bucket) => sum + names.inBucket(bucket).length, 0);
     this.#sendBuckets(count > DATAGRAM_NAMES ? "stream" : via, peer, differing);
   }
@@ -140,8 +144,10 @@ export class Reconciler {
 
   /** Goes on asking where an answer ended because it was full, and for what did not fit into the last request. */
   onEnd(via: Via, peer: string, more: boolean): void {
+    if (this.#source?.peer === peer) this.#source = undefined;
     const rest: Position[] = [];
     for (const [owner, { theirs, askedAt }] of this.#wanted) {
+      if (rest.length === MAX_WANTS) break;
       const lack = this.#lack(theirs);
       if (lack === undefined) this.#wanted.delete(owner);
       else if (more || askedAt === Number.NEGATIVE_INFINITY) rest.push(lack.mine);
@@ -155,6 +161,12 @@ export class Reconciler {
     for (const [owner, { theirs, askedAt }] of this.#wanted) {
       if (this.#lack(theirs) === undefined || now() - askedAt > FORLORN_MS) this.#wanted.delete(owner);
     }
+  }
+
+  /** Every other peer differs from this node meanwhile, and would send the same digests and facts again. */
+  #isCatchingUp(): boolean {
+    if (this.#source === undefined || this.#wanted.size <= BACKLOG.owners) return false;
+    return this.#options.now() - this.#source.askedAt < BACKLOG.patienceMs;
   }
 
   /** What is missing here up to a peer's position; undefined when nothing does. */
@@ -203,6 +215,8 @@ export class Reconciler {
 
   #ask(via: Via, peer: string, wants: readonly Position[]): void {
     const { now, send, settings } = this.#options;
+    if (wants.length === 0 || this.#isCatchingUp()) return;
+    if (via === "stream") this.#source = { peer, askedAt: now() };
     const room = via === "datagram" ? settings.datagramBytes - HEAD : settings.frameBytes;
     let list: Position[] = [];
     let size = 0;

@@ -1,0 +1,38 @@
+import { expect } from "chai";
+import { NEWEST_VERSION } from "../../../gossip/codec.ts";
+import { memberRecord } from "../../../gossip/member.ts";
+import type { Message } from "../../../gossip/message.ts";
+import { GossipNode } from "../../../gossip/node.ts";
+
+const recordOf = (number: number) => memberRecord(`n${number}`, `10.0.0.1:${1000 + number}`, 1, 0, "alive");
+
+/** A node that lacks the facts of so many owners. `asks` tells whether it asks a peer who sends it a message. */
+function joiner(owners: number) {
+  let now = 0;
+  const clock = { now: () => now, monotonic: () => now };
+  const node = new GossipNode({ name: "new", address: "10.0.0.2:1", seeds: [], clock, random: () => 0, emit() {} });
+  const entries = Array.from({ length: owners }, (_, number) => {
+    return { record: recordOf(number), absentSeconds: 0, generation: 1, version: 1 };
+  });
+  return (peer: number, at: number, message: Message = { type: "digest", cover: [], entries, reply: false }) => {
+    now = at;
+    const sender = recordOf(peer);
+    const sent = node.receive("stream", sender.address, { sender, messages: [message], reads: NEWEST_VERSION });
+    return sent.some(({ packet }) => packet.messages.some(({ type }) => type === "request"));
+  };
+}
+
+describe("a node that is behind", () => {
+  const MORE: Message = { type: "end", more: true };
+
+  it("by many owners asks one peer alone, and another when that one falls silent", () => {
+    const asks = joiner(300);
+    expect([asks(1, 0), asks(2, 500), asks(1, 1000, MORE), asks(2, 2500)]).to.deep.equal([true, false, true, false]);
+    expect([asks(2, 3500), asks(1, 3600, MORE), asks(2, 3700, MORE)]).to.deep.equal([true, false, true]);
+  });
+
+  it("by few asks the next peer who has them", () => {
+    const asks = joiner(100);
+    expect([asks(1, 0), asks(2, 500)]).to.deep.equal([true, true]);
+  });
+});
