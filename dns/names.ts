@@ -47,15 +47,13 @@ export class Names {
   /** What was last said of each node that has records. */
   readonly #nodes = new Map<string, NamedNode>();
   readonly #reverse: ReverseNames;
-  #ranges: readonly Prefix[];
   readonly #mesos = new Map<Name, readonly Subject[]>();
 
   constructor(options: NamesOptions) {
     this.#options = options;
-    this.#ranges = options.ranges;
     this.zones = new Zones([...LOCAL_ZONES.map(dcosZone), ...options.zones]);
     this.#reverse = new ReverseNames(this.zones, options.forwarded);
-    this.#reverse.claim(options.ranges, [], () => {});
+    this.#reverse.claim(options.ranges, () => {});
     this.zones.put("fixed", recordsOf({ kind: "fixed" }));
     for (const alias of options.custom) this.zones.put(`custom/${alias.name}`, recordsOf({ kind: "custom", alias }));
   }
@@ -68,14 +66,19 @@ export class Names {
     });
     for (const origin of gone) this.zones.put(origin, []);
     for (const [key, { body }] of snapshot.tasks) this.#task(key, recordsOf({ kind: "task", task: body }));
-    this.#cluster(snapshot);
+    this.#cluster([...this.#nodes.keys(), ...snapshot.nodes.keys()], snapshot);
   }
 
   /** The ranges whose addresses have their names here from now on. */
   ranges(ranges: readonly Prefix[], snapshot: Snapshot): void {
-    if (Bun.deepEquals(ranges, this.#ranges)) return;
-    this.#ranges = ranges;
-    this.#claim(snapshot);
+    this.#reverse.claim(ranges, (concerns) => {
+      for (const [key, node] of this.#nodes) if (node.addresses.some(concerns)) this.#node(key, node);
+      for (const [key, vip] of this.#vips) if (vip.addresses.some(concerns)) this.#vip(key, vip);
+      for (const [key, { body }] of snapshot.tasks) {
+        if (body.addresses.some(({ address }) => concerns(address)))
+          this.#task(key, recordsOf({ kind: "task", task: body }));
+      }
+    });
   }
 
   /** Takes one delta of the view, with the snapshot after it. */
@@ -83,9 +86,8 @@ export class Names {
     for (const { key, value } of tasks.added) this.#task(key, recordsOf({ kind: "task", task: value.body }));
     for (const { key, after } of tasks.changed) this.#task(key, recordsOf({ kind: "task", task: after.body }));
     for (const { key } of tasks.removed) this.#task(key, []);
-    const isRenamed = nodes.changed.some(({ before, after }) => !isSameNode(before.fact.body, after.fact.body));
-    if (isRenamed || nodes.added.length + nodes.removed.length > 0) this.#cluster(snapshot);
-    else if (nodes.changed.length > 0) this.#roles(snapshot);
+    const keys = [...nodes.added, ...nodes.changed, ...nodes.removed].map(({ key }) => key);
+    if (keys.length > 0) this.#cluster(keys, snapshot);
   }
 
   /** The virtual IPs that there are now; `key` tells them apart. */
@@ -140,47 +142,22 @@ export class Names {
     this.zones.put(`node/${key}`, this.#reverse.claimed(recordsOf({ kind: "node", node })));
   }
 
-  #roles(snapshot: Snapshot): void {
+  /** `keys`: of the nodes that may be different. */
+  #cluster(keys: readonly string[], snapshot: Snapshot): void {
     this.zones.put("cluster", recordsOf({ kind: "cluster", cluster: clusterOf(snapshot, this.#options) }));
-  }
-
-  #cluster(snapshot: Snapshot): void {
-    this.#roles(snapshot);
-    this.#forgetNodes(snapshot);
-    this.#claim(snapshot);
-    for (const [key, { fact }] of snapshot.nodes) {
-      const { name, addresses } = fact.body;
-      if (isSameNode(this.#nodes.get(key), fact.body)) continue;
-      this.#nodes.set(key, { name, addresses });
-      this.#node(key, { name, addresses });
-    }
-  }
-
-  #forgetNodes({ nodes }: Snapshot): void {
-    for (const key of this.#nodes.keys()) {
-      if (nodes.has(key)) continue;
-      this.#nodes.delete(key);
-      this.zones.put(`node/${key}`, []);
-    }
-  }
-
-  /** Sees to it that the zones of reverse names are those of the ranges and the nodes. */
-  #claim(snapshot: Snapshot): void {
-    const addresses = [...snapshot.nodes.values()].flatMap(({ fact }) => fact.body.addresses);
-    this.#reverse.claim(this.#ranges, addresses, ({ concerns, ranges }) => {
-      for (const [key, node] of this.#nodes) if (node.addresses.some(concerns)) this.#node(key, node);
-      if (!ranges) return;
-      for (const [key, vip] of this.#vips) if (vip.addresses.some(concerns)) this.#vip(key, vip);
-      for (const [key, { body }] of snapshot.tasks) {
-        if (body.addresses.some(({ address }) => concerns(address)))
-          this.#task(key, recordsOf({ kind: "task", task: body }));
+    for (const key of keys) {
+      const [before, after] = [this.#nodes.get(key), snapshot.nodes.get(key)?.fact.body];
+      if (after === undefined) {
+        this.#nodes.delete(key);
+        this.zones.put(`node/${key}`, []);
+      } else {
+        this.#nodes.set(key, after);
+        this.#reverse.count(after.addresses, 1);
+        this.#node(key, after);
       }
-    });
+      if (before !== undefined) this.#reverse.count(before.addresses, -1);
+    }
   }
-}
-
-function isSameNode(before: NamedNode | undefined, { name, addresses }: NamedNode): boolean {
-  return before?.name === name && Bun.deepEquals(before.addresses, addresses);
 }
 
 /** Where the leading Mesos master is, by the newest word of a node that is alive. Versions that don't say it only tell

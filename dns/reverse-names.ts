@@ -6,19 +6,17 @@ import { isBelow, reverseZonesOf } from "./reverse-zones.ts";
 import type { Zone } from "./zone.ts";
 import type { Zones } from "./zones.ts";
 
-/** Zones that come or go. */
-export interface ZoneChange {
-  /** True when the name of this address (canonical text) is in one of them. */
-  readonly concerns: (address: string) => boolean;
-  /** True when zones of whole ranges are among them, false when only single addresses are. */
-  readonly ranges: boolean;
-}
+/** True when the name of an address (canonical text) is in one of the zones that come or go. */
+type ZoneChange = (address: string) => boolean;
 
 /** Keeps the zones of reverse names while ranges and nodes come and go, and says which records belong in them. */
 export class ReverseNames {
   readonly #zones: Zones;
   readonly #forwarded: ReadonlySet<Name>;
-  #claimed: ReadonlyMap<Name, Zone> = new Map();
+  #claimed = new Map<Name, Zone>();
+  #ranges: readonly Prefix[] = [];
+  /** Single addresses, each with the number of those who have it. */
+  readonly #addresses = new Map<string, number>();
   /** Zones that are about to go: nothing belongs in them any more. */
   #closing: ReadonlyMap<Name, Zone> = new Map();
 
@@ -27,11 +25,13 @@ export class ReverseNames {
     this.#forwarded = new Set(forwarded);
   }
 
-  /** Makes the zones those of these ranges and single addresses. `putAgain` must put what a change concerns; it is
-   *  called before zones go, and after others have come. */
-  claim(ranges: readonly Prefix[], addresses: readonly string[], putAgain: (change: ZoneChange) => void): void {
+  /** Makes the zones those of these ranges. `putAgain` must put what a change concerns; it is called before zones go,
+   *  and after others have come. */
+  claim(ranges: readonly Prefix[], putAgain: (change: ZoneChange) => void): void {
+    if (Bun.deepEquals(ranges, this.#ranges)) return;
     const before = this.#claimed;
-    const after = reverseZonesOf({ ranges, addresses, forwarded: this.#forwarded });
+    const after = reverseZonesOf({ ranges, addresses: this.#addresses.keys(), forwarded: this.#forwarded });
+    this.#ranges = ranges;
     this.#claimed = after;
     this.#closing = without(before, after);
     if (this.#closing.size > 0) putAgain(changeOf(this.#closing));
@@ -40,6 +40,30 @@ export class ReverseNames {
     const opening = without(after, before);
     for (const zone of opening.values()) this.#zones.open(zone);
     if (opening.size > 0) putAgain(changeOf(opening));
+  }
+
+  /** One more, or one less, has each of these single addresses. Records of those that go must have gone. */
+  count(addresses: readonly string[], change: 1 | -1): void {
+    const flipped = addresses.filter((address) => {
+      const before = this.#addresses.get(address) ?? 0;
+      if (before + change === 0) this.#addresses.delete(address);
+      else this.#addresses.set(address, before + change);
+      return before === 0 || before + change === 0;
+    });
+    for (const [name, zone] of reverseZonesOf({
+      ranges: this.#ranges,
+      addresses: flipped,
+      forwarded: this.#forwarded,
+    })) {
+      if (zone.countedAs === undefined) continue;
+      if (change > 0) {
+        this.#claimed.set(name, zone);
+        this.#zones.open(zone);
+      } else {
+        this.#claimed.delete(name);
+        this.#zones.close(name);
+      }
+    }
   }
 
   /** The records without reverse names that no zone has. */
@@ -62,10 +86,7 @@ export class ReverseNames {
 }
 
 function changeOf(zones: ReadonlyMap<Name, Zone>): ZoneChange {
-  return {
-    concerns: (address) => isIn(reverseName(address), zones),
-    ranges: zones.values().some(({ countedAs }) => countedAs === undefined),
-  };
+  return (address) => isIn(reverseName(address), zones);
 }
 
 function isIn(name: Name, zones: ReadonlyMap<Name, Zone>): boolean {
