@@ -1,6 +1,7 @@
 import { ACL, type Client, CreateMode, createClient, Exception, Id, Permission, State } from "node-zookeeper-client";
 import type { Cancel, Clock } from "./clock.ts";
 import { type ErrorCode, messageOf, NetError } from "./error.ts";
+import { guardConnection } from "./zookeeper-connection.ts";
 import type { ZooKeeperUrl } from "./zookeeper-url.ts";
 
 export interface SessionOptions {
@@ -51,6 +52,7 @@ const MEANING: Readonly<Record<number, ErrorCode>> = {
 export class ZooKeeperSession {
   readonly #client: Client;
   readonly #options: SessionOptions;
+  readonly #hangUp: () => void;
   readonly #acl: ACL[];
   /** Who waits for an answer, or wants to know. A promise would collect the reactions of every request of months. */
   readonly #listeners = new Set<(reason: NetError) => void>();
@@ -63,6 +65,7 @@ export class ZooKeeperSession {
     const whom = url.credentials === undefined ? new Id("world", "anyone") : new Id("auth", "");
     this.#acl = [new ACL(Permission.ALL, whom)];
     this.#client = createClient(url.servers.join(","), { sessionTimeout: sessionMs, spinDelay: SPIN_MS, retries: 0 });
+    this.#hangUp = guardConnection(this.#client);
     if (url.credentials !== undefined) this.#client.addAuthInfo("digest", Buffer.from(url.credentials));
   }
 
@@ -173,7 +176,7 @@ export class ZooKeeperSession {
     const cancel = this.#options.clock.schedule(this.#options.sessionMs, closed.resolve);
     await closed.promise;
     cancel();
-    destroySocket(this.#client);
+    this.#hangUp();
   }
 
   #onState(state: State): void {
@@ -242,16 +245,4 @@ function zooKeeperError(tried: string, error: Error | Exception): NetError {
 function failure(code: ErrorCode, tried: string, said: string, cause?: unknown): NetError {
   const remedy = "see that the ZooKeeper servers run, have a quorum, and know this user";
   return new NetError(code, { tried, said, remedy, cause });
-}
-
-/** Ends the connection of a client that was closed: the library keeps its socket forever when the server doesn't
- *  answer the request to close. */
-function destroySocket(client: object): void {
-  const socket = property(property(client, "connectionManager"), "socket");
-  const destroy = property(socket, "destroy");
-  if (typeof destroy === "function") destroy.call(socket);
-}
-
-function property(value: unknown, name: string): unknown {
-  return typeof value === "object" && value !== null ? Reflect.get(value, name) : undefined;
 }
