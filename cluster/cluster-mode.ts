@@ -12,7 +12,7 @@ import type { Cluster } from "../overlay/cluster.ts";
 import type { LeaderStore } from "../overlay/leader/store.ts";
 import { ContainerCounter } from "./containers.ts";
 import { Drains } from "./drains.ts";
-import { claimedEpoch, clusterFromFacts, isWhole } from "./facts-cluster.ts";
+import { claimedEpoch, clusterFromFacts, concernsOverlay, isWhole } from "./facts-cluster.ts";
 import { type HostFacts, HostWatch } from "./host-watch.ts";
 import { clusterDoor } from "./join/welcome.ts";
 import { Leadership } from "./leadership.ts";
@@ -48,6 +48,9 @@ import { Whispers } from "./whisper.ts";
 
 /** Wait of a change for others that come with it, before the cluster is computed again, milliseconds. */
 const GATHER_MS = 20;
+/** In a large cluster it is so many times as long as the last computation took, up to a limit. */
+const GATHER_PER_WORK = 4;
+const LONGEST_GATHER_MS = 1000;
 const SETTLE_LOOK_MS = 50;
 const CONTAINERS_LOOK_MS = 10_000;
 const LEADERSHIP_LOOK_MS = 500;
@@ -148,6 +151,7 @@ export class ClusterMode implements ClusterSource {
   #known: KnownCluster | undefined;
   #isStale = false;
   #gathering: Cancel | undefined;
+  #gatherMs = GATHER_MS;
   #attempts = 0;
   /** What was said of leadership last. */
   #leads = "";
@@ -179,9 +183,8 @@ export class ClusterMode implements ClusterSource {
     this.#snapshots = new SnapshotKeeper({
       ...{ path: snapshotPath(config.state_dir), state: () => member.gossip.state(), files, log, retries, ...times },
     });
-    this.#unsubscribe = member.view.subscribe(({ nodes, assignments }) => {
-      const lists = [nodes.added, nodes.changed, nodes.removed, assignments.added, assignments.changed];
-      this.#isStale ||= [...lists, assignments.removed].some(({ length }) => length > 0);
+    this.#unsubscribe = member.view.subscribe((delta) => {
+      this.#isStale ||= concernsOverlay(delta);
     });
     this.#sources.start();
     this.#cancels.push(
@@ -289,9 +292,12 @@ export class ClusterMode implements ClusterSource {
   /** Something of members or facts changed. Called in the middle of gossip's steps. */
   onChange(): void {
     this.#snapshots.note();
-    this.#gathering ??= this.#clock.schedule(GATHER_MS, () => {
+    this.#gathering ??= this.#clock.schedule(this.#gatherMs, () => {
       this.#gathering = undefined;
+      const startedAt = this.#clock.monotonic();
       this.#look();
+      const workMs = this.#clock.monotonic() - startedAt;
+      this.#gatherMs = Math.min(LONGEST_GATHER_MS, Math.max(GATHER_MS, GATHER_PER_WORK * workMs));
     });
   }
 
@@ -372,7 +378,8 @@ export class ClusterMode implements ClusterSource {
     const cancel = every(this.#clock, SETTLE_LOOK_MS, () => {
       const member = this.facts;
       const signs = { hasHeard: member.hasHeard(), expectsOthers: member.expectsOthers() };
-      if (!this.#settling.look({ ...signs, hasCaughtUp: member.gossip.hasCaughtUp })) return;
+      const { hasCaughtUp, isCatchingUp } = member.gossip;
+      if (!this.#settling.look({ ...signs, hasCaughtUp, isCatchingUp })) return;
       cancel();
       member.flush();
       this.#settled();
@@ -419,7 +426,9 @@ export class ClusterMode implements ClusterSource {
     const leads = `${this.#leadership?.leader()?.epoch ?? ""} ${this.#leadership?.problem() ?? ""}`;
     if (leads === this.#leads) return;
     this.#leads = leads;
-    this.#onChange();
+    // One that has ceased to lead may have to yield to an epoch that it has seen already.
+    this.#isStale = true;
+    this.#look();
   }
 
   #cluster(): Cluster | undefined {

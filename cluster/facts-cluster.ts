@@ -1,5 +1,6 @@
+import { isQuiet } from "../facts/delta.ts";
 import type { AssignmentFact } from "../facts/fact.ts";
-import type { Snapshot } from "../facts/view.ts";
+import type { NodeView, Snapshot, ViewDelta } from "../facts/view.ts";
 import { type Ip, parseIp } from "../lib/address.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import { clusterOf, type NodeAddresses } from "../overlay/leader/cluster-view.ts";
@@ -29,6 +30,13 @@ export function clusterFromFacts(
     port: own.vtep.port,
     overlayMtu,
   });
+}
+
+/** False when all that this file makes of a snapshot is the same after the delta. */
+export function concernsOverlay({ nodes, assignments }: ViewDelta): boolean {
+  const read = ({ fact: { body } }: NodeView) => [body.addresses, body.speaks.overlayEpoch];
+  const changed = nodes.changed.filter(({ before, after }) => !Bun.deepEquals(read(before), read(after)));
+  return !isQuiet(assignments) || !isQuiet({ ...nodes, changed });
 }
 
 /** Greatest epoch of which a leader says that all its assignments are published; 0 when none does. */

@@ -4,6 +4,8 @@ import type { Clock } from "../lib/clock.ts";
 export interface MembershipSigns {
   /** Another node holds the same content as this one: GossipNode.hasCaughtUp. */
   readonly hasCaughtUp: boolean;
+  /** Much is still on its way: GossipNode.isCatchingUp. */
+  readonly isCatchingUp: boolean;
   /** Another node was heard since the start. */
   readonly hasHeard: boolean;
   /** Others should be there: seeds, or members in the snapshot. */
@@ -34,9 +36,9 @@ export class Settling {
   }
 
   /** Takes the signs of this moment; true when the membership is settled, as it then stays. */
-  look({ hasCaughtUp, hasHeard, expectsOthers }: MembershipSigns): boolean {
+  look({ hasCaughtUp, isCatchingUp, hasHeard, expectsOthers }: MembershipSigns): boolean {
     const patience = hasHeard ? BUSY_MS : expectsOthers ? CUT_OFF_MS : FIRST_MS;
-    this.#isSettled ||= hasCaughtUp || this.#clock.monotonic() - this.#startedAt >= patience;
+    this.#isSettled ||= hasCaughtUp || (!isCatchingUp && this.#clock.monotonic() - this.#startedAt >= patience);
     return this.#isSettled;
   }
 }

@@ -175,6 +175,11 @@ export class GossipNode {
     return this.#hasCaughtUp;
   }
 
+  /** True while much is known to be missing, and is on its way. */
+  get isCatchingUp(): boolean {
+    return this.#reconciler.isCatchingUp();
+  }
+
   /** Factor by which the node stretches its own timeouts, 1 to 9: above 1 it has reason to doubt itself. */
   get slowness(): number {
     return this.#detector.slowness;

@@ -70,7 +70,7 @@ export class Reconciler {
   /** Starts a comparison when the peer's root differs. */
   compare(peer: string, root: Root): void {
     const { now, send, settings, summary } = this.#options;
-    if (summary.isEqual(root) || now() - this.#startedAt < settings.reconcileGapMs || this.#isCatchingUp()) return;
+    if (summary.isEqual(root) || now() - this.#startedAt < settings.reconcileGapMs || this.isCatchingUp()) return;
     this.#startedAt = now();
     send("datagram", peer, { type: "buckets", hashes: summary.buckets.slice() });
   }
@@ -84,7 +84,7 @@ export class Reconciler {
   onBuckets(via: Via, peer: string, hashes: Uint32Array): void {
     const { names, summary } = this.#options;
     const differing = summary.differing(hashes);
-    if (differing.length === 0 || this.#isCatchingUp()) return;
+    if (differing.length === 0 || this.isCatchingUp()) return;
     const count = differing.reduce((sum, bucket) => sum + names.inBucket(bucket).length, 0);
     this.#sendBuckets(count > DATAGRAM_NAMES ? "stream" : via, peer, differing);
   }
@@ -163,8 +163,8 @@ export class Reconciler {
     }
   }
 
-  /** Every other peer differs from this node meanwhile, and would send the same digests and facts again. */
-  #isCatchingUp(): boolean {
+  /** True while one peer is sending a large backlog. Every other one would send the same digests and facts again. */
+  isCatchingUp(): boolean {
     if (this.#source === undefined || this.#wanted.size <= BACKLOG.owners) return false;
     return this.#options.now() - this.#source.askedAt < BACKLOG.patienceMs;
   }
@@ -215,7 +215,7 @@ export class Reconciler {
 
   #ask(via: Via, peer: string, wants: readonly Position[]): void {
     const { now, send, settings } = this.#options;
-    if (wants.length === 0 || this.#isCatchingUp()) return;
+    if (wants.length === 0 || this.isCatchingUp()) return;
     if (via === "stream") this.#source = { peer, askedAt: now() };
     const room = via === "datagram" ? settings.datagramBytes - HEAD : settings.frameBytes;
     let list: Position[] = [];

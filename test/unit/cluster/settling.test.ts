@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { Settling } from "../../../cluster/settling.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
-const ALONE = { hasCaughtUp: false, hasHeard: false, expectsOthers: false };
+const ALONE = { hasCaughtUp: false, isCatchingUp: false, hasHeard: false, expectsOthers: false };
 
 describe("settling", () => {
   const settledIn = async (seconds: number, signs: typeof ALONE) => {
@@ -30,6 +30,10 @@ describe("settling", () => {
     const heard = { ...ALONE, hasHeard: true, expectsOthers: true };
     expect(await settledIn(29.9, heard)).to.equal(false);
     expect(await settledIn(30, heard)).to.equal(true);
+  });
+
+  it("waits for a backlog that is still coming in, however long that takes", async () => {
+    expect(await settledIn(300, { ...ALONE, hasHeard: true, isCatchingUp: true })).to.equal(false);
   });
 
   it("is not taken back", () => {
