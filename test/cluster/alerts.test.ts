@@ -9,7 +9,7 @@ import { describeLab, eventually, SOON_MS, TEST_LIMIT_MS } from "../support/lab.
 
 const HOSTS = [1, 2, 3];
 /** How long an agent is stopped at a time: more than an alert lets it be late, milliseconds. */
-const STOPPED_MS = 600;
+const STOPPED_MS = 800;
 /** Hosts of a lab have no way out, and no HAProxy. */
 const FROM_THE_START = new Set(["DcosNetUpstreamDown"]);
 const NOT_HERE = new Set(["DcosNetCertificateEnds"]);
@@ -22,6 +22,12 @@ const value = (page: string | undefined, series: string): number =>
       .find((line) => line.startsWith(`${series} `))
       ?.slice(series.length + 1) ?? Number.NaN,
   );
+
+function stall(pid: number): void {
+  process.kill(pid, "SIGSTOP");
+  Bun.sleepSync(STOPPED_MS);
+  process.kill(pid, "SIGCONT");
+}
 
 describeLab("the alerts for Prometheus on a real cluster", function () {
   this.timeout(TEST_LIMIT_MS);
@@ -109,9 +115,7 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
     };
     const { pid = 0 } = (await lab.node(2)).agent;
     await sees(2, ["DcosNetAgentBlocked"], (page) => {
-      process.kill(pid, "SIGSTOP");
-      Bun.sleepSync(STOPPED_MS);
-      process.kill(pid, "SIGCONT");
+      stall(pid);
       return late(page) - late(well["n2"]) > 4;
     });
     // An agent can't be stopped at will between hearing of a change and carrying it out: the series is its own, but the
@@ -167,7 +171,12 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
 
   it("see a node that is cut off, one that is gone, and one of another cluster", async () => {
     await lab.plug(2, false);
-    await sees(2, ["DcosNetNodeSlow"], (page) => value(page, "dcos_net_gossip_slowness") > 2);
+    // Among three, the order of its probes decides whether that alone makes it doubt itself twice.
+    const { pid = 0 } = (await lab.node(2)).agent;
+    await sees(2, ["DcosNetNodeSlow"], (page) => {
+      stall(pid);
+      return value(page, "dcos_net_gossip_slowness") > 2;
+    });
     await lab.plug(2, true);
     await lab.signal(3, "SIGKILL");
     await sees(3, ["DcosNetAgentDown"], (page) => page === undefined);
