@@ -19,6 +19,8 @@ const PROTOCOL_NAMES = { "06": "tcp", "11": "udp" } as const;
 const SCHEDULERS: ReadonlySet<string> = new Set<Scheduler>(["wlc", "rr", "sh", "mh"]);
 /** Digits of a register. */
 const FIELD = 8;
+/** Gives digits in one piece: padded and joined ones are ropes, which cost more to read than to make. */
+const REGISTER = Buffer.alloc(FIELD / 2);
 
 /** What chooses a service's backends: a map, and the backend (`targetDigits`) that it has under each number from 0
  *  on. */
@@ -84,7 +86,9 @@ export function addressElement(ip: Ip): SetElement {
 
 /** An address as the kernel's form has it. */
 export function addressKey({ family, value }: Ip): string {
-  return value.toString(16).padStart(digitsOf(family), "0");
+  if (family === 6) return value.toString(16).padStart(digitsOf(family), "0");
+  REGISTER.writeUInt32BE(Number(value));
+  return REGISTER.toHex();
 }
 
 /** The address that a key begins with. */
@@ -113,14 +117,15 @@ export function digitsOf(family: Family): number {
 }
 
 function portDigits(port: number): string {
-  return `${port.toString(16).padStart(4, "0")}0000`;
+  REGISTER.writeInt32BE(port << 16);
+  return REGISTER.toHex();
 }
 
 /** What `numgen` and `jhash` give is a number of the machine's own byte order, little-endian on both architectures that
  *  we build for. */
 function hostNumber(number: number): string {
-  const network = number.toString(16).padStart(FIELD, "0");
-  return `${network.slice(6)}${network.slice(4, 6)}${network.slice(2, 4)}${network.slice(0, 2)}`;
+  REGISTER.writeUInt32LE(number);
+  return REGISTER.toHex();
 }
 
 /** The number at the end of a slot's key. */

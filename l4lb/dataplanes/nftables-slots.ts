@@ -33,6 +33,9 @@ const LARGE_FROM = 257;
 export function slotsOf({ scheduler, backends }: Service): Slots | undefined {
   if (!backends.some(({ weight }) => weight > 0)) return undefined;
   if (scheduler === "sh" || scheduler === "mh") return { by: "hash", backends: maglev(backends) };
+  // As nearly all are.
+  const isEven = backends.every(({ weight }) => weight === backends[0]?.weight);
+  if (isEven) return { by: "random", backends: backends.map((_, index) => index) };
   const counts = slotCounts(backends.map(({ weight }) => weight));
   return { by: "random", backends: counts.flatMap((count, index) => new Array<number>(count).fill(index)) };
 }
