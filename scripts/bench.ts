@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { AGENT } from "../test/bench/agent.ts";
+import { AGENT, SCALE } from "../test/bench/agent.ts";
 import { BURST, CHAIN, PLAIN } from "../test/bench/cni.ts";
 import { DNS_LOCAL } from "../test/bench/dns.ts";
 import { DNS_FORWARD } from "../test/bench/dns-forward.ts";
@@ -41,6 +41,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   PEERS_PROGRAMMED,
   TUNNEL,
   AGENT,
+  SCALE,
   GROWTH,
   DNS_LOCAL,
   VIP_EVENT,

@@ -1,11 +1,16 @@
-import type { NodeBody } from "../../facts/fact.ts";
+import { type NodeBody, vipKey } from "../../facts/fact.ts";
 import { Publisher, type Statement } from "../../facts/publisher.ts";
-import { keyOfTask } from "../../facts/task.ts";
+import { keyOfTask, type Task } from "../../facts/task.ts";
+import { COMMON_VERSION, NEWEST_VERSION } from "../../gossip/codec.ts";
 import type { KeyRing } from "../../gossip/key.ts";
-import type { Packet, Via } from "../../gossip/message.ts";
+import { memberRecord } from "../../gossip/member.ts";
+import type { Message, Packet, Via } from "../../gossip/message.ts";
+import { GossipNode } from "../../gossip/node.ts";
+import { DEFAULT_SETTINGS } from "../../gossip/settings.ts";
 import { startTransport, type Transport } from "../../gossip/transport.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { every } from "../../lib/every.ts";
 import type { Log } from "../../lib/log.ts";
 import { assignmentOf } from "../../overlay/leader/assignment.ts";
 import { assignmentBody } from "../../overlay/leader/fact-body.ts";
@@ -13,116 +18,156 @@ import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../overlay/leader/netwo
 import { register } from "../../overlay/leader/register.ts";
 import { draftOf, registryOf } from "../../overlay/leader/registry.ts";
 import { defaultWish } from "../../overlay/leader/types.ts";
-import { type Host, World } from "../sim/world.ts";
 import { sampleTask } from "../support/facts.ts";
 
-const LIMIT_MS = 120_000;
-/** Time between two looks at how much time has passed, milliseconds. */
-const STEP_MS = 5;
-/** Far away, but within what a timer can take, milliseconds. */
-const NEVER_MS = 1e9;
+export const TASKS_OF_NODE = 10;
+/** Each application has so many tasks, on as many nodes, and a virtual IP. */
+export const TASKS_OF_APP = 10;
+export const TUNNEL_ENDS = "44.128.0.0/16";
+/** Not that of the real agent, so that one socket can take all addresses. */
+const PORT = 62_502;
 const EPOCH = 1;
+const GENERATION = 1;
 const TUNNEL = { vni: 1024, port: 64_000 };
 
-/** A node of the cluster that isn't simulated. */
-export interface Guest {
+export interface Machine {
   readonly id: string;
   /** On the underlay. */
   readonly address: string;
 }
 
-/** A cluster of simulated nodes in this process, each with its own address, socket and facts, that talks to real nodes
- *  outside in real time. Among themselves the nodes hand packets over in memory. */
-export class SimulatedCluster {
-  readonly #world: World;
-  readonly #transports = new Map<Host, Transport>();
+export interface ClusterOptions {
+  readonly nodes: number;
+  /** Whether the nodes claim addresses for their tasks' virtual IPs. */
+  readonly hasClaims: boolean;
+  /** The one node that isn't simulated. */
+  readonly guest: Machine;
+  readonly keys: KeyRing;
+  readonly log: Log;
+}
 
-  private constructor() {
-    this.#world = new World({ seed: 1, outside: (from, outgoing) => this.#transports.get(from)?.send([outgoing]) });
+/** A cluster at rest, as one real agent meets it. All its nodes would hold the same, so one node of the gossip holds
+ *  it and answers at the addresses of all; the guest is probed as often as any member is. The first node is a master,
+ *  and has given a part of the overlay to each, the guest included. */
+export class SimulatedCluster {
+  readonly seed = `${machineOf(0).address}:${PORT}`;
+  readonly #guest: string;
+  readonly #node: GossipNode;
+  readonly #own: Publisher;
+  #transport: Transport | undefined;
+
+  private constructor({ nodes, hasClaims, guest }: ClusterOptions) {
+    const machines = Array.from({ length: nodes }, (_, index) => machineOf(index));
+    const { id: name } = machineOf(0);
+    this.#guest = guest.id;
+    this.#node = new GossipNode({
+      name,
+      address: this.seed,
+      seeds: [],
+      clock: systemClock,
+      random: Math.random,
+      emit() {},
+    });
+    this.#own = this.#publisherOf(name);
+    for (const statement of assignmentsFor([...machines, guest])) this.#own.put(statement);
+    for (const [index, { id, address }] of machines.entries()) {
+      if (index > 0) this.#node.members.set(memberRecord(id, `${address}:${PORT}`, GENERATION, 0, "alive"), 0);
+      const publisher = index === 0 ? this.#own : this.#publisherOf(id);
+      for (const statement of statementsOf(index, hasClaims)) publisher.put(statement);
+      publisher.flush();
+    }
   }
 
-  /** Brings up so many nodes with so many tasks each, and lets virtual time pass until all know all. The first one is a
-   *  master, and has given a part of the overlay to each, the guest included. */
-  static async start(nodes: number, tasks: number, guest: Guest, keys: KeyRing, log: Log): Promise<SimulatedCluster> {
-    const cluster = new SimulatedCluster();
-    cluster.#form(nodes, tasks, guest);
-    for (const host of cluster.#world.hosts) await cluster.#connect(host, keys, log);
-    cluster.#keepTime();
+  static async start(options: ClusterOptions): Promise<SimulatedCluster> {
+    const cluster = new SimulatedCluster(options);
+    await cluster.#listen(options);
     return cluster;
   }
 
-  /** Where nodes join: `10.0.0.1:62501`. */
-  get seeds(): string[] {
-    return this.#world.hosts.slice(1, 4).map(({ address }) => address);
+  /** Bytes that the guest has sent so far, without the heads of UDP and IP. */
+  get receivedBytes(): number {
+    return this.#transport?.counts().receivedBytes ?? 0;
   }
 
-  /** How many of the nodes hold the same as the first one and count so many members as present. */
-  agreeing(present: number): number {
-    const root = this.#world.hosts[0]?.node?.summary.root();
-    const agrees = ({ node }: Host): boolean =>
-      root !== undefined && node?.members.present === present && node.summary.isEqual(root);
-    return this.#world.hosts.filter(agrees).length;
+  /** Gives a task another address, and tells the guest as a rumor would. */
+  moveTask(address: string): void {
+    const before = this.#node.replica.held(this.#node.self.name);
+    this.#own.put(taskStatement({ ...taskOf(0, 0), addresses: [{ address, network: "dcos" }] }));
+    this.#own.flush();
+    const delta = this.#node.replica.delta(before, DEFAULT_SETTINGS.datagramBytes);
+    if (delta !== undefined) this.#send({ type: "delta", delta });
   }
 
-  #form(nodes: number, tasks: number, guest: Guest): void {
-    const world = this.#world;
-    for (let count = 0; count < nodes; count++) world.addHost();
-    for (const host of world.hosts) world.start(host, world.hosts.slice(0, 3));
-    const assignments = assignmentsFor([...world.hosts.map(guestOf), guest]);
-    for (const host of world.hosts) {
-      const isMaster = host.index === 0;
-      publish(world, host, [
-        ...Array.from({ length: tasks }, (_, index) => taskOf(host, index)),
-        ...(isMaster
-          ? assignments
-          : [{ kind: "status", key: "dcos", body: { overlay: "dcos", state: "ok" } } as const]),
-        { kind: "node", key: host.name, body: nodeBody(host, isMaster) },
-      ]);
-    }
-    if (world.runUntil(() => this.agreeing(nodes) === nodes, LIMIT_MS, 100) === undefined) {
-      throw new Error(`${nodes} simulated nodes did not find each other`);
-    }
-  }
-
-  async #connect(host: Host, keys: KeyRing, log: Log): Promise<void> {
-    const node = {
-      receive: (via: Via, from: string, packet: Packet) => {
-        this.#world.arrive(host, via, from, packet);
-        return [];
+  /** Of another node than the first, for one batch. */
+  #publisherOf(owner: string): Publisher {
+    const { replica, self } = this.#node;
+    return new Publisher({
+      owner,
+      now: () => Date.now(),
+      write(values) {
+        if (owner === self.name) return void replica.write(values);
+        const entries = values.map((value, index) => ({ ...value, version: index + 1 }));
+        const to = entries.length;
+        replica.apply({ owner, generation: GENERATION, from: 0, to, latest: to, floor: 0, entries });
       },
-      // The world keeps the nodes' time, and asks them to speak.
+    });
+  }
+
+  async #listen({ keys, log }: ClusterOptions): Promise<void> {
+    const node = {
+      receive: (via: Via, from: string, packet: Packet) =>
+        this.#node.receive(via, from, { ...packet, messages: packet.messages.map((message) => this.#forAll(message)) }),
+      // It would probe the others, which are itself.
       tick: () => [],
       leave: () => [],
-      nextWake: () => systemClock.monotonic() + NEVER_MS,
+      nextWake: () => Number.POSITIVE_INFINITY,
     };
     const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
-    const options = { node, listen: host.address, keys, clock: systemClock, log, randomBytes };
-    this.#transports.set(host, await startTransport(options));
+    this.#transport = await startTransport({
+      node,
+      listen: `0.0.0.0:${PORT}`,
+      keys,
+      clock: systemClock,
+      log,
+      randomBytes,
+    });
+    every(systemClock, DEFAULT_SETTINGS.probeIntervalMs, () => {
+      this.#send({ type: "ping", sequence: 0, target: this.#guest, root: this.#node.summary.root() });
+    });
   }
 
-  #keepTime(): void {
-    const offset = systemClock.monotonic() - this.#world.now;
-    setInterval(() => this.#world.run(Math.floor(systemClock.monotonic() - offset - this.#world.now)), STEP_MS);
+  /** The message as the one node takes it for the others: it answers their pings, and refutes suspicions of them. */
+  #forAll(message: Message): Message {
+    if (message.type === "ping") return { ...message, target: "" };
+    if (message.type !== "member" || message.record.state === "alive") return message;
+    const { name, address, generation, incarnation } = message.record;
+    const refutation = {
+      ...message,
+      record: memberRecord(name, address, generation, incarnation + 1, "alive"),
+      by: "",
+    };
+    this.#send(refutation);
+    return name === this.#node.self.name ? message : refutation;
+  }
+
+  #send(message: Message): void {
+    const to = this.#node.members.get(this.#guest)?.address;
+    const packet = { sender: this.#node.self, messages: [message], reads: NEWEST_VERSION };
+    if (to !== undefined) this.#transport?.send([{ via: "datagram", to, packet, size: 0, version: COMMON_VERSION }]);
   }
 }
 
-function guestOf({ name, address }: Host): Guest {
-  return { id: name, address: address.replace(/:\d+$/, "") };
+export function machineOf(node: number): Machine {
+  return { id: `node-${node}`, address: `10.1.${node >> 8}.${node & 255}` };
 }
 
-function publish(world: World, host: Host, statements: readonly Statement[]): void {
-  const publisher = new Publisher({
-    owner: host.name,
-    now: () => Date.now(),
-    write: (values) => world.write(host, values),
-  });
-  for (const statement of statements) publisher.put(statement);
-  publisher.flush();
+export function tasksOf(node: number): Task[] {
+  return Array.from({ length: TASKS_OF_NODE }, (_, index) => taskOf(node, index));
 }
 
 /** What a leader gives to these nodes. */
-function assignmentsFor(nodes: readonly Guest[]): Statement[] {
-  const network = parseOverlayNetwork(DEFAULT_NETWORK);
+function assignmentsFor(nodes: readonly Machine[]): Statement[] {
+  const network = parseOverlayNetwork({ ...DEFAULT_NETWORK, vtep_subnet: TUNNEL_ENDS });
   const draft = draftOf(registryOf(network, []));
   for (const { id, address } of nodes) {
     const node = { id, address: parseIp(address), address6: undefined, wish: defaultWish("agent") };
@@ -134,24 +179,44 @@ function assignmentsFor(nodes: readonly Guest[]): Statement[] {
   });
 }
 
-function nodeBody(host: Host, isMaster: boolean): NodeBody {
+function* statementsOf(node: number, hasClaims: boolean): Generator<Statement> {
+  for (const [index, task] of tasksOf(node).entries()) {
+    yield taskStatement(task);
+    const app = appOf(node, index);
+    const body = { name: `${task.name}.marathon`, address: `11.1.${app >> 8}.${app & 255}`, since: 1 };
+    if (hasClaims) yield { kind: "vip", key: vipKey(body), body };
+  }
+  yield { kind: "status", key: "dcos", body: { overlay: "dcos", state: "ok" } };
+  yield { kind: "node", key: machineOf(node).id, body: nodeBody(machineOf(node), node === 0) };
+}
+
+function nodeBody({ id, address }: Machine, isMaster: boolean): NodeBody {
   return {
-    name: `${host.name}.example`,
+    name: `${id}.example`,
     role: isMaster ? "master" : "agent",
-    addresses: [guestOf(host).address],
+    addresses: [address],
     wish: defaultWish("agent"),
     versions: { "dcos-net": "0.1.0", linux: "6.1.0" },
-    speaks: { agents: [host.name], ...(isMaster ? { overlayEpoch: EPOCH } : {}) },
+    speaks: { agents: [id], ...(isMaster ? { overlayEpoch: EPOCH } : {}) },
   };
 }
 
-function taskOf(host: Host, index: number): Statement {
-  const { address } = guestOf(host);
-  const body = sampleTask({
-    id: `app-${index}.${host.name}`,
-    name: `app-${index}`,
-    agent: { id: host.name, addresses: [address] },
-    addresses: [{ address: `9.${host.index >> 8}.${host.index & 255}.${index + 2}`, network: "dcos" }],
+function appOf(node: number, index: number): number {
+  return Math.floor(node / TASKS_OF_APP) * TASKS_OF_NODE + index;
+}
+
+function taskOf(node: number, index: number): Task {
+  const { id, address } = machineOf(node);
+  const name = `app-${appOf(node, index)}`;
+  return sampleTask({
+    id: `${name}.${id}`,
+    name,
+    agent: { id, addresses: [address] },
+    addresses: [{ address: `9.${node >> 8}.${node & 255}.${index + 2}`, network: "dcos" }],
+    ports: [{ protocol: "tcp", container: 80, name: "http", vips: [`/${name}:80`] }],
   });
+}
+
+function taskStatement(body: Task): Statement {
   return { kind: "task", key: keyOfTask(body), body };
 }

@@ -2,12 +2,12 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { freePort } from "../support/free-port.ts";
-import { buildCoreDns, COREDNS } from "./coredns.ts";
 import { type Asked, missingOf, withServers } from "./dns-beside.ts";
 import { PROGRAMS, type Program, startKnot } from "./dns-programs.ts";
 import { isReady } from "./dns-ready.ts";
 import { ask, type Load, type Run, residentMb, startOurs, writeQueries } from "./dns-tools.ts";
 import { waitOf, waitsOf } from "./dns-waits.ts";
+import { buildGoProgram, COREDNS } from "./go-programs.ts";
 import { type Compared, summarise } from "./measurement.ts";
 import { inTurn, paired } from "./paired.ts";
 import { HEAD, lineOf, writeResults } from "./report.ts";
@@ -19,7 +19,7 @@ import { HEAD, lineOf, writeResults } from "./report.ts";
 // bench-results/dns-peers.json. A server that takes too long to load its names is left out with a line that says so,
 // and so is CoreDNS where it can't be built. Exit status: 0 when all was measured, 1 when a program is missing.
 
-const SIZES: readonly number[] = [1000, 100_000, 1_000_000];
+const SIZES: readonly number[] = [1000, 1_000_000];
 /** Names that are kept, whose records live for an hour. */
 const KEPT = { names: 1000, ttl: 3600 };
 const LOAD_LIMIT_MS = 60_000;
@@ -31,6 +31,7 @@ const LOAD: Load = { seconds: 1, sockets: 8, inFlight: 160 };
 /** What we want to answer 1.2 times as much as. */
 const RIVALS = { local: "knotd", kept: "unbound" };
 const BUDGET = { ratio: 0.83 };
+const MEMORY = { names: 1_000_000, budget: { ratio: 1.5 } };
 
 type Keep = (server: Bun.Subprocess) => Bun.Subprocess;
 
@@ -142,7 +143,9 @@ function measureLocal(names: number, runs: number): Promise<Compared[]> {
         () => take(ours),
         () => take(peer),
       );
-      lines.push(...speed, ...waitLines(title, peer.name, waits), memoryLine(title, peer.name, ours, peer));
+      const isBudgeted = peer.name === RIVALS.local && names === MEMORY.names;
+      const memory = { ...memoryLine(title, peer.name, ours, peer), ...(isBudgeted && { budget: MEMORY.budget }) };
+      lines.push(...speed, ...waitLines(title, peer.name, waits), memory);
     }
     return lines;
   });
@@ -201,9 +204,9 @@ if (client !== undefined) {
   console.error(`dns-peers can't be measured here: ${client}`);
   process.exit(1);
 }
-const noCoreDns = await buildCoreDns();
+const noCoreDns = await buildGoProgram(COREDNS);
 if (noCoreDns !== undefined) console.log(`CoreDNS isn't measured: ${noCoreDns}`);
-const missing = missingOf(...PROGRAMS.map(({ command }) => command).filter((command) => command !== COREDNS));
+const missing = missingOf(...PROGRAMS.map(({ command }) => command).filter((command) => command !== COREDNS.path));
 if (missing !== undefined) {
   console.log(`not all of dns-peers can be measured here: ${missing}`);
   process.exitCode = 1;

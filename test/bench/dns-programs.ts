@@ -1,8 +1,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { unboundConfiguration } from "../support/unbound.ts";
-import { COREDNS } from "./coredns.ts";
 import { BENCH_ZONE, benchAddress, benchName } from "./dns-names.ts";
+import { COREDNS } from "./go-programs.ts";
 
 /** A server of others that answers with one thread. It is started on a port of 127.0.0.1 and keeps its files in the
  *  directory, which is its own. */
@@ -21,7 +21,7 @@ export const PROGRAMS: readonly Program[] = [
   { name: "unbound", command: "unbound", start: startUnboundLocal, forward: startUnboundForward },
   { name: "dnsmasq", command: "dnsmasq", start: startDnsmasq },
   { name: "named", command: "named", start: startNamed },
-  { name: "coredns", command: COREDNS, start: startCoreDnsLocal, forward: startCoreDnsForward },
+  { name: "coredns", command: COREDNS.path, start: startCoreDnsLocal, forward: startCoreDnsForward },
 ];
 
 /** knotd with the zone of so many names and one UDP worker. */
@@ -113,9 +113,9 @@ function startCoreDnsForward(directory: string, port: number, upstreamPort: numb
 }
 
 /** CoreDNS, whose goroutines share one thread. */
-function startCoreDns(directory: string, port: number, zone: string, plugins: string): Bun.Subprocess {
+export function startCoreDns(directory: string, port: number, zone: string, plugins: string): Bun.Subprocess {
   const configuration = `${zone}:${port} {\n  bind 127.0.0.1\n  ${plugins}\n}\n`;
-  return quiet("env", "GOMAXPROCS=1", COREDNS, "-conf", written(directory, "Corefile", configuration));
+  return quiet("env", "GOMAXPROCS=1", COREDNS.path, "-conf", written(directory, "Corefile", configuration));
 }
 
 /** Writes the zone in the format of RFC 1035 section 5. Gives the file's path. */

@@ -1,5 +1,6 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { RUNTIME_SETTINGS } from "../../bin/runtime-settings.ts";
 import { benchName } from "./dns-names.ts";
 import { linesOf } from "./lines.ts";
 
@@ -42,6 +43,7 @@ export interface Started {
 export async function startOurs(...given: readonly (string | number)[]): Promise<Started> {
   const server = Bun.spawn([process.execPath, join(import.meta.dir, "dns-server.ts"), ...given.map(String)], {
     stdio: ["pipe", "pipe", "inherit"],
+    env: { ...RUNTIME_SETTINGS, ...process.env },
   });
   const lines = linesOf(server.stdout);
   const line = async (): Promise<string> => (await lines.next()).value ?? "";
@@ -65,7 +67,7 @@ export async function ask(queries: string, port: number, server: number, load = 
 
 /** Time of the processor that a process has taken, milliseconds: fields 14 and 15 of /proc/<pid>/stat (proc(5)), in
  *  hundredths of a second. */
-function processorMs(pid: number): number {
+export function processorMs(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   return (Number(fields[11]) + Number(fields[12])) * 10;

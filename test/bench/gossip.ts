@@ -11,6 +11,7 @@ const TASK_BYTES = 300;
 const CHANGES = 20;
 const KILLS = 20;
 const LARGE = 10_000;
+const LARGE_CHANGES = 5;
 const HOUR_S = 3_600;
 
 let isAllKept = true;
@@ -63,10 +64,11 @@ function randomUp(world: World): Host {
   return host;
 }
 
-function spread(world: World): void {
+function spread(world: World, changes = CHANGES): void {
+  const [sentBefore, startedAt] = [sentBy(world), world.now];
   const most: number[] = [];
   const all: number[] = [];
-  for (let change = 1; change <= CHANGES; change++) {
+  for (let change = 1; change <= changes; change++) {
     const owner = randomUp(world);
     const up = world.up();
     world.write(owner, [{ key: "task-0", value: task(change) }]);
@@ -78,14 +80,21 @@ function spread(world: World): void {
     all.push(world.now - start);
     world.run(2_000);
   }
-  report(`${CHANGES} changes, 1 % loss: known to 99 %`, listOf(most), "≤ 1 s", Math.max(...most) <= 1_000);
-  report(`${CHANGES} changes, 1 % loss: known to all`, listOf(all), "≤ 3 s", Math.max(...all) <= 3_000);
+  report(`${changes} changes, 1 % loss: known to 99 %`, listOf(most), "≤ 1 s", Math.max(...most) <= 1_000);
+  report(`${changes} changes, 1 % loss: known to all`, listOf(all), "≤ 3 s", Math.max(...all) <= 3_000);
+  const each = `${((sentBy(world) - sentBefore) / changes).toFixed(0)} B in ${seconds((world.now - startedAt) / changes)}`;
+  report("sent by a node for a change, probes included", each, "", true);
 }
 
-function idle(world: World): void {
+/** Bytes that the average node has sent so far. */
+function sentBy({ hosts }: World): number {
+  return hosts.reduce((sum, { sentBytes }) => sum + sentBytes, 0) / hosts.length;
+}
+
+function idle(world: World, spanSeconds = 60): void {
   const start = world.hosts.map(({ sentBytes }) => sentBytes);
-  world.run(60_000);
-  const rates = world.hosts.map(({ sentBytes }, index) => (sentBytes - (start[index] ?? 0)) / 60);
+  world.run(spanSeconds * 1000);
+  const rates = world.hosts.map(({ sentBytes }, index) => (sentBytes - (start[index] ?? 0)) / spanSeconds);
   const mean = rates.reduce((sum, rate) => sum + rate, 0) / rates.length;
   const worst = Math.max(...rates);
   const text = `mean ${mean.toFixed(0)} B/s, most ${worst.toFixed(0)} B/s`;
@@ -129,12 +138,10 @@ function large(seed: number): void {
   const world = new World({ seed, loss: 0.01 });
   for (let count = 0; count < LARGE; count++) world.addHost();
   for (const host of world.hosts) world.start(host, world.hosts.slice(0, 3));
-  const first = world.hosts[0];
   const records = world.hosts.flatMap(({ node }) => node?.self ?? []);
   for (const { node } of world.hosts) for (const record of records) node?.members.set(record, 0);
-  if (first !== undefined) world.write(first, [{ key: "task-0", value: task(1) }]);
   world.run(5_000);
-  const knowing = world.up().filter(({ node }) => node?.replica.get("node-0", "task-0")?.[0] === 1).length;
+  spread(world, LARGE_CHANGES);
   const victim = randomUp(world);
   world.kill(victim);
   const up = world.up();
@@ -145,10 +152,10 @@ function large(seed: number): void {
   );
   world.start(victim, world.hosts.slice(0, 3));
   const joined = world.runUntil(() => isWhole(world), 60_000, 250);
-  world.run(30_000);
+  world.run(5_000);
+  idle(world, 10);
   const memory = `${(process.memoryUsage.rss() / 1e9).toFixed(1)} GB`;
   const name = `${LARGE} nodes (seed ${seed})`;
-  report(`${name}: change known after 5 s`, `${knowing} nodes`, `${LARGE}`, knowing === LARGE);
   report(`${name}: death known to all`, seconds(took ?? Number.NaN), "≤ 5 s", (took ?? 9e9) <= 5_000);
   report(`${name}: a node joins, all equal`, seconds(joined ?? Number.NaN), "", joined !== undefined);
   console.log(

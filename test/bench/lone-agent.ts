@@ -1,20 +1,27 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { readStatus } from "../../host/status-file.ts";
 import { linuxFiles } from "../../kernel/file.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
 import { tool } from "./host.ts";
 
 // A real agent, alone in its cluster, in the namespaces of a benchmark's host.
 
 export const DIRECTORY = "/run/bench";
 export const ADDRESS = "192.168.77.1";
+export const SECRET = "a secret for benchmarks only";
+const KERNEL_LIMIT_MS = 120_000;
 
-/** Gives the host its link, and starts the agent with these settings besides. It ends with this process. */
-export function startLoneAgent(command: readonly string[], settings: object): Bun.Subprocess {
+export function addUplink(): void {
   tool(["ip", "link", "add", "eth0", "up", "type", "veth", "peer", "name", "wire"]);
   tool(["ip", "link", "set", "wire", "up"]);
   tool(["ip", "address", "add", `${ADDRESS}/24`, "dev", "eth0"]);
+}
+
+/** Gives the host its link, and starts the agent with these settings besides. It ends with this process. */
+export function startLoneAgent(command: readonly string[], settings: object): Bun.Subprocess {
+  addUplink();
   mkdirSync(`${DIRECTORY}/state`, { mode: 0o700, recursive: true });
-  writeFileSync(`${DIRECTORY}/secret`, "a secret for benchmarks only", { mode: 0o600 });
+  writeFileSync(`${DIRECTORY}/secret`, SECRET, { mode: 0o600 });
   const usual = {
     cluster_secret_file: `${DIRECTORY}/secret`,
     state_dir: `${DIRECTORY}/state`,
@@ -35,6 +42,18 @@ export function startLoneAgent(command: readonly string[], settings: object): Bu
 
 export function agentStatus() {
   return readStatus(linuxFiles, "/run/dcos-net");
+}
+
+/** Milliseconds from before `change` until the kernel has another rule set. */
+export async function timeToKernel({ nftables }: Kernel, change: () => void): Promise<number> {
+  const before = nftables.generation();
+  const begun = performance.now();
+  change();
+  while (nftables.generation() === before) {
+    if (performance.now() - begun > KERNEL_LIMIT_MS) throw new Error("a change hasn't come to the kernel");
+    await Bun.sleep(0.5);
+  }
+  return performance.now() - begun;
 }
 
 /** A line of /proc/PID/status, bytes. */

@@ -1,11 +1,14 @@
 import { ClusterLab } from "../support/cluster-lab.ts";
+import { eventually, SOON_MS } from "../support/lab.ts";
+import { imageScript } from "../support/peer-image.ts";
+import { missingOf } from "./dns-beside.ts";
 import { type Benchmark, type Measurement, summarise } from "./measurement.ts";
-import { paired } from "./paired.ts";
+import { inTurn } from "./paired.ts";
 
 const SECONDS = "2";
-const REFERENCE = "bridge, VXLAN and routes set up by hand";
+const IMAGE = "busybox:test";
 const LOADS = [
-  { name: "one TCP stream between containers of two hosts", unit: "Gbit/s", options: [], bits: 1e9 },
+  { name: "one TCP stream", unit: "Gbit/s", options: [], bits: 1e9 },
   { name: "UDP packets of 64 bytes", unit: "k/s", options: ["--udp", "--bitrate=0", "--length=64"], bits: 64 * 8e3 },
 ];
 
@@ -33,40 +36,93 @@ route add default via 10.9.$n.1
 END
 done`;
 
-/** What passes through the overlay, with masquerade and virtual IPs in place as on every node. */
+/** From a client's network namespace to the address of an iperf3 server on another host. */
+interface Way {
+  readonly netns: string;
+  readonly address: string;
+}
+
+/** What passes between containers of two hosts, with masquerade, DNS and virtual IPs in place as on every node. */
 export const TUNNEL: Benchmark = {
   name: "tunnel",
   runs: 7,
-  whyNot: () => (process.getuid?.() === 0 && Bun.which("iperf3") !== null ? undefined : "needs root and iperf3"),
+  whyNot: () => (process.getuid?.() === 0 ? missingOf("iperf3", "dockerd", "busybox") : "needs root"),
   async run(runs) {
-    const lab = new ClusterLab();
-    const folder = `${lab.labs.root}/lab`;
+    const [lab, swarm] = [new ClusterLab(), new ClusterLab()];
+    const servers: Bun.Subprocess[] = [];
+    const serve = (netns: string) =>
+      void servers.push(
+        Bun.spawn(["nsenter", `--net=${netns}`, "iperf3", "--server"], { stdout: "ignore", stderr: "ignore" }),
+      );
     try {
-      await lab.up("--nodes", "2");
-      await lab.labs.ok("lab", "run", "--node", "2", "--name", "server", "--", "iperf3", "--server");
-      await lab.labs.ok("lab", "run", "--node", "1", "--name", "client", "--", "sleep", "1h");
-      await Bun.$`bash -ec ${BY_HAND} && nsenter --net=box2 iperf3 --server --daemon`.cwd(folder);
-      const [netns, address] = [await lab.netnsOf("client"), await lab.addressOf("server")];
+      const ways = [await ourWay(lab), await bareWay(lab, serve), await dockerWay(swarm, serve)];
       const lines: Measurement[] = [];
-      for (const { options, bits, ...line } of LOADS) {
-        const rate = (from: string, to: string) => async () => {
-          const { end } = await Bun.$`nsenter --net=${from} iperf3 --json -t ${SECONDS} -c ${to} ${options}`.json();
-          // The server needs a moment to listen again.
-          await Bun.sleep(100);
+      for (const { name, unit, options, bits } of LOADS) {
+        const rate = async ({ netns, address }: Way) => {
+          // The server needs a moment to listen.
+          await Bun.sleep(200);
+          const { end, error } =
+            await Bun.$`nsenter --net=${netns} iperf3 --json --connect-timeout 5000 -t ${SECONDS} -c ${address} ${options}`.json();
+          if (error !== undefined) throw new Error(`iperf3 to ${address}: ${error}`);
           return end.sum_received.bits_per_second / bits;
         };
-        const { ours, theirs } = await paired(runs, rate(netns, address), rate(`${folder}/box1`, "10.9.2.2"));
-        lines.push({
-          ...line,
-          reference: REFERENCE,
-          ours: summarise(ours),
-          theirs: summarise(theirs),
-          budget: { atLeast: 0.99 },
-        });
+        const [ours = [], ...theirs] = await inTurn(
+          runs,
+          ways.map((way) => () => rate(way)),
+        );
+        for (const [index, reference] of ["bare VXLAN", "Docker's overlay"].entries()) {
+          const samples = { ours: summarise(ours), theirs: summarise(theirs[index] ?? []) };
+          lines.push({ name: `${name}, beside ${reference}`, unit, reference, ...samples, budget: { atLeast: 0.99 } });
+        }
       }
       return lines;
     } finally {
-      await lab.labs.clear();
+      for (const server of servers) server.kill("SIGKILL");
+      await Promise.all([lab.labs.clear(), swarm.labs.clear()]);
     }
   },
 };
+
+async function ourWay(lab: ClusterLab): Promise<Way> {
+  await lab.up("--nodes", "2");
+  await lab.labs.ok("lab", "run", "--node", "2", "--name", "server", "--", "iperf3", "--server");
+  await lab.labs.ok("lab", "run", "--node", "1", "--name", "client", "--", "sleep", "1h");
+  return { netns: await lab.netnsOf("client"), address: await lab.addressOf("server") };
+}
+
+async function bareWay(lab: ClusterLab, serve: (netns: string) => void): Promise<Way> {
+  const folder = `${lab.labs.root}/lab`;
+  await Bun.$`bash -ec ${BY_HAND}`.cwd(folder);
+  serve(`${folder}/box2`);
+  return { netns: `${folder}/box1`, address: "10.9.2.2" };
+}
+
+/** A swarm of two engines, on hosts from which all of ours is taken away. */
+async function dockerWay(lab: ClusterLab, serve: (netns: string) => void): Promise<Way> {
+  const docker = async (host: number, ...args: string[]) => (await lab.onHost(host, "docker", ...args)).trim();
+  await lab.up("--nodes", "2", "--docker");
+  const tar = lab.path(1, "rootfs.tar");
+  await Bun.$`sh -ec ${imageScript(lab.path(1, "rootfs"), tar)}`.quiet();
+  await docker(1, "swarm", "init", "--advertise-addr", "10.77.0.1");
+  await docker(2, "swarm", "join", "--token", await docker(1, "swarm", "join-token", "-q", "worker"), "10.77.0.1");
+  await docker(1, "network", "create", "--driver", "overlay", "--attachable", "--subnet", "10.8.0.0/24", "theirs");
+  const container = async (host: number): Promise<string> => {
+    await docker(host, "import", tar, IMAGE);
+    // The engine has process numbers of its own, so the container is found by how long it sleeps.
+    const seconds = `${process.pid}000${host}`;
+    await docker(host, "run", "--detach", "--network", "theirs", "--ip", `10.8.0.10${host}`, IMAGE, "sleep", seconds);
+    return `/proc/${(await Bun.$`pgrep -fx ${`sleep ${seconds}`}`.text()).trim()}/ns/net`;
+  };
+  const netns = await container(1);
+  serve(await container(2));
+  await eventually(
+    SOON_MS,
+    () => Bun.$`nsenter --net=${netns} busybox ping -c 1 -W 1 10.8.0.102`.nothrow().quiet(),
+    ({ exitCode }) => exitCode === 0,
+  );
+  for (const host of [1, 2]) {
+    await lab.signal(host, "SIGTERM");
+    await lab.onHost(host, "dcos-net", "cleanup", "--cni-bin-dir", lab.path(host, "none"));
+  }
+  return { netns, address: "10.8.0.102" };
+}

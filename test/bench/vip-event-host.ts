@@ -1,7 +1,7 @@
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { openLinux } from "../../kernel/linux.ts";
 import { hostSpec, serve } from "./host.ts";
-import { addressOf, agentStatus, DIRECTORY, memoryOf, startLoneAgent } from "./lone-agent.ts";
+import { addressOf, agentStatus, DIRECTORY, memoryOf, startLoneAgent, timeToKernel } from "./lone-agent.ts";
 
 /** What the process is started with. */
 export interface Spec {
@@ -32,7 +32,6 @@ const LIMIT_MS = 120_000;
 const REST_MS = 15_000;
 /** Between two changes. */
 const PAUSE_MS = 20;
-const LOOK_MS = 0.5;
 
 const { executable, vips } = hostSpec<Spec>();
 let agent: Bun.Subprocess | undefined;
@@ -77,19 +76,12 @@ function change(number: number): void {
   writeTasks("change.json", [taskOf(vips * BACKENDS, `10.200.0.${1 + (number % 250)}`)]);
 }
 
-const { nftables } = openLinux();
+const kernel = openLinux();
 let number = 0;
 
 async function delay(): Promise<number> {
   await Bun.sleep(PAUSE_MS);
-  const before = nftables.generation();
-  const begun = performance.now();
-  change(++number);
-  while (nftables.generation() === before) {
-    if (performance.now() - begun > LIMIT_MS) throw new Error("a change hasn't come to the kernel");
-    await Bun.sleep(LOOK_MS);
-  }
-  return performance.now() - begun;
+  return timeToKernel(kernel, () => change(++number));
 }
 
 await serve<Request, Reply>(async ({ changes }) => {

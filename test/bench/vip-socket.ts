@@ -15,8 +15,8 @@ export const VIP_SOCKET: Benchmark = {
   run: measure,
 };
 
-/** How many times what is done directly must be done through a virtual IP in the same time. */
-const AT_LEAST = 0.98;
+/** How many times as long as the direct way the one through a virtual IP may take. */
+const RATIOS = { connects: 1.01, requests: 1.02 } as const;
 /** A packet costs the same in both; but how much goes through the loopback differs by more than 2 % from time to
  *  time. */
 const STREAM_AT_LEAST = 0.95;
@@ -42,7 +42,7 @@ async function measure(runs: number): Promise<Measurement[]> {
           reference: "direct, without programs",
           ours: summarise(times.ours),
           theirs: summarise(times.theirs),
-          budget: { ratio: Number((1 / AT_LEAST).toFixed(3)) },
+          budget: { ratio: RATIOS[what] },
         });
       }
     }
