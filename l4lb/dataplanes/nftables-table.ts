@@ -171,6 +171,10 @@ function noteRules(family: Family, seconds: number): Rule[] {
   );
 }
 
+/** What the number of a slot is declared as; the kernel sees 32 bits in both. Only with `integer` can nft load its own
+ *  listing of the table again, but libnftables before 1.0.6 refuses that in a key of several fields. */
+export type SlotType = "integer" | "mark";
+
 /** What a table lacks. */
 export interface TableRepair {
   /** What the commands make, each in human-readable words. */
@@ -181,12 +185,16 @@ export interface TableRepair {
 
 /** How to make what `outline` lacks, so that the table stands whole and has grown by `more`. What is there and right
  *  isn't touched, nor is any element. */
-export function tableRepair(outline: NftOutline | undefined, more: readonly Growth[]): TableRepair {
+export function tableRepair(
+  outline: NftOutline | undefined,
+  more: readonly Growth[],
+  slots: SlotType = "integer",
+): TableRepair {
   const growth = grown(outline, more);
   const present = new Set(outline?.sets);
   const objects = [
     ...Object.entries(SETS).map(([name, body]) => ["set", name, body] as const),
-    ...growth.flatMap(maps),
+    ...growth.flatMap((each) => maps(each, slots)),
   ];
   const missing = objects.filter(([, name]) => !present.has(name));
   const wrong = wrongChains(outline, chains(growth));
@@ -222,11 +230,16 @@ function grown(outline: NftOutline | undefined, more: readonly Growth[]): Growth
 }
 
 /** Sets and maps that a growth consists of: kind of object, name, definition. */
-function maps({ kind, family, number }: Growth): (readonly [object: "set" | "map", name: string, body: string])[] {
+function maps(
+  { kind, family, number }: Growth,
+  slots: SlotType,
+): (readonly [object: "set" | "map", name: string, body: string])[] {
   const name = `${kind}${family}_${number}`;
   if (kind !== "affine") {
-    // A mark is a number of 32 bits with a type, which libnftables before 1.0.6 wants in a key of several fields.
-    return [["map", name, `type ${serviceType(family)} . mark : ${targetType(family)} ;`]];
+    if (slots === "mark") return [["map", name, `type ${serviceType(family)} . mark : ${targetType(family)} ;`]];
+    // The number of a client has the type of a random one: nft 1.0.6 can't print a map made for `jhash`.
+    const key = `${serviceFields(family)} . numgen random mod ${number}`;
+    return [["map", name, `typeof ${key} : ${WORD[family]} daddr . th dport ;`]];
   }
   const clients = `type ${ADDRESS_TYPE[family]} . ${serviceType(family)} : ${targetType(family)} ;`;
   const bounds = `flags dynamic,timeout ; timeout ${number}s ; size ${CLIENTS_MAX} ;`;

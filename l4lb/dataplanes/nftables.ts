@@ -3,6 +3,7 @@ import type { NftElementsChange, NftRawElement } from "../../kernel/nftables.ts"
 import type { Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { VIP_DEVICE } from "../../lib/dcos-names.ts";
+import { NetError } from "../../lib/error.ts";
 import type { Change, Dataplane, Foundation, ServiceCounters } from "../dataplane.ts";
 import type { Service, ServiceKey } from "../service.ts";
 import { checkService } from "./check-service.ts";
@@ -20,7 +21,7 @@ import {
 import { heldAs } from "./nftables-large.ts";
 import { Others } from "./nftables-others.ts";
 import { idleAddresses, type NftablesState, readState } from "./nftables-state.ts";
-import { type Growth, growthOf, L4LB_TABLE, TABLE_REMOVAL, tableRepair } from "./nftables-table.ts";
+import { type Growth, growthOf, L4LB_TABLE, type SlotType, TABLE_REMOVAL, tableRepair } from "./nftables-table.ts";
 import { changeVipRoutes, prepareVipDevice, readVipRoutes, removeVipDevice, removeVipRoutes } from "./vip-device.ts";
 import { forgetFlows } from "./vip-flows.ts";
 
@@ -261,10 +262,16 @@ class NftablesDataplane implements Dataplane {
   }
 
   /** Gives what was made, human-readable. */
-  #makeTable(growth: readonly Growth[]): string[] {
+  #makeTable(growth: readonly Growth[], slots: SlotType = "integer"): string[] {
     const { nftables } = this.kernel;
-    const { made, transactions } = tableRepair(nftables.outline("inet", L4LB_TABLE), growth);
-    for (const commands of transactions) this.#others.change(0, () => nftables.run(commands));
+    const { made, transactions } = tableRepair(nftables.outline("inet", L4LB_TABLE), growth, slots);
+    try {
+      for (const commands of transactions) this.#others.change(0, () => nftables.run(commands));
+    } catch (error) {
+      // Without an errno it is the library that refuses, and not the kernel.
+      if (slots === "mark" || !(error instanceof NetError) || error.errno !== undefined) throw error;
+      return this.#makeTable(growth, "mark");
+    }
     return [...made];
   }
 

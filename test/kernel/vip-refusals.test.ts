@@ -9,6 +9,7 @@ import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { newVipMetrics } from "../../l4lb/metric.ts";
 import { serviceName } from "../../l4lb/service.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { planeWith } from "../bench/vip-nft-plane.ts";
 import { type Failure, failingKernel } from "../support/failing-kernel.ts";
 import { Namespaces } from "../support/namespaces.ts";
 import { needsRoot } from "../support/needs-root.ts";
@@ -39,6 +40,36 @@ describe("the keeper of virtual IPs, when calls to this machine's kernel fail", 
     expect(went.failures).to.be.greaterThan(40);
     expect(went.refusals).to.be.greaterThan(5);
     expect(went.failedPasses).to.be.greaterThan(5);
+  });
+
+  const WEB = [service("tcp 11.0.0.1:80", ["9.0.1.5", "9.0.1.6"]), service("tcp [fd11::1]:80", ["fd01:b::5"])];
+
+  it("has its services where libnftables takes no integer in a key", () => {
+    const { kernel, close } = open();
+    const { run } = kernel.nftables;
+    // Newer ones refuse this form in the same words.
+    const refusing = (commands: readonly string[]) =>
+      run(commands.map((each) => each.replace(/typeof .*;/, "type mark . integer : mark ;")));
+    Object.assign(kernel.nftables, { run: refusing });
+    try {
+      planeWith(kernel, WEB).close();
+      expect(kernel.nftables.table("inet", "dcos_l4lb")).to.include(". mark :");
+      expect(planeOf(kernel).read()).to.deep.equal(WEB);
+    } finally {
+      close();
+    }
+  });
+
+  it("leaves a table that nft can load from its own listing, as from a saved rule set", () => {
+    const [saved, booted] = [open(), open()];
+    try {
+      planeWith(saved.kernel, WEB).close();
+      booted.kernel.nftables.run([saved.kernel.nftables.table("inet", "dcos_l4lb") ?? ""]);
+      expect(booted.kernel.nftables.rawElements("inet", "dcos_l4lb", "random4_2")).to.have.length(2);
+    } finally {
+      saved.close();
+      booted.close();
+    }
   });
 
   it("sees with the next pass what was made though its answer was lost, and the reading after it failed", () => {
