@@ -57,9 +57,9 @@ export function summarise(times: readonly number[]): Sample {
   };
 }
 
-/** How many times theirs ours is; undefined without theirs. */
+/** How many times theirs ours is; undefined without theirs, or when that is 0. */
 export function ratioOf({ ours, theirs }: Measurement): number | undefined {
-  return theirs && ours.median / theirs.median;
+  return theirs === undefined || theirs.median === 0 ? undefined : ours.median / theirs.median;
 }
 
 /** Which part of its budget ours takes: 1 or less is within; undefined without a budget. */
