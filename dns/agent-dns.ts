@@ -26,7 +26,7 @@ import type { DnsSettings } from "./settings.ts";
 import { traceName } from "./trace.ts";
 import type { Zone } from "./zone.ts";
 
-/** Memory reserved for the names that workers answer by themselves; only what is used is taken. Room for 300,000 names;
+/** Memory reserved for the names that workers answer by themselves; only what is used is taken. Room for 500,000 names;
  *  the main thread answers for those that find none. More would make the collector lazy, which counts it as in use. */
 export const TABLE_BYTES = 1 << 26;
 
