@@ -137,10 +137,12 @@ function large(seed: number): void {
   const start = performance.now();
   const world = new World({ seed, loss: 0.01 });
   for (let count = 0; count < LARGE; count++) world.addHost();
-  for (const host of world.hosts) world.start(host, world.hosts.slice(0, 3));
+  // Without seeds: nodes that are handed their members never learn which of them those are, and would seek them.
+  for (const host of world.hosts) world.start(host, []);
   const records = world.hosts.flatMap(({ node }) => node?.self ?? []);
   for (const { node } of world.hosts) for (const record of records) node?.members.set(record, 0);
   world.run(5_000);
+  idle(world, 10);
   spread(world, LARGE_CHANGES);
   const victim = randomUp(world);
   world.kill(victim);
@@ -152,8 +154,6 @@ function large(seed: number): void {
   );
   world.start(victim, world.hosts.slice(0, 3));
   const joined = world.runUntil(() => isWhole(world), 60_000, 250);
-  world.run(5_000);
-  idle(world, 10);
   const memory = `${(process.memoryUsage.rss() / 1e9).toFixed(1)} GB`;
   const name = `${LARGE} nodes (seed ${seed})`;
   report(`${name}: death known to all`, seconds(took ?? Number.NaN), "≤ 5 s", (took ?? 9e9) <= 5_000);
