@@ -1,6 +1,6 @@
 import { describeOperation } from "../kernel/encode.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
-import { tableReader } from "../kernel/nft-table-reader.ts";
+import { tableReader } from "../kernel/nft/table-reader.ts";
 import type { Ip } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import { DEVICE_KINDS, type DeviceKind, type DeviceState, devicePlan, deviceRemoval } from "./device.ts";

@@ -1,4 +1,4 @@
-import type { NftElement } from "../kernel/nftables.ts";
+import type { NftElement } from "../kernel/nft/nftables.ts";
 import { networkComment, type Owner, ownerComment } from "./owner.ts";
 
 /** A table of ours. Packets pass a fixed number of rules that look up sets and maps, so that neither the way of a

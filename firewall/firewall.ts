@@ -1,5 +1,5 @@
 import type { Kernel } from "../kernel/kernel.ts";
-import type { Nftables } from "../kernel/nftables.ts";
+import type { Nftables } from "../kernel/nft/nftables.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import {

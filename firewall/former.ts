@@ -1,5 +1,5 @@
 import type { Kernel } from "../kernel/kernel.ts";
-import type { NftRule } from "../kernel/nftables.ts";
+import type { NftRule } from "../kernel/nft/nftables.ts";
 import { hasErrno } from "../lib/error.ts";
 import type { Owner } from "./owner.ts";
 

@@ -1,7 +1,7 @@
 import { overlaps, tryParsePrefix } from "../lib/address.ts";
 import { type NftCommand, parseElements, parseNft, setDefinition, type WrittenElement } from "./fake-nft-text.ts";
 import { KernelRefusal } from "./fake-refusal.ts";
-import type { NftElement, NftElementsChange, NftOutline, NftRawElement, NftRule, NftWatch } from "./nftables.ts";
+import type { NftElement, NftElementsChange, NftOutline, NftRawElement, NftRule, NftWatch } from "./nft/nftables.ts";
 
 interface Rule {
   readonly handle: number;

@@ -17,7 +17,7 @@ import { addVlan, deleteVlan } from "./fake-vlan.ts";
 import type { Ipvs } from "./ipvs.ts";
 import { describeIpvs } from "./ipvs-message.ts";
 import type { FdbEntry, Kernel, Link, LinkAddress, Neighbor, Netns, Operation, Route, Rule, Watch } from "./kernel.ts";
-import type { Nftables } from "./nftables.ts";
+import type { Nftables } from "./nft/nftables.ts";
 
 type Verbs = {
   readonly [Name in Operation["do"]]: (stack: FakeStack, operation: Extract<Operation, { do: Name }>) => void;

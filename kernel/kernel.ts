@@ -1,7 +1,7 @@
 import type { Ip, Prefix } from "../lib/address.ts";
 import type { Conntrack } from "./conntrack.ts";
 import type { Ipvs } from "./ipvs.ts";
-import type { Nftables } from "./nftables.ts";
+import type { Nftables } from "./nft/nftables.ts";
 
 /** Colon-separated lower-case hardware address: `70:b3:d5:80:00:01`. */
 export type Mac = string;

@@ -22,7 +22,7 @@ import { decodeLink, linkDump, linkGet, type OpenNetns } from "./link.ts";
 import { decodeFdb, decodeNeighbor, fdbDump, linkOfNeighbor, neighborDump } from "./neighbor.ts";
 import { NETLINK_ROUTE, Netlink, type Request } from "./netlink.ts";
 import { createNetns, deleteNetns, inNetns, openNetns, ownNetns } from "./netns.ts";
-import type { Nftables } from "./nftables.ts";
+import type { Nftables } from "./nft/nftables.ts";
 import { decodeRoutes, RT_TABLE_MAIN, routeDump } from "./route.ts";
 import { decodeRule, ruleDump } from "./rule.ts";
 import { decodeVlans, type VlanEntry, vlanDump } from "./vlan.ts";

@@ -1,5 +1,5 @@
 import type { Kernel, Operation } from "../kernel/kernel.ts";
-import { tableReader } from "../kernel/nft-table-reader.ts";
+import { tableReader } from "../kernel/nft/table-reader.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast } from "../lib/memo.ts";

@@ -3,7 +3,7 @@ import { type ApiAddress, exchange } from "../../api/client.ts";
 import type { Config } from "../../host/config.ts";
 import { type AgentStatus, statusPath } from "../../host/status-file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { NftListing } from "../../kernel/nft-listing.ts";
+import { NftListing } from "../../kernel/nft/listing.ts";
 import { formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import { readLastLines, readText } from "../../lib/text-file.ts";

@@ -1,4 +1,4 @@
-import { NftListing } from "../../kernel/nft-listing.ts";
+import { NftListing } from "../../kernel/nft/listing.ts";
 import type { Chain, Flow, NftObject, Rule, Ruleset } from "./ruleset.ts";
 
 /** All tables of ours begin so. */

@@ -1,5 +1,5 @@
 import type { Kernel } from "../../kernel/kernel.ts";
-import { type ClosedChain, readClosedChains } from "../../kernel/nft-closed.ts";
+import { type ClosedChain, readClosedChains } from "../../kernel/nft/closed.ts";
 
 /** Chains of firewalld, ufw and iptables, which the agent opens by itself. */
 const OPENED: readonly { readonly table: string; readonly chain: RegExp }[] = [

@@ -1,5 +1,5 @@
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { NftRule } from "../../kernel/nftables.ts";
+import type { NftRule } from "../../kernel/nft/nftables.ts";
 import type { Opening } from "./opening.ts";
 
 const TABLE = "filter";

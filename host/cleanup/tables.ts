@@ -3,7 +3,7 @@ import { MAC_SPOOF } from "../../firewall/macspoof.ts";
 import { MASQUERADE } from "../../firewall/masquerade.ts";
 import { HOST_PORTS } from "../../firewall/portmap-rules.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { NftOutline } from "../../kernel/nftables.ts";
+import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import { count } from "../output.ts";
 import type { Host } from "./host.ts";
 import type { Remnant } from "./remnant.ts";

@@ -1,5 +1,5 @@
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { NftOutline } from "../../kernel/nftables.ts";
+import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import { type Family, formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";

@@ -1,4 +1,4 @@
-import type { NftRawElement } from "../../kernel/nftables.ts";
+import type { NftRawElement } from "../../kernel/nft/nftables.ts";
 import { type Family, type Ip, ipFromBytes, widthOf } from "../../lib/address.ts";
 import { fromHex } from "../../lib/bytes.ts";
 import { type Backend, compareBackends, type Scheduler, type Service, type ServiceKey } from "../service.ts";

@@ -1,4 +1,4 @@
-import type { Nftables, NftWatch } from "../../kernel/nftables.ts";
+import type { Nftables, NftWatch } from "../../kernel/nft/nftables.ts";
 import { L4LB_TABLE } from "./nftables-table.ts";
 
 /** Elements from which on a change isn't watched: the kernel announces each. */

@@ -1,5 +1,5 @@
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { NftRawElement } from "../../kernel/nftables.ts";
+import type { NftRawElement } from "../../kernel/nft/nftables.ts";
 import type { Family, Ip } from "../../lib/address.ts";
 import type { Service, ServiceKey } from "../service.ts";
 import {

@@ -1,5 +1,5 @@
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { NftRawElement } from "../../kernel/nftables.ts";
+import type { NftRawElement } from "../../kernel/nft/nftables.ts";
 import type { Family } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
 import type { Service, ServiceKey } from "../service.ts";

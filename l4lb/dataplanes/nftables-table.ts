@@ -1,4 +1,4 @@
-import type { NftOutline } from "../../kernel/nftables.ts";
+import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import type { Family } from "../../lib/address.ts";
 import { LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
 

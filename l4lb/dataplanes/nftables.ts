@@ -1,5 +1,5 @@
 import type { Kernel, Watch } from "../../kernel/kernel.ts";
-import type { NftElementsChange, NftRawElement } from "../../kernel/nftables.ts";
+import type { NftElementsChange, NftRawElement } from "../../kernel/nft/nftables.ts";
 import type { Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { VIP_DEVICE } from "../../lib/dcos-names.ts";

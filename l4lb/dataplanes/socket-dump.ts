@@ -1,4 +1,4 @@
-import type { BpfMap } from "../../kernel/bpf-map.ts";
+import type { BpfMap } from "../../kernel/bpf/map.ts";
 import { PORT_AT, SLOT_KEY } from "./socket-layout.ts";
 
 /** What a map held when it was read. Keys are named by their hexadecimal digits, which are cut out of one text: names

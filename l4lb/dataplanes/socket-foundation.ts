@@ -1,6 +1,6 @@
-import { CgroupLink } from "../../kernel/bpf-link.ts";
-import { BpfMap } from "../../kernel/bpf-map.ts";
-import { attachTypeOf, type CgroupHook, closeProgram, loadProgram, programInfoById } from "../../kernel/bpf-program.ts";
+import { CgroupLink } from "../../kernel/bpf/link.ts";
+import { BpfMap } from "../../kernel/bpf/map.ts";
+import { attachTypeOf, type CgroupHook, closeProgram, loadProgram, programInfoById } from "../../kernel/bpf/program.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { closeFolder, openFolder } from "../../kernel/folder.ts";
 import { cgroupRoot, mountBpfFilesystem } from "../../kernel/mounts.ts";

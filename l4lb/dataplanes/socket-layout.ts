@@ -1,5 +1,5 @@
-import { BPF_NAME_MAX } from "../../kernel/bpf.ts";
-import type { MapSpec } from "../../kernel/bpf-map.ts";
+import type { MapSpec } from "../../kernel/bpf/map.ts";
+import { BPF_NAME_MAX } from "../../kernel/bpf/syscall.ts";
 import type { Ip } from "../../lib/address.ts";
 import type { Backend, Scheduler, ServiceKey, VipProtocol } from "../service.ts";
 

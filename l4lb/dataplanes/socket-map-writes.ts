@@ -1,4 +1,4 @@
-import type { BpfMap } from "../../kernel/bpf-map.ts";
+import type { BpfMap } from "../../kernel/bpf/map.ts";
 import type { Backend, ServiceKey } from "../service.ts";
 import type { SocketMaps } from "./socket-foundation.ts";
 import { MAPS, type MapName, writeEndpoint, writePair, writeSlotKey } from "./socket-layout.ts";

@@ -1,4 +1,4 @@
-import { BpfAssembler, type Register } from "../../kernel/bpf-assembler.ts";
+import { BpfAssembler, type Register } from "../../kernel/bpf/assembler.ts";
 import type { Family } from "../../lib/address.ts";
 import { type MapName, PORT_AT } from "./socket-layout.ts";
 

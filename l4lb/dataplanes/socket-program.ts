@@ -1,4 +1,4 @@
-import type { CgroupHook } from "../../kernel/bpf-program.ts";
+import type { CgroupHook } from "../../kernel/bpf/program.ts";
 import type { Family } from "../../lib/address.ts";
 import {
   CONNECTION_VALUE,

@@ -1,4 +1,4 @@
-import type { BpfMap } from "../../kernel/bpf-map.ts";
+import type { BpfMap } from "../../kernel/bpf/map.ts";
 import { MapDump, pairName, slotPlaces } from "./socket-dump.ts";
 import type { SocketMaps } from "./socket-foundation.ts";
 import { ADDRESS_BYTES, ENDPOINT_BYTES, numberValue, SERVICE_VALUE, SLOT_KEY, VERSION_BYTES } from "./socket-layout.ts";

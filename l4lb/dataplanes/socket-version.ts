@@ -1,4 +1,4 @@
-import type { BpfMap } from "../../kernel/bpf-map.ts";
+import type { BpfMap } from "../../kernel/bpf/map.ts";
 
 /** The only element of the map `state`. */
 const KEY = new Uint8Array(4);

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
-import { bpf, bpfAttribute } from "../../kernel/bpf.ts";
-import { CgroupLink } from "../../kernel/bpf-link.ts";
-import { type CgroupHook, closeProgram } from "../../kernel/bpf-program.ts";
+import { CgroupLink } from "../../kernel/bpf/link.ts";
+import { type CgroupHook, closeProgram } from "../../kernel/bpf/program.ts";
+import { bpf, bpfAttribute } from "../../kernel/bpf/syscall.ts";
 import { systemCall, trySystemCall } from "../../kernel/ffi.ts";
 import { closeFolder, openFolder } from "../../kernel/folder.ts";
 import { withPlainProgram } from "../support/socket-place.ts";

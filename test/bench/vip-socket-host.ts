@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { BpfMap } from "../../kernel/bpf-map.ts";
+import { BpfMap } from "../../kernel/bpf/map.ts";
 import type { Dataplane } from "../../l4lb/dataplane.ts";
 import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";
 import { MAPS, type MapName } from "../../l4lb/dataplanes/socket-layout.ts";

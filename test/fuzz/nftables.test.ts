@@ -2,17 +2,17 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { readAttributes } from "../../kernel/attribute.ts";
 import { flowOf } from "../../kernel/conntrack-linux.ts";
-import { encodeCommands } from "../../kernel/nft-batch.ts";
-import { decodeElements } from "../../kernel/nft-dump.ts";
-import { readRawElements } from "../../kernel/nft-elements.ts";
+import { encodeCommands } from "../../kernel/nft/batch.ts";
+import { decodeElements } from "../../kernel/nft/dump.ts";
+import { readRawElements } from "../../kernel/nft/elements.ts";
 import {
   concatenationNumber,
   fieldTypesNamed,
   fieldTypesOf,
   formatValue,
   parseValue,
-} from "../../kernel/nft-fields.ts";
-import { readListing } from "../../kernel/nft-json.ts";
+} from "../../kernel/nft/fields.ts";
+import { readListing } from "../../kernel/nft/json.ts";
 import { NetError } from "../../lib/error.ts";
 
 const RUNS = { numRuns: 2000 };

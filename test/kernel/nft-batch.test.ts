@@ -3,7 +3,7 @@ import { additionCommands, type FirewallEntry, removal } from "../../firewall/co
 import { macSpoofEntry } from "../../firewall/macspoof.ts";
 import { masqueradeEntries } from "../../firewall/masquerade.ts";
 import { hostPortsEntries } from "../../firewall/portmap-rules.ts";
-import { encodeCommands } from "../../kernel/nft-batch.ts";
+import { encodeCommands } from "../../kernel/nft/batch.ts";
 import { type Growth, tableRepair } from "../../l4lb/dataplanes/nftables-table.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { needsRoot } from "../support/needs-root.ts";

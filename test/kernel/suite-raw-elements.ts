@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { NftElementsChange } from "../../kernel/nftables.ts";
+import type { NftElementsChange } from "../../kernel/nft/nftables.ts";
 import { hasErrno } from "../../lib/error.ts";
 import type { Fixture } from "./fixture.ts";
 

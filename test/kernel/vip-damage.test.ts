@@ -1,8 +1,8 @@
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import { CgroupLink } from "../../kernel/bpf-link.ts";
-import { BpfMap } from "../../kernel/bpf-map.ts";
+import { CgroupLink } from "../../kernel/bpf/link.ts";
+import { BpfMap } from "../../kernel/bpf/map.ts";
 import type { Kernel, Route } from "../../kernel/kernel.ts";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, rmSync } from "node:fs";
-import { CgroupLink } from "../../kernel/bpf-link.ts";
-import { BpfMap } from "../../kernel/bpf-map.ts";
-import type { CgroupHook } from "../../kernel/bpf-program.ts";
+import { CgroupLink } from "../../kernel/bpf/link.ts";
+import { BpfMap } from "../../kernel/bpf/map.ts";
+import type { CgroupHook } from "../../kernel/bpf/program.ts";
 import { closeFolder, openFolder } from "../../kernel/folder.ts";
 import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";
 import { MAPS, type MapName } from "../../l4lb/dataplanes/socket-layout.ts";

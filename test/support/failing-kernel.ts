@@ -1,7 +1,7 @@
 import type { Conntrack } from "../../kernel/conntrack.ts";
 import type { Ipvs } from "../../kernel/ipvs.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { Nftables } from "../../kernel/nftables.ts";
+import type { Nftables } from "../../kernel/nft/nftables.ts";
 import { NetError } from "../../lib/error.ts";
 
 /** How a call fails. `isDone`: it was carried out all the same, and only its answer was lost. */

@@ -1,8 +1,8 @@
 import { mkdirSync, mkdtempSync, readdirSync, rmdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BpfAssembler } from "../../kernel/bpf-assembler.ts";
-import { attachTypeOf, type CgroupHook, closeProgram, loadProgram } from "../../kernel/bpf-program.ts";
+import { BpfAssembler } from "../../kernel/bpf/assembler.ts";
+import { attachTypeOf, type CgroupHook, closeProgram, loadProgram } from "../../kernel/bpf/program.ts";
 import { addressOf, systemCall } from "../../kernel/ffi.ts";
 import { closeFolder, openFolder } from "../../kernel/folder.ts";
 import { mountBpfFilesystem, mounts } from "../../kernel/mounts.ts";

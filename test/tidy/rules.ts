@@ -46,7 +46,7 @@ const KERNEL_USERS = new Set([
   "l4lb/probe.ts",
 ]);
 const KERNEL_USING_FOLDERS = ["l4lb/dataplanes/"];
-const KERNEL_TYPES = new Set(["kernel/kernel.ts", "kernel/nftables.ts", "kernel/conntrack.ts", "kernel/ipvs.ts"]);
+const KERNEL_TYPES = new Set(["kernel/kernel.ts", "kernel/nft/nftables.ts", "kernel/conntrack.ts", "kernel/ipvs.ts"]);
 
 /** Features may know the types of facts, which are all that nodes tell each other. */
 const FACT_TYPES = new Set(["facts/fact.ts"]);

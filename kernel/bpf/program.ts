@@ -1,7 +1,7 @@
-import { fromCString } from "../lib/bytes.ts";
-import { BPF_NAME_MAX, bpfAttribute, bpfError, bpfInfo, tryBpf } from "./bpf.ts";
-import { addressOf, trySystemCall } from "./ffi.ts";
-import { withoutSignals } from "./signal.ts";
+import { fromCString } from "../../lib/bytes.ts";
+import { addressOf, trySystemCall } from "../ffi.ts";
+import { withoutSignals } from "../signal.ts";
+import { BPF_NAME_MAX, bpfAttribute, bpfError, bpfInfo, tryBpf } from "./syscall.ts";
 
 /** Kinds of programs (linux/bpf.h, enum bpf_prog_type). */
 const TYPE = { "cgroup-sock": 9, "cgroup-sock-addr": 18 } as const;

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { BpfAssembler } from "../../../kernel/bpf-assembler.ts";
-import { toHex } from "../../../lib/bytes.ts";
+import { BpfAssembler } from "../../../../kernel/bpf/assembler.ts";
+import { toHex } from "../../../../lib/bytes.ts";
 
 /** The instructions of a program, each as hexadecimal digits. */
 function encoded(write: (assembler: BpfAssembler) => BpfAssembler): string[] {

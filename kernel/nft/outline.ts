@@ -1,6 +1,6 @@
-import { fromCString } from "../lib/bytes.ts";
-import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network } from "./attribute.ts";
-import { type Message, type Netlink, NLM_F_REQUEST } from "./netlink.ts";
+import { fromCString } from "../../lib/bytes.ts";
+import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network } from "../attribute.ts";
+import { type Message, type Netlink, NLM_F_REQUEST } from "../netlink.ts";
 import type { NftOutline } from "./nftables.ts";
 
 /** Numbers of linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */

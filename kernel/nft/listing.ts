@@ -1,6 +1,6 @@
-import { cString } from "../lib/bytes.ts";
-import { NetError } from "../lib/error.ts";
-import { type LibNftables, libNftables, type NftContext } from "./ffi.ts";
+import { cString } from "../../lib/bytes.ts";
+import { NetError } from "../../lib/error.ts";
+import { type LibNftables, libNftables, type NftContext } from "../ffi.ts";
 
 /** What `nft list …` says, in the calling thread's namespace: for looking at the rules of others, whatever they are
  *  made of. Our own tables are read by `Nftables`, which costs far less. */

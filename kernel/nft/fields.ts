@@ -1,6 +1,6 @@
-import { type Family, formatIp, ipBytes, ipFromBytes, tryParseIp } from "../lib/address.ts";
-import { cString, fromCString } from "../lib/bytes.ts";
-import { readU8, readU16Network } from "./attribute.ts";
+import { type Family, formatIp, ipBytes, ipFromBytes, tryParseIp } from "../../lib/address.ts";
+import { cString, fromCString } from "../../lib/bytes.ts";
+import { readU8, readU16Network } from "../attribute.ts";
 
 /** One of nft's data types: how a value of it is written in the language and in the kernel. */
 export interface FieldType {

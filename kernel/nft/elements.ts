@@ -1,6 +1,6 @@
-import { cString, fromCString, toHex } from "../lib/bytes.ts";
-import { forEachAttribute, HEADER_LENGTH, readAttributes, readU32 } from "./attribute.ts";
-import { NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "./netlink.ts";
+import { cString, fromCString, toHex } from "../../lib/bytes.ts";
+import { forEachAttribute, HEADER_LENGTH, readAttributes, readU32 } from "../attribute.ts";
+import { NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "../netlink.ts";
 import type { NftElementsChange, NftRawElement } from "./nftables.ts";
 
 // Elements of sets and maps in the kernel's form, for tables with ten thousands of them: no text is made, taken apart

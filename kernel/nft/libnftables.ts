@@ -1,15 +1,15 @@
-import { cString } from "../lib/bytes.ts";
-import { type ErrorCode, hasErrno, NetError } from "../lib/error.ts";
-import { type LibNftables, libNftables, type NftContext } from "./ffi.ts";
-import { NETLINK_NETFILTER, Netlink } from "./netlink.ts";
-import { batchFrame, encodeCommands } from "./nft-batch.ts";
-import { readChainRules } from "./nft-chain-rules.ts";
-import { familyNumber, readAllRawElements, readChains, readElements, readSetTypes } from "./nft-dump.ts";
-import { elementRequests } from "./nft-elements.ts";
-import { readListing } from "./nft-json.ts";
-import { readGeneration, readOutline } from "./nft-outline.ts";
-import { openTableWatch } from "./nft-watch.ts";
+import { cString } from "../../lib/bytes.ts";
+import { type ErrorCode, hasErrno, NetError } from "../../lib/error.ts";
+import { type LibNftables, libNftables, type NftContext } from "../ffi.ts";
+import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
+import { batchFrame, encodeCommands } from "./batch.ts";
+import { readChainRules } from "./chain-rules.ts";
+import { familyNumber, readAllRawElements, readChains, readElements, readSetTypes } from "./dump.ts";
+import { elementRequests } from "./elements.ts";
+import { readListing } from "./json.ts";
 import type { Nftables, NftElement, NftElementsChange } from "./nftables.ts";
+import { readGeneration, readOutline } from "./outline.ts";
+import { openTableWatch } from "./watch.ts";
 
 /** libnftables prints the text of errno (strerror(3) of glibc in the C locale, the only one a program has that calls no
  *  setlocale), not its name. These are the refusals of nf_tables. */

@@ -1,9 +1,9 @@
-import { cString } from "../lib/bytes.ts";
-import { MessageWriter } from "./attribute.ts";
-import { NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "./netlink.ts";
-import { LIST_ELEMENT, NESTED, u32, type Write } from "./nft-expression.ts";
-import { concatenationNumber, type FieldType, fieldTypesNamed, parseValue, valueLength } from "./nft-fields.ts";
-import { ruleExpressions, VERDICT_CODE, verdict } from "./nft-rule.ts";
+import { cString } from "../../lib/bytes.ts";
+import { MessageWriter } from "../attribute.ts";
+import { NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "../netlink.ts";
+import { LIST_ELEMENT, NESTED, u32, type Write } from "./expression.ts";
+import { concatenationNumber, type FieldType, fieldTypesNamed, parseValue, valueLength } from "./fields.ts";
+import { ruleExpressions, VERDICT_CODE, verdict } from "./rule.ts";
 
 // A small part of nft's language as messages of nf_tables (linux/netfilter/nfnetlink.h and nf_tables.h), written the
 // way libnftables writes them: nft lists and changes what comes of it like its own.

@@ -1,4 +1,4 @@
-import type { MessageWriter } from "./attribute.ts";
+import type { MessageWriter } from "../attribute.ts";
 
 // How an expression of nf_tables is written (linux/netfilter/nf_tables.h).
 

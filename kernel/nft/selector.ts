@@ -1,4 +1,4 @@
-import { expression, numbers, REG_1, REG32_FIRST, REG32_LAST, u32, type Write } from "./nft-expression.ts";
+import { expression, numbers, REG_1, REG32_FIRST, REG32_LAST, u32, type Write } from "./expression.ts";
 
 // What a rule can look at, with the numbers of linux/netfilter/nf_tables.h.
 

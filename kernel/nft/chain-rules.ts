@@ -1,8 +1,8 @@
-import { fromCString } from "../lib/bytes.ts";
-import { forEachAttribute, MessageWriter, readAttributes, readU16Network } from "./attribute.ts";
-import { type Netlink, NLM_F_REQUEST } from "./netlink.ts";
-import { ruleComment } from "./nft-outline.ts";
+import { fromCString } from "../../lib/bytes.ts";
+import { forEachAttribute, MessageWriter, readAttributes, readU16Network } from "../attribute.ts";
+import { type Netlink, NLM_F_REQUEST } from "../netlink.ts";
 import type { NftRule } from "./nftables.ts";
+import { ruleComment } from "./outline.ts";
 
 /** Numbers of linux/netfilter/nfnetlink.h, nf_tables.h and nf_tables_compat.h. */
 const GETRULE = (10 << 8) | 7;

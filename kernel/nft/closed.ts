@@ -1,6 +1,6 @@
-import { fromCString } from "../lib/bytes.ts";
-import { type Attributes, forEachAttribute, MessageWriter, readAttributes, readU16Network } from "./attribute.ts";
-import { NETLINK_NETFILTER, Netlink, NLM_F_REQUEST } from "./netlink.ts";
+import { fromCString } from "../../lib/bytes.ts";
+import { type Attributes, forEachAttribute, MessageWriter, readAttributes, readU16Network } from "../attribute.ts";
+import { NETLINK_NETFILTER, Netlink, NLM_F_REQUEST } from "../netlink.ts";
 
 /** Numbers of linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
 const GETCHAIN = (10 << 8) | 4;

@@ -1,4 +1,4 @@
-import { fromCString } from "../lib/bytes.ts";
+import { fromCString } from "../../lib/bytes.ts";
 import {
   type Attributes,
   forEachAttribute,
@@ -7,11 +7,11 @@ import {
   readAttributes,
   readU8,
   readU16Network,
-} from "./attribute.ts";
-import { type Message, type Netlink, NLM_F_REQUEST, type Request } from "./netlink.ts";
-import type { SetTypes } from "./nft-batch.ts";
-import { readRawElements } from "./nft-elements.ts";
-import { fieldTypesOf, formatValue, valueLength } from "./nft-fields.ts";
+} from "../attribute.ts";
+import { type Message, type Netlink, NLM_F_REQUEST, type Request } from "../netlink.ts";
+import type { SetTypes } from "./batch.ts";
+import { readRawElements } from "./elements.ts";
+import { fieldTypesOf, formatValue, valueLength } from "./fields.ts";
 import type { NftElement, NftRawElement } from "./nftables.ts";
 
 /** Numbers of linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */

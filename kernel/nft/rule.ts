@@ -1,7 +1,7 @@
-import { ipBytes, tryParsePrefix, widthOf } from "../lib/address.ts";
-import { expression, NESTED, REG_1, REG32_FIRST, u32, type Write } from "./nft-expression.ts";
-import { IFNAME_BYTES, parseIfname } from "./nft-fields.ts";
-import { loads, NETWORK_PROTOCOL, registersOf, type Selector, takeSelectors, takeWords } from "./nft-selector.ts";
+import { ipBytes, tryParsePrefix, widthOf } from "../../lib/address.ts";
+import { expression, NESTED, REG_1, REG32_FIRST, u32, type Write } from "./expression.ts";
+import { IFNAME_BYTES, parseIfname } from "./fields.ts";
+import { loads, NETWORK_PROTOCOL, registersOf, type Selector, takeSelectors, takeWords } from "./selector.ts";
 
 // Rules of a small part of nft's language as expressions of nf_tables, with the numbers of linux/netfilter/nf_tables.h.
 // What is written here is what libnftables makes of the same text.

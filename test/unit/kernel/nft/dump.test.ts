@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import type { Message, Netlink, Request } from "../../../kernel/netlink.ts";
-import { readElements, steadyDump } from "../../../kernel/nft-dump.ts";
-import { fieldTypesNamed } from "../../../kernel/nft-fields.ts";
+import type { Message, Netlink, Request } from "../../../../kernel/netlink.ts";
+import { readElements, steadyDump } from "../../../../kernel/nft/dump.ts";
+import { fieldTypesNamed } from "../../../../kernel/nft/fields.ts";
 
 const KEY = fieldTypesNamed("ipv4_addr") ?? [];
 

@@ -1,5 +1,5 @@
-import { memoLast } from "../lib/memo.ts";
-import type { Kernel } from "./kernel.ts";
+import { memoLast } from "../../lib/memo.ts";
+import type { Kernel } from "../kernel.ts";
 
 /** Reads how nft lists a table of the family inet, for those who ask again and again: anew only when the rule set has
  *  changed. Not for tables that packets write to. */

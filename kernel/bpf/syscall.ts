@@ -1,7 +1,7 @@
-import { cString } from "../lib/bytes.ts";
-import type { NetErrorDetails } from "../lib/error.ts";
-import { errnoError } from "./errno.ts";
-import { addressOf, trySystemCall } from "./ffi.ts";
+import { cString } from "../../lib/bytes.ts";
+import type { NetErrorDetails } from "../../lib/error.ts";
+import { errnoError } from "../errno.ts";
+import { addressOf, trySystemCall } from "../ffi.ts";
 
 /** Commands of bpf(2) (linux/bpf.h, enum bpf_cmd), as far as we use them. */
 const COMMAND = {

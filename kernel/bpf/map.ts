@@ -1,6 +1,6 @@
-import { fromCString } from "../lib/bytes.ts";
-import { BPF_NAME_MAX, bpfAttribute, bpfError, bpfInfo, pinBpf, pinnedBpf, tryBpf } from "./bpf.ts";
-import { addressOf, trySystemCall } from "./ffi.ts";
+import { fromCString } from "../../lib/bytes.ts";
+import { addressOf, trySystemCall } from "../ffi.ts";
+import { BPF_NAME_MAX, bpfAttribute, bpfError, bpfInfo, pinBpf, pinnedBpf, tryBpf } from "./syscall.ts";
 
 /** Kinds of maps (linux/bpf.h, enum bpf_map_type). An `lru-hash` makes room by itself when it is full. */
 const TYPE = { hash: 1, array: 2, "lru-hash": 9 } as const;

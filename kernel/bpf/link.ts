@@ -1,6 +1,6 @@
-import { bpf, bpfAttribute, bpfError, bpfInfo, pinBpf, pinnedBpf, tryBpf } from "./bpf.ts";
-import { attachTypeOf, type CgroupHook } from "./bpf-program.ts";
-import { trySystemCall } from "./ffi.ts";
+import { trySystemCall } from "../ffi.ts";
+import { attachTypeOf, type CgroupHook } from "./program.ts";
+import { bpf, bpfAttribute, bpfError, bpfInfo, pinBpf, pinnedBpf, tryBpf } from "./syscall.ts";
 
 /** linux/bpf.h, enum bpf_link_type. */
 const BPF_LINK_TYPE_CGROUP = 3;

@@ -1,7 +1,7 @@
-import { readU8 } from "./attribute.ts";
-import { type Message, NETLINK_NETFILTER, Netlink } from "./netlink.ts";
-import { generationIn, NEWGEN, tableIn } from "./nft-outline.ts";
+import { readU8 } from "../attribute.ts";
+import { type Message, NETLINK_NETFILTER, Netlink } from "../netlink.ts";
 import type { NftWatch } from "./nftables.ts";
+import { generationIn, NEWGEN, tableIn } from "./outline.ts";
 
 /** The multicast group of nf_tables as a bit: the number of NFNLGRP_NFTABLES less one (linux/netfilter/nfnetlink.h). */
 const GROUP = 0x40;
