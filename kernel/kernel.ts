@@ -232,7 +232,7 @@ export interface Watch {
 }
 
 /** What the rest of the house sees of one network namespace of a Linux kernel: the machine's own (`kernel/linux.ts`) or
- *  one in memory (`kernel/fake.ts`). Everything is synchronous: a request takes microseconds, and a caller that enters
+ *  one in memory (`test/fake-kernel/kernel.ts`). Everything is synchronous: a request takes microseconds, and a caller that enters
  *  a namespace must leave it in the same step. Failures are NetErrors with the errno name and the kernel's own text. */
 export interface Kernel {
   /** Carries out the operations in order, many in one send where possible. Stops at nothing: the answer has one entry

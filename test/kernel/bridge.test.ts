@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import { type FakeKernel, openFake } from "../../kernel/fake.ts";
-import type { FailurePoint } from "../../kernel/fake-failure.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import type { FailurePoint } from "../fake-kernel/failure.ts";
+import { type FakeKernel, openFake } from "../fake-kernel/kernel.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { type Fixture, openFixture, openRealFixture } from "./fixture.ts";
 import { BridgeBench, bridgeSuite } from "./suite-bridge.ts";

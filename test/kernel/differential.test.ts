@@ -3,10 +3,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { describeOperation } from "../../kernel/encode.ts";
-import { openFake } from "../../kernel/fake.ts";
 import type { Kernel, Operation } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { NetError } from "../../lib/error.ts";
+import { openFake } from "../fake-kernel/kernel.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { openFixture, snapshot, textOf } from "./fixture.ts";
 import {

@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import { openFake } from "../../kernel/fake.ts";
 import { parseIp } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
+import { openFake } from "../fake-kernel/kernel.ts";
 import { type Fixture, openFixture } from "./fixture.ts";
 import { add, address, bridge, set, up, veth } from "./operations.ts";
 import { kernelSuite } from "./suite.ts";

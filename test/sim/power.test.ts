@@ -1,7 +1,6 @@
 import { expect } from "chai";
 import { DockerStore } from "../../cnm-driver/store.ts";
 import { loadSnapshot, saveSnapshot, savingSnapshot } from "../../gossip/snapshot.ts";
-import { FakeDisk } from "../../kernel/fake-files.ts";
 import { formatPrefix } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
@@ -9,6 +8,7 @@ import { fileStore } from "../../overlay/leader/file-store.ts";
 import { OverlayLeader, type Publication } from "../../overlay/leader/leader.ts";
 import { nodeId } from "../../overlay/leader/node-id.ts";
 import type { Assignment } from "../../overlay/leader/types.ts";
+import { FakeDisk } from "../fake-kernel/files.ts";
 import { network, node, quiet } from "../unit/overlay/leader/fixture.ts";
 import { seededRandom } from "./random.ts";
 

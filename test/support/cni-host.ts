@@ -2,10 +2,10 @@ import { answer } from "../../cni/answer.ts";
 import { CniError } from "../../cni/error.ts";
 import type { Host, Plugin } from "../../cni/protocol.ts";
 import { serve } from "../../cni/serve.ts";
-import { type FakeKernel, openFake } from "../../kernel/fake.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
+import { type FakeKernel, openFake } from "../fake-kernel/kernel.ts";
 
 /** Path of the container's namespace on every fake machine that {@link cniMachine} makes. */
 export const NETNS = "/run/netns/container";

@@ -4,10 +4,10 @@ import { join } from "node:path";
 import { DockerDriver } from "../../cnm-driver/driver.ts";
 import type { DockerOverlay } from "../../cnm-driver/overlay.ts";
 import { openPluginSocket, type PluginSocket } from "../../cnm-driver/socket.ts";
-import { type FakeKernel, openFake } from "../../kernel/fake.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { type FakeKernel, openFake } from "../fake-kernel/kernel.ts";
 
 const QUIET = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 

@@ -110,8 +110,6 @@ const UNBOUNDED = new RegExp(
 /** Shipped files that no shipped file imports, and why they are there. */
 const ENTRIES: Readonly<Record<string, string>> = {
   "bin/dcos-net.ts": "the entry of the executable",
-  "kernel/fake.ts": "the kernel in memory, for tests of every feature",
-  "kernel/fake-files.ts": "files in memory, on a disk that forgets what wasn't flushed",
   "dns/fast/worker.ts": "the entry of the threads that answer over UDP",
   "web/page.tsx": "the entry of the network page",
   "api/ui/embedded.d.ts": "the type of files that the build embeds",

@@ -6,10 +6,10 @@ import { type Agent, startAgent } from "../../../bin/agent.ts";
 import { StaticCluster } from "../../../cluster/static-cluster.ts";
 import { readConfig } from "../../../host/config.ts";
 import { type AgentStatus, readStatus } from "../../../host/status-file.ts";
-import { type FakeKernel, openFake } from "../../../kernel/fake.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { Retries } from "../../../lib/retries.ts";
+import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
 import { type FakeClock, fakeClock } from "../../support/fake-clock.ts";
 
 const QUIET = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };

@@ -1,9 +1,9 @@
 import { expect } from "chai";
 import { type HostFacts, HostWatch } from "../../../cluster/host-watch.ts";
 import { ownAddresses } from "../../../cluster/own-address.ts";
-import { openFake } from "../../../kernel/fake.ts";
-import { FakeDisk } from "../../../kernel/fake-files.ts";
 import { formatIp, parsePrefix } from "../../../lib/address.ts";
+import { FakeDisk } from "../../fake-kernel/files.ts";
+import { openFake } from "../../fake-kernel/kernel.ts";
 
 const HOST_NAME = "/proc/sys/kernel/hostname";
 

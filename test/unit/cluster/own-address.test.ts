@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { ownAddresses } from "../../../cluster/own-address.ts";
-import { openFake } from "../../../kernel/fake.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
+import { openFake } from "../../fake-kernel/kernel.ts";
 
 /** A host with one address of each family on eth0, and a tunnel. */
 function host() {

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { l4lbPlugin } from "../../../cni/l4lb.ts";
 import type { Plugin } from "../../../cni/protocol.ts";
-import type { FakeKernel } from "../../../kernel/fake.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
+import type { FakeKernel } from "../../fake-kernel/kernel.ts";
 import { callPlugin, cniMachine, errorOf, NETNS, recordingPlugin } from "../../support/cni-host.ts";
 
 const PREVIOUS = { cniVersion: "1.0.0", ips: [{ address: "10.1.0.5/16" }] };

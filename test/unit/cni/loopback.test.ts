@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { loopback } from "../../../cni/loopback.ts";
-import type { FakeKernel } from "../../../kernel/fake.ts";
 import { parsePrefix } from "../../../lib/address.ts";
+import type { FakeKernel } from "../../fake-kernel/kernel.ts";
 import { type CallInput, callPlugin, cniMachine, errorOf, NETNS } from "../../support/cni-host.ts";
 
 const CONFIG = { name: "lo", type: "loopback", cniVersion: "1.0.0" };

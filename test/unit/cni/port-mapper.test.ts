@@ -3,8 +3,8 @@ import { CniError } from "../../../cni/error.ts";
 import { portMapperPlugin } from "../../../cni/port-mapper.ts";
 import type { Call, Plugin } from "../../../cni/protocol.ts";
 import type { Result } from "../../../cni/result.ts";
-import { type FakeKernel, openFake } from "../../../kernel/fake.ts";
 import { parsePrefix } from "../../../lib/address.ts";
+import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
 import { addHostEnd, callPlugin, cniMachine, errorOf } from "../../support/cni-host.ts";
 
 const LOCK = { makeDirectory: () => undefined, lock: () => ({ release: () => undefined }) };

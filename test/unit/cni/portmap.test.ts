@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { portmapPlugin } from "../../../cni/portmap.ts";
-import type { FakeKernel } from "../../../kernel/fake.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
+import type { FakeKernel } from "../../fake-kernel/kernel.ts";
 import { addHostEnd, callPlugin, cniMachine, errorOf, NETNS } from "../../support/cni-host.ts";
 
 const PLUGIN = portmapPlugin("portmap");

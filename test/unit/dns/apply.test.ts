@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { DnsKeeper } from "../../../dns/apply.ts";
 import { NOTRACK_TABLE } from "../../../dns/notrack.ts";
-import { openFake } from "../../../kernel/fake.ts";
 import { parseIp } from "../../../lib/address.ts";
+import { openFake } from "../../fake-kernel/kernel.ts";
 import { dnsKeeperSuite } from "../../support/dns-keeper-suite.ts";
 
 const ADDRESSES = ["198.51.100.1", "fd01:d::c633:6401"].map(parseIp);

@@ -5,10 +5,10 @@ import { addFirewall, checkFirewall, gcFirewall, removeFirewall } from "../../..
 import { MASQUERADE, masqueradeEntries } from "../../../firewall/masquerade.ts";
 import { ownerComment } from "../../../firewall/owner.ts";
 import { HOST_PORTS, hostPortsEntries } from "../../../firewall/portmap-rules.ts";
-import { type FakeKernel, openFake } from "../../../kernel/fake.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Files } from "../../../lib/files.ts";
+import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
 import { addHostEnd, appendOnlyFiles } from "../../support/cni-host.ts";
 
 const TABLES = [MASQUERADE[4], HOST_PORTS[4]];

@@ -1,9 +1,9 @@
 import { expect } from "chai";
 import { addFirewall } from "../../../firewall/firewall.ts";
 import { hostPortsEntries } from "../../../firewall/portmap-rules.ts";
-import { type FakeKernel, openFake } from "../../../kernel/fake.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
+import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
 import { addHostEnd, appendOnlyFiles } from "../../support/cni-host.ts";
 
 const LOCK = { makeDirectory: () => undefined, lock: () => ({ release: () => undefined }) };

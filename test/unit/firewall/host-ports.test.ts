@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { forgetUdpFlows } from "../../../firewall/host-ports.ts";
-import { openFake } from "../../../kernel/fake.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
+import { openFake } from "../../fake-kernel/kernel.ts";
 
 const UDP = 17;
 const TCP = 6;

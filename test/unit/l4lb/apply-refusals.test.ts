@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { openFake } from "../../../kernel/fake.ts";
 import { openIpvsDataplane } from "../../../l4lb/dataplanes/ipvs.ts";
+import { openFake } from "../../fake-kernel/kernel.ts";
 import { keepsThrough } from "../../support/vip-refusals.ts";
 
 describe("the keeper of virtual IPs, when calls to the kernel fail", () => {

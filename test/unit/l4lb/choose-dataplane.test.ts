@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { openFake } from "../../../kernel/fake.ts";
 import { chooseDataplane, type Openers } from "../../../l4lb/choose-dataplane.ts";
 import type { Dataplane, DataplaneKind } from "../../../l4lb/dataplane.ts";
 import { NetError } from "../../../lib/error.ts";
+import { openFake } from "../../fake-kernel/kernel.ts";
 import { MemoryDataplane } from "../../support/vip-dataplane.ts";
 
 const kernel = openFake();

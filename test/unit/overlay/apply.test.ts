@@ -2,12 +2,12 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { openFake } from "../../../kernel/fake.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { NetError } from "../../../lib/error.ts";
 import { overlayKeeper } from "../../../overlay/apply.ts";
 import { newOverlayMetrics } from "../../../overlay/metric.ts";
 import { isEmpty } from "../../../overlay/plan.ts";
+import { openFake } from "../../fake-kernel/kernel.ts";
 import { overlaySuite, testCluster } from "../../support/overlay-suite.ts";
 
 describe("the overlay's keeper on a kernel in memory", () => {

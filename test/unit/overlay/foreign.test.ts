@@ -2,7 +2,6 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { openFake } from "../../../kernel/fake.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import type { Operation } from "../../../kernel/kernel.ts";
 import { parsePrefix } from "../../../lib/address.ts";
@@ -11,6 +10,7 @@ import type { Files } from "../../../lib/files.ts";
 import { overlayKeeper } from "../../../overlay/apply.ts";
 import { DCOS_LEASES } from "../../../overlay/foreign.ts";
 import { newOverlayMetrics } from "../../../overlay/metric.ts";
+import { openFake } from "../../fake-kernel/kernel.ts";
 import { snapshot, textOf } from "../../kernel/fixture.ts";
 import { testCluster } from "../../support/overlay-suite.ts";
 

@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { openFake } from "../../../kernel/fake.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import type { Overlay } from "../../../overlay/cluster.ts";
 import { ISOLATION_TABLE, isolationCommands, isolationRemoval } from "../../../overlay/isolation.ts";
+import { openFake } from "../../fake-kernel/kernel.ts";
 
 function overlay(index: number, isolated: boolean): Overlay {
   return {

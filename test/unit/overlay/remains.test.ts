@@ -2,13 +2,13 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { type FakeKernel, openFake } from "../../../kernel/fake.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { overlayKeeper } from "../../../overlay/apply.ts";
 import { ISOLATION_TABLE, isolationRemoval } from "../../../overlay/isolation.ts";
 import { newOverlayMetrics } from "../../../overlay/metric.ts";
 import { overlayRemains } from "../../../overlay/remains.ts";
+import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
 import { snapshot } from "../../kernel/fixture.ts";
 import { testCluster } from "../../support/overlay-suite.ts";
 

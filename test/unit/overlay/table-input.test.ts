@@ -1,10 +1,10 @@
 import { expect } from "chai";
-import { openFake } from "../../../kernel/fake.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { parseNodesFile } from "../../../overlay/nodes-file.ts";
 import { surroundings } from "../../../overlay/observe.ts";
 import { ROUTE_PROTOCOL } from "../../../overlay/table.ts";
 import { tableInputOf } from "../../../overlay/table-input.ts";
+import { openFake } from "../../fake-kernel/kernel.ts";
 
 const CLUSTER = parseNodesFile(
   JSON.stringify({

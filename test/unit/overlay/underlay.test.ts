@@ -1,9 +1,9 @@
 import { expect } from "chai";
-import { openFake } from "../../../kernel/fake.ts";
 import type { Route } from "../../../kernel/kernel.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { parseNodesFile } from "../../../overlay/nodes-file.ts";
 import { underlayOf } from "../../../overlay/underlay.ts";
+import { openFake } from "../../fake-kernel/kernel.ts";
 
 function cluster(pathMtus: readonly (number | undefined)[] = []) {
   const nodes = ["10.0.0.1", "10.0.1.2", "10.0.2.3"].map((address, index) => ({

@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { type FakeKernel, openFake } from "../../../../kernel/fake.ts";
 import { openIpvsDataplane } from "../../../../l4lb/dataplanes/ipvs.ts";
 import { planServices } from "../../../../l4lb/plan.ts";
 import { formatIp, parsePrefix } from "../../../../lib/address.ts";
+import { type FakeKernel, openFake } from "../../../fake-kernel/kernel.ts";
 import { service } from "../../../support/vip-services.ts";
 
 const DIRECTORY = "/var/run/dcos/cni/l4lb";

@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { openFake } from "../../../../kernel/fake.ts";
 import { ipvsKey, readService, serviceKey, stepsTo } from "../../../../l4lb/dataplanes/ipvs-service.ts";
 import { serviceName } from "../../../../l4lb/service.ts";
+import { openFake } from "../../../fake-kernel/kernel.ts";
 import { services } from "../../../support/vip-services.ts";
 
 describe("steps between two states of a service", () => {

@@ -1,6 +1,4 @@
 import { expect } from "chai";
-import { type FakeKernel, openFake } from "../../../../kernel/fake.ts";
-import type { FakeFeatures } from "../../../../kernel/fake-state.ts";
 import type { Change, Dataplane } from "../../../../l4lb/dataplane.ts";
 import { openIpvsDataplane } from "../../../../l4lb/dataplanes/ipvs.ts";
 import { openNftablesDataplane } from "../../../../l4lb/dataplanes/nftables.ts";
@@ -9,6 +7,8 @@ import type { Service } from "../../../../l4lb/service.ts";
 import { formatIp, hostPrefix, parseIp, parsePrefix } from "../../../../lib/address.ts";
 import { systemClock } from "../../../../lib/clock.ts";
 import { hasErrno, NetError } from "../../../../lib/error.ts";
+import { type FakeKernel, openFake } from "../../../fake-kernel/kernel.ts";
+import type { FakeFeatures } from "../../../fake-kernel/state.ts";
 import { service, sorted } from "../../../support/vip-services.ts";
 
 const WEB = service("tcp 11.0.0.1:80", ["9.0.1.5", ["9.0.1.6", 3]]);

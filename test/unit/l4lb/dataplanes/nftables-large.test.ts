@@ -1,11 +1,11 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { openFake } from "../../../../kernel/fake.ts";
 import { openNftablesDataplane } from "../../../../l4lb/dataplanes/nftables.ts";
 import { elementsOf, type ServiceEntry, targetDigits } from "../../../../l4lb/dataplanes/nftables-elements.ts";
 import { heldAs, heldBy } from "../../../../l4lb/dataplanes/nftables-large.ts";
 import { slotCounts } from "../../../../l4lb/dataplanes/nftables-slots.ts";
 import type { Service } from "../../../../l4lb/service.ts";
+import { openFake } from "../../../fake-kernel/kernel.ts";
 import { service } from "../../../support/vip-services.ts";
 
 const TABLE = ["inet", "dcos_l4lb"] as const;

@@ -1,12 +1,12 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { type FakeKernel, openFake } from "../../../../kernel/fake.ts";
-import type { FailurePoint } from "../../../../kernel/fake-failure.ts";
 import type { Dataplane } from "../../../../l4lb/dataplane.ts";
 import { openNftablesDataplane } from "../../../../l4lb/dataplanes/nftables.ts";
 import { planServices } from "../../../../l4lb/plan.ts";
 import { type Service, serviceName } from "../../../../l4lb/service.ts";
 import { formatIp, parseIp, parsePrefix } from "../../../../lib/address.ts";
+import type { FailurePoint } from "../../../fake-kernel/failure.ts";
+import { type FakeKernel, openFake } from "../../../fake-kernel/kernel.ts";
 import { service, services, sorted } from "../../../support/vip-services.ts";
 
 const TABLE = ["inet", "dcos_l4lb"] as const;

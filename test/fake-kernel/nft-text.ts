@@ -1,4 +1,4 @@
-import { KernelRefusal } from "./fake-refusal.ts";
+import { KernelRefusal } from "./refusal.ts";
 
 /** One command of nft's language, taken apart as far as the kernel in memory looks at it. */
 export interface NftCommand {

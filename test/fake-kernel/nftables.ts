@@ -1,7 +1,14 @@
-import { overlaps, tryParsePrefix } from "../lib/address.ts";
-import { type NftCommand, parseElements, parseNft, setDefinition, type WrittenElement } from "./fake-nft-text.ts";
-import { KernelRefusal } from "./fake-refusal.ts";
-import type { NftElement, NftElementsChange, NftOutline, NftRawElement, NftRule, NftWatch } from "./nft/nftables.ts";
+import type {
+  NftElement,
+  NftElementsChange,
+  NftOutline,
+  NftRawElement,
+  NftRule,
+  NftWatch,
+} from "../../kernel/nft/nftables.ts";
+import { overlaps, tryParsePrefix } from "../../lib/address.ts";
+import { type NftCommand, parseElements, parseNft, setDefinition, type WrittenElement } from "./nft-text.ts";
+import { KernelRefusal } from "./refusal.ts";
 
 interface Rule {
   readonly handle: number;

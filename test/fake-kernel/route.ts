@@ -1,8 +1,17 @@
-import { contains, equalIp, equalPrefix, type Ip, isNetwork, networkOf, type Prefix, widthOf } from "../lib/address.ts";
-import { hasIpv6, isBroadcast, isLocal } from "./fake-local.ts";
-import { KernelRefusal } from "./fake-refusal.ts";
-import type { FakeLink, FakeRoute, FakeStack } from "./fake-state.ts";
-import type { Route } from "./kernel.ts";
+import type { Route } from "../../kernel/kernel.ts";
+import {
+  contains,
+  equalIp,
+  equalPrefix,
+  type Ip,
+  isNetwork,
+  networkOf,
+  type Prefix,
+  widthOf,
+} from "../../lib/address.ts";
+import { hasIpv6, isBroadcast, isLocal } from "./local.ts";
+import { KernelRefusal } from "./refusal.ts";
+import type { FakeLink, FakeRoute, FakeStack } from "./state.ts";
 
 const MAIN = 254;
 const PROTOCOL_KERNEL = 2;

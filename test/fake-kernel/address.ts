@@ -1,9 +1,9 @@
-import { contains, equalIp, equalPrefix, type Ip, networkOf, type Prefix, parsePrefix } from "../lib/address.ts";
-import { hasIpv6, isLocal } from "./fake-local.ts";
-import { KernelRefusal } from "./fake-refusal.ts";
-import { dropRoutes, dropRoutesFrom, insertConnected, removeConnected } from "./fake-route.ts";
-import type { FakeAddress, FakeLink } from "./fake-state.ts";
-import type { AddressSpec, LinkAddress, Scope } from "./kernel.ts";
+import type { AddressSpec, LinkAddress, Scope } from "../../kernel/kernel.ts";
+import { contains, equalIp, equalPrefix, type Ip, networkOf, type Prefix, parsePrefix } from "../../lib/address.ts";
+import { hasIpv6, isLocal } from "./local.ts";
+import { KernelRefusal } from "./refusal.ts";
+import { dropRoutes, dropRoutesFrom, insertConnected, removeConnected } from "./route.ts";
+import type { FakeAddress, FakeLink } from "./state.ts";
 
 const LINK_LOCAL_6 = parsePrefix("fe80::/10");
 const MULTICAST_6 = parsePrefix("ff00::/8");

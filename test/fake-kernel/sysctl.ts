@@ -1,4 +1,4 @@
-import { KernelRefusal } from "./fake-refusal.ts";
+import { KernelRefusal } from "./refusal.ts";
 
 /** Per-link settings below net/ipv4/conf, with Linux's values in a fresh namespace
  *  (Documentation/networking/ip-sysctl). */

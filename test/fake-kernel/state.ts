@@ -1,10 +1,10 @@
-import type { Ip, Prefix } from "../lib/address.ts";
-import type { Flow } from "./conntrack.ts";
-import { FakeIpvs } from "./fake-ipvs.ts";
-import { FakeNftables } from "./fake-nftables.ts";
-import { KernelRefusal } from "./fake-refusal.ts";
-import { FakeSysctl } from "./fake-sysctl.ts";
-import type { FdbEntry, Link, Mac, Neighbor, PortChanges, Route, Rule, Scope } from "./kernel.ts";
+import type { Flow } from "../../kernel/conntrack.ts";
+import type { FdbEntry, Link, Mac, Neighbor, PortChanges, Route, Rule, Scope } from "../../kernel/kernel.ts";
+import type { Ip, Prefix } from "../../lib/address.ts";
+import { FakeIpvs } from "./ipvs.ts";
+import { FakeNftables } from "./nftables.ts";
+import { KernelRefusal } from "./refusal.ts";
+import { FakeSysctl } from "./sysctl.ts";
 
 /** One end of a veth pair, a bridge, a VXLAN device, the loopback. Links know each other, not each other's numbers. */
 export interface FakeLink {

@@ -1,5 +1,7 @@
-import { ipFromBytes } from "../lib/address.ts";
-import { addLinkLocal, addressesAfterDown, addressesAfterUp, dropAddresses, ipv6Switched } from "./fake-address.ts";
+import type { LinkChanges, LinkSpec, Mac, PortChanges } from "../../kernel/kernel.ts";
+import { macBytes } from "../../kernel/link.ts";
+import { ipFromBytes } from "../../lib/address.ts";
+import { addLinkLocal, addressesAfterDown, addressesAfterUp, dropAddresses, ipv6Switched } from "./address.ts";
 import {
   checkAlias,
   checkFeatures,
@@ -10,14 +12,12 @@ import {
   checkVni,
   checkVxlan,
   ZERO_MAC,
-} from "./fake-link-check.ts";
-import { isLoopback, isRunning, portsOf } from "./fake-link-report.ts";
-import { hasIpv6 } from "./fake-local.ts";
-import { KernelRefusal } from "./fake-refusal.ts";
-import type { FakeLink, FakeStack } from "./fake-state.ts";
-import { joinDefaultVlan } from "./fake-vlan.ts";
-import type { LinkChanges, LinkSpec, Mac, PortChanges } from "./kernel.ts";
-import { macBytes } from "./link.ts";
+} from "./link-check.ts";
+import { isLoopback, isRunning, portsOf } from "./link-report.ts";
+import { hasIpv6 } from "./local.ts";
+import { KernelRefusal } from "./refusal.ts";
+import type { FakeLink, FakeStack } from "./state.ts";
+import { joinDefaultVlan } from "./vlan.ts";
 
 const MTU_DEFAULT = 1500;
 const NO_PORT: Required<PortChanges> = { hairpin: false, isolated: false };

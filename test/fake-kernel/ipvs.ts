@@ -1,6 +1,4 @@
-import { equalIp, type Ip } from "../lib/address.ts";
-import { namedErrnoError } from "./errno.ts";
-import { KernelRefusal } from "./fake-refusal.ts";
+import { namedErrnoError } from "../../kernel/errno.ts";
 import type {
   IpvsCounters,
   IpvsDestination,
@@ -9,7 +7,9 @@ import type {
   IpvsService,
   IpvsServiceKey,
   IpvsServiceState,
-} from "./ipvs.ts";
+} from "../../kernel/ipvs.ts";
+import { equalIp, type Ip } from "../../lib/address.ts";
+import { KernelRefusal } from "./refusal.ts";
 
 /** Schedulers of a kernel with all modules. */
 export const SCHEDULERS: readonly string[] = ["rr", "wrr", "lc", "wlc", "fo", "ovf", "sh", "dh", "mh", "sed", "nq"];

@@ -1,5 +1,5 @@
-import type { FakeLink } from "./fake-state.ts";
-import type { Link } from "./kernel.ts";
+import type { Link } from "../../kernel/kernel.ts";
+import type { FakeLink } from "./state.ts";
 
 /** The link in the shape that the interface promises. */
 export function reportLink(link: FakeLink): Link {

@@ -1,23 +1,34 @@
-import { equalIp } from "../lib/address.ts";
-import { NetError } from "../lib/error.ts";
-import type { Conntrack, Flow, FlowDestination } from "./conntrack.ts";
-import { describeOperation } from "./encode.ts";
-import { namedErrnoError } from "./errno.ts";
-import { addAddress, deleteAddress, ipv6Switched, reportAddress } from "./fake-address.ts";
-import { type FailurePoint, FakeFailures } from "./fake-failure.ts";
-import { SCHEDULERS } from "./fake-ipvs.ts";
-import { addLink, addLoopback, deleteLink, destroyLink, serveLinkLocals, setLink, setPort } from "./fake-link.ts";
-import { reportLink } from "./fake-link-report.ts";
-import { addFdb, addNeighbor, deleteFdb, deleteNeighbor, fdbOf, reportNeighbor } from "./fake-neighbor.ts";
-import { KernelRefusal } from "./fake-refusal.ts";
-import { addRoute, allRoutes, deleteRoute, reportRoute } from "./fake-route.ts";
-import { addRule, deleteRule, rulesOf } from "./fake-rule.ts";
-import { type Announcement, type FakeFeatures, FakeMachine, FakeStack } from "./fake-state.ts";
-import { addVlan, deleteVlan } from "./fake-vlan.ts";
-import type { Ipvs } from "./ipvs.ts";
-import { describeIpvs } from "./ipvs-message.ts";
-import type { FdbEntry, Kernel, Link, LinkAddress, Neighbor, Netns, Operation, Route, Rule, Watch } from "./kernel.ts";
-import type { Nftables } from "./nft/nftables.ts";
+import type { Conntrack, Flow, FlowDestination } from "../../kernel/conntrack.ts";
+import { describeOperation } from "../../kernel/encode.ts";
+import { namedErrnoError } from "../../kernel/errno.ts";
+import type { Ipvs } from "../../kernel/ipvs.ts";
+import { describeIpvs } from "../../kernel/ipvs-message.ts";
+import type {
+  FdbEntry,
+  Kernel,
+  Link,
+  LinkAddress,
+  Neighbor,
+  Netns,
+  Operation,
+  Route,
+  Rule,
+  Watch,
+} from "../../kernel/kernel.ts";
+import type { Nftables } from "../../kernel/nft/nftables.ts";
+import { equalIp } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
+import { addAddress, deleteAddress, ipv6Switched, reportAddress } from "./address.ts";
+import { type FailurePoint, FakeFailures } from "./failure.ts";
+import { SCHEDULERS } from "./ipvs.ts";
+import { addLink, addLoopback, deleteLink, destroyLink, serveLinkLocals, setLink, setPort } from "./link.ts";
+import { reportLink } from "./link-report.ts";
+import { addFdb, addNeighbor, deleteFdb, deleteNeighbor, fdbOf, reportNeighbor } from "./neighbor.ts";
+import { KernelRefusal } from "./refusal.ts";
+import { addRoute, allRoutes, deleteRoute, reportRoute } from "./route.ts";
+import { addRule, deleteRule, rulesOf } from "./rule.ts";
+import { type Announcement, type FakeFeatures, FakeMachine, FakeStack } from "./state.ts";
+import { addVlan, deleteVlan } from "./vlan.ts";
 
 type Verbs = {
   readonly [Name in Operation["do"]]: (stack: FakeStack, operation: Extract<Operation, { do: Name }>) => void;

@@ -1,7 +1,7 @@
-import { equalPrefix, type Prefix } from "../lib/address.ts";
-import { KernelRefusal } from "./fake-refusal.ts";
-import type { FakeStack } from "./fake-state.ts";
-import type { Rule } from "./kernel.ts";
+import type { Rule } from "../../kernel/kernel.ts";
+import { equalPrefix, type Prefix } from "../../lib/address.ts";
+import { KernelRefusal } from "./refusal.ts";
+import type { FakeStack } from "./state.ts";
 
 /** `ip rule add`. Without a priority the rule comes directly before the second one that is there: the first is the
  *  lookup of local addresses (fib_default_rule_pref). */

@@ -1,5 +1,5 @@
-import { contains, equalIp, type Ip, lastOf } from "../lib/address.ts";
-import type { FakeLink, FakeStack } from "./fake-state.ts";
+import { contains, equalIp, type Ip, lastOf } from "../../lib/address.ts";
+import type { FakeLink, FakeStack } from "./state.ts";
 
 const IPV6_MTU_MIN = 1280;
 

@@ -1,7 +1,7 @@
-import { KernelRefusal } from "./fake-refusal.ts";
-import type { FakeStack } from "./fake-state.ts";
-import type { LinkSpec, Mac } from "./kernel.ts";
-import { macBytes } from "./link.ts";
+import type { LinkSpec, Mac } from "../../kernel/kernel.ts";
+import { macBytes } from "../../kernel/link.ts";
+import { KernelRefusal } from "./refusal.ts";
+import type { FakeStack } from "./state.ts";
 
 /** What a link has that was given no hardware address. */
 export const ZERO_MAC = "00:00:00:00:00:00";

@@ -1,9 +1,9 @@
-import { equalIp, formatIp, type Ip } from "../lib/address.ts";
-import { hasIpv6 } from "./fake-local.ts";
-import { KernelRefusal } from "./fake-refusal.ts";
-import type { FakeLink, FakeNeighbor } from "./fake-state.ts";
-import type { FdbEntry, Mac, Neighbor } from "./kernel.ts";
-import { macBytes } from "./link.ts";
+import type { FdbEntry, Mac, Neighbor } from "../../kernel/kernel.ts";
+import { macBytes } from "../../kernel/link.ts";
+import { equalIp, formatIp, type Ip } from "../../lib/address.ts";
+import { hasIpv6 } from "./local.ts";
+import { KernelRefusal } from "./refusal.ts";
+import type { FakeLink, FakeNeighbor } from "./state.ts";
 
 const ZERO_MAC = "00:00:00:00:00:00";
 

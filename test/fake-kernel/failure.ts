@@ -1,7 +1,7 @@
-import { NetError } from "../lib/error.ts";
-import { namedErrnoError } from "./errno.ts";
-import { KernelRefusal } from "./fake-refusal.ts";
-import type { Operation } from "./kernel.ts";
+import { namedErrnoError } from "../../kernel/errno.ts";
+import type { Operation } from "../../kernel/kernel.ts";
+import { NetError } from "../../lib/error.ts";
+import { KernelRefusal } from "./refusal.ts";
 
 /** Where a failure can be put in: an operation, or one of the interface's other ways to change something. */
 export type FailurePoint = Operation["do"] | "sysctl" | "nftables" | "conntrack" | "ipvs" | "netns";

@@ -1,5 +1,5 @@
-import { KernelRefusal } from "./fake-refusal.ts";
-import type { FakeLink } from "./fake-state.ts";
+import { KernelRefusal } from "./refusal.ts";
+import type { FakeLink } from "./state.ts";
 
 /** VLAN 1 is where frames without a tag go until told otherwise. */
 export function joinDefaultVlan(link: FakeLink): void {

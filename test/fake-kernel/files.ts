@@ -1,6 +1,6 @@
-import { NetError } from "../lib/error.ts";
-import type { FileLock, FileStat, Files } from "../lib/files.ts";
-import { errnoError } from "./errno.ts";
+import { errnoError } from "../../kernel/errno.ts";
+import { NetError } from "../../lib/error.ts";
+import type { FileLock, FileStat, Files } from "../../lib/files.ts";
 
 const ENOENT = 2;
 const EEXIST = 17;
