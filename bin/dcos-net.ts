@@ -45,5 +45,5 @@ if (isPluginName(name)) servePlugin(name);
 if (process.env["CNI_COMMAND"] !== undefined) servePlugin("dcos");
 
 if (process.argv.includes("agent")) (await import("./runtime-settings.ts")).restartWithRuntimeSettings();
-const { main } = await (name === SERVER_NAME ? import("./cni-server/main.ts") : import("./cli.ts"));
+const { main } = await (name === SERVER_NAME ? import("../agent/cni-server/main.ts") : import("./cli.ts"));
 await main();

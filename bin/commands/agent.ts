@@ -1,6 +1,18 @@
 import { hostname, release } from "node:os";
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
+import { apiAccess } from "../../agent/api-access.ts";
+import { apiStateOf } from "../../agent/api-state.ts";
+import { CniServer, wantsCniServer } from "../../agent/cni-server/start.ts";
+import { RunningDiagnosis } from "../../agent/diagnosis/start.ts";
+import type { RunningDns } from "../../agent/dns/start.ts";
+import type { DockerService } from "../../agent/docker/start.ts";
+import { RunningHistory } from "../../agent/history.ts";
+import { mappedBridges } from "../../agent/host-firewall/mapped-bridges.ts";
+import type { HostFirewall } from "../../agent/host-firewall/start.ts";
+import type { RunningVips } from "../../agent/l4lb/start.ts";
+import type { RunningL7 } from "../../agent/l7lb/start.ts";
+import { type Agent, type AgentParts, startAgent } from "../../agent/overlay/start.ts";
 import { type Api, startApi } from "../../api/server.ts";
 import type { ApiState } from "../../api/state.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
@@ -13,19 +25,7 @@ import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { jsonLog, type Log } from "../../lib/log.ts";
 import { Retries } from "../../lib/retries.ts";
-import { type Agent, type AgentParts, startAgent } from "../agent.ts";
-import { apiAccess } from "../api-access.ts";
-import { apiStateOf } from "../api-state.ts";
 import type { App } from "../app.ts";
-import { CniServer, wantsCniServer } from "../cni-server/start.ts";
-import { RunningDiagnosis } from "../diagnosis/start.ts";
-import type { RunningDns } from "../dns/start.ts";
-import type { DockerService } from "../docker.ts";
-import { RunningHistory } from "../history.ts";
-import type { HostFirewall } from "../host-firewall.ts";
-import type { RunningVips } from "../l4lb/start.ts";
-import type { RunningL7 } from "../l7lb/start.ts";
-import { mappedBridges } from "../mapped-bridges.ts";
 
 interface Options {
   readonly nodes?: string;
@@ -84,7 +84,7 @@ async function runAgent(app: App, options: Options): Promise<void> {
 
 /** Loads the part for Docker only where it is wanted. */
 async function serveDocker({ kernel, files }: App, config: Config, log: Log, retries: Retries): Promise<DockerService> {
-  const { startDocker } = await import("../docker.ts");
+  const { startDocker } = await import("../../agent/docker/start.ts");
   return startDocker({ config, kernel, files, log, retries, bootId: bootId() });
 }
 
@@ -166,14 +166,14 @@ async function serveFirewall(
   log: Log,
   docker: DockerService | undefined,
 ): Promise<HostFirewall> {
-  const { keepHostFirewallOpen } = await import("../host-firewall.ts");
+  const { keepHostFirewallOpen } = await import("../../agent/host-firewall/start.ts");
   const otherBridges = () => [...(docker?.bridges() ?? []), ...mappedBridges(files, config.cni_dir)];
   return keepHostFirewallOpen({ config, kernel, files, log, otherBridges });
 }
 
 /** Loads the DNS server only where it is wanted. */
 async function serveDns({ kernel, files }: App, config: Config, log: Log, source: ClusterSource): Promise<RunningDns> {
-  const { RunningDns } = await import("../dns/start.ts");
+  const { RunningDns } = await import("../../agent/dns/start.ts");
   return new RunningDns({ config, kernel, files, log, source });
 }
 
@@ -189,17 +189,17 @@ async function serveVips(
   const parts = { config, kernel, files, log, retries };
   if (config.l4lb === "off") {
     if (new UsedDataplanes(files, config.state_dir).others(undefined).length === 0) return undefined;
-    const { removeVips } = await import("../l4lb/start.ts");
+    const { removeVips } = await import("../../agent/l4lb/start.ts");
     removeVips(parts);
     return undefined;
   }
-  const { RunningVips } = await import("../l4lb/start.ts");
+  const { RunningVips } = await import("../../agent/l4lb/start.ts");
   return new RunningVips({ ...parts, source, dns });
 }
 
 /** Loads the balancers of layer 7 only where they are wanted. */
 async function serveL7({ files }: App, config: Config, log: Log, source: ClusterSource): Promise<RunningL7> {
-  const { RunningL7 } = await import("../l7lb/start.ts");
+  const { RunningL7 } = await import("../../agent/l7lb/start.ts");
   return new RunningL7({ config, files, log, source });
 }
 

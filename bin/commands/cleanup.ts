@@ -1,5 +1,6 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
+import { holdRunDir } from "../../agent/run-dir.ts";
 import { storePath } from "../../cluster/store.ts";
 import { isClean, stepLines } from "../../host/cleanup/remnant.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
@@ -7,7 +8,6 @@ import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
 import { jsonLog, type Log } from "../../lib/log.ts";
 import { type App, EXIT } from "../app.ts";
-import { holdRunDir } from "../run-dir.ts";
 
 /** What `--state` means on a master with a store of its own. */
 const LAST_STORE =

@@ -1,5 +1,6 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
+import { readHandover } from "../../agent/dns/handover.ts";
 import { TABLE_BYTES } from "../../dns/agent-dns.ts";
 import { startForwarder } from "../../dns/forwarding.ts";
 import { DnsServer } from "../../dns/server.ts";
@@ -9,7 +10,6 @@ import { findStandby, standbyPath } from "../../host/standby.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 import type { App } from "../app.ts";
-import { readHandover } from "../dns/handover.ts";
 import { daemonLog, endSignal } from "./daemon.ts";
 
 /** Longest time without an agent, milliseconds: what is said of names by then is old. */

@@ -1,6 +1,7 @@
 import { hostname } from "node:os";
 import { resolve } from "node:path";
 import { type Command, InvalidArgumentError } from "commander";
+import { ownAddresses } from "../../agent/dns/own-addresses.ts";
 import { taskView } from "../../cluster/task-view.ts";
 import { TABLE_BYTES } from "../../dns/agent-dns.ts";
 import { tryParseUpstream } from "../../dns/endpoint.ts";
@@ -16,7 +17,6 @@ import { systemClock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";
 import type { App } from "../app.ts";
 import { checked, many, numberFrom } from "../checked.ts";
-import { ownAddresses } from "../dns/own-addresses.ts";
 import { daemonLog, endSignal } from "./daemon.ts";
 import { addDnsLinger } from "./dns-linger.ts";
 import { addDnsQueries } from "./dns-query.ts";

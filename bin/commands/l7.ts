@@ -61,7 +61,7 @@ async function balance(app: App, options: RunOptions): Promise<void> {
     const text = app.env[`HAPROXY_SSL_CERT${number}`];
     return text ? [[`cert${number}.pem`, text] as const] : [];
   });
-  const { startMarathonLb } = await import("../l7lb/marathon-lb.ts");
+  const { startMarathonLb } = await import("../../agent/l7lb/marathon-lb.ts");
   const running = startMarathonLb({
     ...{ config, files: app.files, log },
     options: {

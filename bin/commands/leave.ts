@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { holdRunDir } from "../../agent/run-dir.ts";
 import { askApi } from "../../api/client.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
 import { type CleanupStep, isClean, stepLines } from "../../host/cleanup/remnant.ts";
@@ -11,7 +12,6 @@ import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
 import { stopService } from "../membership/service.ts";
 import { readMembership, removeAll } from "../membership/settings-file.ts";
-import { holdRunDir } from "../run-dir.ts";
 import { cleanupLog } from "./cleanup.ts";
 
 interface Options {

@@ -1,4 +1,5 @@
 import { type Command, Option } from "commander";
+import { MesosDns } from "../../agent/dns/mesos-dns.ts";
 import { TABLE_BYTES } from "../../dns/agent-dns.ts";
 import { tryParseUpstream } from "../../dns/endpoint.ts";
 import type { Forwarder } from "../../dns/forward/forwarder.ts";
@@ -18,7 +19,6 @@ import type { Log } from "../../lib/log.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 import type { App } from "../app.ts";
 import { UsageError } from "../checked.ts";
-import { MesosDns } from "../dns/mesos-dns.ts";
 import { daemonLog, endSignal } from "./daemon.ts";
 
 /** Memory for the answers of others. */

@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { containerKernel } from "../../agent/l4lb/container-netns.ts";
 import type { TracedService, VipTraceBody } from "../../api/vip-trace.ts";
 import { show } from "../../host/output.ts";
 import { type Probed, probe } from "../../l4lb/probe.ts";
@@ -7,7 +8,6 @@ import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { type App, EXIT } from "../app.ts";
 import { numberFrom } from "../checked.ts";
-import { containerKernel } from "../l4lb/container-netns.ts";
 import { type ApiOptions, askAgent, withApi } from "./api-option.ts";
 import { splitPort } from "./trace.ts";
 

@@ -1,12 +1,12 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
+import { descriptors, folderTroubles } from "../../agent/diagnosis/host.ts";
 import type { ClusterSummary } from "../../cluster/source.ts";
 import { type Finding, findingText } from "../../diagnosis/finding.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { age, count, show } from "../../host/output.ts";
 import { type AgentHealth, type AgentStatus, healthOf, readStatus, type VipStatus } from "../../host/status-file.ts";
 import { type App, EXIT } from "../app.ts";
-import { descriptors, folderTroubles } from "../diagnosis/host.ts";
 
 const REPAIRS_SHOWN = 5;
 

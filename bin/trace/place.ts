@@ -1,8 +1,8 @@
 import { readFileSync, readlinkSync } from "node:fs";
+import { containerKernel } from "../../agent/l4lb/container-netns.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import type { App } from "../app.ts";
-import { containerKernel } from "../l4lb/container-netns.ts";
 
 /** Where a walk begins: this node, or a container on it. */
 export interface Place {

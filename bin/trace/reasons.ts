@@ -1,10 +1,10 @@
+import { listeningIn } from "../../agent/diagnosis/container-troubles.ts";
+import { type ContainerLook, containersOn } from "../../agent/diagnosis/containers.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { whyDeaf } from "../../diagnosis/listening.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { contains, parseIp, tryParsePrefix } from "../../lib/address.ts";
-import { listeningIn } from "../diagnosis/container-troubles.ts";
-import { type ContainerLook, containersOn } from "../diagnosis/containers.ts";
 
 /** What a walk knows of the cluster. */
 export interface Known {

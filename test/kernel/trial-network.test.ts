@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { withTrial } from "../../bin/l4lb/trial.ts";
+import { withTrial } from "../../agent/l4lb/trial.ts";
 import { preflight } from "../../bin/preflight.ts";
 import { Scratch } from "../../host/trial-network.ts";
 import type { Kernel } from "../../kernel/kernel.ts";

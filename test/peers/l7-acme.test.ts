@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
-import { RunningL7 } from "../../bin/l7lb/start.ts";
+import { RunningL7 } from "../../agent/l7lb/start.ts";
 import { ClusterMember } from "../../cluster/member.ts";
 import { PoolDocuments } from "../../cluster/pool-documents.ts";
 import { Whispers } from "../../cluster/whisper.ts";

@@ -1,7 +1,7 @@
+import { observe } from "../../agent/diagnosis/observe.ts";
 import type { Access } from "../../api/access.ts";
 import { History } from "../../api/history.ts";
 import type { ApiState, MasterState, MemberState, SourceState } from "../../api/state.ts";
-import { observe } from "../../bin/diagnosis/observe.ts";
 import { diagnose } from "../../diagnosis/diagnose.ts";
 import type { DnsState } from "../../dns/report.ts";
 import type { Fact } from "../../facts/fact.ts";

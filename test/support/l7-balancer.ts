@@ -3,7 +3,7 @@ import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
-import { RunningL7 } from "../../bin/l7lb/start.ts";
+import { RunningL7 } from "../../agent/l7lb/start.ts";
 import type { Task } from "../../facts/task.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";
 import { linuxFiles } from "../../kernel/file.ts";

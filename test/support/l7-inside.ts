@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { RunningL7 } from "../../bin/l7lb/start.ts";
+import { RunningL7 } from "../../agent/l7lb/start.ts";
 import { tasksOfApp } from "../../facts/sources/marathon-apps.ts";
 import type { Task } from "../../facts/task.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";

@@ -1,6 +1,6 @@
+import { observe } from "../../agent/diagnosis/observe.ts";
+import { RunningHistory } from "../../agent/history.ts";
 import type { ApiState } from "../../api/state.ts";
-import { observe } from "../../bin/diagnosis/observe.ts";
-import { RunningHistory } from "../../bin/history.ts";
 import { Journal } from "../../diagnosis/journal.ts";
 import { recordsAt } from "../../dns/answer.ts";
 import { DCOS_RANGES, Names } from "../../dns/names.ts";

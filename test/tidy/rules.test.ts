@@ -41,7 +41,7 @@ const CASES: readonly Case[] = [
   {
     rule: "outside the program's rooms, files import only the node and npm modules that they are named for",
     bad: { "overlay/apply.ts": use("node:fs") },
-    good: { "bin/agent.ts": use("node:fs"), "test/unit/a.ts": use("chai") },
+    good: { "agent/overlay/start.ts": use("node:fs"), "test/unit/a.ts": use("chai") },
   },
   {
     rule: "the way into a plugin loads no node or npm module",

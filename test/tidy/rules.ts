@@ -25,6 +25,24 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   cluster: ["lib", "kernel", "ipam", "cnm-driver", "overlay", "facts", "gossip"],
   api: ["lib", "overlay", "facts", "gossip", "dns", "l4lb", "l7lb", "diagnosis"],
   host: ["lib", "kernel", "ipam", "firewall", "cnm-driver", "overlay", "dns", "l4lb", "cluster", "diagnosis"],
+  agent: [
+    "lib",
+    "kernel",
+    "ipam",
+    "firewall",
+    "cni",
+    "cnm-driver",
+    "facts",
+    "gossip",
+    "overlay",
+    "dns",
+    "l4lb",
+    "l7lb",
+    "diagnosis",
+    "cluster",
+    "api",
+    "host",
+  ],
   lab: ["lib", "kernel", "overlay", "cluster", "host"],
   migrate: ["lib", "kernel", "cnm-driver", "overlay", "dns", "api", "host"],
 };
@@ -34,7 +52,7 @@ const PAGE_TYPES = "api/ui/shape.ts";
 /** Where the build leaves the page, for the executable to hold. */
 const BUILT_PAGE = /^dist\/ui\//;
 /** The rooms of the command line. They alone use what they like of the machine: environment, clocks, processes. */
-const PROGRAM = new Set(["bin", "host", "lab", "migrate"]);
+const PROGRAM = new Set(["agent", "bin", "host", "lab", "migrate"]);
 
 /** The files of each feature that may use the kernel; the others may know its types. */
 const KERNEL_USERS = new Set([
@@ -87,10 +105,10 @@ const FOREIGN: Readonly<Record<string, readonly string[]>> = {
 const OTHER_READERS: Readonly<Record<string, string>> = {
   "api/events.ts": "answers of our own",
   "api/ui/routes.ts": "files of the executable",
-  "bin/diagnosis/port-holder.ts": "files of /proc",
-  "bin/l7lb/certificate-files.ts": "it looks at the size first",
-  "bin/l7lb/certificates.ts": "certificates and keys that the operator names",
-  "bin/l7lb/haproxy.ts": "the list of users; what haproxy says of its configuration",
+  "agent/diagnosis/port-holder.ts": "files of /proc",
+  "agent/l7lb/certificate-files.ts": "it looks at the size first",
+  "agent/l7lb/certificates.ts": "certificates and keys that the operator names",
+  "agent/l7lb/haproxy.ts": "the list of users; what haproxy says of its configuration",
   "bin/report/collect.ts": "the last lines of the journal",
   "cnm-driver/socket.ts": "the server refuses larger requests",
   "facts/sources/mesos-http.ts": "certificates and keys that the operator names",

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { linkWord } from "../../../../bin/diagnosis/containers.ts";
+import { linkWord } from "../../../../agent/diagnosis/containers.ts";
 
 describe("the name of a container's link, in commands that people paste", () => {
   it("is its number where the name would be more than one word for a shell", () => {

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { agentMesosDns } from "../../../../bin/dns/agent-mesos-dns.ts";
+import { agentMesosDns } from "../../../../agent/dns/agent-mesos-dns.ts";
 import { readConfig } from "../../../../host/config.ts";
 
 const made = (env: Readonly<Record<string, string>>) =>

@@ -1,5 +1,5 @@
-import type { Files } from "../lib/files.ts";
-import { isObject } from "../lib/object.ts";
+import type { Files } from "../../lib/files.ts";
+import { isObject } from "../../lib/object.ts";
 
 const PORT_MAPPER = "mesos-cni-port-mapper";
 const LARGEST_FILE = 64 * 1024;

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { gatherCertificates } from "../../../../bin/l7lb/marathon-lb.ts";
+import { gatherCertificates } from "../../../../agent/l7lb/marathon-lb.ts";
 
 describe("certificates as marathon-lb is given them", () => {
   let folder: string;

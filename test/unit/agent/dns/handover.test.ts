@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { readHandover, writeHandover } from "../../../../bin/dns/handover.ts";
+import { readHandover, writeHandover } from "../../../../agent/dns/handover.ts";
 import type { Handover } from "../../../../dns/agent-dns.ts";
 import { recordsOf } from "../../../../dns/naming.ts";
 import { Zones } from "../../../../dns/zones.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { unitIn } from "../../../../bin/diagnosis/port-holder.ts";
+import { unitIn } from "../../../../agent/diagnosis/port-holder.ts";
 
 describe("the service that a process belongs to", () => {
   it("is one that systemd has named, no group that a container has made", () => {

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { RunningDocuments } from "../../../../bin/l7lb/documents.ts";
+import { RunningDocuments } from "../../../../agent/l7lb/documents.ts";
 import { type Config, SCHEMA } from "../../../../host/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import type { Shelf } from "../../../../l7lb/tls/shelf.ts";

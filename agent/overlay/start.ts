@@ -1,23 +1,23 @@
-import type { ClusterSource, KnownCluster } from "../cluster/source.ts";
-import type { Finding } from "../diagnosis/finding.ts";
-import { type Trouble, troubleOf } from "../diagnosis/trouble.ts";
-import type { Config } from "../host/config.ts";
-import { type ProcessId, processOf } from "../host/process.ts";
-import { type AgentStatus, writeStatus } from "../host/status-file.ts";
-import { describeOperation } from "../kernel/encode.ts";
-import type { Kernel } from "../kernel/kernel.ts";
-import { type Cancel, type Clock, systemClock } from "../lib/clock.ts";
-import { messageOf } from "../lib/error.ts";
-import { every } from "../lib/every.ts";
-import type { FileLock, Files } from "../lib/files.ts";
-import { type Log, someOf } from "../lib/log.ts";
-import { type Loop, type LoopStatus, startLoop } from "../lib/loop.ts";
-import { type OverlayKeeper, type OverlayReport, overlayKeeper } from "../overlay/apply.ts";
-import type { Cluster } from "../overlay/cluster.ts";
-import { newOverlayMetrics, type OverlayMetrics } from "../overlay/metric.ts";
-import type { RunningVips } from "./l4lb/start.ts";
-import { vipStatusOf } from "./l4lb/status.ts";
-import { holdRunDir } from "./run-dir.ts";
+import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
+import type { Finding } from "../../diagnosis/finding.ts";
+import { type Trouble, troubleOf } from "../../diagnosis/trouble.ts";
+import type { Config } from "../../host/config.ts";
+import { type ProcessId, processOf } from "../../host/process.ts";
+import { type AgentStatus, writeStatus } from "../../host/status-file.ts";
+import { describeOperation } from "../../kernel/encode.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { type Cancel, type Clock, systemClock } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import type { FileLock, Files } from "../../lib/files.ts";
+import { type Log, someOf } from "../../lib/log.ts";
+import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
+import { type OverlayKeeper, type OverlayReport, overlayKeeper } from "../../overlay/apply.ts";
+import type { Cluster } from "../../overlay/cluster.ts";
+import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
+import type { RunningVips } from "../l4lb/start.ts";
+import { vipStatusOf } from "../l4lb/status.ts";
+import { holdRunDir } from "../run-dir.ts";
 
 /** Passes are at least this far apart, however much changes: on a busy host links and routes never rest, and a pass
  *  among 4,000 peers reads 24,000 objects. What changes after a quiet time is looked at without this wait. With the

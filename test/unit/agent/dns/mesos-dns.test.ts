@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { MesosDns } from "../../../../bin/dns/mesos-dns.ts";
+import { MesosDns } from "../../../../agent/dns/mesos-dns.ts";
 import { readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { jsonLog } from "../../../../lib/log.ts";

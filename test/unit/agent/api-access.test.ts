@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { apiAccess, ownersIn } from "../../../bin/api-access.ts";
+import { apiAccess, ownersIn } from "../../../agent/api-access.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { jsonLog } from "../../../lib/log.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";

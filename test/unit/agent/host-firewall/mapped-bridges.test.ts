@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { mappedBridges } from "../../../bin/mapped-bridges.ts";
-import { FakeDisk } from "../../fake-kernel/files.ts";
+import { mappedBridges } from "../../../../agent/host-firewall/mapped-bridges.ts";
+import { FakeDisk } from "../../../fake-kernel/files.ts";
 
 const mapper = (bridge: unknown) =>
   JSON.stringify({ type: "mesos-cni-port-mapper", delegate: { type: "bridge", bridge } });

@@ -8,7 +8,7 @@ import type { L7State } from "../l7lb/report.ts";
 import { systemClock } from "../lib/clock.ts";
 import type { Retries } from "../lib/retries.ts";
 import type { OverlayStatus } from "../overlay/leader/types.ts";
-import type { Agent } from "./agent.ts";
+import type { Agent } from "./overlay/start.ts";
 
 const STATUS = { configuring: "STATUS_CONFIGURING", ok: "STATUS_OK", failed: "STATUS_FAILED" } as const;
 

@@ -1,8 +1,8 @@
-import type { DockerOverlay, DockerPool } from "../cnm-driver/overlay.ts";
-import { firstOf, halves, offsetIp, type Prefix } from "../lib/address.ts";
-import type { Cluster, Overlay } from "../overlay/cluster.ts";
-import type { LocalNetwork } from "../overlay/cni-config.ts";
-import { bridgeName, rangeOf } from "../overlay/subnet.ts";
+import type { DockerOverlay, DockerPool } from "../../cnm-driver/overlay.ts";
+import { firstOf, halves, offsetIp, type Prefix } from "../../lib/address.ts";
+import type { Cluster, Overlay } from "../../overlay/cluster.ts";
+import type { LocalNetwork } from "../../overlay/cni-config.ts";
+import { bridgeName, rangeOf } from "../../overlay/subnet.ts";
 
 /** What Docker containers of node `self` are given of each overlay: the upper half of the node's subnet, where CNI
  *  containers have the lower. `networks` are the overlays as this node's kernel has them: a family that it can't serve

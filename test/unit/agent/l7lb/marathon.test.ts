@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { marathonOf } from "../../../../bin/l7lb/marathon.ts";
+import { marathonOf } from "../../../../agent/l7lb/marathon.ts";
 import { readConfig } from "../../../../host/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { jsonLog } from "../../../../lib/log.ts";
