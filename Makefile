@@ -62,17 +62,17 @@ test: npm ## run all tests; TIER=unit, TEST=pattern run a part
 	@$(call install,test)
 	@scripts/install-beside || [ $$? -eq 3 ]
 	@$(MAKE) --no-print-directory build
-	@$(BUN) scripts/test.ts $(if $(TIER),--tier '$(TIER)') $(if $(TEST),--grep '$(TEST)')
+	@$(BUN) test/runner/test.ts $(if $(TIER),--tier '$(TIER)') $(if $(TEST),--grep '$(TEST)')
 
 .PHONY: fuzz
 fuzz: npm ## run the fuzz tests for longer; FUZZ_SECONDS=60 for each target
 	@$(call install,test)
 	@$(MAKE) --no-print-directory build
-	@FUZZ_SECONDS=$(FUZZ_SECONDS) $(BUN) scripts/test.ts --tier fuzz $(if $(TEST),--grep '$(TEST)')
+	@FUZZ_SECONDS=$(FUZZ_SECONDS) $(BUN) test/runner/test.ts --tier fuzz $(if $(TEST),--grep '$(TEST)')
 
 .PHONY: sim
 sim: npm ## simulate a cluster with mishaps; SEED=7, SIM_NODES=30, SIM_SECONDS=60, SIM_RUNS=1
-	@$(BUN) scripts/sim.ts $(if $(SEED),--seed '$(SEED)') $(if $(SIM_NODES),--nodes '$(SIM_NODES)') \
+	@$(BUN) test/runner/sim.ts $(if $(SEED),--seed '$(SEED)') $(if $(SIM_NODES),--nodes '$(SIM_NODES)') \
 	  $(if $(SIM_SECONDS),--seconds '$(SIM_SECONDS)') $(if $(SIM_RUNS),--runs '$(SIM_RUNS)')
 
 .PHONY: demo
@@ -113,7 +113,7 @@ bench: npm ## measure ours against the reference; BENCH=name, RUNS=200; PAGE=1 w
 	@scripts/install-packages bench
 	@scripts/install-beside docker || [ $$? -eq 3 ]
 	@$(MAKE) --no-print-directory build
-	@$(if $(filter true,$(CI)),scripts/enclosed --only bench) $(BUN) scripts/bench.ts $(BENCH) $(if $(RUNS),--runs '$(RUNS)') \
+	@$(if $(filter true,$(CI)),scripts/enclosed --only bench) $(BUN) test/runner/bench.ts $(BENCH) $(if $(RUNS),--runs '$(RUNS)') \
 	  $(if $(PAGE),--page)
 
 .PHONY: dist

@@ -32,7 +32,7 @@ start() {
 }
 
 tests_are_ended_by() {
-  start node_modules/.bin/bun scripts/test.ts --tier peers,cluster,fresh \
+  start node_modules/.bin/bun test/runner/test.ts --tier peers,cluster,fresh \
     --grep 'lets containers of other hosts ping|500 containers|killed at a random moment'
   # An agent has begun.
   until pgrep -f "$folder.* agent" >"$BATS_TEST_TMPDIR/agents"; do

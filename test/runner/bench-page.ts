@@ -1,9 +1,9 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Measurement, ratioOf, type Sample, shareOf } from "../test/bench/measurement.ts";
-import { limitText, verdictText } from "../test/bench/report.ts";
+import { type Measurement, ratioOf, type Sample, shareOf } from "../bench/measurement.ts";
+import { limitText, verdictText } from "../bench/report.ts";
 
-const ROOT = join(import.meta.dir, "..");
+const ROOT = join(import.meta.dir, "../..");
 /** The page that has every current figure, and has each once. */
 export const PAGE = join(ROOT, "docs/performance.md");
 

@@ -8,7 +8,7 @@ import { beyond, type Package } from "./package-closure.ts";
 // or a file that a list lacks is missing here as it is on a machine with nothing else. For a mount namespace of one's
 // own: see `enclosed`, which has the option --only for it.
 
-const LISTS = join(import.meta.dir, "packages");
+const LISTS = join(import.meta.dir, "../../scripts/packages");
 const FIELDS = ["Package", "Essential", "Priority", "Provides", "Pre-Depends", "Depends"] as const;
 
 /** All packages that are installed. */

@@ -1,4 +1,4 @@
-import { UML_PROGRAMS } from "../test/support/uml.ts";
+import { UML_PROGRAMS } from "../support/uml.ts";
 
 /** A tier of tests: what it holds, what it needs and how long it may take. */
 export interface Tier {

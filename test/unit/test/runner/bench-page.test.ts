@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
-import { PAGE, pageWith, type Results } from "../../../scripts/bench-page.ts";
+import { PAGE, pageWith, type Results } from "../../../runner/bench-page.ts";
 
 const sample = (median: number) => ({ runs: 3, median, mad: 0.0123, smallest: median });
 const PAGE_TEXT = [
@@ -47,7 +47,7 @@ describe("the page of figures", () => {
     const names = [...readFileSync(PAGE, "utf8").matchAll(/<!-- measured by: ([\w -]+) -->/g)].flatMap(
       ([, list = ""]) => list.split(" "),
     );
-    const bench = readFileSync(new URL("../../../scripts/bench.ts", import.meta.url), "utf8");
+    const bench = readFileSync(new URL("../../../runner/bench.ts", import.meta.url), "utf8");
     const tests = [...new Bun.Glob("test/bench/*.ts").scanSync(`${import.meta.dir}/../../..`)]
       .map((path) => readFileSync(`${import.meta.dir}/../../../${path}`, "utf8"))
       .join("\n");

@@ -1,6 +1,6 @@
 import { appendRecord, appendTold } from "./record.ts";
 
-// Runs bats files and records every test: bun scripts/run-bats.ts RECORD GREP FILE...
+// Runs bats files and records every test: bun test/runner/run-bats.ts RECORD GREP FILE...
 // GREP is a regular expression over test names; empty for all.
 
 const [record = "", grep = "", ...files] = process.argv.slice(2);

@@ -12,7 +12,7 @@ import { TIERS, type Tier } from "./tiers.ts";
 // that can't run here is skipped with the reason; with CI=true in the environment it has failed. Exit status: 0 when
 // nothing failed, 1 otherwise, 2 wrong usage; when a signal ends the run, 128 and its number.
 
-const ROOT = join(import.meta.dir, "..");
+const ROOT = join(import.meta.dir, "../..");
 const STRICT = process.env["CI"] === "true";
 /** Proves that the lists have all that tests call. Elsewhere they may take what somebody has installed otherwise. */
 const LISTED = STRICT && Bun.which("dpkg-query") !== null;

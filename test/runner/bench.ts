@@ -1,31 +1,31 @@
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { AGENT, SCALE } from "../test/bench/agent.ts";
-import { BURST, CHAIN, PLAIN } from "../test/bench/cni.ts";
-import { DNS_LOCAL } from "../test/bench/dns.ts";
-import { DNS_FORWARD } from "../test/bench/dns-forward.ts";
-import { DNS_UPDATE } from "../test/bench/dns-update.ts";
-import { DOCKER, DOCKER_NEWER } from "../test/bench/docker.ts";
-import { GROWTH } from "../test/bench/growth.ts";
-import { L7 } from "../test/bench/l7.ts";
-import { LEASES } from "../test/bench/leases.ts";
-import type { Benchmark } from "../test/bench/measurement.ts";
-import { MESOS } from "../test/bench/mesos.ts";
-import { PAGE as NETWORK_PAGE } from "../test/bench/page.ts";
-import { PEERS_PROGRAMMED } from "../test/bench/peers.ts";
-import { HEAD, lineOf, writeResults } from "../test/bench/report.ts";
-import { STARTUP } from "../test/bench/startup.ts";
-import { TUNNEL } from "../test/bench/tunnel.ts";
-import { VIP_EVENT } from "../test/bench/vip-event.ts";
-import { VIP_IPVS } from "../test/bench/vip-ipvs.ts";
-import { VIP_LARGE } from "../test/bench/vip-large.ts";
-import { VIP_NFT } from "../test/bench/vip-nft.ts";
-import { VIP_SOCKET } from "../test/bench/vip-socket.ts";
+import { AGENT, SCALE } from "../bench/agent.ts";
+import { BURST, CHAIN, PLAIN } from "../bench/cni.ts";
+import { DNS_LOCAL } from "../bench/dns.ts";
+import { DNS_FORWARD } from "../bench/dns-forward.ts";
+import { DNS_UPDATE } from "../bench/dns-update.ts";
+import { DOCKER, DOCKER_NEWER } from "../bench/docker.ts";
+import { GROWTH } from "../bench/growth.ts";
+import { L7 } from "../bench/l7.ts";
+import { LEASES } from "../bench/leases.ts";
+import type { Benchmark } from "../bench/measurement.ts";
+import { MESOS } from "../bench/mesos.ts";
+import { PAGE as NETWORK_PAGE } from "../bench/page.ts";
+import { PEERS_PROGRAMMED } from "../bench/peers.ts";
+import { HEAD, lineOf, writeResults } from "../bench/report.ts";
+import { STARTUP } from "../bench/startup.ts";
+import { TUNNEL } from "../bench/tunnel.ts";
+import { VIP_EVENT } from "../bench/vip-event.ts";
+import { VIP_IPVS } from "../bench/vip-ipvs.ts";
+import { VIP_LARGE } from "../bench/vip-large.ts";
+import { VIP_NFT } from "../bench/vip-nft.ts";
+import { VIP_SOCKET } from "../bench/vip-socket.ts";
 import { PAGE, writePage } from "./bench-page.ts";
 
 // Measures ours beside the reference and prints a line for each budget:
 //
-//   bun scripts/bench.ts [NAME...] [--runs N] [--page]
+//   bun test/runner/bench.ts [NAME...] [--runs N] [--page]
 //
 // Each benchmark also leaves bench-results/NAME.json, and with --page its figures in docs/performance.md. Those that
 // are programs of their own take minutes, print their own lines and run only when they are named. Exit status: 0
@@ -83,7 +83,7 @@ async function measure({ name, runs, whyNot, run }: Benchmark, wanted: number | 
 
 /** True when the program says that all is well. */
 async function runProgram(command: readonly string[]): Promise<boolean> {
-  const root = join(import.meta.dir, "..");
+  const root = join(import.meta.dir, "../..");
   const child = Bun.spawn([process.execPath, ...command], { cwd: root, stdio: ["ignore", "inherit", "inherit"] });
   return (await child.exited) === 0;
 }

@@ -2,10 +2,10 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { failureText } from "../../../scripts/failure.ts";
-import { readRecords, type TestRecord } from "../../../scripts/record.ts";
+import { failureText } from "../../../runner/failure.ts";
+import { readRecords, type TestRecord } from "../../../runner/record.ts";
 
-const ROOT = join(import.meta.dir, "../../..");
+const ROOT = join(import.meta.dir, "../../../..");
 const LOGS = join(ROOT, "test/support/failure-logs.ts");
 const CHAI = join(ROOT, "node_modules/chai/index.js");
 
@@ -36,7 +36,7 @@ describe("the record of a test run", function () {
     directory = mkdtempSync(join(tmpdir(), "dcos-net-failures-"));
     const [file, record] = [join(directory, "some.test.ts"), join(directory, "record")];
     writeFileSync(file, SUITE);
-    const runner = [process.execPath, "--bun", join(ROOT, "scripts/run-mocha.ts"), record, "", file];
+    const runner = [process.execPath, "--bun", join(ROOT, "test/runner/run-mocha.ts"), record, "", file];
     const child = Bun.spawn(runner, { cwd: ROOT, stdio: ["ignore", "ignore", "ignore"] });
     expect(await child.exited).to.equal(1);
     records = readRecords(record);

@@ -1,10 +1,10 @@
 import fc from "fast-check";
 import Mocha from "mocha";
-import { hearLogs } from "../test/support/failure-logs.ts";
+import { hearLogs } from "../support/failure-logs.ts";
 import { failureText } from "./failure.ts";
 import { appendRecord, appendTold, type TestRecord } from "./record.ts";
 
-// Runs mocha files and records every test: bun scripts/run-mocha.ts RECORD GREP FILE...
+// Runs mocha files and records every test: bun test/runner/run-mocha.ts RECORD GREP FILE...
 // GREP is a regular expression over full test names; empty for all.
 
 const [record = "", grep = "", ...files] = process.argv.slice(2);

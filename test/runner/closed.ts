@@ -6,7 +6,7 @@ import { join } from "node:path";
 const GRACE_SECONDS = 10;
 const LOOK_MS = 100;
 /** With a folder for temporary files of its own; told to end when we are killed. */
-const ENCLOSED = ["setpriv", "--pdeathsig", "TERM", join(import.meta.dir, "enclosed")];
+const ENCLOSED = ["setpriv", "--pdeathsig", "TERM", join(import.meta.dir, "../../scripts/enclosed")];
 /** Elsewhere, without root or in a container that forbids it, tests can make no namespaces, mounts and control groups
  *  that could be left. */
 const ENCLOSES =

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { beyond, type Package } from "../../../scripts/package-closure.ts";
+import { beyond, type Package } from "../../../runner/package-closure.ts";
 
 function installed(name: string, more: Partial<Package> = {}): Package {
   return { name, always: false, provides: "", depends: "", ...more };
