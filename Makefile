@@ -9,7 +9,7 @@ MAKEFLAGS += --no-builtin-rules
 
 BUN := node_modules/.bin/bun
 # What is built from: every TypeScript file but tests and scripts.
-SOURCES := $(shell find * \( -path node_modules -o -path dist -o -path test -o -path scripts \) -prune -o -name '*.ts' -print -o -path 'web/*' -type f -print)
+SOURCES := $(shell find * \( -path node_modules -o -path dist -o -path test -o -path scripts -o -path packaging \) -prune -o -name '*.ts' -print -o -path 'web/*' -type f -print)
 
 # A build without a C compiler lacks the CNI relay, and is made again when there is one.
 COMPILER := dist/.built-$(if $(shell command -v cc),with,without)-cc
@@ -118,13 +118,13 @@ bench: npm ## measure ours against the reference; BENCH=name, RUNS=200; PAGE=1 w
 
 .PHONY: dist
 dist: build ## pack executable, CNI links, systemd unit and manual into dist/*.tar.gz
-	@$(BUN) scripts/package.ts
+	@$(BUN) packaging/archive.ts
 
 .PHONY: packages
 packages: npm ## .deb and .rpm for x86-64 and ARM64, and the archive, into dist
 	@scripts/install-packages packages
 	@$(MAKE) --no-print-directory dist
-	@$(BUN) scripts/packages.ts
+	@$(BUN) packaging/packages.ts
 
 .PHONY: clean
 clean: ## remove what was built and measured; node_modules stays

@@ -1,4 +1,4 @@
-# What the .deb and the .rpm do around their files; scripts/package-steps.ts makes the scripts of both from it.
+# What the .deb and the .rpm do around their files; packaging/steps.ts makes the scripts of both from it.
 
 unit=dcos-net-agent.service
 administrator=/etc/systemd/system

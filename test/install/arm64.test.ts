@@ -5,7 +5,7 @@ import { expect } from "chai";
 import { describePeer, namedProgram } from "../support/peer-needs.ts";
 
 const QEMU = namedProgram("QEMU_AARCH64");
-const PACKAGES = join(import.meta.dir, "../../scripts/packages.ts");
+const PACKAGES = join(import.meta.dir, "../../packaging/packages.ts");
 /** Debian's cross compiler brings them. */
 const LIBRARIES = "/usr/aarch64-linux-gnu";
 

@@ -8,7 +8,7 @@ import { BareRoot } from "../support/bare-root.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { hasReleased, releasedArchive } from "../support/released.ts";
 
-const PACKAGES = fileURLToPath(new URL("../../scripts/packages.ts", import.meta.url));
+const PACKAGES = fileURLToPath(new URL("../../packaging/packages.ts", import.meta.url));
 const SETTINGS = {
   cluster_secret_file: "/etc/dcos-net/secret",
   role: "master",

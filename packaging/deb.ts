@@ -1,10 +1,10 @@
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import manifest from "../package.json" with { type: "json" };
-import type { Packing } from "./package-kinds.ts";
-import { run } from "./package-runtime.ts";
-import { DEB_SCRIPTS } from "./package-steps.ts";
-import { DEBIAN, stage, timeOfTree } from "./package-tree.ts";
+import type { Packing } from "./kinds.ts";
+import { run } from "./runtime.ts";
+import { DEB_SCRIPTS } from "./steps.ts";
+import { DEBIAN, stage, timeOfTree } from "./tree.ts";
 
 const ARCHITECTURES = { x64: "amd64", arm64: "arm64" } as const;
 

@@ -3,7 +3,7 @@ import { createApp } from "../../../bin/app.ts";
 import { commandTree } from "../../../bin/cli.ts";
 import { completionNodes } from "../../../bin/completion.ts";
 import { KEYS } from "../../../host/config.ts";
-import { manPages } from "../../../scripts/man-pages.ts";
+import { manPages } from "../../../packaging/man-pages.ts";
 
 describe("the manual pages", () => {
   const pages = new Map(manPages("2025-01-31").map(({ name, text }) => [name, text]));

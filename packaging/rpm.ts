@@ -1,10 +1,10 @@
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import manifest from "../package.json" with { type: "json" };
-import type { Packing } from "./package-kinds.ts";
-import { run } from "./package-runtime.ts";
-import { RPM_SCRIPTS } from "./package-steps.ts";
-import { RED_HAT, stage, timeOfTree } from "./package-tree.ts";
+import type { Packing } from "./kinds.ts";
+import { run } from "./runtime.ts";
+import { RPM_SCRIPTS } from "./steps.ts";
+import { RED_HAT, stage, timeOfTree } from "./tree.ts";
 
 const ARCHITECTURES = { x64: "x86_64", arm64: "aarch64" } as const;
 

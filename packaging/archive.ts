@@ -1,7 +1,7 @@
 import { mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import manifest from "../package.json" with { type: "json" };
-import { completions, manualFiles, pagesOfTree, timeOfTree } from "./package-tree.ts";
+import { completions, manualFiles, pagesOfTree, timeOfTree } from "./tree.ts";
 
 // Packs what `make build` left into dist/dcos-net-VERSION-linux-ARCH.tar.gz: the executable, its CNI names (hard links,
 // so one body), the systemd unit, manual pages, scripts for tab completion, license and manual. The same tree gives the

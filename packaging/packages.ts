@@ -1,16 +1,16 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { compile } from "./compile.ts";
-import { makeDeb } from "./package-deb.ts";
-import { ARCHES, type Arch } from "./package-kinds.ts";
-import { makeRpm } from "./package-rpm.ts";
-import { bunFor } from "./package-runtime.ts";
-import { gitSays } from "./package-tree.ts";
+import { compile } from "../scripts/compile.ts";
+import { makeDeb } from "./deb.ts";
+import { ARCHES, type Arch } from "./kinds.ts";
+import { makeRpm } from "./rpm.ts";
+import { bunFor } from "./runtime.ts";
+import { gitSays } from "./tree.ts";
 
 // Makes the .deb and the .rpm of each architecture from what `make build` left:
 //
-//   bun scripts/packages.ts [--arch x64,arm64] [--kind deb,rpm] [--revision 7] [--plain] [--to dist]
+//   bun packaging/packages.ts [--arch x64,arm64] [--kind deb,rpm] [--revision 7] [--plain] [--to dist]
 //
 // `--plain` packs without compressing. The revision is the number of commits, so that what is built later is newer.
 

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-const STEPS = readFileSync(join(import.meta.dir, "../packaging/steps.sh"), "utf8");
+const STEPS = readFileSync(join(import.meta.dir, "./steps.sh"), "utf8");
 
 /** Scripts that dpkg calls with what it is about to do as their first argument (deb-preinst(5) and so on). */
 export const DEB_SCRIPTS: Readonly<Record<string, string>> = {

@@ -14,8 +14,8 @@ import { createApp } from "../bin/app.ts";
 import { commandTree } from "../bin/cli.ts";
 import { bashCompletion, fishCompletion, zshCompletion } from "../bin/completion.ts";
 import { OWN_PLUGINS } from "../host/cni-install.ts";
+import { compileRelay } from "../scripts/relay.ts";
 import { manPages } from "./man-pages.ts";
-import { compileRelay } from "./relay.ts";
 
 const ROOT = join(import.meta.dir, "..");
 const RELAY = "lib/dcos-net/cni-relay";
