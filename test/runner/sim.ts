@@ -2,7 +2,8 @@ import { parseArgs } from "node:util";
 import { messageOf } from "../../lib/error.ts";
 import { chaos, HEAL_LIMIT_MS } from "../sim/chaos.ts";
 
-// Runs the simulated cluster through random mishaps: bun test/runner/sim.ts [--seed N] [--nodes N] [--seconds N] [--runs N]
+// Runs a simulated cluster through random faults:
+//   bun test/runner/sim.ts [--seed N] [--nodes N] [--seconds N] [--runs N]
 // Runs after the first have the seeds that follow. Exit status: 0 when every invariant held; 1 when one was broken,
 // with the run told as a story; 2 wrong usage.
 
