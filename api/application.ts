@@ -92,7 +92,10 @@ export function application({ routes, traffic, access, clock, log }: Application
     // Everything that may change something is in the log, with what came of it.
     if (request.method === "POST")
       log.info("asked for a change", {
-        ...{ asked: exchange.tried, from: peer?.address, user: exchange.owner, status: answer.status },
+        asked: exchange.tried,
+        from: peer?.address,
+        user: exchange.owner,
+        status: answer.status,
       });
     if (request.method !== "HEAD" || !(answer.body instanceof ReadableStream)) return responseOf(answer);
     // Nobody reads it, and whoever makes it would wait for that.

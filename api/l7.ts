@@ -35,7 +35,13 @@ export function poolEntries({ l7, now }: ApiState): PoolEntry[] {
 }
 
 const NOTHING: BalancerMetrics = {
-  ...{ changes: 0, routeChanges: 0, reloads: 0, failedReloads: 0, repairs: 0, lastDelayMs: 0, longestDelayMs: 0 },
+  changes: 0,
+  routeChanges: 0,
+  reloads: 0,
+  failedReloads: 0,
+  repairs: 0,
+  lastDelayMs: 0,
+  longestDelayMs: 0,
 };
 
 const NOWHERE = { isTls: false, host: "", port: 80, path: "/" };

@@ -70,7 +70,10 @@ export async function startApi({ state, address, port, access, clock, log }: Api
 function listen(hostname: string, port: number, answer: Application): Bun.Server<undefined> {
   try {
     return Bun.serve({
-      ...{ hostname, port, idleTimeout: IDLE_S, maxRequestBodySize: NO_BOUND },
+      hostname,
+      port,
+      idleTimeout: IDLE_S,
+      maxRequestBodySize: NO_BOUND,
       // Its error pages would show parts of the program.
       development: false,
       // Without development it would share the port with another agent, and each would get some of the requests.

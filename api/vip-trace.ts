@@ -42,9 +42,14 @@ export function vipTraceBody(state: ApiState, query: URLSearchParams): VipTraceB
   const services = rows.map((row) => {
     const { protocol, ip, port } = row.service;
     return {
-      ...{ protocol, ip: formatIp(ip), port, family: ip.family },
+      protocol,
+      ip: formatIp(ip),
+      port,
+      family: ip.family,
       backends: backendsOf(row).map((backend) => ({
-        ...{ ip: formatIp(backend.ip), port: backend.port, weight: backend.weight },
+        ip: formatIp(backend.ip),
+        port: backend.port,
+        weight: backend.weight,
         task: backend.members.map(({ fact }) => fact.body.id).join(" "),
       })),
     };

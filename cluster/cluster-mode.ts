@@ -89,14 +89,12 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
     const prepared = await prepare({ name, config, kernel, files, state, clock: systemClock, log });
     const { id, endpoint: address, listen, seeds, keys } = prepared;
     const store = openStore({
-      ...{
-        store: config.overlay_store,
-        path: storePath(config.state_dir),
-        self: id,
-        files,
-        clock: systemClock,
-        log,
-      },
+      store: config.overlay_store,
+      path: storePath(config.state_dir),
+      self: id,
+      files,
+      clock: systemClock,
+      log,
       view: () => member.view.snapshot(),
     });
     let onChange = () => {};
@@ -107,7 +105,15 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       (from, wire) => door.visit(from, wire),
     );
     const member = await ClusterMember.start({
-      ...{ id, address, listen, seeds, keys, state, log, clock: systemClock, random: Math.random },
+      id,
+      address,
+      listen,
+      seeds,
+      keys,
+      state,
+      log,
+      clock: systemClock,
+      random: Math.random,
       onChange: () => onChange(),
       visit: (from, wire) => whispers.visit(from, wire),
     });
@@ -175,13 +181,21 @@ export class ClusterMode implements ClusterSource {
     const times = { clock: this.#clock, random: Math.random };
     this.#sources = this.#taskSources();
     this.#host = new HostWatch({
-      ...{ kernel: options.kernel, files, facts: { name, addresses }, isCertain: prepared.isCertain },
+      kernel: options.kernel,
+      files,
+      facts: { name, addresses },
+      isCertain: prepared.isCertain,
       wish: () => addressWish(config, this.#others()),
       onChange: (facts) => this.#onHost(facts),
     });
     // From here on nothing throws: what runs now must be stopped.
     this.#snapshots = new SnapshotKeeper({
-      ...{ path: snapshotPath(config.state_dir), state: () => member.gossip.state(), files, log, retries, ...times },
+      path: snapshotPath(config.state_dir),
+      state: () => member.gossip.state(),
+      files,
+      log,
+      retries,
+      ...times,
     });
     this.#unsubscribe = member.view.subscribe((delta) => {
       this.#isStale ||= concernsOverlay(delta);
@@ -401,7 +415,12 @@ export class ClusterMode implements ClusterSource {
     const { network } = prepared;
     if (network === undefined) return;
     this.#leadership = new Leadership({
-      ...{ member, store, network, clock: this.#clock, random: Math.random, log },
+      member,
+      store,
+      network,
+      clock: this.#clock,
+      random: Math.random,
+      log,
       tunnel: { vni: config.vxlan_vni, port: config.vxlan_port },
       claim: (epoch) => this.#ownFacts.claimOverlay(epoch),
     });

@@ -71,7 +71,17 @@ export async function prepare({ name, config, kernel, files, state, clock, log }
   const listen = formatEndpoint(isIpv6 ? "::" : config.gossip_address, config.gossip_port);
   const randomBytes = (count: number) => crypto.getRandomValues(new Uint8Array(count));
   const id = await ownId({
-    ...{ files, stateDir: config.state_dir, name, endpoint, listen, seeds, state, keys, clock, log, randomBytes },
+    files,
+    stateDir: config.state_dir,
+    name,
+    endpoint,
+    listen,
+    seeds,
+    state,
+    keys,
+    clock,
+    log,
+    randomBytes,
   });
   const isCertain = advertise !== "" || others.some((other) => other !== endpoint);
   return { id, name, addresses, isCertain, endpoint, listen, seeds, keys, wish: wishOf(config), network };

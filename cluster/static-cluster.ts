@@ -87,12 +87,24 @@ export class StaticCluster implements ClusterSource {
     this.drains = new Drains(this.facts, () => clock.now());
     this.pools = new PoolDocuments(this.facts, () => clock.now());
     this.#sources = taskSources({
-      ...{ config, agent: { id: name, addresses }, files, clock, random, member: this.facts, log },
+      config,
+      agent: { id: name, addresses },
+      files,
+      clock,
+      random,
+      member: this.facts,
+      log,
       claim: (voice) => this.#ownFacts.claimTasks(voice),
     });
     // From here on nothing throws: what runs now must be stopped.
     this.#snapshots = new SnapshotKeeper({
-      ...{ path: saved, state: () => this.facts.state(), files, log, retries, clock, random },
+      path: saved,
+      state: () => this.facts.state(),
+      files,
+      log,
+      retries,
+      clock,
+      random,
     });
     this.#sources.start();
     this.#countContainers = every(clock, CONTAINERS_LOOK_MS, () => this.#ownFacts.sayStatuses());

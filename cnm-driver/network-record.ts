@@ -26,7 +26,11 @@ export function networkRecord(
 ): NetworkRecord {
   const { overlay: named, bridge, mtu, isolated, masquerade, ifacePrefix, hostBinding } = readNetworkOptions(options);
   const common = {
-    ...{ id, internal: isInternal(options), isolated, masquerade, createdAt: now },
+    id,
+    internal: isInternal(options),
+    isolated,
+    masquerade,
+    createdAt: now,
     ...(mtu === undefined ? {} : { mtu }),
     ...(ifacePrefix === undefined ? {} : { ifacePrefix }),
     ...(hostBinding === undefined ? {} : { hostBinding }),

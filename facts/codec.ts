@@ -173,7 +173,14 @@ const pool = object<PoolFact>({ kind: oneOf("pool"), ...head, body: poolBody });
 const kind = oneOf("node", "assignment", "status", "task", "vip", "drain", "certificate", "pool");
 
 const BY_KIND: Readonly<Record<Fact["kind"], Parser<Fact>>> = {
-  ...{ node, assignment, status, task, vip, drain, certificate, pool },
+  node,
+  assignment,
+  status,
+  task,
+  vip,
+  drain,
+  certificate,
+  pool,
 };
 
 /** A fact in canonical form (fields in one order, addresses in canonical text, sets sorted) with its bytes. */

@@ -44,7 +44,9 @@ export class Publisher {
     const { owner, now } = this.#options;
     try {
       const { fact, bytes } = canonicalFact({
-        ...{ owner, version: ++this.#version, observedAt: now() },
+        owner,
+        version: ++this.#version,
+        observedAt: now(),
         ...statement,
       } as Fact);
       if (before !== undefined && Bun.deepEquals(before.body, fact.body, true)) return;

@@ -127,7 +127,10 @@ function agentSeen(status: AgentStatus | undefined, runDir: string, now: number)
   const state = stateOf(own);
   const silentMs = writtenAfter === undefined ? now - Date.parse(writtenAt) : (uptime() - writtenAfter) * 1000;
   return {
-    ...{ pid: own.pid, isAlive: state !== undefined, silentMs, runDir },
+    pid: own.pid,
+    isAlive: state !== undefined,
+    silentMs,
+    runDir,
     ...(state !== undefined && { state }),
   };
 }
@@ -137,12 +140,18 @@ function seenIn({ findings, failure, failuresInARow, lastSuccess, warnings, clus
   if (findings !== undefined) return {};
   return {
     overlay: {
-      ...{ failuresInARow, warnings, refusals: [], repairs: [] },
+      failuresInARow,
+      warnings,
+      refusals: [],
+      repairs: [],
       hasSucceeded: lastSuccess !== undefined || clusterProblem !== undefined,
       ...(failure !== undefined && { failure: { said: failure } }),
     },
     cluster: {
-      ...{ isSettled: true, hasAssignment: true, hasDouble: false, others: 0 },
+      isSettled: true,
+      hasAssignment: true,
+      hasDouble: false,
+      others: 0,
       ...(clusterProblem !== undefined && { problem: clusterProblem }),
     },
     ...(vips && { vips: { ...(vips.failure && { problem: vips.failure }), labels: vips.problems, idle: [] } }),

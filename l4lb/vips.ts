@@ -107,8 +107,13 @@ export class Vips implements VipReport {
       every(clock, TICK_MS, () => this.#tick()),
     ];
     this.#loop = startLoop({
-      ...{ run: () => this.#pass(), clock, random, leastGapMs: LEAST_GAP_MS, longestGapMs: 3_600_000 },
-      ...{ firstRetryMs: FIRST_RETRY_MS, longestRetryMs: LONGEST_RETRY_MS },
+      run: () => this.#pass(),
+      clock,
+      random,
+      leastGapMs: LEAST_GAP_MS,
+      longestGapMs: 3_600_000,
+      firstRetryMs: FIRST_RETRY_MS,
+      longestRetryMs: LONGEST_RETRY_MS,
       onFailure: (error) => this.#failed(error),
     });
   }

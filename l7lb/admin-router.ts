@@ -66,7 +66,9 @@ export function adminRouterPool(options: AdminRouterOptions, masters: readonly M
 export function adminRouterBackend(options: AdminRouterOptions, masters: readonly Master[]): Backend {
   const { authorities, masterName, masterPort } = options;
   return {
-    ...{ name: ADMIN_ROUTER, mode: "http", balance: directive`roundrobin` },
+    name: ADMIN_ROUTER,
+    mode: "http",
+    balance: directive`roundrobin`,
     check: { kind: "tcp", intervalSeconds: 1, timeoutSeconds: 2, fall: 2 },
     http: { forwarded: { for: true, port: true, proto: true } },
     serverTls: { authorities, ...(masterName !== "" && { name: masterName }) },

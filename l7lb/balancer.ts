@@ -97,8 +97,13 @@ export class Balancer {
     this.#options = options;
     this.#pace = new Pace(clock);
     this.#loop = startLoop({
-      ...{ run: () => this.#pass(), clock, random, leastGapMs: GATHER_MS, longestGapMs: LOOK_MS },
-      ...{ firstRetryMs: FIRST_RETRY_MS, longestRetryMs: LONGEST_RETRY_MS },
+      run: () => this.#pass(),
+      clock,
+      random,
+      leastGapMs: GATHER_MS,
+      longestGapMs: LOOK_MS,
+      firstRetryMs: FIRST_RETRY_MS,
+      longestRetryMs: LONGEST_RETRY_MS,
       onFailure: (error) => this.#failed(error),
     });
   }

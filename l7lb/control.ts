@@ -155,7 +155,9 @@ function slotOf(field: (name: string) => string): Slot | undefined {
   const isOut = (Number(field("srv_admin_state")) & MAINTENANCE) !== 0;
   const checkPort = Number(field("srv_check_port"));
   return {
-    ...{ ip, port, weight: isOut ? 0 : Number(field("srv_uweight")) },
+    ip,
+    port,
+    weight: isOut ? 0 : Number(field("srv_uweight")),
     ...(checkPort > 0 && { checkPort }),
   };
 }

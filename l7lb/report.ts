@@ -61,7 +61,9 @@ export function backendEntries({ pool, balancer }: Pick<PoolReport, "pool" | "ba
   return [...backends.values()].map(({ name, mode, servers }) => {
     const slots = balancer()?.slotsOf(name);
     return {
-      ...{ name, mode, reachedBy: [...new Set(ways.get(name) ?? [])] },
+      name,
+      mode,
+      reachedBy: [...new Set(ways.get(name) ?? [])],
       servers: servers.map(({ task, ip, port, weight }) => {
         const slot = slots?.find((each) => each?.ip === ip && each.port === port);
         const isThere = slot !== undefined && slot.weight === weight;

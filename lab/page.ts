@@ -25,7 +25,10 @@ export async function serveLabPage(
     throw new NetError("unavailable", { tried: "ask the agent of the host", said: "it doesn't answer", remedy, cause });
   });
   const server = Bun.serve({
-    ...{ hostname: "127.0.0.1", port, idleTimeout: 0, development: false },
+    hostname: "127.0.0.1",
+    port,
+    idleTimeout: 0,
+    development: false,
     async fetch(request) {
       if (request.method !== "GET") return new Response("only GET", { status: 405 });
       const { pathname, search } = new URL(request.url);

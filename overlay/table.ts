@@ -105,7 +105,10 @@ export function tableOf({ cluster, self, underlay, ipv6, narrow }: TableInput): 
     for (const peer of cluster.nodes) {
       if (peer.name !== self.name)
         addPeer(draft, peer, overlays, {
-          ...{ dev, v6, most: narrow?.get(peer.name), remote: remoteOf(self, peer) },
+          dev,
+          v6,
+          most: narrow?.get(peer.name),
+          remote: remoteOf(self, peer),
         });
     }
   }

@@ -167,7 +167,15 @@ async function show(): Promise<Status> {
   await step(lab("exec", "--node", "3", "--", ...fetch("http://[fd77::1]:8080/")), /^200 .*\nweb\n/);
 
   const tools: DemoTools = {
-    ...{ executable: EXECUTABLE, environment: ENVIRONMENT, limitMs: STEP_LIMIT_MS, say, run, step, lab, inside, fetch },
+    executable: EXECUTABLE,
+    environment: ENVIRONMENT,
+    limitMs: STEP_LIMIT_MS,
+    say,
+    run,
+    step,
+    lab,
+    inside,
+    fetch,
     fail(reason) {
       throw new StepFailed(reason);
     },
@@ -189,7 +197,9 @@ async function show(): Promise<Status> {
 async function showPage(): Promise<Bun.Subprocess> {
   say("The same in a browser, while the demo runs: what host 1 knows of the cluster");
   const child = Bun.spawn([EXECUTABLE, ...lab("ui", "--node", "1")], {
-    ...{ env: ENVIRONMENT, stdio: ["ignore", "pipe", "inherit"], detached: true },
+    env: ENVIRONMENT,
+    stdio: ["ignore", "pipe", "inherit"],
+    detached: true,
   });
   const { value } = await child.stdout.getReader().read();
   const address = new TextDecoder().decode(value).trim();

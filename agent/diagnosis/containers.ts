@@ -58,7 +58,9 @@ function lookInto(kernel: Kernel, home: Netns, { path, pid, ports }: Place): Con
     const words = new Map(links.map((link) => [link.name, linkWord(link)]));
     return [
       {
-        ...{ id: port.alias?.split(" ")[2] ?? port.name, pid, link: linkWord(own) },
+        id: port.alias?.split(" ")[2] ?? port.name,
+        pid,
+        link: linkWord(own),
         addresses: addresses.map(({ address, dev }) => {
           return { ip: formatIp(address.ip), prefix: formatPrefix(address), dev: words.get(dev) ?? "" };
         }),

@@ -89,7 +89,10 @@ function seenOf(
   const route = taken && routeFor(kernel, packet.to, taken.table);
   const rule = taken && taken.table !== MAIN ? kernel.rules(4).find(({ table }) => table === taken.table) : undefined;
   return {
-    ...{ node, name: nameOf(node), subnet: formatPrefix(subnet), range: formatPrefix(range) },
+    node,
+    name: nameOf(node),
+    subnet: formatPrefix(subnet),
+    range: formatPrefix(range),
     ...(link !== undefined && { link }),
     ...(taken && { table: taken.table }),
     ...(rule?.priority !== undefined && { rule: { priority: rule.priority } }),

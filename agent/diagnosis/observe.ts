@@ -96,7 +96,9 @@ function dnsSeen({ waiting, problems, forwarding }: DnsReport, hasOutside: boole
     zones: forwarding.zones.map(({ zone, upstreams }) => ({
       zone,
       upstreams: upstreams.map(({ upstream, health, latencyMs, lastFailure, invents, answered }) => ({
-        ...{ upstream, health, invents },
+        upstream,
+        health,
+        invents,
         isOutside: !hasOutside && answered === 0 && lastFailure?.startsWith("ENETUNREACH") === true,
         ...(latencyMs !== undefined && { latencyMs }),
         ...(lastFailure !== undefined && { lastFailure }),

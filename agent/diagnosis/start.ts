@@ -237,7 +237,12 @@ export class RunningDiagnosis {
       const isJudged = path !== undefined && (path.silentMs !== undefined || path.lost < path.sent);
       const port = path === undefined ? undefined : this.#toHosts.resultOf(address);
       return {
-        ...{ node: id, name: nameOf(id), address, since, gossipPort, tasks: tasksOn(state, id) },
+        node: id,
+        name: nameOf(id),
+        address,
+        since,
+        gossipPort,
+        tasks: tasksOn(state, id),
         ...(isJudged && { answersPings: path.silentMs === undefined }),
         ...(port !== undefined && { port }),
       };

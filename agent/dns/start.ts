@@ -53,8 +53,12 @@ export class RunningDns {
     const mesosDns = mesosConfig && this.#makeMesosDns(mesosConfig);
     this.#mesosDns = mesosDns;
     this.dns = new AgentDns({
-      ...{ settings: dnsSettings(config), vipRanges: vipRanges(vipSettings(config)), kernel, log },
-      ...{ node: source.self.id, view },
+      settings: dnsSettings(config),
+      vipRanges: vipRanges(vipSettings(config)),
+      kernel,
+      log,
+      node: source.self.id,
+      view,
       ...(mesosDns &&
         mesosConfig && { mesos: { zone: mesosDns.zone, listen: mesosConfig.DnsOn ? listenOf(mesosConfig) : [] } }),
     });
@@ -112,7 +116,10 @@ export class RunningDns {
   #makeMesosDns(config: MesosDnsConfig): MesosDns {
     const { files, log } = this.#parts;
     return new MesosDns({
-      ...{ config, sourceRule: "together", files, log },
+      config,
+      sourceRule: "together",
+      files,
+      log,
       caller: agentCaller(config, mesosCaller(this.#parts.config, files, systemClock)),
       onProblem: (problem) => this.dns.noteProblem("Mesos-DNS", problem),
       onName: (name, records) => this.dns.takeMesosName(name, records),

@@ -108,8 +108,12 @@ export class RunningVips implements VipState {
     this.#used.add(kind);
     log.info("data plane of virtual IPs", { dataplane: kind, reason: chosen.reason });
     return new Vips({
-      ...{ chosen, settings: this.#settings, node: source.self.id, addresses: source.self.addresses },
-      ...{ view: source.facts.view, log },
+      chosen,
+      settings: this.#settings,
+      node: source.self.id,
+      addresses: source.self.addresses,
+      view: source.facts.view,
+      log,
       isComplete: () => source.isSettled,
       publish: (words) => publish(source.facts, words, log),
       name: (names) => tellDns(dns, names),

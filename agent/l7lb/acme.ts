@@ -51,11 +51,19 @@ export class RunningAcme {
     };
     let client: AcmeClient | undefined;
     this.#keeper = new AcmeKeeper({
-      ...{ self: source.self.id, server, store, log, clock: systemClock, random: Math.random },
-      ...{ view: source.facts.view, publisher: source.facts.publisher },
+      self: source.self.id,
+      server,
+      store,
+      log,
+      clock: systemClock,
+      random: Math.random,
+      view: source.facts.view,
+      publisher: source.facts.publisher,
       obtain: (name, publish) => {
         client ??= new AcmeClient({
-          ...{ directory, email: config.l7_acme_email, clock: systemClock },
+          directory,
+          email: config.l7_acme_email,
+          clock: systemClock,
           accountKey: accountKeyIn(files, `${folder}/account.pem`),
           ask: askWith(files, config.l7_acme_authorities),
         });
@@ -123,7 +131,9 @@ function askWith(files: Files, authorities: string): AcmeOptions["ask"] {
     }
     const ca = authorities === "" ? undefined : pemBlocks(textOf(files, authorities) ?? "").filter(isCertificate);
     const response = await fetch(url, {
-      ...{ method, redirect: "manual", signal: AbortSignal.timeout(ANSWER_MS) },
+      method,
+      redirect: "manual",
+      signal: AbortSignal.timeout(ANSWER_MS),
       headers: { "user-agent": `dcos-net/${VERSION}`, "content-type": "application/jose+json" },
       ...(method === "POST" && { body: content }),
       ...(ca !== undefined && { tls: { ca: ca.map(({ text }) => text) } }),

@@ -90,13 +90,20 @@ export class RunningAdminRouter {
     const { view } = source.facts;
     this.#masters = mastersOf(view.snapshot());
     const options = (): AdminRouterOptions => ({
-      ...{ address: config.l7_admin_router_address, port: config.l7_admin_router_port },
-      ...{ httpPort: config.l7_admin_router_http_port, masterPort: config.l7_admin_router_master_port },
-      ...{ authorities: config.l7_admin_router_authorities, masterName: config.l7_admin_router_master_name },
+      address: config.l7_admin_router_address,
+      port: config.l7_admin_router_port,
+      httpPort: config.l7_admin_router_http_port,
+      masterPort: config.l7_admin_router_master_port,
+      authorities: config.l7_admin_router_authorities,
+      masterName: config.l7_admin_router_master_name,
       tls: { list: shelf.list, revision: shelf.revision },
     });
     const balancer = keepPool({
-      ...{ config, files, log, shelf, name: ADMIN_ROUTER },
+      config,
+      files,
+      log,
+      shelf,
+      name: ADMIN_ROUTER,
       source: {
         pool: () => ({ ...adminRouterPool(options(), this.#masters), challenges: challengesIn(view.snapshot()) }),
         backend: () => adminRouterBackend(options(), this.#masters),

@@ -71,13 +71,20 @@ export class RunningCertificates {
     ];
     this.#places = places.map((place) => ({ ...place, reader: new CertificateReader(place.folder) }));
     this.shelf = new Shelf({
-      ...{ folder: `${stateDir}/certificates`, files, clock: systemClock },
+      folder: `${stateDir}/certificates`,
+      files,
+      clock: systemClock,
       check: (file) => refusalOf(haproxy, file),
       isUsed: (path) => files.list(stateDir).some((pool) => textOf(`${stateDir}/${pool}/haproxy.cfg`).includes(path)),
     });
     this.#loop = startLoop({
-      ...{ run: () => this.#take(), clock: systemClock, random: Math.random },
-      ...{ leastGapMs: GATHER_MS, longestGapMs: JUDGE_MS, firstRetryMs: 1000, longestRetryMs: 30_000 },
+      run: () => this.#take(),
+      clock: systemClock,
+      random: Math.random,
+      leastGapMs: GATHER_MS,
+      longestGapMs: JUDGE_MS,
+      firstRetryMs: 1000,
+      longestRetryMs: 30_000,
       onFailure: (error) => {
         // The same problem is logged once, however often it is tried again.
         if (messageOf(error) !== this.#failure?.problem) {

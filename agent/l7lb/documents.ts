@@ -133,7 +133,11 @@ export class RunningDocuments {
       });
       table.begin(source.facts.view.snapshot());
       const balancer = keepPool({
-        ...{ config, files, log, name, shelf },
+        config,
+        files,
+        log,
+        name,
+        shelf,
         source: { pool: () => table.pool(), backend: (backend) => table.backend(backend) },
       });
       return { at, table, balancer };

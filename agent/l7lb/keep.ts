@@ -28,9 +28,13 @@ export interface KeepOptions {
 export function keepPool({ config, files, log, name, statistics, source, shelf, onChange }: KeepOptions): Balancer {
   const [run, state] = [`${config.run_dir}/l7/${name}`, `${config.state_dir}/l7/${name}`];
   const places: Places = {
-    ...{ config: `${state}/haproxy.cfg`, maps: `${state}/maps` },
-    ...{ runtimeSocket: `${run}/runtime.sock`, masterSocket: `${run}/master.sock` },
-    ...{ user: workerUser(), ipv6: hasIpv6(), statistics },
+    config: `${state}/haproxy.cfg`,
+    maps: `${state}/maps`,
+    runtimeSocket: `${run}/runtime.sock`,
+    masterSocket: `${run}/master.sock`,
+    user: workerUser(),
+    ipv6: hasIpv6(),
+    statistics,
     errorPages: copyErrorPages(files, config.l7_error_pages, `${state}/error-pages`, (problem) =>
       log.error("error page not used", { pool: name, problem }),
     ),
@@ -41,7 +45,13 @@ export function keepPool({ config, files, log, name, statistics, source, shelf, 
   );
   const ask = askOver(systemClock);
   return new Balancer({
-    ...{ name, places, files, log, source, clock: systemClock, random: Math.random },
+    name,
+    places,
+    files,
+    log,
+    source,
+    clock: systemClock,
+    random: Math.random,
     control: new Control(places, ask),
     besides: new ProcessCertificates({ shelf, ask, log, socket: places.runtimeSocket }),
     host: haproxyOf(config.l7_haproxy, hasUnit ? `dcos-net-l7@${name}` : undefined, places),

@@ -46,12 +46,15 @@ export function startMarathonLb({ config: settings, files, log, options }: Marat
   const areGiven = gatherCertificates(certificates, options.certificates);
   const config: Config = {
     ...settings,
-    ...{ l7: "on", l7_groups: options.group.join(","), l7_marathon: options.marathon.join(",") },
+    l7: "on",
+    l7_groups: options.group.join(","),
+    l7_marathon: options.marathon.join(","),
     l7_strict: options.strictMode ? "on" : "off",
     ...(!options.sharedPorts && { l7_http_port: 0, l7_https_port: 0 }),
     ...(areGiven && { l7_certificates: certificates }),
     // Both need a cluster.
-    ...{ l7_acme: "", l7_admin_router: "off" },
+    l7_acme: "",
+    l7_admin_router: "off",
     // Marathon asks there whether we live.
     ...(settings.l7_statistics === "127.0.0.1:9090" && { l7_statistics: "0.0.0.0:9090" }),
   };
@@ -60,7 +63,9 @@ export function startMarathonLb({ config: settings, files, log, options }: Marat
   const addresses = new Map<string, string>();
   const known: Partial<ClusterSource> = { facts, pools: new PoolDocuments(facts, () => systemClock.now()) };
   return new RunningL7({
-    ...{ config, files, log },
+    config,
+    files,
+    log,
     source: { ...known, isSettled: true, self: { id: ID, addresses: [] } } as unknown as ClusterSource,
     async onApps(apps) {
       const all = apps as readonly MarathonApp[];

@@ -39,7 +39,11 @@ export function marathonOf({ config, files, log, onChange, onApps }: MarathonPar
   const caller = mesosCaller(config, files, systemClock);
   const folder = `${config.state_dir}/l7`;
   return new Marathon({
-    ...{ urls, log, onChange, clock: systemClock, random: Math.random },
+    urls,
+    log,
+    onChange,
+    clock: systemClock,
+    random: Math.random,
     ...(onApps && { onApps }),
     get(url, accept, signal) {
       const authorization = caller.authorization?.();

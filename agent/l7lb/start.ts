@@ -69,14 +69,13 @@ export class RunningL7 implements L7State {
       this.#acme = new RunningAcme({ ...parts, isCovered: (name) => this.#certificates.hasOwn(name) });
     }
     this.#certificates = new RunningCertificates({
-      ...{
-        folder: config.l7_certificates,
-        acmeFolder: this.#acme?.folder,
-        clientAuthorities: config.l7_client_authorities,
-        stateDir: `${config.state_dir}/l7`,
-        haproxy: config.l7_haproxy,
-      },
-      ...{ files: parts.files, log: parts.log },
+      folder: config.l7_certificates,
+      acmeFolder: this.#acme?.folder,
+      clientAuthorities: config.l7_client_authorities,
+      stateDir: `${config.state_dir}/l7`,
+      haproxy: config.l7_haproxy,
+      files: parts.files,
+      log: parts.log,
       onChange: () => this.#takeCertificates(),
     });
     this.#table = new LabelTable({
@@ -181,7 +180,12 @@ export class RunningL7 implements L7State {
     const { view } = source.facts;
     this.#table.begin(view.snapshot());
     this.#balancer = keepPool({
-      ...{ config, files, log, name, statistics, shelf: this.#certificates.shelf },
+      config,
+      files,
+      log,
+      name,
+      statistics,
+      shelf: this.#certificates.shelf,
       source: {
         pool: () => ({ ...this.#table.assembled().pool, challenges: challengesIn(view.snapshot()) }),
         backend: (backend) => this.#table.backend(backend),
@@ -236,10 +240,18 @@ function taskOfPool(name: string, { frontends }: Pool, agent: LocalAgent): Task 
     return { protocol: "tcp", container: port, vips: [`/${name}:${port}`] };
   });
   return {
-    ...{ id: `pool.${name}`, name, agent, ports, mode: "host", runtime: "other", state: "running", observer: "node" },
+    id: `pool.${name}`,
+    name,
+    agent,
+    ports,
+    mode: "host",
+    runtime: "other",
+    state: "running",
+    observer: "node",
     framework: { id: localFrameworkId("balancer", agent, "dcos-net"), name: "dcos-net" },
     discovery: { visibility: "cluster", ports: publishedPorts(ports) },
     addresses: agent.addresses.map((address) => ({ address })),
-    ...{ agentPorts: nodePorts(ports), health: "unknown" },
+    agentPorts: nodePorts(ports),
+    health: "unknown",
   };
 }

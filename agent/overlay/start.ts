@@ -128,7 +128,10 @@ class RunningAgent implements Agent {
     try {
       const cni = { dir: config.cni_dir, dataDir: config.data_dir };
       this.#keeper = overlayKeeper({
-        ...{ kernel, files, metrics: this.#metrics, cni },
+        kernel,
+        files,
+        metrics: this.#metrics,
+        cni,
         ...(parts.narrow && { narrow: parts.narrow }),
       });
     } catch (error) {
@@ -157,7 +160,9 @@ class RunningAgent implements Agent {
     const loop = isGood ? { ...told, failuresInARow: 0, lastSuccess: told.lastSuccess ?? this.#clock.now() } : told;
     const { desired, conflicts = [] } = this.#report ?? {};
     return {
-      ...{ metrics: this.#metrics, loop, repaired: this.#repaired },
+      metrics: this.#metrics,
+      loop,
+      repaired: this.#repaired,
       warnings: [...(desired?.omitted ?? []), ...conflicts],
       ...(this.#trouble && { failure: this.#trouble }),
     };

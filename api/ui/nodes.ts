@@ -124,7 +124,9 @@ export function rowMaker(state: ApiState): (node: ListedNode) => NodeRow {
     const drained = drainOf(`node/${id}`, snapshot)?.body.since;
     const { vtep, overlays = [] } = assignment?.body ?? {};
     return {
-      ...{ id, name, state: is },
+      id,
+      name,
+      state: is,
       role: fact?.body.role ?? "unknown",
       ...(member && { since: member.since }),
       address: fact?.body.addresses[0] ?? "",
@@ -147,7 +149,9 @@ function pathOf({ sent, lost, delayMs, silentMs, full }: PathSeen, now: number):
   const isNarrow = full?.passes === false;
   const condition = silentMs !== undefined ? "failing" : lost > 0 || isNarrow ? "degraded" : "ok";
   return {
-    ...{ condition, sent, lost },
+    condition,
+    sent,
+    lost,
     // Tenths are enough to see: more would be another answer each time.
     ...(delayMs !== undefined && { delayMs: Math.round(delayMs * 10) / 10 }),
     ...(full && { full: { bytes: full.bytes, passes: full.passes } }),

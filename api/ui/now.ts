@@ -80,8 +80,11 @@ function* needsOf(state: ApiState, nodes: readonly ListedNode[], vips: readonly 
 }
 
 const NODE_CONDITION: Readonly<Record<NodeState, Condition>> = {
-  ...{ alive: "degraded", unreachable: "failing" },
-  ...{ remembered: "unknown", left: "unknown", unknown: "unknown" },
+  alive: "degraded",
+  unreachable: "failing",
+  remembered: "unknown",
+  left: "unknown",
+  unknown: "unknown",
 };
 
 function needOfNode({ id, name, state, trouble }: ListedNode, tasks: number): Need | undefined {

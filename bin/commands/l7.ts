@@ -63,9 +63,14 @@ async function balance(app: App, options: RunOptions): Promise<void> {
   });
   const { startMarathonLb } = await import("../../agent/l7lb/marathon-lb.ts");
   const running = startMarathonLb({
-    ...{ config, files: app.files, log },
+    config,
+    files: app.files,
+    log,
     options: {
-      ...{ marathon, group, strictMode: strictMode === true, sharedPorts: dontBindHttpHttps !== true },
+      marathon,
+      group,
+      strictMode: strictMode === true,
+      sharedPorts: dontBindHttpHttps !== true,
       certificates: { texts: new Map(texts), paths: sslCerts.split(",").filter((path) => path !== "") },
     },
   });

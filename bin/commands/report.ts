@@ -59,7 +59,9 @@ async function report(app: App, file: string | undefined, { full = false, json =
   const archive = await new Bun.Archive(Object.fromEntries(entries), { compress: "gzip" }).bytes();
   if (!app.files.create(path, archive, 0o600)) {
     throw new NetError("already-exists", {
-      ...{ tried: `write ${path}`, said: "there is such a file", remedy: "give another name, or remove it first" },
+      tried: `write ${path}`,
+      said: "there is such a file",
+      remedy: "give another name, or remove it first",
     });
   }
   show(app.out, json, { file: path, bytes: archive.length, entries: entries.length }, ({ bytes }) => [

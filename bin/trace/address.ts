@@ -86,7 +86,9 @@ function firewallHops({ kernel }: Known, place: Place, { ip, ports }: Target): H
   const outgoing = linkTo(kernel, ip);
   const incoming = place.address && linkTo(kernel, place.address);
   const flow: Flow = {
-    ...{ hook: incoming === undefined ? "output" : "forward", to: formatIp(ip), protocol: "tcp" },
+    hook: incoming === undefined ? "output" : "forward",
+    to: formatIp(ip),
+    protocol: "tcp",
     ...(incoming !== undefined && { incoming }),
     ...(outgoing !== undefined && { outgoing }),
     ...(place.address && { from: formatIp(place.address) }),
@@ -97,11 +99,9 @@ function firewallHops({ kernel }: Known, place: Place, { ip, ports }: Target): H
   const { family, table, chain, text } = dropper;
   return [
     {
-      ...{
-        hop: "filter",
-        ok: false,
-        text: `\`${text}\` in chain ${chain} (table ${family} ${table}) drops it on this node`,
-      },
+      hop: "filter",
+      ok: false,
+      text: `\`${text}\` in chain ${chain} (table ${family} ${table}) drops it on this node`,
       remedy: `let it pass: \`nft insert rule ${family} ${table} ${chain} ip daddr ${formatIp(ip)} accept\``,
     },
   ];
@@ -138,7 +138,9 @@ async function connect(known: Known, place: Place, ip: Ip, port: number): Promis
       ? "see whether its program runs, and at which address it listens"
       : `on ${node.hostname}, \`dcos-net trace ${address}:${port}\` says where its program listens`;
   return {
-    ...{ hop: "connect", ok: false, text: `${name} ${said}${reason === undefined ? "" : `: ${reason.cause}`}` },
+    hop: "connect",
+    ok: false,
+    text: `${name} ${said}${reason === undefined ? "" : `: ${reason.cause}`}`,
     remedy: reason?.remedy ?? ask,
   };
 }

@@ -29,7 +29,9 @@ export async function answerHop(place: Place, url: string, resolver: string | un
   if (/certificate/i.test(refusal)) return { hop: "answer", ok: true, text: `${url} answers with its certificate` };
   if (/timed out|timeout/i.test(refusal)) {
     return {
-      ...{ hop: "answer", ok: false, text: `${url} takes the connection, and has not answered after ${ANSWER_S} s` },
+      hop: "answer",
+      ok: false,
+      text: `${url} takes the connection, and has not answered after ${ANSWER_S} s`,
       remedy: "its program hangs, or waits for another one: see what it logs, and start it anew",
     };
   }

@@ -55,7 +55,8 @@ export async function pingAll(kernel: Kernel, to: Ip, full: number): Promise<Pin
     socket.close();
   }
   return {
-    ...{ sent: SMALL.count, answered: answered.small },
+    sent: SMALL.count,
+    answered: answered.small,
     full: { bytes: full, sent: LARGE_COUNT, answered: answered.full },
     delayMs: delays.sort((a, b) => a - b)[Math.floor(delays.length / 2)],
   };

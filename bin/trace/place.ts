@@ -23,7 +23,9 @@ export function placeOf({ kernel }: App, from: string | undefined): Place {
   const address = inside.addresses().find(({ scope, address: { ip } }) => scope === "global" && ip.family === 4);
   const resolver = resolverOf(from);
   return {
-    ...{ name: `container ${from}`, kernel: inside, close: () => inside.close() },
+    name: `container ${from}`,
+    kernel: inside,
+    close: () => inside.close(),
     ...(address && { address: address.address.ip }),
     ...(resolver !== undefined && { resolver }),
   };

@@ -83,7 +83,12 @@ export function parseWelcome(text: string): Welcome {
   }
   if (!isList(seeds) || !seeds.every(isText) || !isList(ranges)) throw malformed();
   return {
-    ...{ node: printable(node), release: printable(release), time, secret, fingerprint, seeds },
+    node: printable(node),
+    release: printable(release),
+    time,
+    secret,
+    fingerprint,
+    seeds,
     settings: Object.fromEntries(values) as Welcome["settings"],
     ranges: ranges.map((range) => {
       const { what, prefix } = objectOf(range);

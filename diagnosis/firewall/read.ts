@@ -56,7 +56,10 @@ function readChain(listing: NftListing, place: string): Chain | undefined {
   });
   const { family, table, name, hook, prio, policy } = chain;
   return {
-    ...{ family: String(family), table: String(table), name: String(name), rules },
+    family: String(family),
+    table: String(table),
+    name: String(name),
+    rules,
     ...(hook !== undefined && { hook: String(hook), priority: Number(prio), drops: policy === "drop" }),
   };
 }

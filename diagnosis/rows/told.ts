@@ -11,7 +11,12 @@ export const TOLD_ROWS: readonly Row[] = [
       for (const { node, name, object, cause, remedy, since } of told) {
         const isFelt = paths.some((path) => path.node === node && isBroken(path));
         yield {
-          ...{ object: `${name}: ${object}`, cause, remedy: `on ${name}: ${remedy}`, since, owner: node, scope: node },
+          object: `${name}: ${object}`,
+          cause,
+          remedy: `on ${name}: ${remedy}`,
+          since,
+          owner: node,
+          scope: node,
           ...(isFelt && { severity: "failing", impact: `containers here don't reach those of ${name}` }),
         };
       }

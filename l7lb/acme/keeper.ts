@@ -51,8 +51,13 @@ export class AcmeKeeper {
     const { clock, random, view, log } = options;
     this.#options = options;
     this.#loop = startLoop({
-      ...{ run: () => this.#pass(), clock, random, leastGapMs: POLL_MS, longestGapMs: LONGEST_GAP_MS },
-      ...{ firstRetryMs: 1000, longestRetryMs: LONGEST_GAP_MS },
+      run: () => this.#pass(),
+      clock,
+      random,
+      leastGapMs: POLL_MS,
+      longestGapMs: LONGEST_GAP_MS,
+      firstRetryMs: 1000,
+      longestRetryMs: LONGEST_GAP_MS,
       onFailure: (error) => log.error("certificates of the ACME server not kept", { problem: messageOf(error) }),
     });
     this.#unsubscribe = view.subscribe(({ certificates: { added, changed, removed }, nodes }) => {

@@ -66,7 +66,10 @@ function frontendOf(said: FrontendDocument, options: CompileOptions): Frontend {
   const rules = map.map((link, index) => within(`linkBackend.map[${index}]`, ruleOf, link));
   return {
     name: said.name ?? `frontend_${bindAddress.replaceAll(":", "_")}_${port}`,
-    ...{ address, port, mode: isHttp ? "http" : "tcp", by: map.length > 0 ? "rules" : "fallback" },
+    address,
+    port,
+    mode: isHttp ? "http" : "tcp",
+    by: map.length > 0 ? "rules" : "fallback",
     ...(rules.length > 0 && { rules }),
     ...(defaultBackend !== undefined && { fallback: defaultBackend }),
     ...((protocol === "HTTPS" || protocol === "TLS") && { tls: tlsOf(said, options) }),
@@ -141,7 +144,10 @@ function backendOf(said: BackendDocument): Compiled["backends"][number] {
   return {
     services: matchers,
     backend: {
-      ...{ name, mode: isHttp ? "http" : "tcp", balance: balanceOf(balance), servers: [] },
+      name,
+      mode: isHttp ? "http" : "tcp",
+      balance: balanceOf(balance),
+      servers: [],
       ...(isChecked && { check: { ...check, ...CHECK } }),
       ...(isHttp && { http: httpOf(rewriteHttp) }),
       ...(isHttp && rewriteHttp.sticky && rewriteHttp.sticky.enabled !== false && { sticky: COOKIE }),

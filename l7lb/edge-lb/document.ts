@@ -103,13 +103,20 @@ function optional<T>(parser: Parser<T>) {
 
 const link = object<LinkDocument>({
   backend: name,
-  ...{ hostEq: optional(word), hostReg: optional(word) },
-  ...{ pathBeg: optional(word), pathEnd: optional(word), pathReg: optional(word) },
+  hostEq: optional(word),
+  hostReg: optional(word),
+  pathBeg: optional(word),
+  pathEnd: optional(word),
+  pathReg: optional(word),
 });
 
 const frontend = object<FrontendDocument>({
-  ...{ name: optional(name), bindAddress: optional(word), bindPort: optional(port), bindModifier: optional(word) },
-  ...{ protocol, certificates: optional(list(word, 64)) },
+  name: optional(name),
+  bindAddress: optional(word),
+  bindPort: optional(port),
+  bindModifier: optional(word),
+  protocol,
+  certificates: optional(list(word, 64)),
   redirectToHttps: optional(
     object<NonNullable<FrontendDocument["redirectToHttps"]>>({
       except: optional(
@@ -120,7 +127,8 @@ const frontend = object<FrontendDocument>({
   miscStrs: optional(list(word, 64)),
   linkBackend: optional(
     object<NonNullable<FrontendDocument["linkBackend"]>>({
-      ...{ defaultBackend: optional(name), map: optional(list(link, NAMES_MOST)) },
+      defaultBackend: optional(name),
+      map: optional(list(link, NAMES_MOST)),
     }),
   ),
 });
@@ -130,8 +138,11 @@ const rewrite = object<RewriteDocument>({
   path: optional(object<NonNullable<RewriteDocument["path"]>>({ fromPath: optional(word), toPath: optional(word) })),
   request: optional(
     object<NonNullable<RewriteDocument["request"]>>({
-      ...{ forwardfor: optional(flag), xForwardedPort: optional(flag), xForwardedProtoHttpsIfTls: optional(flag) },
-      ...{ setHostHeader: optional(flag), rewritePath: optional(flag) },
+      forwardfor: optional(flag),
+      xForwardedPort: optional(flag),
+      xForwardedProtoHttpsIfTls: optional(flag),
+      setHostHeader: optional(flag),
+      rewritePath: optional(flag),
     }),
   ),
   response: optional(object<{ rewriteLocation?: boolean }>({ rewriteLocation: optional(flag) })),
@@ -141,30 +152,42 @@ const rewrite = object<RewriteDocument>({
 const service = object<ServiceDocument>({
   marathon: optional(
     object<NonNullable<ServiceDocument["marathon"]>>({
-      ...{ serviceID: optional(word), serviceIDPattern: optional(word) },
-      ...{ containerName: optional(word), containerNamePattern: optional(word) },
+      serviceID: optional(word),
+      serviceIDPattern: optional(word),
+      containerName: optional(word),
+      containerNamePattern: optional(word),
     }),
   ),
   mesos: optional(
     object<NonNullable<ServiceDocument["mesos"]>>({
-      ...{ frameworkName: optional(word), frameworkNamePattern: optional(word) },
-      ...{ frameworkID: optional(word), frameworkIDPattern: optional(word) },
-      ...{ taskName: optional(word), taskNamePattern: optional(word) },
-      ...{ taskID: optional(word), taskIDPattern: optional(word) },
+      frameworkName: optional(word),
+      frameworkNamePattern: optional(word),
+      frameworkID: optional(word),
+      frameworkIDPattern: optional(word),
+      taskName: optional(word),
+      taskNamePattern: optional(word),
+      taskID: optional(word),
+      taskIDPattern: optional(word),
     }),
   ),
   endpoint: optional(
     object<EndpointDocument>({
       type: optional(oneOf("AUTO_IP", "AGENT_IP", "CONTAINER_IP", "ADDRESS")),
-      ...{ port: optional(port), portName: optional(word), allPorts: optional(flag) },
-      ...{ address: optional(word), miscStr: optional(word) },
+      port: optional(port),
+      portName: optional(word),
+      allPorts: optional(flag),
+      address: optional(word),
+      miscStr: optional(word),
       check: optional(object<{ enabled?: boolean }>({ enabled: optional(flag) })),
     }),
   ),
 });
 
 const backend = object<BackendDocument>({
-  ...{ name, protocol, balance: optional(word), miscStrs: optional(list(word, 64)) },
+  name,
+  protocol,
+  balance: optional(word),
+  miscStrs: optional(list(word, 64)),
   customCheck: optional(
     object<NonNullable<BackendDocument["customCheck"]>>({ httpchk: optional(flag), httpchkMiscStr: optional(word) }),
   ),

@@ -69,8 +69,13 @@ export class Marathon {
     this.#known = saved === undefined ? { framework: "", definitions: new Map() } : knownOf(textOf(saved));
     const { clock, random } = options;
     this.#loop = startLoop({
-      ...{ run: () => this.#read(), clock, random, leastGapMs: LEAST_GAP_MS, longestGapMs: LONGEST_GAP_MS },
-      ...{ firstRetryMs: FIRST_RETRY_MS, longestRetryMs: LONGEST_RETRY_MS },
+      run: () => this.#read(),
+      clock,
+      random,
+      leastGapMs: LEAST_GAP_MS,
+      longestGapMs: LONGEST_GAP_MS,
+      firstRetryMs: FIRST_RETRY_MS,
+      longestRetryMs: LONGEST_RETRY_MS,
       onFailure: (error) => this.#failed(error),
     });
     void this.#listen();

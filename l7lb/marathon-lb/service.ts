@@ -122,7 +122,10 @@ function serviceOf(
   }
   const paths = certificates.flatMap(([, path]) => path ?? []);
   const backend: Backend = {
-    ...{ name, mode, balance: said.balance, servers },
+    name,
+    mode,
+    balance: said.balance,
+    servers,
     ...(said.sticky && mode === "http" && { sticky: COOKIE }),
     ...(said.allowed.length > 0 && { allowed: said.allowed }),
     ...(check !== undefined && { check: checkOf(check, mode) }),
@@ -132,7 +135,12 @@ function serviceOf(
     port === undefined
       ? undefined
       : {
-          ...{ name, address: said.address, port, mode, by: "fallback", fallback: name },
+          name,
+          address: said.address,
+          port,
+          mode,
+          by: "fallback",
+          fallback: name,
           ...(paths.length > 0 && { tls: { certificates: paths } }),
           ...(said.bindOptions !== undefined && { bindOptions: said.bindOptions }),
         };
@@ -163,7 +171,9 @@ function serversOf(
     if ((servers.get(key)?.weight ?? 0) > 0) continue;
     const checkPort = checked && placeOf(fact, checked, isOwn)?.port;
     servers.set(key, {
-      ...{ ...place, weight: isDrained ? 0 : WEIGHT, task: fact.body.id },
+      ...place,
+      weight: isDrained ? 0 : WEIGHT,
+      task: fact.body.id,
       ...(checkPort !== undefined && { checkPort }),
       ...((check?.intervalSeconds ?? Number.POSITIVE_INFINITY) <= PROVES_WITHIN_S &&
         fact.body.health !== "healthy" && { mustProve: true }),
@@ -207,7 +217,9 @@ function checkOf(check: DefinedCheck, mode: Mode): Check {
   const isHttp = mode === "http" && !/TCP$/.test(check.protocol);
   return {
     ...(isHttp ? { kind: "http", path: path ?? "/" } : { kind: "tcp" }),
-    ...{ intervalSeconds, timeoutSeconds, fall: maxConsecutiveFailures + 1 },
+    intervalSeconds,
+    timeoutSeconds,
+    fall: maxConsecutiveFailures + 1,
     ...(port !== undefined && { port }),
   };
 }

@@ -87,9 +87,17 @@ function forAllServers(line: string): string {
 /** As Python's `str.format`, but braces around anything else than a name stand for themselves. */
 function filled(line: string, { name, mode, balance, check }: Backend): string {
   const values: Readonly<Record<string, string | number | undefined>> = {
-    ...{ backend: name, mode, balance, cookieOptions: "", healthCheckOptions: "", otherOptions: "" },
-    ...{ healthCheckPath: check?.path, healthCheckFalls: check?.fall, healthCheckPortOptions: "" },
-    ...{ healthCheckTimeoutSeconds: check?.timeoutSeconds, healthCheckIntervalSeconds: check?.intervalSeconds },
+    backend: name,
+    mode,
+    balance,
+    cookieOptions: "",
+    healthCheckOptions: "",
+    otherOptions: "",
+    healthCheckPath: check?.path,
+    healthCheckFalls: check?.fall,
+    healthCheckPortOptions: "",
+    healthCheckTimeoutSeconds: check?.timeoutSeconds,
+    healthCheckIntervalSeconds: check?.intervalSeconds,
   };
   return line.replace(/\{\{|\}\}|\{([a-z]\w*)\}/g, (found, key: string | undefined) => {
     if (key === undefined) return found.charAt(0);

@@ -92,7 +92,9 @@ await serve<Request, Reply>(async ({ seconds, changes = 0 }) => {
   const [usedMs, sentBytes] = [sum(processorMs), cluster?.receivedBytes ?? 0];
   await Bun.sleep(seconds * 1000);
   const idle = {
-    ...{ resident: megabytes("VmRSS"), own: megabytes("RssAnon"), peak: megabytes("VmHWM") },
+    resident: megabytes("VmRSS"),
+    own: megabytes("RssAnon"),
+    peak: megabytes("VmHWM"),
     processor: (sum(processorMs) - usedMs) / seconds / 10,
     sent: ((cluster?.receivedBytes ?? 0) - sentBytes) / seconds,
   };

@@ -32,7 +32,9 @@ const startMesos = () => new FakeMesos({ id: "S1", hostname: ADDRESS, pidAddress
 const WAYS = {
   async "tasks in files"() {
     const tasks = numbers.map((number) => ({
-      ...{ id: `task.${number}`, name: nameOf(number), addresses: [addressOf(number)] },
+      id: `task.${number}`,
+      name: nameOf(number),
+      addresses: [addressOf(number)],
       ports: [{ container: 8080, vips: [`${nameOf(number)}:80`] }],
     }));
     for (let at = 0; at < count; at += TASKS_OF_FILE) {

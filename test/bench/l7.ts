@@ -39,16 +39,19 @@ export const L7: Benchmark = {
       beside("failed of 10,000 requests meanwhile", failed(ours), theirs && failed(theirs), undefined, "requests"),
       beside("HAProxy in the end", one(ours.workers), theirs && one(theirs.workers), { most: 1 }, "workers"),
       {
-        ...{
-          name: `a change among ${MANY} apps x ${TASKS} tasks, p50`,
-          reference: `${FEW} apps`,
-          budget: { ratio: 1.5 },
-        },
-        ...{ ours: of(many, 0.5), theirs: of(few, 0.5) },
+        name: `a change among ${MANY} apps x ${TASKS} tasks, p50`,
+        reference: `${FEW} apps`,
+        budget: { ratio: 1.5 },
+        ours: of(many, 0.5),
+        theirs: of(few, 0.5),
       },
       {
-        ...{ name: "requests through it", unit: "/s", reference: "HAProxy by hand", budget: { atLeast: 0.98 } },
-        ...{ ours: one(rates?.ours ?? 0), theirs: one(rates?.plain ?? 0) },
+        name: "requests through it",
+        unit: "/s",
+        reference: "HAProxy by hand",
+        budget: { atLeast: 0.98 },
+        ours: one(rates?.ours ?? 0),
+        theirs: one(rates?.plain ?? 0),
       },
     ];
   },

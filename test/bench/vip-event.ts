@@ -29,8 +29,11 @@ export const VIP_EVENT: Benchmark = {
       late(FEW, few.late),
       late(MANY, many.late),
       {
-        ...{ name: `${event(MANY)}, p50`, reference: `${FEW} VIPs`, budget: { ratio: 1.2 } },
-        ...{ ours: many.middle, theirs: few.middle },
+        name: `${event(MANY)}, p50`,
+        reference: `${FEW} VIPs`,
+        budget: { ratio: 1.2 },
+        ours: many.middle,
+        theirs: few.middle,
       },
       { name: `agent resident, ${MANY} VIPs x 3`, unit: "MB", ours: many.resident, budget: { most: 160 } },
       { name: "agent resident at most since its start", unit: "MB", ours: many.peak },

@@ -156,14 +156,16 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
     const [host, other] = cluster.hosts.slice(3) as [Host, Host];
     const machine = cluster.machine(host);
     const network = {
-      ...{
-        name: "mesos-bridge",
-        type: "mesos-cni-port-mapper",
-        excludeDevices: ["ucr-br0"],
-        chain: "UCR-DEFAULT-BRIDGE",
-      },
+      name: "mesos-bridge",
+      type: "mesos-cni-port-mapper",
+      excludeDevices: ["ucr-br0"],
+      chain: "UCR-DEFAULT-BRIDGE",
       delegate: {
-        ...{ type: "bridge", bridge: "ucr-br0", isDefaultGateway: true, ipMasq: true, hairpinMode: true },
+        type: "bridge",
+        bridge: "ucr-br0",
+        isDefaultGateway: true,
+        ipMasq: true,
+        hairpinMode: true,
         ipam: { type: "host-local", dataDir: "/var/run/dcos/cni/networks", subnet: "172.31.254.0/24" },
       },
     };

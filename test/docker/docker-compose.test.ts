@@ -4,7 +4,11 @@ import { DockerNode, IMAGE } from "../support/docker-node.ts";
 import { nameServer } from "../support/peer-image.ts";
 
 const service = (name: string, networks: object, more: object = {}) => ({
-  ...{ image: IMAGE, container_name: name, command: nameServer(name), stop_signal: "SIGKILL", networks },
+  image: IMAGE,
+  container_name: name,
+  command: nameServer(name),
+  stop_signal: "SIGKILL",
+  networks,
   ...more,
 });
 const PROJECT = {
@@ -17,7 +21,9 @@ const PROJECT = {
   networks: {
     default: { driver: "dcos" },
     back: {
-      ...{ driver: "dcos", driver_opts: { "com.docker.network.driver.mtu": "1400" }, enable_ipv6: true },
+      driver: "dcos",
+      driver_opts: { "com.docker.network.driver.mtu": "1400" },
+      enable_ipv6: true,
       ipam: { config: [{ subnet: "10.71.0.0/24" }, { subnet: "fd71::/64" }] },
     },
     dcos: { external: true },

@@ -18,7 +18,12 @@ export const MESSAGES: readonly Message[] = [
   {
     type: "delta",
     delta: {
-      ...{ owner: "node-2", generation: 1_800_000_000_002, from: 7, to: 300, latest: 301, floor: 2 },
+      owner: "node-2",
+      generation: 1_800_000_000_002,
+      from: 7,
+      to: 300,
+      latest: 301,
+      floor: 2,
       entries: [
         { key: "task/ä", version: 9, value: Uint8Array.of(0, 255, 7) },
         { key: "gone", version: 290, value: undefined },
@@ -33,7 +38,9 @@ export const MESSAGES: readonly Message[] = [
     entries: [
       {
         record: memberRecord("node-5", "10.0.0.5:62501", 11, 12, "dead"),
-        ...{ absentSeconds: 259_000, generation: 11, version: 13 },
+        absentSeconds: 259_000,
+        generation: 11,
+        version: 13,
       },
     ],
     reply: true,

@@ -33,8 +33,13 @@ describe("a DNS server on every address of a host", function () {
         () =>
           new DnsServer({
             listen: [{ ip: parseIp(any), port: 0 }],
-            ...{ zones: localZones(), authority: { aliases: [] }, forward: undefined },
-            ...{ workers: 1, tableBytes: 1 << 20, clock: systemClock, log },
+            zones: localZones(),
+            authority: { aliases: [] },
+            forward: undefined,
+            workers: 1,
+            tableBytes: 1 << 20,
+            clock: systemClock,
+            log,
           }),
       ),
     );

@@ -45,8 +45,12 @@ describePeer("a bridge network with addresses by DHCP", NEEDS, function () {
       machine.must([`${PLUGINS}/bridge`], {
         stdin: JSON.stringify(config),
         env: {
-          ...{ CNI_COMMAND: command, CNI_CONTAINERID: "web", CNI_NETNS: "/run/netns/web", CNI_IFNAME: "eth0" },
-          ...{ CNI_PATH: REFERENCE, PATH: "/usr/sbin:/usr/bin:/sbin:/bin" },
+          CNI_COMMAND: command,
+          CNI_CONTAINERID: "web",
+          CNI_NETNS: "/run/netns/web",
+          CNI_IFNAME: "eth0",
+          CNI_PATH: REFERENCE,
+          PATH: "/usr/sbin:/usr/bin:/sbin:/bin",
         },
       });
     const { ips } = JSON.parse(await call("ADD")) as { ips: { address: string }[] };

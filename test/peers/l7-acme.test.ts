@@ -42,8 +42,15 @@ class Node {
       (_, wire) => ({ receive: () => wire.end(), drain() {}, closed() {} }),
     );
     const member = await ClusterMember.start({
-      ...{ id: `n-${this.address}`, address: endpoint, listen: endpoint, seeds, keys: { primary: KEY, others: [] } },
-      ...{ ...common, state: undefined, random: Math.random, onChange: () => {} },
+      id: `n-${this.address}`,
+      address: endpoint,
+      listen: endpoint,
+      seeds,
+      keys: { primary: KEY, others: [] },
+      ...common,
+      state: undefined,
+      random: Math.random,
+      onChange: () => {},
       visit: (from, wire) => whispers.visit(from, wire),
     });
     this.member = member;
@@ -96,9 +103,15 @@ describe("certificates of an ACME server", () => {
     for (const [index, node] of nodes.entries()) {
       const seeds = nodes.slice(0, index).map(({ address }) => `${address}:${gossip}`);
       await node.start(gossip, seeds, {
-        ...{ l7: "off", l7_admin_router: "on", l7_admin_router_address: node.address, l7_admin_router_port: port },
-        ...{ l7_admin_router_http_port: http, l7_admin_router_authorities: `${nodes[0]?.folder}/cluster.crt` },
-        ...{ l7_acme: pebble.directory, l7_acme_authorities: pebble.authorities, l7_acme_names: `${NAME},no.example` },
+        l7: "off",
+        l7_admin_router: "on",
+        l7_admin_router_address: node.address,
+        l7_admin_router_port: port,
+        l7_admin_router_http_port: http,
+        l7_admin_router_authorities: `${nodes[0]?.folder}/cluster.crt`,
+        l7_acme: pebble.directory,
+        l7_acme_authorities: pebble.authorities,
+        l7_acme_names: `${NAME},no.example`,
       });
     }
   });

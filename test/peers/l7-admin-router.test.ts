@@ -30,8 +30,12 @@ describe("the pool admin-router", () => {
     await balancer.prepare();
     writeFileSync(`${balancer.certificates}/dcos.pem`, certificate + own.intermediate + key);
     await balancer.start({
-      ...{ l7: "off", l7_admin_router: "on", l7_admin_router_port: port, l7_admin_router_http_port: balancer.http },
-      ...{ l7_admin_router_master_port: masterPort, l7_admin_router_authorities: `${balancer.folder}/cluster.crt` },
+      l7: "off",
+      l7_admin_router: "on",
+      l7_admin_router_port: port,
+      l7_admin_router_http_port: balancer.http,
+      l7_admin_router_master_port: masterPort,
+      l7_admin_router_authorities: `${balancer.folder}/cluster.crt`,
     });
   });
 

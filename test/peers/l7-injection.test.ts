@@ -91,8 +91,13 @@ describePeer("layer 7: text of users", { programs: ["haproxy"] }, function () {
   this.timeout(120_000);
   const folder = mkdtempSync(join(tmpdir(), "l7-text-"));
   const places: Places = {
-    ...{ config: `${folder}/haproxy.cfg`, maps: folder, runtimeSocket: `${folder}/r`, masterSocket: `${folder}/m` },
-    ...{ user: undefined, ipv6: false, statistics: undefined },
+    config: `${folder}/haproxy.cfg`,
+    maps: folder,
+    runtimeSocket: `${folder}/r`,
+    masterSocket: `${folder}/m`,
+    user: undefined,
+    ipv6: false,
+    statistics: undefined,
   };
 
   before(() => {
@@ -142,7 +147,10 @@ function write(
     view.apply([{ type: "put", fact: taskFact("n1", task) }]);
   }
   const table = new LabelTable({
-    ...{ groups: ["external"], strict: false, addresses: [], definitionOf: () => undefined },
+    groups: ["external"],
+    strict: false,
+    addresses: [],
+    definitionOf: () => undefined,
     shared: () => ({ http: 80, https: 0, application: 9091, taken: [], tls: undefined }),
     certificate: (name) => (name === "cert.pem" ? `${places.maps}/${name}` : undefined),
   });

@@ -9,11 +9,9 @@ import { describePeer } from "../support/peer-needs.ts";
 // One pool for each kind of example in the manual of Edge-LB 1.5; that with weights is in l7-pools.test.ts.
 
 const backend = (app: string, more: object = {}) => ({
-  ...{
-    name: app,
-    protocol: "HTTP",
-    services: [{ marathon: { serviceID: `/${app}` }, endpoint: { portName: "http" } }],
-  },
+  name: app,
+  protocol: "HTTP",
+  services: [{ marathon: { serviceID: `/${app}` }, endpoint: { portName: "http" } }],
   ...more,
 });
 const TO_SHOP = { defaultBackend: "shop" };

@@ -24,11 +24,18 @@ for (const program of HAPROXIES) {
       return { status: answer.status, text: await answer.text(), headers: answer.headers };
     };
     const document = (services: readonly object[], more: object = {}) => ({
-      ...{ apiVersion: "V2", name: "web", count: 1, role: "slave_public", cpus: 0.9, constraints: "hostname:UNIQUE" },
+      apiVersion: "V2",
+      name: "web",
+      count: 1,
+      role: "slave_public",
+      cpus: 0.9,
+      constraints: "hostname:UNIQUE",
       haproxy: {
         frontends: [
           {
-            ...{ bindAddress: "127.0.0.1", bindPort: port, protocol: "HTTP" },
+            bindAddress: "127.0.0.1",
+            bindPort: port,
+            protocol: "HTTP",
             linkBackend: {
               defaultBackend: "shop",
               map: [
@@ -48,7 +55,9 @@ for (const program of HAPROXIES) {
         backends: [
           { name: "shop", protocol: "HTTP", rewriteHttp: { sticky: {} }, services },
           {
-            ...{ name: "wiki", protocol: "HTTP", balance: "leastconn" },
+            name: "wiki",
+            protocol: "HTTP",
+            balance: "leastconn",
             rewriteHttp: { host: "inner.example", path: { fromPath: "/old", toPath: "/" } },
             services: [{ mesos: { frameworkName: "marathon", taskNamePattern: "^wi" }, endpoint: { portName: null } }],
           },
@@ -94,7 +103,10 @@ for (const program of HAPROXIES) {
       ];
       const change = { action: "update", pool: document(services) };
       expect(await writePool(state, { ...change, dryRun: true })).to.deep.equal({
-        ...{ name: "web", did: "nothing", live: ["~ services of shop"], reload: [] },
+        name: "web",
+        did: "nothing",
+        live: ["~ services of shop"],
+        reload: [],
       });
       await writePool(state, change);
       await eventually(async () => ({ status: (await get("x")).text.startsWith("canary") ? 200 : 503 }));

@@ -65,7 +65,12 @@ class Host {
     this.#epoch = term.epoch;
     const publish = (publication: Publication) => this.#publish(publication);
     const leader = new OverlayLeader({
-      ...{ term, network: network(), publish, log: quiet, live: () => undefined, containers: () => 0 },
+      term,
+      network: network(),
+      publish,
+      log: quiet,
+      live: () => undefined,
+      containers: () => 0,
     });
     const stored = leader.registry.records;
     for (const [name, { subnets }] of this.#assignments) expect(stored.get(name)?.subnets, name).to.deep.equal(subnets);

@@ -165,7 +165,10 @@ export class World {
     let found: string | undefined;
     let isOver = false;
     copy.search = new NamesakeSearch({
-      ...{ name, address: copy.address, former, peers: peers.map(({ address }) => address) },
+      name,
+      address: copy.address,
+      former,
+      peers: peers.map(({ address }) => address),
       clock: { monotonic: () => this.now },
       onEnd: (address) => {
         [found, isOver] = [address, true];

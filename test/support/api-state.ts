@@ -18,7 +18,9 @@ export const NOW = 1_800_000_000_000;
 
 /** Lets every user of the host change something, whoever the tests run as. */
 export const ANYONE: Access = {
-  ...{ names: new Set<string>(), users: new Set<number>(), remoteChanges: false },
+  names: new Set<string>(),
+  users: new Set<number>(),
+  remoteChanges: false,
   ownerOf: () => 0,
 };
 

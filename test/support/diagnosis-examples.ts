@@ -4,16 +4,37 @@ import type { DropperSeen, MissingSeen, Observations, PathSeen } from "../../dia
 export const SEEN_AT = Date.parse("2026-01-01T12:00:00Z");
 
 const PATH: PathSeen = {
-  ...{ node: "n2-84c6", name: "n2", endpoint: "44.128.0.2", sent: 40, lost: 0, delayMs: 0.3, heardMs: 900 },
-  ...{ clockMs: 0, full: { bytes: 1450, passes: true } },
+  node: "n2-84c6",
+  name: "n2",
+  endpoint: "44.128.0.2",
+  sent: 40,
+  lost: 0,
+  delayMs: 0.3,
+  heardMs: 900,
+  clockMs: 0,
+  full: { bytes: 1450, passes: true },
 };
 const MISSING: MissingSeen = {
-  ...{ node: "n2-84c6", name: "n2", address: "192.168.7.12", since: SEEN_AT - 60_000, gossipPort: 62_501, tasks: 2 },
-  ...{ answersPings: true, port: "no answer" },
+  node: "n2-84c6",
+  name: "n2",
+  address: "192.168.7.12",
+  since: SEEN_AT - 60_000,
+  gossipPort: 62_501,
+  tasks: 2,
+  answersPings: true,
+  port: "no answer",
 };
 const DROPPER: DropperSeen = {
-  ...{ family: "inet", table: "filter", chain: "input", handle: 7, text: "udp dport 64000 drop" },
-  ...{ traffic: "tunnel", port: 64_000, program: "nftables", isCertain: true, bridges: ["m-dcos"] },
+  family: "inet",
+  table: "filter",
+  chain: "input",
+  handle: 7,
+  text: "udp dport 64000 drop",
+  traffic: "tunnel",
+  port: 64_000,
+  program: "nftables",
+  isCertain: true,
+  bridges: ["m-dcos"],
 };
 const CLUSTER = { isSettled: true, hasAssignment: true, hasDouble: false, others: 2 };
 const OVERLAY = { failuresInARow: 0, hasSucceeded: true, warnings: [], refusals: [], repairs: [] };
@@ -25,7 +46,8 @@ const IDLE = { vip: "web.marathon:80", tasks: 2, unhealthy: 2, drained: 0, lost:
 
 const NO_KEY = "there is no private key for its certificate";
 const EXPIRED = {
-  ...{ file: "shop.pem", problem: "it has expired on 2025-12-31: clients refuse it" },
+  file: "shop.pem",
+  problem: "it has expired on 2025-12-31: clients refuse it",
   remedy: "renew it; the new file is taken at once",
 };
 
@@ -76,7 +98,9 @@ export const EXAMPLES: Readonly<Record<string, readonly Observations[]>> = {
   "overlay-failing": [
     {
       overlay: {
-        ...{ ...OVERLAY, failuresInARow: 3, hasSucceeded: false },
+        ...OVERLAY,
+        failuresInARow: 3,
+        hasSucceeded: false,
         failure: { said: "cannot add link vtep1024: Operation not supported", remedy: "load the kernel module vxlan" },
       },
     },
@@ -100,8 +124,14 @@ export const EXAMPLES: Readonly<Record<string, readonly Observations[]>> = {
     {
       droppers: [
         {
-          ...{ family: "ip", table: "filter", chain: "FORWARD", text: "policy drop", traffic: "containers" },
-          ...{ program: "iptables", isCertain: true, bridges: ["m-dcos"] },
+          family: "ip",
+          table: "filter",
+          chain: "FORWARD",
+          text: "policy drop",
+          traffic: "containers",
+          program: "iptables",
+          isCertain: true,
+          bridges: ["m-dcos"],
         },
       ],
     },
@@ -110,7 +140,10 @@ export const EXAMPLES: Readonly<Record<string, readonly Observations[]>> = {
     {
       told: [
         {
-          ...{ node: "n2-84c6", name: "n2", object: "firewall", since: SEEN_AT - 60_000 },
+          node: "n2-84c6",
+          name: "n2",
+          object: "firewall",
+          since: SEEN_AT - 60_000,
           cause: "rule `udp dport 64000 drop` of chain input (table inet filter) drops what other nodes send",
           remedy: "let it pass: `nft insert rule inet filter input udp dport 64000 accept`",
         },
@@ -131,15 +164,26 @@ export const EXAMPLES: Readonly<Record<string, readonly Observations[]>> = {
     {
       detours: [
         {
-          ...{ node: "n2-84c6", name: "n2", subnet: "9.0.1.0/24", range: "9.0.0.0/8", link: "tun0", table: 52 },
-          ...{ rule: { priority: 5270 }, route: "9.0.0.0/8 dev tun0" },
+          node: "n2-84c6",
+          name: "n2",
+          subnet: "9.0.1.0/24",
+          range: "9.0.0.0/8",
+          link: "tun0",
+          table: 52,
+          rule: { priority: 5270 },
+          route: "9.0.0.0/8 dev tun0",
         },
       ],
     },
     {
       detours: [
         {
-          ...{ node: "n2-84c6", name: "n2", subnet: "9.0.1.0/24", range: "9.0.0.0/8", link: "tun0", table: 254 },
+          node: "n2-84c6",
+          name: "n2",
+          subnet: "9.0.1.0/24",
+          range: "9.0.0.0/8",
+          link: "tun0",
+          table: 254,
           route: "9.0.1.0/25 dev tun0",
         },
       ],

@@ -57,9 +57,15 @@ export class L7Balancer {
     const defaults = Object.fromEntries(Object.entries(SCHEMA).map(([key, { fallback }]) => [key, fallback])) as Config;
     const config: Config = {
       ...defaults,
-      ...{ l7: "on", run_dir: `${this.folder}/run`, state_dir: `${this.folder}/state` },
-      ...{ l7_certificates: this.certificates, l7_http_port: this.http, l7_https_port: this.https },
-      ...{ l7_application_port: 0, l7_statistics: "", l7_error_pages: `${this.folder}/error-pages` },
+      l7: "on",
+      run_dir: `${this.folder}/run`,
+      state_dir: `${this.folder}/state`,
+      l7_certificates: this.certificates,
+      l7_http_port: this.http,
+      l7_https_port: this.https,
+      l7_application_port: 0,
+      l7_statistics: "",
+      l7_error_pages: `${this.folder}/error-pages`,
       ...settings,
     };
     const write = (line: string): void => void this.log.push(line);
@@ -105,7 +111,11 @@ export class L7Balancer {
     this.#servers.push(server);
     const { port } = server.address() as AddressInfo;
     const task = sampleTask({
-      ...{ id: `${name}.1`, name, mode: "host", addresses: [], agent: { id: "S0", addresses: [ADDRESS] } },
+      id: `${name}.1`,
+      name,
+      mode: "host",
+      addresses: [],
+      agent: { id: "S0", addresses: [ADDRESS] },
       ports: [{ name: "http", protocol: "tcp", host: port, vips: [] }],
       l7: { values: { HAPROXY_GROUP: "external", ...labels } },
       ...more,

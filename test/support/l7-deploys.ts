@@ -120,7 +120,8 @@ export class Deploys {
     this.#count += 1;
     const id = `${app}.${this.#count}`;
     const server = Bun.serve({
-      ...{ hostname: ADDRESS, port: 0 },
+      hostname: ADDRESS,
+      port: 0,
       fetch: (request, own) => (own.upgrade(request) ? undefined : new Response(id)),
       websocket: { message: (socket, message) => void socket.send(message) },
     });
@@ -155,7 +156,12 @@ export function byFacts(balancer: L7Balancer): DeployTarget {
     },
     tell(app, id, port, state) {
       const task = sampleTask({
-        ...{ id, name: app, mode: "host", addresses: [], agent: { id: "S0", addresses: [ADDRESS] }, state },
+        id,
+        name: app,
+        mode: "host",
+        addresses: [],
+        agent: { id: "S0", addresses: [ADDRESS] },
+        state,
         ports: [{ protocol: "tcp", host: port, vips: [] }],
         l7: { values: { HAPROXY_GROUP: "external", HAPROXY_0_VHOST: `${app}.example` } },
       });

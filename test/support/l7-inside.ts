@@ -196,7 +196,10 @@ function configOf(each: L7Case, place: string): Config {
   const isApart = each.arguments.includes("--dont-bind-http-https");
   return {
     ...defaults,
-    ...{ l7: "on", run_dir: `${place}/run`, state_dir: `${place}/state`, l7_certificates: `${place}/certificates` },
+    l7: "on",
+    run_dir: `${place}/run`,
+    state_dir: `${place}/state`,
+    l7_certificates: `${place}/certificates`,
     l7_templates: each.name.startsWith("template-") ? "on" : "off",
     l7_groups: argumentsOf(each, "--group").join(","),
     l7_marathon: `http://127.0.0.1:${MARATHON_PORT}`,

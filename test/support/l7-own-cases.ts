@@ -46,7 +46,8 @@ function appOf([id, said]: [string, Readonly<Record<string, string>>], index: nu
 const EDGE: MarathonApp = {
   ...appOf(["/edge", {}], 900),
   labels: {
-    ...{ "edgelb.expose": "true", "edgelb.template": "external" },
+    "edgelb.expose": "true",
+    "edgelb.template": "external",
     "edgelb.web.frontend.rules": "hostEq:edge.example|pathBeg:/a",
   },
 };

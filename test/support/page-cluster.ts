@@ -55,7 +55,12 @@ export class PageCluster {
     this.#size = size;
     const { view } = this;
     const names = new Names({
-      ...{ node: "m1", publicAddresses: [], custom: [], ranges: DCOS_RANGES, forwarded: [], zones: [] },
+      node: "m1",
+      publicAddresses: [],
+      custom: [],
+      ranges: DCOS_RANGES,
+      forwarded: [],
+      zones: [],
     });
     view.apply(this.#facts());
     names.begin(view.snapshot());
@@ -69,8 +74,16 @@ export class PageCluster {
         },
         drainMs: 5000,
       },
-      ...{ node: "m1", addresses: ["10.4.0.1"], view, clock: systemClock, random: Math.random },
-      ...{ isComplete: () => true, publish: () => {}, name: () => {}, onSettled: () => false, onChange: () => {} },
+      node: "m1",
+      addresses: ["10.4.0.1"],
+      view,
+      clock: systemClock,
+      random: Math.random,
+      isComplete: () => true,
+      publish: () => {},
+      name: () => {},
+      onSettled: () => false,
+      onChange: () => {},
       log: jsonLog(
         "test",
         "error",
@@ -92,7 +105,12 @@ export class PageCluster {
     this.#history = new RunningHistory({ facts: { view }, isSettled: true, self } as never, findings);
     this.state = {
       ...this.#sample.state,
-      ...{ self, facts, findings, now: () => Date.now(), dns: () => dns, vips: () => vips },
+      self,
+      facts,
+      findings,
+      now: () => Date.now(),
+      dns: () => dns,
+      vips: () => vips,
       members: () =>
         [...view.snapshot().nodes].map(([id, { fact, liveness }]) => {
           return { id, address: `${fact.body.addresses[0]}:62501`, status: liveness, since: fact.observedAt };
@@ -195,7 +213,11 @@ function nodeAddress(index: number): string {
 function nodeOf(id: string, index: number, now: number): NodeFact {
   const isMaster = id.startsWith("m");
   return {
-    ...{ kind: "node", owner: id, key: id, version: 1, observedAt: now - 3_600_000 * (index + 1) },
+    kind: "node",
+    owner: id,
+    key: id,
+    version: 1,
+    observedAt: now - 3_600_000 * (index + 1),
     body: {
       name: `${id}.shop.example`,
       role: isMaster ? "master" : "agent",
@@ -210,7 +232,11 @@ function nodeOf(id: string, index: number, now: number): NodeFact {
 function assignmentOf(id: string, index: number, now: number): AssignmentFact {
   const [high, low] = [index >> 8, index & 255];
   return {
-    ...{ kind: "assignment", owner: "m1", key: id, version: 1, observedAt: now - 3_600_000 },
+    kind: "assignment",
+    owner: "m1",
+    key: id,
+    version: 1,
+    observedAt: now - 3_600_000,
     body: {
       node: id,
       epoch: 3,
@@ -225,7 +251,10 @@ function assignmentOf(id: string, index: number, now: number): AssignmentFact {
           name: "dcos",
           range: { subnet: "9.0.0.0/8", prefix: 24 },
           subnet: `9.${high}.${low}.0/24`,
-          ...{ isolated: false, enabled: true, mesosBridge: true, dockerBridge: true },
+          isolated: false,
+          enabled: true,
+          mesosBridge: true,
+          dockerBridge: true,
         },
       ],
     },

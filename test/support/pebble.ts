@@ -28,9 +28,14 @@ export class Pebble {
     const [port, management, dns, names, tls] = await Promise.all(Array.from({ length: 5 }, freePort));
     this.directory = `https://localhost:${port}/dir`;
     const settings = {
-      ...{ listenAddress: `127.0.0.1:${port}`, managementListenAddress: `127.0.0.1:${management}` },
-      ...{ certificate: `${this.#folder}/server.pem`, privateKey: `${this.#folder}/server.key` },
-      ...{ httpPort, tlsPort: tls, ocspResponderURL: "", externalAccountBindingRequired: false },
+      listenAddress: `127.0.0.1:${port}`,
+      managementListenAddress: `127.0.0.1:${management}`,
+      certificate: `${this.#folder}/server.pem`,
+      privateKey: `${this.#folder}/server.key`,
+      httpPort,
+      tlsPort: tls,
+      ocspResponderURL: "",
+      externalAccountBindingRequired: false,
     };
     writeFileSync(`${this.#folder}/pebble.json`, JSON.stringify({ pebble: settings }));
     const off = ["-http01", "", "-https01", "", "-tlsalpn01", "", "-defaultIPv4", "", "-defaultIPv6", ""];

@@ -109,7 +109,9 @@ export class VipLab {
   /** Lets the container's node say this of it from now on. */
   declare({ name, node, address }: VipContainer, { vips, ...said }: SaidTask): void {
     const ports = Object.entries(vips).map(([protocol, labels]) => ({
-      ...{ protocol, container: BACKEND_PORT, vips: labels },
+      protocol,
+      container: BACKEND_PORT,
+      vips: labels,
     }));
     const task = { id: name, name, mode: "container", addresses: [address], ports, ...said };
     this.writeTasks(node, name, [task]);

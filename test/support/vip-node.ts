@@ -38,7 +38,11 @@ export class VipNode {
     this.vips = new Vips({
       chosen: { dataplane: this.dataplane, reason: "a test says so" },
       settings: this.settings,
-      ...{ node: "n1", addresses: ["10.0.0.1"], view: this.view, clock: this.clock, random: () => 0 },
+      node: "n1",
+      addresses: ["10.0.0.1"],
+      view: this.view,
+      clock: this.clock,
+      random: () => 0,
       isComplete: () => this.isComplete,
       publish: (words) => this.#publish(words),
       name: (names) => {

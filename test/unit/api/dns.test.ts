@@ -56,7 +56,11 @@ describe("names over HTTP", function () {
         form: `<task>.<framework>.containerip.${ZONE}`,
         of: "task app of marathon, app.0",
         fact: {
-          ...{ kind: "task", key: "F-0000/app.0", owner: "m1", ownerName: "m1.example", age: 7 },
+          kind: "task",
+          key: "F-0000/app.0",
+          owner: "m1",
+          ownerName: "m1.example",
+          age: 7,
           observedAt: new Date(NOW - 7000).toISOString(),
         },
       },

@@ -39,7 +39,9 @@ describe("GET /v1/vips", () => {
         backend: [
           { ip: "9.0.0.1", port: 80, weight: 1, tasks: [entry("app.1")] },
           {
-            ...{ ip: "9.0.0.2", port: 80, weight: 0 },
+            ip: "9.0.0.2",
+            port: 80,
+            weight: 0,
             tasks: [{ ...entry("app.2"), health: "unhealthy", drain: { cause: "unhealthy", age: 2, isOver: false } }],
           },
         ],
@@ -75,7 +77,10 @@ describe("GET /v1/vips", () => {
     await made.clock.advance(100);
     expect((await ask(made))[0]?.addresses).to.deep.equal([
       {
-        ...{ ip: "11.0.0.189", kernel: "refused", inDns: false, lost: false },
+        ip: "11.0.0.189",
+        kernel: "refused",
+        inDns: false,
+        lost: false,
         refusal: "cannot put tcp 11.0.0.189:80: no",
       },
     ]);

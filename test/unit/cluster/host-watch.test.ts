@@ -21,7 +21,11 @@ describe("the watch over a host's name and addresses", () => {
     const told: HostFacts[] = [];
     const addresses = await ownAddresses(kernel, wish);
     const watch = new HostWatch({
-      ...{ kernel, files, facts: { name, addresses }, isCertain: true, wish: () => wish },
+      kernel,
+      files,
+      facts: { name, addresses },
+      isCertain: true,
+      wish: () => wish,
       onChange: (facts) => void told.push(facts),
     });
     const last = () => told.map((facts) => `${facts.name} ${formatIp(facts.addresses.address)}`).at(-1);

@@ -31,8 +31,17 @@ describe("the id of a node", () => {
 
   const id = (name: string, changes: Partial<IdentityOptions> = {}) =>
     ownId({
-      ...{ files: linuxFiles, stateDir: folder, name, endpoint: "10.0.0.1:1", listen: "127.0.0.1:1", seeds: [], keys },
-      ...{ state: undefined, clock: systemClock, log: quiet, randomBytes: (count) => new Uint8Array(count).fill(0xab) },
+      files: linuxFiles,
+      stateDir: folder,
+      name,
+      endpoint: "10.0.0.1:1",
+      listen: "127.0.0.1:1",
+      seeds: [],
+      keys,
+      state: undefined,
+      clock: systemClock,
+      log: quiet,
+      randomBytes: (count) => new Uint8Array(count).fill(0xab),
       ...changes,
     });
 

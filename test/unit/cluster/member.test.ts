@@ -15,8 +15,15 @@ describe("a member of the cluster", () => {
   async function start(state: NodeState | undefined): Promise<ClusterMember> {
     const key = deriveClusterKey(SECRET, undefined);
     return await ClusterMember.start({
-      ...{ id: "n1", address: "127.0.0.1:1", listen: "127.0.0.1:0", seeds: [], keys: { primary: key, others: [] } },
-      ...{ state, clock: systemClock, random: Math.random, onChange: () => {} },
+      id: "n1",
+      address: "127.0.0.1:1",
+      listen: "127.0.0.1:0",
+      seeds: [],
+      keys: { primary: key, others: [] },
+      state,
+      clock: systemClock,
+      random: Math.random,
+      onChange: () => {},
       log: jsonLog(
         "test",
         "warn",

@@ -24,7 +24,8 @@ describe("the keeper of what a node knows", () => {
   let saveMs: number;
   const path = () => join(folder, "state", "facts.snapshot");
   const log = {
-    ...{ debug: () => {}, info: () => {} },
+    debug: () => {},
+    info: () => {},
     warn: (event: string) => void problems.push(event),
     error: (event: string) => void problems.push(event),
   };

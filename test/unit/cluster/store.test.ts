@@ -29,7 +29,12 @@ describe("the store of a master", () => {
 
   const open = (store: string): LeaderStore =>
     openStore({
-      ...{ store, path: join(folder, "overlay.store"), self: "m1", files: linuxFiles, clock, log: quiet },
+      store,
+      path: join(folder, "overlay.store"),
+      self: "m1",
+      files: linuxFiles,
+      clock,
+      log: quiet,
       view: () => view.snapshot(),
     });
   const tell = (fact: Fact) => view.apply([{ type: "put", fact }]);

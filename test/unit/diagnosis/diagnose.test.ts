@@ -36,7 +36,11 @@ describe("a diagnosis", () => {
   it("has what a finding needs, and nothing that only the table needs", () => {
     const [finding] = diagnose({}, () => NOW, [row("cut", { scope: "n2" })]);
     expect(finding).to.deep.equal({
-      ...{ kind: "cut", severity: "degraded", object: "cut", cause: "broken", remedy: "mend it" },
+      kind: "cut",
+      severity: "degraded",
+      object: "cut",
+      cause: "broken",
+      remedy: "mend it",
       since: "2026-01-01T00:00:00.000Z",
     });
   });

@@ -39,12 +39,15 @@ describe("the names of DC/OS", () => {
     expect(ask(zones, `${APP}.agentip.${DCOS}`, "A").answers?.[0]).to.have.property("ttl", 5);
     const [soa] = ask(zones, DCOS, "SOA").answers ?? [];
     expect(soa).to.deep.include({ name: DCOS, ttl: 5 });
-    expect(soa)
-      .to.have.property("data")
-      .that.deep.equals({
-        ...{ mname: "ns.spartan", rname: "support.mesosphere.com", serial: 1 },
-        ...{ refresh: 60, retry: 180, expire: 86_400, minimum: 1 },
-      });
+    expect(soa).to.have.property("data").that.deep.equals({
+      mname: "ns.spartan",
+      rname: "support.mesosphere.com",
+      serial: 1,
+      refresh: 60,
+      retry: 180,
+      expire: 86_400,
+      minimum: 1,
+    });
     const { answers, additionals } = ask(zones, DCOS, "NS");
     expect(answers?.[0]).to.deep.include({ ttl: 3600, data: "ns.spartan" });
     expect(additionals?.map((each) => "data" in each && each.data)).to.deep.equal([

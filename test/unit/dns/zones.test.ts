@@ -49,8 +49,14 @@ describe("the zones", () => {
       fc.record({ type: fc.constant("SRV"), priority: u16, weight: u16, port: u16, target }),
       fc.record({ type: fc.constantFrom("CNAME", "NS", "PTR"), target }),
       fc.record({
-        ...{ type: fc.constant("SOA"), mname: target, rname: target },
-        ...{ serial: u32, refresh: u32, retry: u32, expire: u32, minimum: u32 },
+        type: fc.constant("SOA"),
+        mname: target,
+        rname: target,
+        serial: u32,
+        refresh: u32,
+        retry: u32,
+        expire: u32,
+        minimum: u32,
       }),
     );
     const any = fc.record({ name: fc.constantFrom("a.zk", "c.b.a.zk"), ttl: fc.constant(2 ** 32 - 1), data });

@@ -88,8 +88,13 @@ describe("the status of an agent", () => {
 
   it("has what the agent has found; what keeps it from no work leaves it ready", () => {
     const finding = {
-      ...{ kind: "upstreams-dead", severity: "failing" as const, object: "DNS upstreams", cause: "none answers" },
-      ...{ remedy: "name another", since: "2026-01-01T00:00:00.000Z", impact: "names of others don't resolve" },
+      kind: "upstreams-dead",
+      severity: "failing" as const,
+      object: "DNS upstreams",
+      cause: "none answers",
+      remedy: "name another",
+      since: "2026-01-01T00:00:00.000Z",
+      impact: "names of others don't resolve",
     };
     const health = judge({ findings: [finding], warnings: ["told as a finding"] });
     expect(health).to.deep.include({ healthy: false, isReady: true, news: ["DNS upstreams: none answers"] });

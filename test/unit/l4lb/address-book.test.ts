@@ -9,7 +9,11 @@ const NAMES = ["a", "b", "c", "d", "e", "f"] as const;
 const OWNERS = ["n1", "n2", "n3"] as const;
 
 const claim = (owner: string, name: string, address: string, since: number, reachable = true) => ({
-  ...{ owner, name, address: parseIp(address), since, reachable },
+  owner,
+  name,
+  address: parseIp(address),
+  since,
+  reachable,
 });
 
 function addressOf(book: AddressBook, name: string): string | undefined {
@@ -24,7 +28,9 @@ const step = fc.oneof(
   {
     weight: 4,
     arbitrary: fc.record({
-      ...{ do: fc.constant("claim" as const), owner, name },
+      do: fc.constant("claim" as const),
+      owner,
+      name,
       address: fc.integer({ min: 0, max: 17 }).map((number) => parseIp(`11.0.0.${number}`)),
       since: fc.integer({ min: 0, max: 5 }),
       reachable: fc.boolean(),

@@ -7,7 +7,11 @@ import { MemoryDataplane } from "../../support/vip-dataplane.ts";
 
 function service(port: number, ...backends: readonly [last: number, weight: number][]): Service {
   return {
-    ...{ protocol: "tcp", ip: parseIp("11.0.0.1"), port, scheduler: "wlc", affinity: 0 },
+    protocol: "tcp",
+    ip: parseIp("11.0.0.1"),
+    port,
+    scheduler: "wlc",
+    affinity: 0,
     backends: backends.map(([last, weight]) => ({ ip: parseIp(`9.0.0.${last}`), port: 80, weight })),
   };
 }

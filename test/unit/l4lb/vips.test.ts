@@ -20,7 +20,11 @@ function task(owner: string, number: number, said: Partial<Task> = {}): Fact {
 
 const APP = "tcp 11.0.0.189:80";
 const STALE: Service = {
-  ...{ protocol: "tcp", ip: parseIp("11.0.0.5"), port: 80, scheduler: "wlc", affinity: 0 },
+  protocol: "tcp",
+  ip: parseIp("11.0.0.5"),
+  port: 80,
+  scheduler: "wlc",
+  affinity: 0,
   backends: [{ ip: parseIp("9.0.0.9"), port: 80, weight: 1 }],
 };
 

@@ -27,7 +27,9 @@ const POOL: Pool = {
   applications: new Map(),
 };
 const REPORT = {
-  ...{ name: "external", pool: () => POOL, balancer: () => undefined },
+  name: "external",
+  pool: () => POOL,
+  balancer: () => undefined,
   problems: () => [
     { object: "/bad", at: "HAPROXY_0_VHOST", problem: '"bad example" is no host name', remedy: "write one" },
   ],

@@ -33,7 +33,11 @@ describe("the task file of a lab's container", () => {
   it("makes a running task at the container's own addresses", () => {
     const { id, name, framework, addresses, state, mode } = taskOf({}) ?? {};
     expect({ id, name, framework: framework?.name, state, mode }).to.deep.equal({
-      ...{ id: "web1", name: "web", framework: "lab", state: "running", mode: "container" },
+      id: "web1",
+      name: "web",
+      framework: "lab",
+      state: "running",
+      mode: "container",
     });
     expect(addresses?.map(({ address }) => address)).to.deep.equal(["9.0.0.2", "fd01:b::2"]);
   });

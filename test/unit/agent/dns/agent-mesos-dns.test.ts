@@ -12,8 +12,16 @@ describe("the Mesos-DNS that an agent is", () => {
   it("is that of DC/OS, with the masters of the agent's own setting", () => {
     const listed = made({ DCOS_NET_MESOS_MASTER: "http://10.0.0.5:5050, http://10.0.0.6:5050" });
     expect(listed).to.deep.include({
-      ...{ Port: 61_053, HttpPort: 8123, RefreshSeconds: 30, TTL: 5, Domain: "mesos", IPSources: ["host", "netinfo"] },
-      ...{ Masters: ["10.0.0.5:5050", "10.0.0.6:5050"], Zk: "", MesosHTTPSOn: false, SOASerial: 1_700_000_000 },
+      Port: 61_053,
+      HttpPort: 8123,
+      RefreshSeconds: 30,
+      TTL: 5,
+      Domain: "mesos",
+      IPSources: ["host", "netinfo"],
+      Masters: ["10.0.0.5:5050", "10.0.0.6:5050"],
+      Zk: "",
+      MesosHTTPSOn: false,
+      SOASerial: 1_700_000_000,
     });
     const elected = made({ DCOS_NET_MESOS_MASTER: "zk://10.0.0.5:2181/mesos", DCOS_NET_MESOS_SCHEME: "https" });
     expect(elected).to.deep.include({ Masters: null, Zk: "zk://10.0.0.5:2181/mesos", MesosHTTPSOn: true });

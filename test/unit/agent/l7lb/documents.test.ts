@@ -21,7 +21,12 @@ describe("a pool document with the name of the node's own balancer", () => {
     const write = (document: string | undefined) => source.pools.write("external", document);
     write(JSON.stringify({ name: "external", haproxy: { frontends: [], backends: [] } }));
     const pools = new RunningDocuments({
-      ...{ files: linuxFiles, log: SILENT, source, shelf: {} as Shelf, taken: ["external"], onChange() {} },
+      files: linuxFiles,
+      log: SILENT,
+      source,
+      shelf: {} as Shelf,
+      taken: ["external"],
+      onChange() {},
       config: { ...defaults, run_dir: `${folder}/run`, state_dir: `${folder}/state` },
     });
     try {

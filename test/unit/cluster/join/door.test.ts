@@ -60,7 +60,12 @@ describe("the door for hosts that want to join", function () {
     const door = new Door({ tokens, clock: systemClock, randomBytes, log, welcome: (question) => welcome(question) });
     const keys = { primary: deriveClusterKey(randomBytes(32), undefined), others: [] };
     transport = await startTransport({
-      ...{ node: new GossipNode(options), listen: endpoint, keys, clock: systemClock, log, randomBytes },
+      node: new GossipNode(options),
+      listen: endpoint,
+      keys,
+      clock: systemClock,
+      log,
+      randomBytes,
       visit: hasDoor ? (from, wire) => door.visit(from, wire) : undefined,
     });
   };
@@ -80,7 +85,10 @@ describe("the door for hosts that want to join", function () {
 
   const ask = (given = token, trial = false) =>
     askToJoin({
-      ...{ endpoint, key: keyOfToken(given), randomBytes, limitMs: LIMIT_MS },
+      endpoint,
+      key: keyOfToken(given),
+      randomBytes,
+      limitMs: LIMIT_MS,
       question: { release: "1", name: "node-b", trial },
     });
   const refusal = async (asked: Promise<unknown>): Promise<string> => {

@@ -42,11 +42,9 @@ function started(peers = 2) {
   const network = new FakeNetwork(clock);
   const prober = new PathProber({ port: network, clock, random: () => 0.5, full: FULL });
   const all = Array.from({ length: peers }, (_, index) => ({
-    ...{
-      node: `n${index + 2}`,
-      name: `host${index + 2}`,
-      endpoint: parseIp(`44.128.${index >> 7}.${(index & 127) + 2}`),
-    },
+    node: `n${index + 2}`,
+    name: `host${index + 2}`,
+    endpoint: parseIp(`44.128.${index >> 7}.${(index & 127) + 2}`),
   }));
   prober.setPeers(all);
   return { clock, network, prober };

@@ -54,7 +54,11 @@ function start(fake: Fake, clock: FakeClock, saved?: string) {
   const kept: string[] = [];
   let changes = 0;
   const marathon = new Marathon({
-    ...{ urls: ["http://one:8080", "http://two:8080/"], get: fake.get, clock, random: () => 0.5, log: SILENT },
+    urls: ["http://one:8080", "http://two:8080/"],
+    get: fake.get,
+    clock,
+    random: () => 0.5,
+    log: SILENT,
     saved: () => (saved === undefined ? undefined : new TextEncoder().encode(saved)),
     save: (text) => void kept.push(text),
     onChange: () => {

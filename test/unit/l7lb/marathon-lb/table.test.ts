@@ -15,11 +15,13 @@ class Node {
 
   constructor(strict = false) {
     this.table = new LabelTable({
-      ...{ groups: ["external"], strict, addresses: [], definitionOf: () => undefined },
-      ...{
-        shared: () => ({ http: 80, https: 0, application: 9091, taken: [9090], tls: undefined }),
-        certificate: () => undefined,
-      },
+      groups: ["external"],
+      strict,
+      addresses: [],
+      definitionOf: () => undefined,
+
+      shared: () => ({ http: 80, https: 0, application: 9091, taken: [9090], tls: undefined }),
+      certificate: () => undefined,
     });
     this.table.begin(this.view.snapshot());
     this.view.subscribe((delta) => void this.changes.push(this.table.change(delta)));
@@ -78,8 +80,11 @@ describe("the table of labels", () => {
   it("replaces one colour by the other as the new one comes up", () => {
     const node = new Node();
     const labels = (started: string) => ({
-      ...{ HAPROXY_DEPLOYMENT_GROUP: "shop", HAPROXY_0_PORT: "10001", HAPROXY_DEPLOYMENT_STARTED_AT: started },
-      ...{ HAPROXY_DEPLOYMENT_TARGET_INSTANCES: "2", HAPROXY_DEPLOYMENT_NEW_INSTANCES: "0" },
+      HAPROXY_DEPLOYMENT_GROUP: "shop",
+      HAPROXY_0_PORT: "10001",
+      HAPROXY_DEPLOYMENT_STARTED_AT: started,
+      HAPROXY_DEPLOYMENT_TARGET_INSTANCES: "2",
+      HAPROXY_DEPLOYMENT_NEW_INSTANCES: "0",
     });
     node.put("shop-blue", 1, labels("2024-01-01"));
     node.put("shop-blue", 2, labels("2024-01-01"));

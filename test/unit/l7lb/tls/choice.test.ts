@@ -13,8 +13,17 @@ function identity(
   algorithm = "ec",
 ): Identity {
   const certificate = {
-    ...{ fingerprint: file, names, from: NOW + days[0] * DAY, until: NOW + days[1] * DAY, isAuthority: false },
-    ...{ algorithm, key: file, subject: "", issuer: "", pem: "", isIssuedBy: () => false },
+    fingerprint: file,
+    names,
+    from: NOW + days[0] * DAY,
+    until: NOW + days[1] * DAY,
+    isAuthority: false,
+    algorithm,
+    key: file,
+    subject: "",
+    issuer: "",
+    pem: "",
+    isIssuedBy: () => false,
   };
   return { file, files: [file], certificate, pem: file };
 }
