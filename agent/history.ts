@@ -5,7 +5,7 @@ import { type Cancel, systemClock } from "../lib/clock.ts";
 import { every } from "../lib/every.ts";
 
 /** Time between two looks at what is wrong: that changes without a word. */
-const LOOK_MS = 5000;
+const POLL_INTERVAL_MS = 5000;
 
 /** Writes down what becomes different in the cluster, for as long as the agent runs. */
 export class RunningHistory {
@@ -20,7 +20,7 @@ export class RunningHistory {
       source.facts.view.subscribe((delta, snapshot) => {
         if (source.isSettled) this.history.note(delta, snapshot);
       }),
-      every(systemClock, LOOK_MS, () => this.history.noteFindings(findings())),
+      every(systemClock, POLL_INTERVAL_MS, () => this.history.noteFindings(findings())),
     ];
   }
 

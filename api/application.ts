@@ -25,7 +25,7 @@ export type Application = (request: Request, peer: Peer | undefined) => Promise<
 const BURST = 100;
 const PER_SECOND = 50;
 /** Requests that are answered at the same time. */
-const MOST_AT_ONCE = 64;
+const MAX_AT_ONCE = 64;
 /** Time for a body to come. */
 const BODY_MS = 15_000;
 /** Time for an answer: a store may be slow to write. */
@@ -121,8 +121,7 @@ function admission(clock: Clock): (tried: string, running: number) => void {
   return (tried, running) => {
     const waitMs = bucket.take(clock.monotonic());
     if (waitMs > 0) throw busy(tried, `there are more than ${PER_SECOND} requests a second`, waitMs);
-    if (running > MOST_AT_ONCE)
-      throw busy(tried, `there are more than ${MOST_AT_ONCE} requests at the same time`, 1000);
+    if (running > MAX_AT_ONCE) throw busy(tried, `there are more than ${MAX_AT_ONCE} requests at the same time`, 1000);
   };
 }
 

@@ -3,7 +3,7 @@ import { readWhole } from "../lib/stream.ts";
 import { HttpError } from "./http-error.ts";
 
 /** Enough for the longest list of nodes that one request may name, bytes. */
-const LARGEST_BODY = 1 << 20;
+const MAX_BODY = 1 << 20;
 
 /**
  * The JSON of a request's body. Throws an HttpError: 415 when it isn't said to be plain JSON in UTF-8, 413 when it is
@@ -15,7 +15,7 @@ const LARGEST_BODY = 1 << 20;
 export async function readJson(request: Request, tried: string): Promise<unknown> {
   checkHeaders(request.headers, tried);
   // Counted, because a chunked body doesn't say its length.
-  const bytes = await readWhole(request.body, LARGEST_BODY);
+  const bytes = await readWhole(request.body, MAX_BODY);
   if (bytes === undefined) throw tooLarge(tried);
   try {
     return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes));
@@ -38,10 +38,10 @@ function checkHeaders(headers: Headers, tried: string): void {
   if ((headers.get("content-encoding") ?? "identity") !== "identity") {
     throw new HttpError(415, "unsupported", { tried, said: "the body is compressed", remedy: "send it as it is" });
   }
-  if (Number(headers.get("content-length") ?? 0) > LARGEST_BODY) throw tooLarge(tried);
+  if (Number(headers.get("content-length") ?? 0) > MAX_BODY) throw tooLarge(tried);
 }
 
 function tooLarge(tried: string): HttpError {
-  const said = `the body has more than ${LARGEST_BODY} bytes`;
+  const said = `the body has more than ${MAX_BODY} bytes`;
   return new HttpError(413, "invalid", { tried, said, remedy: "ask for it in several requests" });
 }

@@ -17,7 +17,7 @@ interface Heard {
 
 /** Longer than the API takes for any answer. */
 const LIMIT_MS = 60_000;
-const LARGEST_ANSWER = 64 * 1024 * 1024;
+const MAX_ANSWER = 64 * 1024 * 1024;
 
 /** Asks the agent's API, with POST when there is a body. Throws the NetError that the API answered with; `unavailable`
  *  when no agent is there; `unsupported` when something else is.
@@ -87,7 +87,7 @@ export function exchange(
     response.on("data", (part: Uint8Array) => {
       parts.push(part);
       size += part.length;
-      if (size > LARGEST_ANSWER) response.destroy(new Error(`it answers more than ${LARGEST_ANSWER} bytes`));
+      if (size > MAX_ANSWER) response.destroy(new Error(`it answers more than ${MAX_ANSWER} bytes`));
     });
     response.once("error", reject);
     response.once("end", () => {

@@ -5,15 +5,15 @@ import { type Answer, isFor, nameIn, type Route, splitTarget } from "./route.ts"
 import type { ApiState } from "./state.ts";
 
 /** Streams that may be open at the same time, and answers that one of them may watch. */
-const MOST_STREAMS = 64;
-const MOST_WATCHED = 4;
+const MAX_STREAMS = 64;
+const MAX_WATCHED = 4;
 /** Longest path with its query, characters. */
-const LONGEST_WATCHED = 2000;
+const MAX_WATCHED_PATH_LENGTH = 2000;
 /** Time between two looks at whether anything has changed, milliseconds. */
-const LOOK_MS = 100;
+const POLL_INTERVAL_MS = 100;
 /** Least time between two answers to the same question, and the most: not all that answers tell of is a fact. */
-const LEAST_GAP_MS = 400;
-const LONGEST_GAP_MS = 2000;
+const MIN_GAP_MS = 400;
+const MAX_GAP_MS = 2000;
 /** After each answer nothing is answered for so many times as long as it took: however many watch however much, they
  *  cost a tenth of a processor at most. */
 const REST_PER_WORK = 9;
@@ -86,8 +86,8 @@ export class Events {
    *  NetError for a path that can't be watched, and when there are too many streams. */
   answer(query: URLSearchParams, routes: readonly Route[]): Answer {
     const paths = readWatched(query, routes);
-    if (this.#streams.size >= MOST_STREAMS) {
-      const said = `there are ${MOST_STREAMS} streams already`;
+    if (this.#streams.size >= MAX_STREAMS) {
+      const said = `there are ${MAX_STREAMS} streams already`;
       throw new HttpError(
         429,
         "busy",
@@ -202,7 +202,7 @@ export class Events {
     if (this.#streams.size === 0) return;
     const hasNew = this.#subjects.values().some(({ content }) => content === undefined);
     const restMs = (this.#clock.monotonic() - start) * REST_PER_WORK;
-    this.#lookSoon(hasNew ? 0 : Math.max(subject === undefined ? LOOK_MS : 1, restMs));
+    this.#lookSoon(hasNew ? 0 : Math.max(subject === undefined ? POLL_INTERVAL_MS : 1, restMs));
   }
 
   #mostDue(now: number): Subject | undefined {
@@ -210,7 +210,7 @@ export class Events {
     let most: Subject | undefined;
     for (const subject of this.#subjects.values()) {
       if (subject.content === undefined) return subject;
-      const gap = subject.generation === generation ? LONGEST_GAP_MS : LEAST_GAP_MS;
+      const gap = subject.generation === generation ? MAX_GAP_MS : MIN_GAP_MS;
       if (now - subject.askedAt >= gap && subject.askedAt < (most?.askedAt ?? Number.POSITIVE_INFINITY)) most = subject;
     }
     return most;
@@ -268,11 +268,11 @@ function readWatched(query: URLSearchParams, routes: readonly Route[]): readonly
     throw new NetError("invalid", { tried: about, said, remedy: "known is watch" });
   }
   const paths = [...new Set(query.getAll("watch"))];
-  if (paths.length > MOST_WATCHED)
-    throw new NetError("invalid", { tried, said: `${MOST_WATCHED} paths are the most for one stream` });
+  if (paths.length > MAX_WATCHED)
+    throw new NetError("invalid", { tried, said: `${MAX_WATCHED} paths are the most for one stream` });
   for (const path of paths) {
     const route = routes.find((each) => each.method === "GET" && isFor(each, splitTarget(path).path));
-    if (path.length <= LONGEST_WATCHED && route?.isWatchable === true) continue;
+    if (path.length <= MAX_WATCHED_PATH_LENGTH && route?.isWatchable === true) continue;
     const remedy = `these can be: ${routes.flatMap((each) => (each.isWatchable ? each.path : [])).join(", ")}`;
     throw new NetError("invalid", { tried, said: `${JSON.stringify(path.slice(0, 100))} can't be watched`, remedy });
   }

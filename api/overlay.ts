@@ -10,7 +10,7 @@ import { leaderOf, mayBeAlive } from "./nodes.ts";
 import type { ApiState, MasterState } from "./state.ts";
 
 const NAMES_SHOWN = 5;
-const MOST_FORGOTTEN = 1000;
+const MAX_FORGOTTEN = 1000;
 
 /** `GET /overlay-master/state`. */
 export function overlayMasterState(state: ApiState): object {
@@ -121,8 +121,8 @@ function isKnown(state: ApiState, registry: Registry, id: string): boolean {
 
 function readIds(body: unknown, tried: string): readonly string[] {
   const nodes: unknown = isObject(body) ? body["nodes"] : undefined;
-  if (!Array.isArray(nodes) || nodes.length === 0 || nodes.length > MOST_FORGOTTEN) {
-    const said = `1 to ${MOST_FORGOTTEN} nodes must be named`;
+  if (!Array.isArray(nodes) || nodes.length === 0 || nodes.length > MAX_FORGOTTEN) {
+    const said = `1 to ${MAX_FORGOTTEN} nodes must be named`;
     throw new NetError("invalid", { tried, said, remedy: 'send {"nodes": ["ID"]} with ids that GET /v1/nodes gives' });
   }
   for (const [index, id] of nodes.entries()) {

@@ -19,7 +19,7 @@ export interface Page<T> {
 const LIMIT = { least: 1, most: 1000, fallback: 100 } as const;
 
 /** Characters of JSON after which a page ends: entries differ in size a thousandfold. */
-const LARGEST_PAGE = 2_000_000;
+const MAX_PAGE = 2_000_000;
 
 export function readPage(limit: string | undefined, after: string | undefined): PageRequest {
   return { limit: readNumber("limit", limit, LIMIT), after: after ?? "" };
@@ -45,7 +45,7 @@ export function pageOf<T>(
     total += 1;
     if (key <= after || hasMore) continue;
     const length = JSON.stringify(entry).length;
-    if (entries.length >= limit || (entries.length > 0 && size + length > LARGEST_PAGE)) {
+    if (entries.length >= limit || (entries.length > 0 && size + length > MAX_PAGE)) {
       hasMore = true;
       continue;
     }

@@ -1,6 +1,6 @@
 import type { PoolFact } from "../facts/fact.ts";
 import { type DocumentDifference, differenceOf } from "../l7lb/edge-lb/difference.ts";
-import { DOCUMENT_MOST, type PoolDocument, poolName, readDocument } from "../l7lb/edge-lb/document.ts";
+import { MAX_DOCUMENT, type PoolDocument, poolName, readDocument } from "../l7lb/edge-lb/document.ts";
 import { NetError } from "../lib/error.ts";
 import { isObject } from "../lib/object.ts";
 import { ShapeError } from "../lib/shape.ts";
@@ -74,8 +74,8 @@ function parsedName(name: unknown): string {
 /** Every process of every node may read what is stored, and Edge-LB's users keep private keys among the variables. */
 function textOf(pool: unknown): string {
   const text = JSON.stringify(pool, (key, value) => (key === "environmentVariables" ? undefined : value));
-  if (text.length <= DOCUMENT_MOST) return text;
-  const said = `it has ${text.length} characters, and ${DOCUMENT_MOST} are the most`;
+  if (text.length <= MAX_DOCUMENT) return text;
+  const said = `it has ${text.length} characters, and ${MAX_DOCUMENT} are the most`;
   throw new NetError("invalid", { tried: "store the pool document", said, remedy: "make two pools of it" });
 }
 

@@ -1,7 +1,7 @@
 import { NetError } from "../lib/error.ts";
 
 /** Longest value of a filter, characters: that of the longest cursor, a fact's kind and key. */
-const LONGEST_VALUE = 1100;
+const MAX_VALUE = 1100;
 
 /** The parameters of a request's query, each at most once. Throws a NetError `invalid` for one that isn't in `known`: a
  *  misspelt filter would otherwise show everything. */
@@ -14,7 +14,7 @@ export function readQuery<Key extends string>(
     const key = known.find((each) => each === name);
     if (key === undefined) throw wrong(name, "is not known here", knownText(known));
     if (values[key] !== undefined) throw wrong(name, "is there twice");
-    if (value.length > LONGEST_VALUE) throw wrong(name, `has more than ${LONGEST_VALUE} characters`);
+    if (value.length > MAX_VALUE) throw wrong(name, `has more than ${MAX_VALUE} characters`);
     values[key] = value;
   }
   return values;

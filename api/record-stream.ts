@@ -4,7 +4,7 @@ import type { DnsRecord, RecordData } from "../dns/record.ts";
 const PIECE_BYTES = 32_768;
 /** Room that the longest record needs: two names of 255 bytes, each written with five characters (`\\255` for one byte)
  *  at most, and what is around them. */
-const RECORD_MOST = 3200;
+const MAX_RECORD = 3200;
 
 /** The address and service records among these as one JSON list, made while it is read: each piece in a turn of the
  *  event loop of its own, so that queries are answered in between. */
@@ -28,7 +28,7 @@ class Piece {
 
   /** Writes as many records as there is room for; true when there are no more, and the list is closed. */
   fill(records: Iterator<DnsRecord>): boolean {
-    while (this.#length < PIECE_BYTES - RECORD_MOST) {
+    while (this.#length < PIECE_BYTES - MAX_RECORD) {
       const next = records.next();
       if (next.done === true) {
         this.#write(this.#isFirst ? "[]\n" : "]\n");

@@ -7,7 +7,7 @@ import { configuredNetworks } from "./cni-networks.ts";
 
 /** The first of the networks that samples get: outside those that podman, Docker and Kubernetes take by default. */
 const FIRST = parsePrefix("10.91.0.0/24");
-const MOST = 256;
+const LIMIT = 256;
 /** Wider routes lead to a site or to everywhere; they say little about single addresses in them. */
 const WIDEST_ROUTE = 13;
 
@@ -47,14 +47,14 @@ export function freeSubnet(name: string, place: Place): Prefix {
   const before = configuredNetworks(place.files, place.cniDir).networks.get(name)?.sets[0]?.[0].subnet;
   if (before?.ip.family === 4) return before;
   const taken = takenBeside(name, place);
-  for (let number = 0; number < MOST; number++) {
+  for (let number = 0; number < LIMIT; number++) {
     const ip = offsetIp(FIRST.ip, number * 256) ?? FIRST.ip;
     const subnet = { ip, length: FIRST.length };
     if (!taken.some(([other]) => overlaps(other, subnet))) return subnet;
   }
   throw new NetError("exhausted", {
     tried: `find addresses for network ${name}`,
-    said: `all of ${formatPrefix(FIRST)} and the ${MOST - 1} after it are in use`,
+    said: `all of ${formatPrefix(FIRST)} and the ${LIMIT - 1} after it are in use`,
     remedy: "name some with --subnet",
   });
 }

@@ -50,11 +50,11 @@ import { Whispers } from "./whisper.ts";
 const GATHER_MS = 20;
 /** In a large cluster it is so many times as long as the last computation took, up to a limit. */
 const GATHER_PER_WORK = 4;
-const LONGEST_GATHER_MS = 1000;
-const SETTLE_LOOK_MS = 50;
-const CONTAINERS_LOOK_MS = 10_000;
-const LEADERSHIP_LOOK_MS = 500;
-const HOST_LOOK_MS = 1000;
+const MAX_GATHER_MS = 1000;
+const SETTLE_POLL_MS = 50;
+const CONTAINERS_POLL_MS = 10_000;
+const LEADERSHIP_POLL_MS = 500;
+const HOST_POLL_MS = 1000;
 
 export interface ClusterModeOptions {
   readonly config: MemberSettings;
@@ -202,9 +202,9 @@ export class ClusterMode implements ClusterSource {
     });
     this.#sources.start();
     this.#cancels.push(
-      every(this.#clock, CONTAINERS_LOOK_MS, () => this.#ownFacts.sayStatuses()),
-      every(this.#clock, LEADERSHIP_LOOK_MS, () => this.#lookAtLeadership()),
-      every(this.#clock, HOST_LOOK_MS, () => void this.#host.look()),
+      every(this.#clock, CONTAINERS_POLL_MS, () => this.#ownFacts.sayStatuses()),
+      every(this.#clock, LEADERSHIP_POLL_MS, () => this.#lookAtLeadership()),
+      every(this.#clock, HOST_POLL_MS, () => void this.#host.look()),
     );
     this.#settle();
     log.info("member of a cluster", { id: member.id, role: config.role, address: prepared.endpoint });
@@ -311,7 +311,7 @@ export class ClusterMode implements ClusterSource {
       const startedAt = this.#clock.monotonic();
       this.#look();
       const workMs = this.#clock.monotonic() - startedAt;
-      this.#gatherMs = Math.min(LONGEST_GATHER_MS, Math.max(GATHER_MS, GATHER_PER_WORK * workMs));
+      this.#gatherMs = Math.min(MAX_GATHER_MS, Math.max(GATHER_MS, GATHER_PER_WORK * workMs));
     });
   }
 
@@ -389,7 +389,7 @@ export class ClusterMode implements ClusterSource {
   }
 
   #settle(): void {
-    const cancel = every(this.#clock, SETTLE_LOOK_MS, () => {
+    const cancel = every(this.#clock, SETTLE_POLL_MS, () => {
       const member = this.facts;
       const signs = { hasHeard: member.hasHeard(), expectsOthers: member.expectsOthers() };
       const { hasCaughtUp, isCatchingUp } = member.gossip;

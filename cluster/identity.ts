@@ -5,7 +5,7 @@ import { replaceDurably } from "../lib/durable.ts";
 import type { Files } from "../lib/files.ts";
 import { nodeId, storedNodeId } from "../overlay/leader/node-id.ts";
 
-const NAME_MOST = 60;
+const MAX_NAME = 60;
 
 export interface IdentityOptions extends Omit<TransportOptions, "node"> {
   readonly files: Files;
@@ -65,7 +65,7 @@ async function namesakeOf(id: string, options: IdentityOptions): Promise<string 
 
 function freshId({ name, randomBytes }: Pick<IdentityOptions, "name" | "randomBytes">): string {
   const plain = name.replace(/[^A-Za-z0-9_.-]+/g, "-").replace(/^[^A-Za-z0-9]+/, "");
-  return `${plain.slice(0, NAME_MOST) || "node"}-${randomBytes(6).toHex()}`;
+  return `${plain.slice(0, MAX_NAME) || "node"}-${randomBytes(6).toHex()}`;
 }
 
 function pathOf(stateDir: string): string {

@@ -4,9 +4,9 @@ import type { Cancel, Clock } from "../lib/clock.ts";
 /** Readers that take longer than this get a pause of some times as long, milliseconds. */
 const SLOW_MS = 2;
 const PAUSE_PER_WORK = 4;
-const LONGEST_PAUSE_MS = 250;
+const MAX_PAUSE_MS = 250;
 /** More changes in one delta would keep the node from answering the others. */
-const STAGED_MOST = 500;
+const MAX_STAGED = 500;
 
 /** Shows news at once while that is cheap, and in batches while it isn't. A node that joins hears a thousand owners one
  *  after the other, and a service with a backend on each would be built a thousand times. */
@@ -28,7 +28,7 @@ export class PacedView {
     this.#view.stage(changes);
     this.#staged += changes.length;
     const pauseMs = this.#pausedUntil - this.#clock.monotonic();
-    if (pauseMs <= 0 || this.#staged >= STAGED_MOST) this.flush();
+    if (pauseMs <= 0 || this.#staged >= MAX_STAGED) this.flush();
     else this.#timer ??= this.#clock.schedule(pauseMs, () => this.flush());
   }
 
@@ -42,7 +42,7 @@ export class PacedView {
     this.#view.apply([]);
     const now = this.#clock.monotonic();
     const workMs = now - startedAt;
-    this.#pausedUntil = workMs < SLOW_MS ? now : now + Math.min(LONGEST_PAUSE_MS, PAUSE_PER_WORK * workMs);
+    this.#pausedUntil = workMs < SLOW_MS ? now : now + Math.min(MAX_PAUSE_MS, PAUSE_PER_WORK * workMs);
     this.#onShown();
   }
 }

@@ -4,7 +4,7 @@ import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 
 /** Bytes of a secret file at most. */
-const LARGEST_SECRET = 4096;
+const MAX_SECRET = 4096;
 /** Permission bits of group and others. */
 const OTHERS = 0o077;
 
@@ -30,7 +30,7 @@ function readKey(files: Files, path: string, identity: string): ClusterKey {
 /** The secret in a file. Throws as {@link readKeys}. */
 export function readSecret(files: Files, path: string): Uint8Array {
   const tried = `read the cluster secret ${path}`;
-  const bytes = files.read(path, LARGEST_SECRET);
+  const bytes = files.read(path, MAX_SECRET);
   if (bytes === undefined) {
     const remedy = `make one with: (umask 077; head -c 32 /dev/urandom | base64 > ${path}), the same on all nodes`;
     throw new NetError("not-found", { tried, said: "there is no such file", remedy });

@@ -2,14 +2,14 @@ import { formatEndpoint } from "../gossip/endpoint.ts";
 import { tryParseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 
-const MOST_SEEDS = 64;
+const MAX_SEEDS = 64;
 
 /** The nodes to join through, as `address:port`, from text such as `10.0.0.1, 10.0.0.2:7000, [fd00::3]:62501`; `port`
  *  stands where none is given. Throws a NetError `invalid` that names what isn't an address: names are not looked up,
  *  so that a node can start while DNS is away. */
 export function parseSeeds(text: string, port: number): string[] {
   const words = text.split(/[\s,]+/).filter((word) => word !== "");
-  if (words.length > MOST_SEEDS) throw refusal(text, `it names ${words.length} nodes; ${MOST_SEEDS} are enough`);
+  if (words.length > MAX_SEEDS) throw refusal(text, `it names ${words.length} nodes; ${MAX_SEEDS} are enough`);
   return words.map((word) => parseSeed(word, port));
 }
 

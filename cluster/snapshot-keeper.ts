@@ -9,14 +9,14 @@ import type { Retries } from "../lib/retries.ts";
 
 /** Least wait between two saves, milliseconds. After a save that took long the wait is a multiple of that, so that
  *  saving costs a hundredth of the processor's time at most, however much changes. */
-const LEAST_GAP_MS = 250;
+const MIN_GAP_MS = 250;
 const GAP_PER_SAVE = 100;
 /** But a save may take long because the disk is busy: what is read of it by others is a few seconds old at most. */
-const LONGEST_PAUSE_MS = 5000;
+const MAX_PAUSE_MS = 5000;
 /** So that its age tells how long the node was away. */
-const LONGEST_GAP_MS = 300_000;
+const MAX_GAP_MS = 300_000;
 const FIRST_RETRY_MS = 5000;
-const LONGEST_RETRY_MS = 60_000;
+const MAX_RETRY_MS = 60_000;
 
 export interface SnapshotKeeperOptions {
   readonly path: string;
@@ -65,10 +65,10 @@ export class SnapshotKeeper {
       },
       clock,
       random,
-      leastGapMs: LEAST_GAP_MS,
-      longestGapMs: LONGEST_GAP_MS,
+      minGapMs: MIN_GAP_MS,
+      maxGapMs: MAX_GAP_MS,
       firstRetryMs: FIRST_RETRY_MS,
-      longestRetryMs: LONGEST_RETRY_MS,
+      maxRetryMs: MAX_RETRY_MS,
       onFailure: (error) => retries.note(SAVING, messageOf(error)),
     });
   }
@@ -76,7 +76,7 @@ export class SnapshotKeeper {
   /** Something changed. */
   note(): void {
     const { clock } = this.#options;
-    const pauseMs = Math.min(LONGEST_PAUSE_MS, GAP_PER_SAVE * this.#workedMs);
+    const pauseMs = Math.min(MAX_PAUSE_MS, GAP_PER_SAVE * this.#workedMs);
     this.#asked ??= clock.schedule(pauseMs, () => {
       this.#asked = undefined;
       this.#loop.request();

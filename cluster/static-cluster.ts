@@ -21,7 +21,7 @@ import { taskSources } from "./sources.ts";
 import { addressesOf, STATIC_WISH, staticChanges, staticFacts } from "./static-facts.ts";
 import type { SourceReport, TaskSources } from "./task-sources.ts";
 
-const CONTAINERS_LOOK_MS = 10_000;
+const CONTAINERS_POLL_MS = 10_000;
 
 export interface StaticClusterOptions {
   readonly config: StaticSettings;
@@ -107,7 +107,7 @@ export class StaticCluster implements ClusterSource {
       random,
     });
     this.#sources.start();
-    this.#countContainers = every(clock, CONTAINERS_LOOK_MS, () => this.#ownFacts.sayStatuses());
+    this.#countContainers = every(clock, CONTAINERS_POLL_MS, () => this.#ownFacts.sayStatuses());
     log.info("static cluster", { nodes: this.#file.current().cluster.nodes.length, file: path });
   }
 

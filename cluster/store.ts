@@ -31,7 +31,7 @@ export interface StoreOptions extends PlainStoreOptions {
 }
 
 /** Time between two looks at whether a first term really is the first, milliseconds. */
-const FIRST_LOOK_MS = 1000;
+const FIRST_POLL_MS = 1000;
 
 /** The store that the setting `overlay_store` names, for a master that knows its cluster. A store in which nothing is
  *  stored isn't used where assignments are in force: it would give away again what nodes use. Throws a NetError
@@ -49,7 +49,7 @@ export function openStore(options: StoreOptions): LeaderStore {
   /** A master that got no answer took itself for the first of its cluster. When others turn up that have assignments,
    *  what it has stored is worth nothing, and it begins again with theirs. */
   function watchFirst(term: Term): void {
-    const cancel = every(clock, FIRST_LOOK_MS, async () => {
+    const cancel = every(clock, FIRST_POLL_MS, async () => {
       if (isFirst()) return;
       cancel();
       await term.resign();

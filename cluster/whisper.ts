@@ -16,8 +16,8 @@ import type { KnownMember } from "./member.ts";
 // connection: who learns the cluster's secret later can't open what was recorded.
 
 const LIMIT_MS = 10_000;
-const MOST_BYTES = 64 * 1024;
-const MOST_VISITS = 16;
+const MAX_BYTES = 64 * 1024;
+const MAX_VISITS = 16;
 
 /** What this node says to a question of another; undefined when it isn't told. */
 export type Answer = (question: string) => string | undefined;
@@ -112,7 +112,7 @@ export class Whispers {
     return {
       receive: (bytes) => {
         if (visitor !== undefined) return visitor.receive(bytes);
-        begun = Uint8Array.from([...begun, ...bytes.subarray(0, MOST_BYTES)]);
+        begun = Uint8Array.from([...begun, ...bytes.subarray(0, MAX_BYTES)]);
         if (begun.length < FINGERPRINT_BYTES) return;
         const keys = this.#options.keys();
         const isMember = keyOf(keys, begun.subarray(0, FINGERPRINT_BYTES)) !== undefined;
@@ -137,7 +137,7 @@ export class Whispers {
       receive: (bytes) => {
         received += bytes.length;
         try {
-          if (received > MOST_BYTES || this.#visits > MOST_VISITS) return wire.end();
+          if (received > MAX_BYTES || this.#visits > MAX_VISITS) return wire.end();
           const [content] = connection.receive(bytes);
           if (content === undefined) return;
           const { question = "", key } = messageIn(content);

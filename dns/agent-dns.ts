@@ -31,16 +31,16 @@ import type { Zone } from "./zone.ts";
 export const TABLE_BYTES = 1 << 26;
 
 /** Time between two looks at the kernel, within which a foreign deletion is repaired, milliseconds. */
-const LOOK_MS = 2000;
+const POLL_INTERVAL_MS = 2000;
 const FIRST_RETRY_MS = 500;
-const LONGEST_RETRY_MS = 30_000;
+const MAX_RETRY_MS = 30_000;
 const DNS_PORT = 53;
 /** Where nodes of DC/OS answer for Mesos-DNS (gen/dcos-config.yaml). */
 export const MESOS_DNS_PORT = 61_053;
 /** Where masters of DC/OS have Mesos-DNS, its zone, and how many of them are asked. */
 const MESOS_DNS = { zone: "mesos", port: MESOS_DNS_PORT, most: 8 } as const;
 /** Seconds that its answers are kept: it dates them a minute ahead, and another master may lead by then. */
-const MESOS_KEPT_MOST = 5;
+const MAX_MESOS_KEPT = 5;
 
 /** What another process needs to answer the same as this one, beside its records. */
 export interface Handover {
@@ -129,10 +129,10 @@ export class AgentDns {
       run: () => this.#pass(),
       clock: systemClock,
       random: Math.random,
-      leastGapMs: FIRST_RETRY_MS,
-      longestGapMs: LOOK_MS,
+      minGapMs: FIRST_RETRY_MS,
+      maxGapMs: POLL_INTERVAL_MS,
       firstRetryMs: FIRST_RETRY_MS,
-      longestRetryMs: LONGEST_RETRY_MS,
+      maxRetryMs: MAX_RETRY_MS,
       onFailure: () => {},
     });
   }
@@ -293,7 +293,7 @@ export class AgentDns {
     const others = upstreams ?? this.#host.upstreams().map((ip) => ({ ip, port: DNS_PORT }));
     const mesos = masters.slice(0, MESOS_DNS.most).map((address) => ({ ip: parseIp(address), port: MESOS_DNS.port }));
     const { zone } = MESOS_DNS;
-    const asked = { zone, upstreams: mesos, assumed: true, keptMost: MESOS_KEPT_MOST };
+    const asked = { zone, upstreams: mesos, assumed: true, keptMost: MAX_MESOS_KEPT };
     return [...(this.#hasMesosNames ? [] : [asked]), { zone: "", upstreams: others }, ...forwardZones];
   }
 

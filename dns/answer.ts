@@ -7,9 +7,9 @@ import { negativeSoa, type Zone } from "./zone.ts";
 import type { NameData, RecordSet, ZoneLookup } from "./zones.ts";
 
 /** Links of a chain of CNAMEs at most; a longer one is taken for a loop. */
-const CHAIN_MOST = 16;
+const MAX_CHAIN = 16;
 /** Targets of service or server records whose addresses are sent along at most. */
-const TARGETS_MOST = 64;
+const MAX_TARGETS = 64;
 
 /** Names under `from` are answered as if asked under `to`, and renamed back in the answer. */
 export interface Alias {
@@ -72,7 +72,7 @@ class Answering {
     }
     const answers: DnsRecord[] = [];
     let [at, in_] = [name, zone];
-    for (let links = 0; links < CHAIN_MOST; links++) {
+    for (let links = 0; links < MAX_CHAIN; links++) {
       const data = this.#zones.get(at);
       const sets = data === undefined ? [] : this.#setsOf(data);
       if (sets.length > 0) {
@@ -104,7 +104,7 @@ class Answering {
   #found(answers: readonly DnsRecord[]): Reply {
     const targets = new Set<Name>();
     for (const { data } of answers) {
-      if ((data.type === "SRV" || data.type === "NS") && targets.size < TARGETS_MOST) targets.add(data.target);
+      if ((data.type === "SRV" || data.type === "NS") && targets.size < MAX_TARGETS) targets.add(data.target);
     }
     const additional = [...targets].flatMap((target) => this.#addresses(target));
     return { rcode: RCODE.NOERROR, authoritative: true, answers, authority: [], additional };

@@ -4,7 +4,7 @@ export const LABEL_BYTES = 63;
 const NAME_BYTES = 255;
 
 /** Pointers that one name may follow; a name of 255 bytes can't need more. */
-const POINTERS_MOST = 127;
+const MAX_POINTERS = 127;
 
 const DOT = 0x2e;
 const BACKSLASH = 0x5c;
@@ -36,7 +36,7 @@ export function readName(message: Uint8Array, start: number): ReadName | undefin
     if (size === 0) return { name: TEXT.toString("latin1", 0, text), end: end ?? offset + 1 };
     if (size >= 0xc0) {
       const target = ((size & 0x3f) << 8) | (message[offset + 1] ?? 0);
-      if (offset + 1 >= message.length || target >= offset || ++pointers > POINTERS_MOST) return undefined;
+      if (offset + 1 >= message.length || target >= offset || ++pointers > MAX_POINTERS) return undefined;
       end ??= offset + 2;
       offset = target;
       continue;

@@ -23,7 +23,7 @@ const RESOLVED_UPSTREAMS = "/run/systemd/resolve/resolv.conf";
 const RESOLVED_STUB = "127.0.0.53";
 /** Where programs that own resolv.conf keep theirs. */
 const RUNTIME = /^\/(?:var\/)?run\//;
-const BYTES_MOST = 1 << 20;
+const MAX_BYTES = 1 << 20;
 
 /** What stood at the path before us. */
 export type Before =
@@ -49,7 +49,7 @@ export class ResolvConfFile {
 
   /** What is there now; undefined when there is none. Throws a NetError for what can't be a resolv.conf. */
   text(): string | undefined {
-    return readText(this.#places.path, BYTES_MOST);
+    return readText(this.#places.path, MAX_BYTES);
   }
 
   isOwn(): boolean {
@@ -63,7 +63,7 @@ export class ResolvConfFile {
     const saved = this.#saved();
     if (saved?.kind === "file") return behindStub(parseResolvConf(saved.text));
     const target = saved?.kind === "link" ? resolve(dirname(saved.path), saved.target) : "";
-    return behindStub(parseResolvConf(target === "" ? "" : (readText(target, BYTES_MOST) ?? "")));
+    return behindStub(parseResolvConf(target === "" ? "" : (readText(target, MAX_BYTES) ?? "")));
   }
 
   /** Puts this text there, in one step for every reader, and keeps what was there. False when it was there. Throws a
@@ -135,7 +135,7 @@ export class ResolvConfFile {
 
 /** The stub of systemd-resolved asks servers that its own file names: these can be asked without it. */
 function behindStub(conf: ResolvConf): ResolvConf {
-  const text = conf.servers.join() === RESOLVED_STUB ? readText(RESOLVED_UPSTREAMS, BYTES_MOST) : undefined;
+  const text = conf.servers.join() === RESOLVED_STUB ? readText(RESOLVED_UPSTREAMS, MAX_BYTES) : undefined;
   return text === undefined ? conf : { ...conf, servers: parseResolvConf(text).servers };
 }
 

@@ -3,7 +3,7 @@ import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
 /** First line of a file that we wrote, by which we know it again. */
 const MARK = "# Written by dcos-net;";
 /** Name servers that resolvers look at (MAXNS of resolv.h, and of musl). */
-const SERVERS_MOST = 3;
+const MAX_SERVERS = 3;
 /** As DC/OS: the next address is asked after a second, and each of them three times. */
 const OWN_OPTIONS = ["timeout:1", "attempts:3"];
 
@@ -56,7 +56,7 @@ export function renderResolvConf({ servers, search, before }: OwnResolvConf): st
   const options = [...OWN_OPTIONS, ...before.options.filter((option) => !named.has(nameOf(option)))];
   return [
     `${MARK} \`dcos-net dns resolvconf --restore\` brings back what was here before.`,
-    ...servers.slice(0, SERVERS_MOST).map((ip) => `nameserver ${formatIp(ip)}`),
+    ...servers.slice(0, MAX_SERVERS).map((ip) => `nameserver ${formatIp(ip)}`),
     ...(domains.length === 0 ? [] : [`search ${domains.join(" ")}`]),
     `options ${options.join(" ")}`,
     ...(before.sortlist.length === 0 ? [] : [`sortlist ${before.sortlist.join(" ")}`]),
@@ -72,7 +72,7 @@ export function upstreamsOf({ servers }: ResolvConf, own: readonly Ip[]): Ip[] {
     const ip = tryParseIp(text);
     return ip === undefined || ours.has(formatIp(ip)) ? [] : formatIp(ip);
   });
-  return [...new Set(texts)].slice(0, SERVERS_MOST).flatMap((text) => tryParseIp(text) ?? []);
+  return [...new Set(texts)].slice(0, MAX_SERVERS).flatMap((text) => tryParseIp(text) ?? []);
 }
 
 function nameOf(option: string): string {

@@ -33,7 +33,7 @@ const OVER_TCP: Reply = { ...emptyReply(RCODE.NOERROR), truncated: true };
 
 /** How long a server that ends waits for the answers of others, at which intervals it looks, milliseconds. */
 const LAST_ANSWERS_MS = 2000;
-const LAST_LOOK_MS = 10;
+const LAST_POLL_MS = 10;
 
 export interface DnsServerOptions {
   readonly listen: readonly Endpoint[];
@@ -129,7 +129,7 @@ export class DnsServer {
     const deadline = clock.monotonic() + LAST_ANSWERS_MS;
     while (this.#workers.waiting() > 0 && clock.monotonic() < deadline) {
       const { promise, resolve } = Promise.withResolvers<void>();
-      clock.schedule(LAST_LOOK_MS, resolve);
+      clock.schedule(LAST_POLL_MS, resolve);
       await promise;
     }
     this.#state = "stopped";

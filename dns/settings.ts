@@ -8,7 +8,7 @@ import type { CustomAlias } from "./naming.ts";
 import { DEFAULT_RESOLV_CONF, type ResolvConfPlaces } from "./resolv-conf-file.ts";
 
 /** Addresses of a list at most: a worker looks at each of its sockets in turn. */
-const ADDRESSES_MOST = 15;
+const MAX_ADDRESSES = 15;
 /** Below it operators may have names of their own, but not in these zones, which are made from facts. */
 const ALIAS_ZONE = "thisdcos.directory";
 const TAKEN_ZONES = ["l4lb", "mesos", "dcos", "thisnode"].map((label) => `${label}.${ALIAS_ZONE}`);
@@ -68,9 +68,9 @@ export function dnsSettings(config: GivenSettings): DnsSettings {
   const addresses = addressList(config, "dns_addresses");
   const further = addressList(config, "dns_listen");
   const listen = distinct([...addresses, ...further]).map((ip) => ({ ip, port: config.dns_port }));
-  if (listen.length === 0 || listen.length > ADDRESSES_MOST) {
+  if (listen.length === 0 || listen.length > MAX_ADDRESSES) {
     const said = `dns_addresses and dns_listen name ${listen.length} addresses`;
-    const remedy = `name 1 to ${ADDRESSES_MOST}`;
+    const remedy = `name 1 to ${MAX_ADDRESSES}`;
     throw new NetError("invalid", { tried: "start the DNS server", said, remedy });
   }
   const upstreams = wordsOf(config.dns_upstreams).map((word) => upstreamOf("dns_upstreams", word));

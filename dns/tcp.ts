@@ -4,9 +4,9 @@ import { TCP_BYTES } from "./codes.ts";
 /** Seconds after which a connection without a query is closed (RFC 7766 section 6.2.3 leaves it to us). */
 const IDLE_SECONDS = 10;
 /** Connections at a time; one more is closed at once. */
-const CONNECTIONS_MOST = 1024;
+const MAX_CONNECTIONS = 1024;
 /** Queries of a connection that wait for others at a time. */
-const PIPELINED_MOST = 64;
+const MAX_PIPELINED = 64;
 /** Bytes of answers that a client may leave unread. */
 const UNSENT_BYTES = 4 * TCP_BYTES;
 
@@ -48,7 +48,7 @@ export function listenTcp(hostname: string, port: number, answer: AnswerMessage)
         socket.data = { received: EMPTY, unsent: EMPTY, waiting: 0 };
         socket.timeout(IDLE_SECONDS);
         connections.add(socket);
-        if (connections.size > CONNECTIONS_MOST) socket.terminate();
+        if (connections.size > MAX_CONNECTIONS) socket.terminate();
       },
       close(socket: Socket<Connection>) {
         connections.delete(socket);
@@ -87,7 +87,7 @@ const EMPTY = new Uint8Array(0);
  *  until answers have gone. */
 function takeMessages(socket: Socket<Connection>, answer: AnswerMessage, onAnswered: () => void): void {
   const { data } = socket;
-  while (data.received.length >= 2 && data.waiting < PIPELINED_MOST) {
+  while (data.received.length >= 2 && data.waiting < MAX_PIPELINED) {
     const length = ((data.received[0] ?? 0) << 8) | (data.received[1] ?? 0);
     if (data.received.length < length + 2) break;
     const message = data.received.slice(2, length + 2);

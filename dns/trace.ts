@@ -52,7 +52,7 @@ export interface TraceOptions {
 }
 
 /** Origins of one record that are kept. */
-const ORIGINS_MOST = 10;
+const MAX_ORIGINS = 10;
 
 /** Answers a question from the local zones and says of each record where it comes from. Pure; costs a look at every
  *  task. */
@@ -90,7 +90,7 @@ class Tracing implements TracedRecord {
 
   add({ id: rule, form }: NamingRule, source: RecordSource): void {
     this.originCount++;
-    if (this.origins.length < ORIGINS_MOST) this.origins.push({ rule, form, source });
+    if (this.origins.length < MAX_ORIGINS) this.origins.push({ rule, form, source });
   }
 }
 

@@ -13,7 +13,7 @@ import { apexRecords, type Zone } from "./zone.ts";
 const NODE = { records: 0, inhabited: 1, touched: 2, words: 3 } as const;
 /** Records of a name that has so many stay decoded, up to a number in all: every query reads them all. */
 const MANY_RECORDS = 32;
-const DECODED_MOST = 20_000;
+const MAX_DECODED = 20_000;
 
 /** Records of one type at a name, in their order before rotation; never changes. */
 export interface RecordSet {
@@ -137,7 +137,7 @@ export class Zones implements ZoneLookup {
     const records = this.#recordsAt(name);
     const read = (record: number): DnsRecord => this.#records.read(record, name);
     if (records.length < MANY_RECORDS) return this.#dataOf(name, records.map(read));
-    if (this.#decoded.size > DECODED_MOST) this.#decoded.clear();
+    if (this.#decoded.size > MAX_DECODED) this.#decoded.clear();
     return this.#dataOf(
       name,
       records.map((record) => this.#decoded.getOrInsertComputed(record, read)),

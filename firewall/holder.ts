@@ -4,7 +4,7 @@ import type { HeldElement } from "./commands.ts";
 import { ownerComment } from "./owner.ts";
 
 /** Longest alias that the kernel keeps: a longer one is cut, and names no holder for sure. */
-const LONGEST_ALIAS = 255;
+const MAX_ALIAS = 255;
 
 /**
  * Tells which of a table's holders are gone without a DEL: the runtime has lost its memory, or the namespace went with
@@ -48,7 +48,7 @@ function unnamedLinks(kernel: Kernel): (ip: Ip) => boolean {
     const device = links.find(({ name }) => name === route.dev);
     if (device?.kind !== "bridge") return device !== undefined;
     const ports = links.filter(({ master }) => master === device.index);
-    return ports.some(({ alias }) => alias?.startsWith("dcos-net") !== true || alias.length >= LONGEST_ALIAS);
+    return ports.some(({ alias }) => alias?.startsWith("dcos-net") !== true || alias.length >= MAX_ALIAS);
   };
 }
 

@@ -18,16 +18,16 @@ export interface KeyRing {
 }
 
 export const FINGERPRINT_BYTES = 4;
-const LEAST_SECRET = 16;
+const MIN_SECRET = 16;
 
 /** The key of a cluster, from its secret and its identity (HKDF with SHA-256, RFC 5869). Nodes with another identity,
  *  or without one (`undefined`), get another key although they have the same secret. Throws a NetError `invalid` at a
  *  secret of less than 16 bytes. */
 export function deriveClusterKey(secret: Uint8Array, identity: string | undefined): ClusterKey {
-  if (secret.length < LEAST_SECRET) {
+  if (secret.length < MIN_SECRET) {
     throw new NetError("invalid", {
       tried: "derive the key of the cluster",
-      said: `the secret has ${secret.length} bytes; ${LEAST_SECRET} are the least`,
+      said: `the secret has ${secret.length} bytes; ${MIN_SECRET} are the least`,
       remedy: "make one with: head -c 32 /dev/urandom | base64",
     });
   }

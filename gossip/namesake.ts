@@ -26,7 +26,7 @@ const REST_MS = 150;
 /** Wait for the node that is said to have the name, milliseconds. */
 const NAMESAKE_MS = 1500;
 const AGAIN_MS = 250;
-const MOST_PEERS = 16;
+const MAX_PEERS = 16;
 /** Parts of a bucket of names, so that a peer's answer is of hardly any other name. */
 const PARTS = 65_536;
 
@@ -45,7 +45,7 @@ export class NamesakeSearch {
 
   constructor(options: NamesakeOptions) {
     const { name, address, former, peers, clock } = options;
-    this.#options = { ...options, peers: peers.filter((peer) => peer !== address).slice(0, MOST_PEERS) };
+    this.#options = { ...options, peers: peers.filter((peer) => peer !== address).slice(0, MAX_PEERS) };
     this.#self = memberRecord(name, address, 0, 0, "alive");
     this.#askAt = clock.monotonic();
     this.#endsAt = this.#askAt + PEER_MS;

@@ -8,7 +8,7 @@ import type { Files } from "../lib/files.ts";
 import { type ProcessId, stateOf } from "./process.ts";
 
 const VERSION = 2;
-const LARGEST_FILE = 1 << 20;
+const MAX_FILE = 1 << 20;
 
 /** What an agent says of itself, in `<run_dir>/status.json`, replaced as a whole after each pass. Times are RFC 3339,
  *  UTC. */
@@ -78,7 +78,7 @@ export function writeStatus(files: Files, runDir: string, status: Omit<AgentStat
 
 /** The last status written; undefined when there is none or when it is of another version of the program. */
 export function readStatus(files: Files, runDir: string): AgentStatus | undefined {
-  const bytes = files.read(statusPath(runDir), LARGEST_FILE);
+  const bytes = files.read(statusPath(runDir), MAX_FILE);
   if (bytes === undefined) return undefined;
   try {
     const status = JSON.parse(new TextDecoder().decode(bytes)) as AgentStatus;

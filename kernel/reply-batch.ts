@@ -22,7 +22,7 @@ const CONTROL_WORDS = 6;
 const SEGMENT = 4;
 /** Longer replies go one by one: together they might be more than one datagram may hold, and alone more than the path
  *  takes without fragments, which the kernel refuses for segments. */
-const LONGEST_SEGMENT = 512;
+const MAX_SEGMENT = 512;
 const SOURCE_WORDS = SOURCE_BYTES / 4;
 const AF_INET = 2;
 /** Places in which messages are looked for, so that replies to many peers cost no search; and an odd number of many
@@ -141,7 +141,7 @@ export class ReplyBatch {
 
   #canJoin(reply: number, first: number): boolean {
     const length = this.#length[reply] ?? 0;
-    if (length > LONGEST_SEGMENT || length !== this.#length[first]) return false;
+    if (length > MAX_SEGMENT || length !== this.#length[first]) return false;
     return this.#isSamePeer(this.#peer[first] ?? 0, this.#peer[reply] ?? 0);
   }
 

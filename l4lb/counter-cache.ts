@@ -4,7 +4,7 @@ import type { Log } from "../lib/log.ts";
 import type { Dataplane, ServiceCounters } from "./dataplane.ts";
 
 /** How old counters may be, milliseconds. */
-const LONGEST_AGE_MS = 5000;
+const MAX_AGE_MS = 5000;
 
 /** What services and backends have carried. Read again after a while only: a read costs as much as there are services
  *  and connections, and may be asked for at any time. */
@@ -23,7 +23,7 @@ export class CounterCache {
   /** Nothing when the kernel can't tell. */
   counters(): readonly ServiceCounters[] {
     const at = this.#clock.monotonic();
-    if (this.#last === undefined || at - this.#last.at > LONGEST_AGE_MS) this.#last = { at, counters: this.#read() };
+    if (this.#last === undefined || at - this.#last.at > MAX_AGE_MS) this.#last = { at, counters: this.#read() };
     return this.#last.counters;
   }
 

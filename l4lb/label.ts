@@ -23,7 +23,7 @@ export interface BadLabel {
 }
 
 /** Characters of a name at most: with the zone it is a name in DNS (RFC 1035 section 2.3.4). */
-const NAME_MOST = 253 - `.${VIP_ZONE}`.length;
+const MAX_NAME = 253 - `.${VIP_ZONE}`.length;
 
 /**
  * Reads the value of a VIP label, `<name or address>:<port>`, split at its last colon. An address is IPv4, or IPv6 with
@@ -47,7 +47,7 @@ function placeOf(text: string, framework: string): VipPlace | BadLabel {
   const [label, suffix] = [dcosFragment(text), dcosFragment(framework)];
   if (label === "") return { problem: "has no letter or digit in its name" };
   const name = suffix === "" ? label : `${label}.${suffix}`;
-  if (name.length > NAME_MOST) return { problem: `would have a name of more than ${NAME_MOST} characters in DNS` };
+  if (name.length > MAX_NAME) return { problem: `would have a name of more than ${MAX_NAME} characters in DNS` };
   return { kind: "name", name, label, framework: suffix };
 }
 

@@ -16,7 +16,7 @@ interface Prober {
 }
 
 /** The socket is looked at after so long, or after a tenth of the time so far: most that are slow never answer. */
-const LOOK_MS = 2;
+const POLL_INTERVAL_MS = 2;
 
 /** Opens a TCP connection from a kernel's namespace, and closes it at once. An attempt without answer ends after
  *  `limitMs`. Throws a NetError when no socket is available. */
@@ -29,7 +29,7 @@ export async function probe({ kernel, clock }: Prober, ip: Ip, port: number, lim
       const outcome = connecting.outcome();
       if (outcome !== undefined) return { result: outcome, milliseconds: took() };
       if (took() > limitMs) return { result: "no answer", milliseconds: took() };
-      await Bun.sleep(Math.max(LOOK_MS, took() / 10));
+      await Bun.sleep(Math.max(POLL_INTERVAL_MS, took() / 10));
     }
   } finally {
     connecting.close();

@@ -33,9 +33,9 @@ const TICK_MS = 250;
  *  services, it is so many times as long as that, so that looking costs a hundredth of a processor at most. */
 const REPAIR_MS = 2000;
 const GAP_PER_LOOK = 100;
-const LEAST_GAP_MS = 200;
+const MIN_GAP_MS = 200;
 const FIRST_RETRY_MS = 500;
-const LONGEST_RETRY_MS = 4000;
+const MAX_RETRY_MS = 4000;
 const REPAIRS_KEPT = 20;
 const OBJECTS_NAMED = 20;
 
@@ -110,10 +110,10 @@ export class Vips implements VipReport {
       run: () => this.#pass(),
       clock,
       random,
-      leastGapMs: LEAST_GAP_MS,
-      longestGapMs: 3_600_000,
+      minGapMs: MIN_GAP_MS,
+      maxGapMs: 3_600_000,
       firstRetryMs: FIRST_RETRY_MS,
-      longestRetryMs: LONGEST_RETRY_MS,
+      maxRetryMs: MAX_RETRY_MS,
       onFailure: (error) => this.#failed(error),
     });
   }

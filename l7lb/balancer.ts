@@ -19,10 +19,10 @@ const GATHER_MS = 3;
 const RELOAD_LIMIT_MS = 30_000;
 const POLL_MS = 20;
 /** Time between two looks at what the process has, unless looking takes long. */
-const LOOK_MS = 5000;
+const POLL_INTERVAL_MS = 5000;
 const GAP_PER_LOOK = 100;
 const FIRST_RETRY_MS = 250;
-const LONGEST_RETRY_MS = 5000;
+const MAX_RETRY_MS = 5000;
 
 /** The program and the host, as far as a balancer needs them. */
 export interface PoolHost {
@@ -100,10 +100,10 @@ export class Balancer {
       run: () => this.#pass(),
       clock,
       random,
-      leastGapMs: GATHER_MS,
-      longestGapMs: LOOK_MS,
+      minGapMs: GATHER_MS,
+      maxGapMs: POLL_INTERVAL_MS,
       firstRetryMs: FIRST_RETRY_MS,
-      longestRetryMs: LONGEST_RETRY_MS,
+      maxRetryMs: MAX_RETRY_MS,
       onFailure: (error) => this.#failed(error),
     });
   }
@@ -230,7 +230,7 @@ export class Balancer {
   }
 
   #planLook(tookMs: number): void {
-    this.#lookAt = this.#options.clock.monotonic() + Math.max(LOOK_MS, GAP_PER_LOOK * tookMs) - GATHER_MS;
+    this.#lookAt = this.#options.clock.monotonic() + Math.max(POLL_INTERVAL_MS, GAP_PER_LOOK * tookMs) - GATHER_MS;
   }
 
   /** Routes, options, and which backends there are. */

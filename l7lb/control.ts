@@ -9,7 +9,7 @@ import { type Slot, type SlotStep, slotName } from "./slots.ts";
 // What a running HAProxy is asked and told (HAProxy Management Guide 2.6, 9.3 and 9.4).
 
 /** Bytes of one command line at most: with its payload it must fit a buffer of HAProxy, 16 KiB. */
-const LINE_MOST = 12_000;
+const MAX_LINE = 12_000;
 const ANSWER_MS = 10_000;
 
 /** A worker, by the list of its master. */
@@ -67,7 +67,7 @@ export class Control {
       payload = "";
     };
     for (const [key, value] of lines) {
-      if (payload.length + key.length + value.length > LINE_MOST) await flush();
+      if (payload.length + key.length + value.length > MAX_LINE) await flush();
       payload += `${key} ${value}\n`;
     }
     await flush();
@@ -118,7 +118,7 @@ function linesOf(commands: readonly string[]): string[] {
   const lines: string[] = [];
   let line = "";
   for (const command of commands) {
-    if (line.length + command.length > LINE_MOST) {
+    if (line.length + command.length > MAX_LINE) {
       lines.push(line);
       line = "";
     }

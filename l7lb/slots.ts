@@ -9,7 +9,7 @@ export type Slot = Omit<Server, "task" | "mustProve">;
 export type Layout = ReadonlyMap<string, readonly (Slot | undefined)[]>;
 
 /** Slots of a backend at least, so that a small one can be deployed anew twice at a time. */
-const LEAST = 8;
+const MINIMUM = 8;
 
 /** The name of a slot in HAProxy. */
 export function slotName(index: number): string {
@@ -19,7 +19,7 @@ export function slotName(index: number): string {
 /** How many slots a backend gets: as many again as it has servers, for those that a deployment starts before the old
  *  ones end. One that has enough keeps what it has, since another number takes a reload. */
 export function slotsFor(servers: number, present: number): number {
-  return servers <= present ? present : Math.max(LEAST, 2 * servers);
+  return servers <= present ? present : Math.max(MINIMUM, 2 * servers);
 }
 
 /** One step for one slot. */

@@ -11,7 +11,7 @@ import type { LabNode, LabOverlay } from "./topology.ts";
 
 const READY_LIMIT_MS = 60_000;
 const ANSWER_LIMIT_MS = 5000;
-const LARGEST_ANSWER = 16 << 20;
+const MAX_ANSWER = 16 << 20;
 const POLL_MS = 100;
 /** Where the agent of every host answers names: the first of `dns_addresses`. */
 const RESOLVER = SCHEMA.dns_addresses.fallback.split(",")[0] ?? "";
@@ -157,7 +157,7 @@ async function untilReady(
 async function networksOf(unix: string): Promise<readonly string[] | undefined> {
   try {
     const response = await fetch("http://docker/networks", { unix, signal: AbortSignal.timeout(ANSWER_LIMIT_MS) });
-    const answer = new TextDecoder().decode(await readWhole(response.body, LARGEST_ANSWER));
+    const answer = new TextDecoder().decode(await readWhole(response.body, MAX_ANSWER));
     return (JSON.parse(answer) as readonly { readonly Name: string }[]).map(({ Name }) => Name);
   } catch {
     return undefined;

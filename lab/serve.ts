@@ -2,7 +2,7 @@ import { networkInterfaces } from "node:os";
 import type { Output } from "../host/output.ts";
 
 const CHUNK = new Uint8Array(64 * 1024);
-const MOST_BYTES = 10 * 2 ** 30;
+const MAX_BYTES = 10 * 2 ** 30;
 
 export interface ServeOptions {
   readonly port: number;
@@ -33,7 +33,7 @@ export function serve({ port, text, out }: ServeOptions): { stop(): Promise<void
 
 function answer(path: string, text: string, client: string | undefined): Response {
   const [, digits] = /^\/bytes\/(\d{1,12})$/.exec(path) ?? [];
-  if (digits !== undefined && Number(digits) <= MOST_BYTES) return bytes(Number(digits));
+  if (digits !== undefined && Number(digits) <= MAX_BYTES) return bytes(Number(digits));
   if (path !== "/") return new Response("there are / and /bytes/N\n", { status: 404 });
   const mapped = client?.replace(/^::ffff:/, "") ?? "unknown";
   return new Response(`${text}\nserver ${ownAddresses().join(" ")}\nclient ${mapped}\n`);

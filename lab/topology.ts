@@ -3,7 +3,7 @@ import { NetError } from "../lib/error.ts";
 import { DEFAULT_NETWORK } from "../overlay/leader/network.ts";
 
 /** More agents than this don't fit a machine's memory in reason: each takes about 60 MB. */
-export const MOST_NODES = 64;
+export const MAX_NODES = 64;
 
 /** An overlay of a lab, in the words of the nodes file. */
 export interface LabOverlay {
@@ -46,10 +46,10 @@ export type Underlay = (typeof UNDERLAYS)[number];
 /** The hosts `n1` … `n<count>` with their underlay addresses 10.77.0.x/24 and fd77::x/64. Throws a NetError
  *  `invalid`. */
 export function labNodes(count: number, underlay: Underlay): LabNode[] {
-  if (!Number.isInteger(count) || count < 1 || count > Math.min(MOST_NODES, LAST_NODE_ADDRESS)) {
+  if (!Number.isInteger(count) || count < 1 || count > Math.min(MAX_NODES, LAST_NODE_ADDRESS)) {
     throw new NetError("invalid", {
       tried: `make a lab of ${count} hosts`,
-      said: `a lab has 1 to ${MOST_NODES}`,
+      said: `a lab has 1 to ${MAX_NODES}`,
       remedy: "give --nodes one of these numbers",
     });
   }

@@ -21,7 +21,7 @@ export interface DBusReply {
 }
 
 /** Longest message that is accepted, bytes. The specification allows 128 MiB; answers here have some thousand. */
-export const LONGEST_MESSAGE = 1 << 20;
+export const MAX_MESSAGE = 1 << 20;
 /** D-Bus specification, "Message Protocol": types, flags and header fields. */
 const METHOD_CALL = 1;
 const METHOD_RETURN = 2;
@@ -74,7 +74,7 @@ export function messageLength(bytes: Uint8Array): number | undefined {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const little = order === "l";
   const length = FIXED_HEADER + aligned(view.getUint32(12, little), 8) + view.getUint32(4, little);
-  if (length > LONGEST_MESSAGE) throw new Error(`a message of ${length} bytes came from the bus`);
+  if (length > MAX_MESSAGE) throw new Error(`a message of ${length} bytes came from the bus`);
   return length;
 }
 

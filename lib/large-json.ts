@@ -3,7 +3,7 @@ import { Turn } from "./turns.ts";
 /** Values up to this size are parsed at once, in a millisecond or two. */
 const PIECE_BYTES = 1 << 18;
 /** Nesting of larger ones, beyond which the rest is parsed at once. */
-const MOST_LEVELS = 16;
+const MAX_LEVELS = 16;
 
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
@@ -43,7 +43,7 @@ class Reader {
   async #value(level: number): Promise<unknown> {
     if (this.#turn.isOver) await this.#turn.next();
     this.#skipSpace();
-    const end = this.#endOfValue(level < MOST_LEVELS ? this.#pieceBytes : this.#bytes.length);
+    const end = this.#endOfValue(level < MAX_LEVELS ? this.#pieceBytes : this.#bytes.length);
     if (end === undefined) return this.#bytes[this.#at] === LIST.open ? this.#list(level) : this.#object(level);
     const text = decoder.decode(this.#bytes.subarray(this.#at, end));
     this.#at = end;

@@ -7,13 +7,13 @@ export interface LoopOptions {
   /** 0 ≤ number < 1, as Math.random. */
   readonly random: () => number;
   /** Least time between the starts of two passes, milliseconds. */
-  readonly leastGapMs: number;
+  readonly minGapMs: number;
   /** Longest time from the end of a pass to the start of the next without a request, milliseconds. */
-  readonly longestGapMs: number;
+  readonly maxGapMs: number;
   /** Longest wait before the first retry after a failure, milliseconds; doubles with each further failure … */
   readonly firstRetryMs: number;
   /** … up to this. */
-  readonly longestRetryMs: number;
+  readonly maxRetryMs: number;
   /** Called after each failed pass, with the wait that follows. */
   readonly onFailure: (error: unknown, retryMs: number) => void;
 }
@@ -43,11 +43,11 @@ export interface Loop {
  *
  * 1. The first pass starts at once (in the next turn of the event loop); passes never overlap.
  * 2. After a request a full pass starts that saw everything from before the request: a request during a pass leads to
- *    another one. Requests are coalesced, and starts are at least `leastGapMs` apart, so a storm of requests costs
+ *    another one. Requests are coalesced, and starts are at least `minGapMs` apart, so a storm of requests costs
  *    one pass per gap.
- * 3. Without requests a pass starts at most `longestGapMs` after the end of the previous one.
+ * 3. Without requests a pass starts at most `maxGapMs` after the end of the previous one.
  * 4. After a failed pass the next comes after a random half to whole of `firstRetryMs` × 2^(failures in a row − 1),
- *    at most `longestRetryMs` and at least `leastGapMs`; requests don't shorten that wait, or a failing kernel would
+ *    at most `maxRetryMs` and at least `minGapMs`; requests don't shorten that wait, or a failing kernel would
  *    be hammered. The random part keeps nodes that failed together from retrying together.
  * 5. After `stop` no pass starts.
  */
@@ -100,11 +100,11 @@ class Runner implements Loop {
 
   /** Sets the one timer to the moment when the next pass is due. */
   #plan(): void {
-    const { clock, leastGapMs, longestGapMs } = this.#options;
+    const { clock, minGapMs, maxGapMs } = this.#options;
     const now = clock.monotonic();
-    const earliest = Math.max(this.#startedAt + leastGapMs, this.#notBefore);
+    const earliest = Math.max(this.#startedAt + minGapMs, this.#notBefore);
     const retrying = this.#failuresInARow > 0;
-    this.#wakeIn(this.#requested || retrying ? Math.max(0, earliest - now) : Math.max(longestGapMs, earliest - now));
+    this.#wakeIn(this.#requested || retrying ? Math.max(0, earliest - now) : Math.max(maxGapMs, earliest - now));
   }
 
   #wakeIn(delayMs: number): void {
@@ -138,11 +138,11 @@ class Runner implements Loop {
   }
 
   #failed(error: unknown): void {
-    const { clock, random, firstRetryMs, longestRetryMs, leastGapMs, onFailure } = this.#options;
+    const { clock, random, firstRetryMs, maxRetryMs, minGapMs, onFailure } = this.#options;
     this.#failures += 1;
     this.#failuresInARow += 1;
-    const longest = Math.min(longestRetryMs, firstRetryMs * 2 ** (this.#failuresInARow - 1));
-    const retryMs = Math.max(leastGapMs, longest * (0.5 + random() / 2));
+    const longest = Math.min(maxRetryMs, firstRetryMs * 2 ** (this.#failuresInARow - 1));
+    const retryMs = Math.max(minGapMs, longest * (0.5 + random() / 2));
     this.#notBefore = clock.monotonic() + retryMs;
     onFailure(error, retryMs);
   }

@@ -3,7 +3,7 @@ import { messageOf } from "./error.ts";
 import type { Log } from "./log.ts";
 
 const FIRST_WAIT_MS = 1000;
-const LONGEST_WAIT_MS = 60_000;
+const MAX_WAIT_MS = 60_000;
 
 /** Something that should be done and isn't yet. */
 export interface Unfinished {
@@ -64,7 +64,7 @@ export class Retries {
     } catch (error) {
       this.note(what, messageOf(error));
       if (this.#isStopped) return;
-      const again = () => void this.#try(what, work, Math.min(LONGEST_WAIT_MS, waitMs * 2));
+      const again = () => void this.#try(what, work, Math.min(MAX_WAIT_MS, waitMs * 2));
       this.#waits.set(what, this.#clock.schedule(waitMs, again));
     }
   }

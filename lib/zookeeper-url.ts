@@ -21,7 +21,7 @@ export interface ZooKeeperUrlRules {
 }
 
 const DEFAULT_PORT = 2181;
-const MOST_SERVERS = 32;
+const MAX_SERVERS = 32;
 
 /** A text with URLs, without their passwords. */
 export function withoutPasswords(text: string): string {
@@ -40,8 +40,7 @@ export function parseZooKeeperUrl(text: string, rules: ZooKeeperUrlRules): ZooKe
     throw refuse("what stands before the @ isn't user:password");
   }
   const names = hosts.split(",");
-  if (names.length > MOST_SERVERS)
-    throw refuse(`it names ${names.length} servers, at most ${MOST_SERVERS} are allowed`);
+  if (names.length > MAX_SERVERS) throw refuse(`it names ${names.length} servers, at most ${MAX_SERVERS} are allowed`);
   const servers = names.map((name) => {
     const server = serverOf(name.trim(), rules.host);
     if (server !== undefined) return server;

@@ -6,7 +6,7 @@ import type { DcosNode } from "./dcos-node.ts";
 
 const LIMIT_MS = 10_000;
 /** Characters; 65,536 nodes take about half. */
-const LARGEST_BODY = 128 * 1024 * 1024;
+const MAX_BODY = 128 * 1024 * 1024;
 
 /** The body of `/overlay-master/state` of the master that leads: the others know no nodes. Throws a NetError
  *  `unavailable` that says what each of them said. */
@@ -46,7 +46,7 @@ async function read(url: string, { token, tls }: DcosNode, ca: string | undefine
     response.setEncoding("utf8");
     response.on("data", (part: string) => {
       body += part;
-      if (body.length > LARGEST_BODY) asked.destroy(new Error("the answer never ends"));
+      if (body.length > MAX_BODY) asked.destroy(new Error("the answer never ends"));
     });
     response.on("end", () =>
       response.statusCode === 200 ? resolve(body) : reject(new Error(`status ${response.statusCode}`)),

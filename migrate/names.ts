@@ -14,9 +14,9 @@ const TABLE = "inet dcos_net_migration";
 const RESOLV_CONF = "/etc/resolv.conf";
 /** Of the time for which programs ask: a query that waits must still get its answer. */
 const SHARE = 0.8;
-const LOOK_MS = 50;
+const POLL_INTERVAL_MS = 50;
 /** Entries that are waited for: enough to know that the others are there, too. */
-const MOST_VIPS = 1000;
+const MAX_VIPS = 1000;
 
 type ApiPlace = Pick<Config, "api_address" | "api_port">;
 type DnsPlace = Pick<Config, "dns" | "dns_addresses" | "dns_port">;
@@ -29,7 +29,7 @@ export async function namedVips({ api_address: address, api_port: port }: ApiPla
     if (!Array.isArray(vips)) return [];
     return vips
       .flatMap((entry) => (isObject(entry) && isAnswered(entry) ? String(entry["vip"]) : []))
-      .slice(0, MOST_VIPS);
+      .slice(0, MAX_VIPS);
   } catch {
     // It has just begun, or has none.
     return [];
@@ -52,7 +52,7 @@ export async function awaitNames(kernel: Kernel, config: ApiPlace & DnsPlace, vi
         const known = new Set(await namedVips(config));
         if (vips.every((vip) => known.has(vip))) return;
       }
-      await Bun.sleep(LOOK_MS);
+      await Bun.sleep(POLL_INTERVAL_MS);
     }
   } finally {
     resumeNames(kernel);

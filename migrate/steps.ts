@@ -26,7 +26,7 @@ export const RESOLV_CONF_UNITS = ["dcos-gen-resolvconf.timer", "dcos-gen-resolvc
 
 /** A master that finds none of the others waits 15 s for them before it leads. */
 const READY_MS = 90_000;
-const LOOK_MS = 50;
+const POLL_INTERVAL_MS = 50;
 
 /** What steps work with. */
 export interface Work {
@@ -173,7 +173,7 @@ async function checkHost({ place, found, journal }: Work): Promise<void> {
     const health = healthOf(readStatus(place.files, config.run_dir), config.run_dir);
     if (health.isReady) break;
     if (performance.now() > until) throw notReady(health.news, node.role === "agent");
-    await Bun.sleep(LOOK_MS);
+    await Bun.sleep(POLL_INTERVAL_MS);
   }
   const now = readLiving(place.kernel, place.files, node, allocations.network);
   const lost = differences(journal.before.links, now.links);

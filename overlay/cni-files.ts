@@ -2,7 +2,7 @@ import type { Files } from "../lib/files.ts";
 import { isObject, objectOf } from "../lib/object.ts";
 
 /** Far above any CNI configuration; a bigger file isn't one of ours. */
-const LARGEST_FILE = 1024 * 1024;
+const MAX_FILE = 1024 * 1024;
 /** Runtimes that run as other users read these files; they hold no secrets. */
 const MODE = 0o644;
 
@@ -56,7 +56,7 @@ export function removeCniFiles(files: Files, { remove }: CniFileChanges): void {
 }
 
 function read(files: Files, path: string): string | undefined {
-  const bytes = files.read(path, LARGEST_FILE);
+  const bytes = files.read(path, MAX_FILE);
   return bytes === undefined ? undefined : new TextDecoder().decode(bytes);
 }
 

@@ -5,11 +5,11 @@ const OVERHEAD_IPV6 = 70;
 /** What DC/OS gives containers everywhere: 1500 less room for VXLAN and for a cloud's own encapsulation. */
 const FALLBACK = 1420;
 /** Every IPv6 link must carry this (RFC 8200 section 5); the kernel takes IPv6 off a link below it. */
-export const LEAST_MTU_IPV6 = 1280;
+export const MIN_MTU_IPV6 = 1280;
 /** The least MTU that an overlay may have, bytes, as in DC/OS. */
-export const LEAST_MTU = 552;
+export const MIN_MTU = 552;
 /** The largest, bytes: an IP packet can't be longer (RFC 791 section 3.1). */
-export const LARGEST_MTU = 65_535;
+export const MAX_MTU = 65_535;
 
 export interface MtuInput {
   /** What the operator set; wins over everything. */
@@ -37,8 +37,8 @@ export function overlayMtu({ override, link, path, underlay }: MtuInput): MtuCho
   const overhead = underlay === 4 ? OVERHEAD_IPV4 : OVERHEAD_IPV6;
   const [limit, source] = path !== undefined && path < link ? [path, "path"] : [link, "link"];
   const fitting = limit - overhead;
-  if (fitting < LEAST_MTU) {
-    return { mtu: LEAST_MTU, reason: `${LEAST_MTU}, the least allowed: ${source} MTU ${limit} leaves only ${fitting}` };
+  if (fitting < MIN_MTU) {
+    return { mtu: MIN_MTU, reason: `${MIN_MTU}, the least allowed: ${source} MTU ${limit} leaves only ${fitting}` };
   }
   return { mtu: fitting, reason: `${fitting} = ${source} MTU ${limit} - ${overhead} for VXLAN over IPv${underlay}` };
 }

@@ -3,7 +3,7 @@ import type { Overlay, OverlayRange } from "./cluster.ts";
 import type { Section } from "./section.ts";
 import { bridgeName, type NamedPrefix, overlayNameProblem, rangeProblems, unusableProblem } from "./subnet.ts";
 
-const MOST_OVERLAYS = 64;
+const MAX_OVERLAYS = 64;
 const OVERLAY_KEYS = ["name", "subnet", "prefix", "subnet6", "prefix6", "enabled", "isolated"] as const;
 
 /** An overlay of a configuration, with the key that it stands under: `overlays[1]`. */
@@ -17,7 +17,7 @@ export interface Definition {
 export function readOverlays(file: Section): Definition[] | undefined {
   const names = new Map<string, string>();
   const devices = new Map<string, string>();
-  return file.sections("overlays", MOST_OVERLAYS)?.flatMap((section) => {
+  return file.sections("overlays", MAX_OVERLAYS)?.flatMap((section) => {
     section.allow(OVERLAY_KEYS);
     const name = readName(section, names, devices);
     const v4 = readRange(section, "subnet", "prefix", 4);

@@ -11,12 +11,12 @@ import {
   sizeOf,
 } from "../lib/address.ts";
 import type { Cluster, ClusterNode, NodeSubnets, Overlay, OverlayRange, Vtep } from "./cluster.ts";
-import { LARGEST_MTU, LEAST_MTU } from "./mtu.ts";
+import { MAX_MTU, MIN_MTU } from "./mtu.ts";
 import { type Definition, overlaySpaces, readOui, readOverlays, readPool } from "./network-keys.ts";
 import { readObject, refusal, Section } from "./section.ts";
 import { blockCount, type NamedPrefix, nthBlock, overlapProblems, overlayOf, rangeOf, vtepMac } from "./subnet.ts";
 
-const MOST_NODES = 65_536;
+const MAX_NODES = 65_536;
 
 const FILE_KEYS = [
   "vtep_subnet",
@@ -83,14 +83,14 @@ export function parseNodesFile(content: Uint8Array | string, source = "nodes fil
   problems.push(...overlapProblems(spacesOf(pool, definitions)));
   const overlays = definitions.map(({ overlay }) => overlay).filter(({ enabled }) => enabled);
   file.required("nodes");
-  const sections = file.sections("nodes", MOST_NODES) ?? [];
+  const sections = file.sections("nodes", MAX_NODES) ?? [];
   checkOverlayKeys(sections, definitions);
   const nodes = readNodes(sections, pool, overlays);
   const cluster: Cluster = {
     vni: file.integer("vni", 1, 0xffffff) ?? DEFAULTS.vni,
     port: file.integer("port", 1, 0xffff) ?? DEFAULTS.port,
-    overlayMtu: file.integer("overlay_mtu", LEAST_MTU, LARGEST_MTU),
-    vtepMtu: file.integer("vtep_mtu", LEAST_MTU, LARGEST_MTU),
+    overlayMtu: file.integer("overlay_mtu", MIN_MTU, MAX_MTU),
+    vtepMtu: file.integer("vtep_mtu", MIN_MTU, MAX_MTU),
     overlays,
     nodes,
   };
@@ -178,7 +178,7 @@ function readIdentity(
     if (contains(pool.v4, ip) || contains(pool.v6, ip))
       section.problem(key, `${formatIp(ip)} lies inside the vtep subnet`);
   }
-  const pathMtu = section.integer("path_mtu", LEAST_MTU, LARGEST_MTU);
+  const pathMtu = section.integer("path_mtu", MIN_MTU, MAX_MTU);
   return name === undefined || address === undefined ? undefined : { name, address, address6, pathMtu };
 }
 

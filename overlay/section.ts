@@ -4,7 +4,7 @@ import { Mistake, placeText } from "../lib/encoding.ts";
 import { NetError } from "../lib/error.ts";
 import { isObject } from "../lib/object.ts";
 
-const MOST_PROBLEMS_SHOWN = 20;
+const MAX_PROBLEMS_SHOWN = 20;
 
 /** One JSON object of a configuration file under checking. A getter gives the value, or undefined when the key is
  *  absent or wrong; what is wrong is added to the shared list of problems as `<path>: <reason>`, so that all are
@@ -138,7 +138,7 @@ export function readObject(content: Uint8Array | string, source: string): Object
  *  when the file that they are in is given. */
 export function refusal(source: string, problems: readonly string[], file?: ObjectFile): NetError {
   const distinct = [...new Set(problems)];
-  const shown = distinct.slice(0, MOST_PROBLEMS_SHOWN).map((problem) => `${placeOfProblem(problem, file)}${problem}`);
+  const shown = distinct.slice(0, MAX_PROBLEMS_SHOWN).map((problem) => `${placeOfProblem(problem, file)}${problem}`);
   const more = distinct.length - shown.length;
   return new NetError("invalid", {
     tried: `use ${source}`,

@@ -12,8 +12,8 @@ import {
 import type { Overlay, OverlayRange } from "./cluster.ts";
 
 /** Linux device names have at most 15 bytes (IFNAMSIZ − 1); `m-` or `d-` takes two. */
-const LONGEST_PLAIN_NAME = 13;
-const LONGEST_NAME = 63;
+const MAX_PLAIN_NAME = 13;
+const MAX_NAME = 63;
 
 /** Docker's and Mesos' own network names, refused by the reference too. */
 const RESERVED: ReadonlySet<string> = new Set(["host", "bridge", "default", "none"]);
@@ -33,7 +33,7 @@ const UNUSABLE: readonly (readonly [Prefix, string])[] = [
  *  section 1: alphanumeric first, then also `_`, `.`, `-`), a Docker network name and part of device names. */
 export function overlayNameProblem(name: string): string | undefined {
   if (RESERVED.has(name)) return "is reserved by Docker or Mesos (host, bridge, default, none)";
-  if (name.length > LONGEST_NAME) return `has ${name.length} characters, at most ${LONGEST_NAME} are allowed`;
+  if (name.length > MAX_NAME) return `has ${name.length} characters, at most ${MAX_NAME} are allowed`;
   if (!/^[A-Za-z0-9][A-Za-z0-9_.-]*$/.test(name))
     return "must be letters, digits, '_', '.', '-', the first a letter or digit";
   return undefined;
@@ -44,7 +44,7 @@ export function overlayNameProblem(name: string): string | undefined {
  *  characters, followed by a dash and a hash of the whole in seven digits of base 36, so that it is the same on every
  *  node and at every start. */
 export function bridgeName(kind: "m" | "d" | "p", overlay: string): string {
-  if (overlay.length <= LONGEST_PLAIN_NAME) return `${kind}-${overlay}`;
+  if (overlay.length <= MAX_PLAIN_NAME) return `${kind}-${overlay}`;
   return `${kind}-${overlay.slice(0, 5)}-${fnv1a(overlay).toString(36).padStart(7, "0")}`;
 }
 

@@ -5,7 +5,7 @@ import type { Cluster, ClusterNode, NodeSubnets, Overlay } from "./cluster.ts";
 import type { LocalNetwork } from "./cni-config.ts";
 import { isolationCommands } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
-import { LEAST_MTU_IPV6, type MtuChoice, overlayMtu } from "./mtu.ts";
+import { MIN_MTU_IPV6, type MtuChoice, overlayMtu } from "./mtu.ts";
 import { bridgeName, rangeOf } from "./subnet.ts";
 import type { Underlay } from "./underlay.ts";
 
@@ -143,7 +143,7 @@ function ipv6Problem(cluster: Cluster, mtu: MtuChoice, ipv6: boolean): string | 
   const without = `IPv6 of overlay ${names.join(", ")} left out`;
   if (!ipv6) return `${without}: this kernel runs without IPv6`;
   const smallest = Math.min(mtu.mtu, cluster.vtepMtu ?? mtu.mtu);
-  if (smallest < LEAST_MTU_IPV6) return `${without}: MTU ${smallest} is below ${LEAST_MTU_IPV6}, the least for IPv6`;
+  if (smallest < MIN_MTU_IPV6) return `${without}: MTU ${smallest} is below ${MIN_MTU_IPV6}, the least for IPv6`;
   return undefined;
 }
 

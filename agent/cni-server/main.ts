@@ -1,6 +1,6 @@
 import { readlinkSync } from "node:fs";
 import { type SharedHost, serveRelayed } from "../../cni/relay/call.ts";
-import { CALL_BYTES_MOST, DECLINED, decodeCall, encodeOutcome, GREETING, RELAY_SOCKET } from "../../cni/relay/wire.ts";
+import { DECLINED, decodeCall, encodeOutcome, GREETING, MAX_CALL_BYTES, RELAY_SOCKET } from "../../cni/relay/wire.ts";
 import { exitNow } from "../../kernel/ffi.ts";
 import { linuxFiles, writeAll } from "../../kernel/file.ts";
 import { deleteLinkPromptly } from "../../kernel/link-removal.ts";
@@ -11,7 +11,7 @@ import { messageOf } from "../../lib/error.ts";
 import { listenAt } from "../../lib/socket-file.ts";
 
 /** Further relays are turned away, and run the program. */
-const CONNECTIONS_MOST = 512;
+const MAX_CONNECTIONS = 512;
 /** How long calls under way may take once the agent has ended, milliseconds. */
 const LAST_CALLS_MS = 1000;
 /** What decides, below /proc/PID, what the names of links, files and processes mean. */
@@ -53,14 +53,14 @@ function handlerOf(host: SharedHost): Bun.SocketHandler<Exchange> {
   return {
     open(socket) {
       socket.data = { received: Buffer.alloc(0) };
-      if (++connections > CONNECTIONS_MOST) socket.end();
+      if (++connections > MAX_CONNECTIONS) socket.end();
       else socket.write(GREETING);
     },
     data(socket, part) {
       const exchange = socket.data;
       if (exchange.reply !== undefined) return;
       exchange.received = Buffer.concat([exchange.received, part]);
-      if (exchange.received.length > CALL_BYTES_MOST) return socket.terminate();
+      if (exchange.received.length > MAX_CALL_BYTES) return socket.terminate();
       const call = decodeCall(exchange.received);
       if (call === undefined) return;
       exchange.reply = encodeOutcome(isNeighbour(socket) ? serveRelayed(call, host) : DECLINED);

@@ -79,12 +79,12 @@ function twinsAmong(looks: readonly ContainerLook[], networks: readonly string[]
 }
 
 /** Bytes. */
-const LARGEST_LEASE = 4096;
+const MAX_LEASE = 4096;
 
 /** A lease has the id of its container in the first line. */
 function ownerOf(path: string): string | undefined {
   try {
-    return readText(path, LARGEST_LEASE)?.split(/\r?\n/, 1)[0];
+    return readText(path, MAX_LEASE)?.split(/\r?\n/, 1)[0];
   } catch {
     return undefined;
   }

@@ -27,7 +27,7 @@ import { holderOf } from "./port-holder.ts";
 import { Connections, judged, Probes } from "./tunnel-probes.ts";
 
 /** Time between two looks at kernel and host, milliseconds. */
-const LOOK_MS = 2000;
+const POLL_INTERVAL_MS = 2000;
 /** What costs more is looked at each so many looks. */
 const RARELY = 3;
 /** An address of nobody (RFC 2544), to which only a default route leads. */
@@ -40,7 +40,7 @@ const SOUGHT = 8;
 const PING_BYTES = 576;
 /** What other nodes notice of a finding here, and are told. */
 const TOLD: ReadonlySet<string> = new Set(["dropped", "disk", "changed-by-others", "address-twice", "not-listening"]);
-const TOLD_MOST = 4;
+const MAX_REPORTED = 4;
 
 export interface DiagnosisParts {
   readonly config: Config;
@@ -83,7 +83,7 @@ export class RunningDiagnosis {
   /** Has something to say from now on. */
   begin(state: Observed): void {
     this.#journal = new Journal(() => this.#observations(state), systemClock);
-    this.#stop = every(systemClock, LOOK_MS, () => this.#look(state));
+    this.#stop = every(systemClock, POLL_INTERVAL_MS, () => this.#look(state));
   }
 
   stop(): void {
@@ -308,6 +308,6 @@ function tasksOn({ facts }: Observed, node: string): number {
 function troublesIn(findings: readonly Finding[]): NodeTrouble[] {
   return findings
     .filter(({ kind, owner }) => TOLD.has(kind) && owner === undefined)
-    .slice(0, TOLD_MOST)
+    .slice(0, MAX_REPORTED)
     .map(({ object, cause, remedy, since }) => ({ object, cause, remedy, since: Date.parse(since) }));
 }

@@ -11,7 +11,7 @@ import type { Log } from "../../lib/log.ts";
 /** How long an agent that ends waits until its standby answers, milliseconds: a busy host takes seconds to start a
  *  process, and names must not be missing until then. Well below the 90 s after which systemd kills the agent. */
 const READY_MS = 15_000;
-const LOOK_MS = 5;
+const POLL_INTERVAL_MS = 5;
 /** Records that are written at a time. */
 const RECORDS_AT_ONCE = 2000;
 
@@ -52,7 +52,7 @@ export async function startStandby({ handover, zones, runDir, files, log }: Stan
     while (findStandby(files, runDir)?.pid !== child.pid) {
       if (child.exitCode !== null) throw new Error(`it ended with status ${child.exitCode}`);
       if (performance.now() > deadline) throw new Error(`it didn't begin within ${READY_MS} ms`);
-      await Bun.sleep(LOOK_MS);
+      await Bun.sleep(POLL_INTERVAL_MS);
     }
     log.info("names are answered until the next agent does", { pid: child.pid });
   } catch (error) {

@@ -69,10 +69,10 @@ export class MesosDns {
       run: () => this.#refresh(),
       clock: systemClock,
       random: Math.random,
-      leastGapMs: 100,
-      longestGapMs: config.RefreshSeconds * 1000,
+      minGapMs: 100,
+      maxGapMs: config.RefreshSeconds * 1000,
       firstRetryMs: 500,
-      longestRetryMs: config.RefreshSeconds * 1000,
+      maxRetryMs: config.RefreshSeconds * 1000,
       onFailure: (error, retry_ms) => {
         log.warn("cannot refresh", { error: messageOf(error), retry_ms });
         this.#options.onProblem?.(messageOf(error));

@@ -29,7 +29,7 @@ export interface DnsParts {
 
 /** How long names are waited for that only come now, while the standby answers, milliseconds. */
 const NAMED_MS = 5000;
-const LOOK_MS = 5;
+const POLL_INTERVAL_MS = 5;
 
 /** The DNS server of an agent, and the process that answers in its place while there is no agent: the standby. */
 export class RunningDns {
@@ -93,7 +93,8 @@ export class RunningDns {
     this.dns.listen();
     if (!hasStandby) return;
     const deadline = systemClock.monotonic() + NAMED_MS;
-    while (!this.#hasEnded && !this.dns.isListening() && systemClock.monotonic() < deadline) await Bun.sleep(LOOK_MS);
+    while (!this.#hasEnded && !this.dns.isListening() && systemClock.monotonic() < deadline)
+      await Bun.sleep(POLL_INTERVAL_MS);
     if (!this.#hasEnded) endStandby(files, config.run_dir);
   }
 

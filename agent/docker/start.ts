@@ -17,10 +17,10 @@ import { waitingSockets } from "../diagnosis/containers.ts";
 import { holderOf } from "../diagnosis/port-holder.ts";
 import { dockerOverlays } from "./overlays.ts";
 
-const LEAST_GAP_MS = 500;
-const LONGEST_GAP_MS = 5000;
+const MIN_GAP_MS = 500;
+const MAX_GAP_MS = 5000;
 const FIRST_RETRY_MS = 1000;
-const LONGEST_RETRY_MS = 10_000;
+const MAX_RETRY_MS = 10_000;
 
 export interface DockerParts {
   readonly config: Config;
@@ -123,10 +123,10 @@ function loopOf(clock: Clock, retries: Retries, what: string, pass: () => Promis
     run: async () => retries.note(what, await pass()),
     clock,
     random: Math.random,
-    leastGapMs: LEAST_GAP_MS,
-    longestGapMs: LONGEST_GAP_MS,
+    minGapMs: MIN_GAP_MS,
+    maxGapMs: MAX_GAP_MS,
     firstRetryMs: FIRST_RETRY_MS,
-    longestRetryMs: LONGEST_RETRY_MS,
+    maxRetryMs: MAX_RETRY_MS,
     onFailure: (error) => retries.note(what, messageOf(error)),
   });
 }

@@ -2,7 +2,7 @@ import type { Files } from "../../lib/files.ts";
 import { isObject } from "../../lib/object.ts";
 
 const PORT_MAPPER = "mesos-cni-port-mapper";
-const LARGEST_FILE = 64 * 1024;
+const MAX_FILE = 64 * 1024;
 /** Names of links that need no quoting in a rule. */
 const LINK = /^[\w.-]{1,15}$/;
 
@@ -19,7 +19,7 @@ export function mappedBridges(files: Files, folder: string): string[] {
 /** Nothing of what is no configuration: Mesos says so of such a file. */
 function configurationIn(files: Files, path: string): Readonly<Record<string, unknown>> {
   try {
-    const value: unknown = JSON.parse(new TextDecoder().decode(files.read(path, LARGEST_FILE)));
+    const value: unknown = JSON.parse(new TextDecoder().decode(files.read(path, MAX_FILE)));
     return isObject(value) ? value : {};
   } catch {
     return {};

@@ -14,10 +14,10 @@ import type { Cluster } from "../../overlay/cluster.ts";
 import type { LocalNetwork } from "../../overlay/cni-config.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
 
-const LEAST_GAP_MS = 500;
-const LONGEST_GAP_MS = 5000;
+const MIN_GAP_MS = 500;
+const MAX_GAP_MS = 5000;
 const FIRST_RETRY_MS = 1000;
-const LONGEST_RETRY_MS = 30_000;
+const MAX_RETRY_MS = 30_000;
 
 export interface HostFirewallParts {
   readonly config: Config;
@@ -56,10 +56,10 @@ export function keepHostFirewallOpen(parts: HostFirewallParts): HostFirewall {
     run: pass,
     clock,
     random: Math.random,
-    leastGapMs: LEAST_GAP_MS,
-    longestGapMs: LONGEST_GAP_MS,
+    minGapMs: MIN_GAP_MS,
+    maxGapMs: MAX_GAP_MS,
     firstRetryMs: FIRST_RETRY_MS,
-    longestRetryMs: LONGEST_RETRY_MS,
+    maxRetryMs: MAX_RETRY_MS,
     onFailure: (error, retryMs) =>
       log.error("this host's firewall is not open for the overlays", {
         problem: messageOf(error),

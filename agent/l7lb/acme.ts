@@ -17,7 +17,7 @@ const DIRECTORIES: Readonly<Record<string, string>> = {
   staging: "https://acme-staging-v02.api.letsencrypt.org/directory",
 };
 const ANSWER_MS = 30_000;
-const LOOK_MS = 2000;
+const POLL_INTERVAL_MS = 2000;
 const NAME = /^[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})+$/;
 
 export interface AcmeParts {
@@ -153,7 +153,11 @@ async function isServed(address: string, port: number, name: string, token: stri
   const host = address.includes(":") ? `[${address}]` : address;
   const url = `http://${host}:${port}/.well-known/acme-challenge/${token}`;
   try {
-    const options = { headers: { Host: name }, redirect: "manual", signal: AbortSignal.timeout(LOOK_MS) } as const;
+    const options = {
+      headers: { Host: name },
+      redirect: "manual",
+      signal: AbortSignal.timeout(POLL_INTERVAL_MS),
+    } as const;
     return (await bodyOf(await fetch(url, options), answer.length)) === answer;
   } catch {
     return false;

@@ -4,8 +4,8 @@ import { messageOf } from "../../lib/error.ts";
 
 /** Files of certificates and keys, by the endings that certbot, lego, dehydrated, acme.sh and people give them. */
 const ENDING = /\.(?:pem|crt|cer|cert|key|chain|bundle)$/i;
-const LARGEST_FILE = 1 << 20;
-const MOST_FILES = 5000;
+const MAX_FILE = 1 << 20;
+const MAX_FILES = 5000;
 
 /** The files of a folder and of those in it: what tells their states apart, by their path below it. */
 export interface CertificateFiles {
@@ -22,7 +22,7 @@ export function lookAt(folder: string): CertificateFiles {
     for (const name of namesIn(`${folder}/${below}`)) {
       const path = `${below}${name}`;
       const isNamed = ENDING.test(name);
-      if (signs.size >= MOST_FILES || (!isNamed && !deep)) continue;
+      if (signs.size >= MAX_FILES || (!isNamed && !deep)) continue;
       const stat = statOf(`${folder}/${path}`);
       if (stat?.isDirectory() === true) {
         if (!deep) continue;
@@ -70,7 +70,7 @@ function statOf(path: string): Stats | undefined {
 
 export function contentOf(path: string): FileContent {
   try {
-    if (statSync(path).size > LARGEST_FILE) return { problem: "it is larger than 1 MiB" };
+    if (statSync(path).size > MAX_FILE) return { problem: "it is larger than 1 MiB" };
     return { text: readFileSync(path, "latin1") };
   } catch (error) {
     return { problem: messageOf(error).replace(/,.*/, "") };

@@ -14,9 +14,9 @@ import { refusalOf } from "./haproxy.ts";
 /** Files that are written one after the other are taken together. */
 const GATHER_MS = 50;
 /** Time between two looks at the folder, unless looking takes long. */
-const LOOK_MS = 500;
+const POLL_INTERVAL_MS = 500;
 const GAP_PER_LOOK = 50;
-const MOST_WATCHES = 1000;
+const MAX_WATCHES = 1000;
 /** Certificates end without a change of any file. */
 const JUDGE_MS = 600_000;
 const DAY_MS = 86_400_000;
@@ -81,10 +81,10 @@ export class RunningCertificates {
       run: () => this.#take(),
       clock: systemClock,
       random: Math.random,
-      leastGapMs: GATHER_MS,
-      longestGapMs: JUDGE_MS,
+      minGapMs: GATHER_MS,
+      maxGapMs: JUDGE_MS,
       firstRetryMs: 1000,
-      longestRetryMs: 30_000,
+      maxRetryMs: 30_000,
       onFailure: (error) => {
         // The same problem is logged once, however often it is tried again.
         if (messageOf(error) !== this.#failure?.problem) {
@@ -94,7 +94,7 @@ export class RunningCertificates {
         this.#failure = { file: folder, problem: messageOf(error), remedy };
       },
     });
-    this.#cancel = systemClock.schedule(LOOK_MS, () => this.#look());
+    this.#cancel = systemClock.schedule(POLL_INTERVAL_MS, () => this.#look());
   }
 
   /** There is something to show to clients. */
@@ -130,7 +130,7 @@ export class RunningCertificates {
     if (signature !== this.#signature || systemClock.now() - this.#judgedAt > JUDGE_MS) this.#loop.request();
     else this.#nameProblems();
     const tookMs = systemClock.monotonic() - startedAt;
-    this.#cancel = systemClock.schedule(Math.max(LOOK_MS, GAP_PER_LOOK * tookMs), () => this.#look());
+    this.#cancel = systemClock.schedule(Math.max(POLL_INTERVAL_MS, GAP_PER_LOOK * tookMs), () => this.#look());
   }
 
   #seen() {
@@ -161,7 +161,7 @@ export class RunningCertificates {
       end();
       this.#watched.delete(folder);
     }
-    for (const folder of folders.slice(0, MOST_WATCHES)) {
+    for (const folder of folders.slice(0, MAX_WATCHES)) {
       if (this.#watched.has(folder)) continue;
       try {
         this.#watched.set(

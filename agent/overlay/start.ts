@@ -22,12 +22,12 @@ import { holdRunDir } from "../run-dir.ts";
 /** Passes are at least this far apart, however much changes: on a busy host links and routes never rest, and a pass
  *  among 4,000 peers reads 24,000 objects. What changes after a quiet time is looked at without this wait. With the
  *  poll before it, it stays within the 5 s in which a foreign deletion must be repaired. */
-const LEAST_GAP_MS = 2000;
+const MIN_GAP_MS = 2000;
 /** Time between two readings of what the kernel doesn't announce: its settings, and files. */
 const READ_BACK_MS = 2000;
 const FIRST_RETRY_MS = 500;
 /** Below the 5 s in which a foreign deletion must be repaired. */
-const LONGEST_RETRY_MS = 4000;
+const MAX_RETRY_MS = 4000;
 /** What there is to say of the loop before it begins. */
 const NO_PASS_YET: LoopStatus = {
   runs: 0,
@@ -183,10 +183,10 @@ class RunningAgent implements Agent {
       run: () => this.#pass(),
       clock: this.#clock,
       random: Math.random,
-      leastGapMs: LEAST_GAP_MS,
-      longestGapMs: this.#parts.config.resync_ms,
+      minGapMs: MIN_GAP_MS,
+      maxGapMs: this.#parts.config.resync_ms,
       firstRetryMs: FIRST_RETRY_MS,
-      longestRetryMs: LONGEST_RETRY_MS,
+      maxRetryMs: MAX_RETRY_MS,
       onFailure: (error, retryMs) => this.#failed(error, retryMs),
     });
   }

@@ -14,7 +14,7 @@ import { daemonLog, endSignal } from "./daemon.ts";
 
 /** Longest time without an agent, milliseconds: what is said of names by then is old. */
 const LINGER_MS = 30_000;
-const LOOK_MS = 5;
+const POLL_INTERVAL_MS = 5;
 /** Addresses that can't be had within this time are missing, and the others serve, milliseconds. */
 const BIND_MS = 1000;
 
@@ -49,7 +49,7 @@ async function linger(app: App, runDir: string): Promise<void> {
     log,
   });
   const deadline = performance.now() + BIND_MS;
-  while (server.bound().length < listen.length && performance.now() < deadline) await Bun.sleep(LOOK_MS);
+  while (server.bound().length < listen.length && performance.now() < deadline) await Bun.sleep(POLL_INTERVAL_MS);
   const path = standbyPath(runDir);
   const ended = endSignal();
   app.files.replace(path, `${JSON.stringify(processOf(process.pid))}\n`, 0o644);

@@ -11,7 +11,7 @@ import { serveLabPage } from "../../lab/page.ts";
 import { parsePublish } from "../../lab/ports.ts";
 import type { PortMapping } from "../../lab/runtime.ts";
 import { formatPort, labStatus, labStatusLines } from "../../lab/status.ts";
-import { type LabOverlay, MOST_NODES, parseOverlay, UNDERLAYS, type Underlay } from "../../lab/topology.ts";
+import { type LabOverlay, MAX_NODES, parseOverlay, UNDERLAYS, type Underlay } from "../../lab/topology.ts";
 import { labUp } from "../../lab/up.ts";
 import { NetError } from "../../lib/error.ts";
 import { type App, CONFIG_VARIABLE, EXIT } from "../app.ts";
@@ -69,7 +69,7 @@ function addUp(lab: Command, app: App): void {
   lab
     .command("up")
     .description("bring up a lab and wait until every agent has converged")
-    .option("--nodes <count>", "how many hosts", numberFrom(1, MOST_NODES), 3)
+    .option("--nodes <count>", "how many hosts", numberFrom(1, MAX_NODES), 3)
     .option("--lab <name>", "name of the lab; several can be up at once", labName, DEFAULT_LAB)
     .option(
       "--overlay <name=subnet,...>",
@@ -92,7 +92,7 @@ function addUp(lab: Command, app: App): void {
       numberFrom(1280, 1500),
     )
     .option("--delay <ms>", "each packet takes so long from host to host; needs sch_netem", numberFrom(1, 1000))
-    .option("--masters <count>", "how many hosts are masters (default 1; 3 with --zk)", numberFrom(1, MOST_NODES))
+    .option("--masters <count>", "how many hosts are masters (default 1; 3 with --zk)", numberFrom(1, MAX_NODES))
     .option("--zk", "start a real ZooKeeper, in which the masters keep what they hand out")
     .option("--static", "no gossip and no masters: every agent reads the same nodes file")
     .option("--docker", "a Docker engine on every host, for `lab exec --node HOST -- docker ...`")

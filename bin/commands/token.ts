@@ -12,7 +12,7 @@ import type { App } from "../app.ts";
 import { numberFrom } from "../checked.ts";
 
 const HOUR_MS = 3_600_000;
-const LONGEST_LIFE_MS = 30 * 24 * HOUR_MS;
+const MAX_LIFETIME_MS = 30 * 24 * HOUR_MS;
 const UNITS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: HOUR_MS, d: 24 * HOUR_MS };
 
 /** `dcos-net token`: what lets other hosts into the cluster through this one. */
@@ -135,6 +135,6 @@ function whenText(expires: string): string {
 function parseLife(text: string): number {
   const [, digits, unit = ""] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
   const life = Number(digits) * (UNITS[unit] ?? 0);
-  if (life > 0 && life <= LONGEST_LIFE_MS) return life;
+  if (life > 0 && life <= MAX_LIFETIME_MS) return life;
   throw new InvalidArgumentError("a time up to 30 days is needed, such as 30m, 2h or 1d");
 }

@@ -2,12 +2,12 @@ import { age } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 
 /** Beyond this, ages that nodes tell each other, times of tokens and logs mislead. */
-const MOST_MS = 60_000;
+const MAX_MS = 60_000;
 
 /** Throws a NetError when the clock of a member and this host's own are far apart. Both in milliseconds since 1970. */
 export function checkClock(theirs: number, own: number, host: string): void {
   const ahead = own - theirs;
-  if (Math.abs(ahead) <= MOST_MS) return;
+  if (Math.abs(ahead) <= MAX_MS) return;
   const time = new Date(theirs).toISOString().slice(0, 19).replace("T", " ");
   throw new NetError("conflict", {
     tried: "join",

@@ -30,7 +30,7 @@ export interface ChosenRanges {
 }
 
 /** Halves of everything, with which a VPN covers the default route, say as little of who uses what as that does. */
-const LEAST_LENGTH = 2;
+const MIN_LENGTH = 2;
 /** Private and shared space (RFC 1918, RFC 6598), in the order in which it is tried. Docker takes its networks from
  *  172.16.0.0/12. */
 const SPACES = ["10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12"].map(parsePrefix);
@@ -47,7 +47,7 @@ const PURPOSE = { overlay: "containers", pool: "virtual IPs", endpoints: "tunnel
 export function usedRanges(kernel: Pick<Kernel, "links" | "addresses" | "routes">): UsedRange[] {
   const ours = new Set(kernel.links().flatMap(({ name, alias }) => (alias?.startsWith("dcos-net") ? name : [])));
   const isForeign = (dev: string | undefined): boolean => dev === undefined || !ours.has(dev);
-  const routes = kernel.routes({ family: 4 }).filter(({ dst, dev }) => dst.length >= LEAST_LENGTH && isForeign(dev));
+  const routes = kernel.routes({ family: 4 }).filter(({ dst, dev }) => dst.length >= MIN_LENGTH && isForeign(dev));
   const addresses = kernel.addresses().filter(({ address, dev }) => address.ip.family === 4 && isForeign(dev));
   return [
     ...addresses.map(({ address, dev }) => ({ prefix: networkOf(address), by: `${formatPrefix(address)} on ${dev}` })),

@@ -2,7 +2,7 @@ import { closeSync, openSync, readFileSync, writeSync } from "node:fs";
 import type { Output } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 
-const LONGEST = 200;
+const MAX_LENGTH = 200;
 
 /** Takes a text out of this process's arguments as `ps` shows them to everybody. Where that can't be done they stay. */
 export function hideArgument(text: string): void {
@@ -36,10 +36,10 @@ export async function askForToken({ note }: Output): Promise<string> {
     let typed = "";
     for await (const chunk of stdin) {
       typed = edited(typed, String(chunk));
-      if (/[\r\n]/.test(typed) || typed.length > LONGEST) break;
+      if (/[\r\n]/.test(typed) || typed.length > MAX_LENGTH) break;
     }
     const [token = ""] = typed.split(/[\r\n]/);
-    if (token === "" || token.length > LONGEST) throw noToken();
+    if (token === "" || token.length > MAX_LENGTH) throw noToken();
     return token;
   } finally {
     if (isTerminal) stdin.setRawMode(false);

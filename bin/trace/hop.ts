@@ -2,7 +2,7 @@ import { show } from "../../host/output.ts";
 import { type App, EXIT } from "../app.ts";
 
 /** Room for what most hops are called, so that walks look alike. */
-const LEAST_WIDTH = 7;
+const MIN_WIDTH = 7;
 
 /** One step of a walk, in the order in which they are looked at. */
 export interface Hop {
@@ -29,7 +29,7 @@ export function showHops(app: App, json: boolean, hops: readonly Hop[]): void {
 }
 
 function hopLines({ hops, broken }: Shown): string[] {
-  const width = Math.max(LEAST_WIDTH, ...hops.map(({ hop }) => hop.length));
+  const width = Math.max(MIN_WIDTH, ...hops.map(({ hop }) => hop.length));
   const lines = hops.map(({ hop, ok, text }) => `  ${ok ? "ok    " : "BROKEN"}  ${hop.padEnd(width)}  ${text}`);
   if (broken === undefined) return [...lines, "all hops are as they should be"];
   const { hop, text, remedy } = broken;

@@ -7,7 +7,7 @@ const LARGE_COUNT = 5;
 const GAP_MS = 10;
 /** For the last answers, milliseconds. */
 const PATIENCE_MS = 1000;
-const LOOK_MS = 20;
+const POLL_INTERVAL_MS = 20;
 const ANY: Ip = { family: 4, value: 0n };
 
 export interface Pinged {
@@ -48,7 +48,7 @@ export async function pingAll(kernel: Kernel, to: Ip, full: number): Promise<Pin
     }
     const end = performance.now() + PATIENCE_MS;
     while (answered.small + answered.full < SMALL.count + LARGE_COUNT && performance.now() < end) {
-      await Bun.sleep(LOOK_MS);
+      await Bun.sleep(POLL_INTERVAL_MS);
       take();
     }
   } finally {

@@ -55,8 +55,8 @@ export type Answer =
   | { readonly key: string; readonly sealed: string }
   | { readonly refusal: { readonly said: string; readonly remedy: string } };
 
-const LONGEST_TEXT = 4096;
-const MOST_ENTRIES = 1000;
+const MAX_TEXT = 4096;
+const MAX_ENTRIES = 1000;
 
 export function parseQuestion(content: Uint8Array): Question {
   const { release, key, name, id, trial } = objectIn(new TextDecoder().decode(content));
@@ -78,7 +78,7 @@ export function parseWelcome(text: string): Welcome {
   const values = Object.entries(objectOf(settings));
   if (!isText(node) || !isText(release) || typeof time !== "number" || !isText(secret)) throw malformed();
   if (!isText(fingerprint)) throw malformed();
-  if (values.length > MOST_ENTRIES || !values.every(([, value]) => isText(value) || typeof value === "number")) {
+  if (values.length > MAX_ENTRIES || !values.every(([, value]) => isText(value) || typeof value === "number")) {
     throw malformed();
   }
   if (!isList(seeds) || !seeds.every(isText) || !isList(ranges)) throw malformed();
@@ -112,11 +112,11 @@ function objectOf(value: unknown): Readonly<Record<string, unknown>> {
 }
 
 function isText(value: unknown): value is string {
-  return typeof value === "string" && value.length <= LONGEST_TEXT;
+  return typeof value === "string" && value.length <= MAX_TEXT;
 }
 
 function isList(value: unknown): value is readonly unknown[] {
-  return Array.isArray(value) && value.length <= MOST_ENTRIES;
+  return Array.isArray(value) && value.length <= MAX_ENTRIES;
 }
 
 /** Text of another machine, fit for a terminal and a log. */

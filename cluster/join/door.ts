@@ -19,14 +19,14 @@ export interface DoorOptions {
   readonly welcome: (question: Question, address: string) => Welcome;
 }
 
-const MOST_VISITS = 16;
+const MAX_VISITS = 16;
 const VISIT_LIMIT_MS = 10_000;
 /** Of a whole visit; a question has some hundred. */
-const MOST_BYTES = 16 * 1024;
+const MAX_BYTES = 16 * 1024;
 /** Refusals that an address gets a minute, before it isn't listened to. */
-const MOST_REFUSALS = 20;
+const MAX_REFUSALS = 20;
 const REFUSALS_MS = 60_000;
-const MOST_ADDRESSES = 1000;
+const MAX_ADDRESSES = 1000;
 
 /** Where hosts that aren't members yet are let in: answers one question a connection, of those who have a token. */
 export class Door {
@@ -48,7 +48,7 @@ export class Door {
     this.#visits += 1;
     cancel = clock.schedule(VISIT_LIMIT_MS, () => wire.end());
     const visit = new Visit(host, wire, this.#options, (reason) => this.#refuse(host, wire, reason));
-    const isBusy = this.#visits > MOST_VISITS || this.#refusalsOf(host) >= MOST_REFUSALS;
+    const isBusy = this.#visits > MAX_VISITS || this.#refusalsOf(host) >= MAX_REFUSALS;
     if (isBusy) this.#refuse(host, wire, "busy");
     return {
       receive: (bytes) => (isBusy ? undefined : visit.receive(bytes)),
@@ -64,8 +64,8 @@ export class Door {
 
   #refuse(host: string, wire: Wire, reason: Reason): void {
     const refusals = this.#refusalsOf(host) + 1;
-    if (this.#refusals.size < MOST_ADDRESSES || this.#refusals.has(host)) this.#refusals.set(host, refusals);
-    if (refusals <= MOST_REFUSALS) this.#options.log.warn("host not let in", { address: host, token: reason });
+    if (this.#refusals.size < MAX_ADDRESSES || this.#refusals.has(host)) this.#refusals.set(host, refusals);
+    if (refusals <= MAX_REFUSALS) this.#options.log.warn("host not let in", { address: host, token: reason });
     wire.write(Buffer.concat([VISIT, Uint8Array.of(REASONS.indexOf(reason))]));
     wire.end();
   }
@@ -102,7 +102,7 @@ class Visit {
     this.#received += bytes.length;
     if (this.#isOver) return;
     try {
-      if (this.#received > MOST_BYTES) throw new NetError("invalid", { tried: "listen", said: "it says too much" });
+      if (this.#received > MAX_BYTES) throw new NetError("invalid", { tried: "listen", said: "it says too much" });
       const sealed = this.#connection === undefined ? this.#begin(bytes) : bytes;
       const [question] = this.#connection?.receive(sealed) ?? [];
       if (question === undefined) return;

@@ -22,11 +22,11 @@ export interface TokenRecord {
 export type TokenProblem = "unknown" | "expired" | "revoked" | "used";
 
 const VERSION = 1;
-const LARGEST_FILE = 1 << 20;
-const MOST_TOKENS = 100;
-const MOST_NAMES = 100;
+const MAX_FILE = 1 << 20;
+const MAX_TOKENS = 100;
+const MAX_NAMES = 100;
 /** Linux gives hosts no longer ones (HOST_NAME_MAX); whoever joins may say anything, and the file has a bound. */
-const LONGEST_NAME = 64;
+const MAX_NAME = 64;
 /** Time for which it is remembered what became of a token, so that its user can be told. */
 const REMEMBERED_MS = 7 * 86_400_000;
 const LOCK_WAIT_MS = 5000;
@@ -48,10 +48,10 @@ export class JoinTokens {
    *  nowhere. Throws a NetError `exhausted` when there are too many. */
   create(lifeMs: number, uses: number | undefined, randomBytes: (count: number) => Uint8Array) {
     return this.#change((records) => {
-      if (records.filter((record) => this.problemOf(record) === undefined).length >= MOST_TOKENS) {
+      if (records.filter((record) => this.problemOf(record) === undefined).length >= MAX_TOKENS) {
         throw new NetError("exhausted", {
           tried: "make a token",
-          said: `there are ${MOST_TOKENS} that work`,
+          said: `there are ${MAX_TOKENS} that work`,
           remedy: "revoke those that aren't needed: dcos-net token revoke --all",
         });
       }
@@ -72,7 +72,7 @@ export class JoinTokens {
 
   /** Every token that works, and what became of others lately; the newest last. */
   list(): readonly TokenRecord[] {
-    const bytes = this.#files.read(this.#path, LARGEST_FILE);
+    const bytes = this.#files.read(this.#path, MAX_FILE);
     return bytes === undefined ? [] : this.#parse(new TextDecoder().decode(bytes));
   }
 
@@ -101,7 +101,7 @@ export class JoinTokens {
       const changed = records.map((record) => {
         if (record !== used || result !== undefined) return record;
         const left = record.left === undefined ? {} : { left: record.left - 1 };
-        return { ...record, ...left, joined: [...record.joined, host.slice(0, LONGEST_NAME)].slice(-MOST_NAMES) };
+        return { ...record, ...left, joined: [...record.joined, host.slice(0, MAX_NAME)].slice(-MAX_NAMES) };
       });
       return { records: changed, result };
     });

@@ -40,7 +40,7 @@ export interface ClusterDoorOptions {
   readonly cluster: () => { readonly cluster: Cluster } | undefined;
 }
 
-const MOST_SEEDS = 5;
+const MAX_SEEDS = 5;
 
 /** The door of a node of a cluster: lets in hosts with a token of this node. */
 export function clusterDoor({ config, files, log, member, cluster }: ClusterDoorOptions): Door {
@@ -97,7 +97,7 @@ function seedsOf(member: ReturnType<ClusterDoorOptions["member"]>): string[] {
   const masters = [...member.members()].filter(({ id, status }) => {
     return status === "alive" && id !== member.id && nodes.get(id)?.fact.body.role === "master";
   });
-  return [member.address, ...masters.map(({ address }) => address)].slice(0, MOST_SEEDS);
+  return [member.address, ...masters.map(({ address }) => address)].slice(0, MAX_SEEDS);
 }
 
 function rangesOf({ overlays, nodes }: Cluster): ClusterRange[] {

@@ -13,7 +13,7 @@ export const DECLINED: Outcome = { status: 255, stdout: "", stderr: "" };
 
 const HEADER_BYTES = 8;
 /** The relay has room for 2 MiB of each part. */
-export const CALL_BYTES_MOST = HEADER_BYTES + (4 << 20);
+export const MAX_CALL_BYTES = HEADER_BYTES + (4 << 20);
 
 /** A call that a relay has handed over. */
 export interface RelayedCall {

@@ -6,7 +6,7 @@ const OURS = /^dcos/;
 const HOOKS: ReadonlySet<unknown> = new Set<Flow["hook"]>(["input", "forward", "output"]);
 const FAMILIES: ReadonlySet<unknown> = new Set(["ip", "inet"]);
 /** Chains that are read at most, so that the rules of a whole Kubernetes don't keep the agent. */
-const CHAINS_MOST = 200;
+const MAX_CHAINS = 200;
 
 /** Other programs' rules that IPv4 packets may be dropped by, in the calling thread's namespace. */
 export function readForeignRules(): Ruleset {
@@ -20,7 +20,7 @@ export function readForeignRules(): Ruleset {
     const waiting = bases.map(placeOf);
     const seen = new Set(waiting);
     for (const place of waiting) {
-      if (chains.length === CHAINS_MOST) break;
+      if (chains.length === MAX_CHAINS) break;
       const chain = readChain(listing, place);
       if (chain === undefined) continue;
       chains.push(chain);

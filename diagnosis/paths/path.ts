@@ -15,7 +15,7 @@ const USUAL_SIZES = [
   8950, 1442, 1430, 1412, 1400, 1390, 1370, 1350, 1320, 1300, 1280, 1250, 1200, 1100, 1000, 800, 576,
 ];
 /** Anything below is a small probe. */
-const LEAST_SIZE = 576;
+const MIN_SIZE = 576;
 /** Times that the sizes are tried, while not even the least comes back. */
 const SEARCHES = 3;
 /** Clocks may differ by so much: beyond it, what nodes date can't be compared. */
@@ -98,7 +98,7 @@ export class Path {
       this.#fullPassed = true;
       this.#most = undefined;
       this.#searches = 0;
-    } else if (bytes >= LEAST_SIZE) this.#most = Math.max(this.#most ?? 0, bytes);
+    } else if (bytes >= MIN_SIZE) this.#most = Math.max(this.#most ?? 0, bytes);
     else {
       this.#forgetOutage(sequence);
       this.#lastReturned = sequence;
@@ -120,7 +120,7 @@ export class Path {
       if (now - at < LOST_MS) return;
       this.#out.delete(sequence);
       if (bytes === this.#full) this.#fullLost();
-      else if (bytes < LEAST_SIZE) this.#smallLost(at);
+      else if (bytes < MIN_SIZE) this.#smallLost(at);
     }
   }
 
@@ -149,7 +149,7 @@ export class Path {
    *  which aren't due yet: they would bring the outage back a second after its end. */
   #forgetOutage(returned: number): void {
     const skipped = [...this.#out].filter(([sequence]) => sequence > this.#lastReturned && sequence < returned);
-    const inRow = this.#lostInRow + skipped.filter(([, { bytes }]) => bytes < LEAST_SIZE).length;
+    const inRow = this.#lostInRow + skipped.filter(([, { bytes }]) => bytes < MIN_SIZE).length;
     if (inRow < SILENT_AFTER && this.#lastReturned > 0) return;
     this.#small = [];
     for (const [sequence] of skipped) this.#out.delete(sequence);

@@ -6,7 +6,7 @@ import { nameBytes } from "../name.ts";
 import { ANSWER, ANSWER_ENTRY, ENTRY_WORDS, KEY_TAIL_BYTES, LIFETIME_BITS } from "./layout.ts";
 
 /** Longer answers don't go over UDP, so that workers have no use for them. */
-const BODY_MOST = 1232;
+const MAX_BODY = 1232;
 
 /** What an answer is found under: the name, and what else makes the question. No name of a local zone can be equal to
  *  it, since a name ends where its root is. */
@@ -26,7 +26,7 @@ export function encodeAnswer(
   { rcode, authenticated, answers, authority, additional, body, records, lifetime }: Answer,
   bornSeconds: number,
 ): Uint8Array | undefined {
-  if (type === TYPE.ANY || body.length > BODY_MOST || rcode > RCODE.REFUSED) return undefined;
+  if (type === TYPE.ANY || body.length > MAX_BODY || rcode > RCODE.REFUSED) return undefined;
   const at = ENTRY_WORDS * 4 + key.length;
   const entry = new Uint8Array(at + ANSWER.bytes + 2 * records.length + body.length);
   new Int32Array(entry.buffer, 0, ENTRY_WORDS).set([key.length | ANSWER_ENTRY, bornSeconds, lifetime]);

@@ -21,10 +21,10 @@ export const CONTROL = {
   answered: 2176,
 } as const;
 
-export const WORKERS_MOST = 64;
-export const SOCKETS_MOST = 31;
+export const MAX_WORKERS = 64;
+export const MAX_SOCKETS = 31;
 /** Words of a worker's row of sockets. */
-export const SOCKET_ROW = SOCKETS_MOST + 1;
+export const SOCKET_ROW = MAX_SOCKETS + 1;
 export const IDLE = -1;
 export const REGION_WORDS = 1024;
 /** First word of the arena. */
@@ -47,7 +47,7 @@ export const OTHER_TYPES = 0x10000;
 export const ANSWER_ENTRY = 0x20000;
 /** Bits of the seconds that an answer lives; the rest counts uses. */
 export const LIFETIME_BITS = 17;
-export const USES_MOST = 0x7fff;
+export const MAX_USES = 0x7fff;
 /** Bytes of a question's key behind its name. */
 export const KEY_TAIL_BYTES = 3;
 /** Offsets of 16-bit fields behind the key of an answer: the header's flag word and numbers of records, bytes of the
@@ -63,7 +63,7 @@ export const HASH_START = 0x811c9dc5 | 0;
 export const HASH_FACTOR = 0x01000193;
 
 /** Queries that may wait for the main thread; more are dropped, as a full socket would. */
-export const WAITING_MOST = 4096;
+export const MAX_WAITING = 4096;
 
 /** Longest time until a worker sees that it should end, or that it has another socket, milliseconds. */
-export const LOOK_MS = 100;
+export const POLL_INTERVAL_MS = 100;

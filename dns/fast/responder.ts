@@ -11,10 +11,10 @@ import {
   HASH_START,
   KEY_TAIL_BYTES,
   LIFETIME_BITS,
+  MAX_USES,
   OTHER_TYPES,
   REGION_WORDS,
   REMOVED,
-  USES_MOST,
 } from "./layout.ts";
 
 const HEADER = 12;
@@ -138,7 +138,7 @@ export class Responder {
     const question = end + 4 - at;
     const limit = this.#limit();
     if (question + size > limit) return 0;
-    if (lived >>> LIFETIME_BITS < USES_MOST) words[entry + 2] = lived + (1 << LIFETIME_BITS);
+    if (lived >>> LIFETIME_BITS < MAX_USES) words[entry + 2] = lived + (1 << LIFETIME_BITS);
     const ttls = u16(bytes, fields + ANSWER.ttls);
     for (let index = 0; index < question; index++) output[out + index] = input[at + index] ?? 0;
     const told = (flags & FLAG.AD) !== 0 || (this.#optSize !== 0 && this.#dnssecOk !== 0) ? FLAG.AD : 0;

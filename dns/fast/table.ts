@@ -18,9 +18,9 @@ import {
   HASH_START,
   IDLE,
   LIFETIME_BITS,
+  MAX_WORKERS,
   REGION_WORDS,
   REMOVED,
-  WORKERS_MOST,
 } from "./layout.ts";
 
 const FIRST_SLOTS_LOG2 = 10;
@@ -54,7 +54,7 @@ export class SharedTable implements AnswerTable {
     this.memory = new SharedArrayBuffer(bytes);
     this.#words = new Int32Array(this.memory);
     this.#bytes = new Uint8Array(this.memory);
-    for (let worker = 0; worker < WORKERS_MOST; worker++) this.#words[CONTROL.workers + worker] = IDLE;
+    for (let worker = 0; worker < MAX_WORKERS; worker++) this.#words[CONTROL.workers + worker] = IDLE;
     const slots = this.#allocateSlots(FIRST_SLOTS_LOG2);
     if (slots === undefined) throw new Error(`${bytes} bytes are too few`);
     this.#setSlots(FIRST_SLOTS_LOG2, slots);
@@ -245,7 +245,7 @@ export class SharedTable implements AnswerTable {
   #collect(): void {
     if (this.#retired.length < 64) return;
     let oldest = Number.POSITIVE_INFINITY;
-    for (let worker = 0; worker < WORKERS_MOST; worker++) {
+    for (let worker = 0; worker < MAX_WORKERS; worker++) {
       const epoch = Atomics.load(this.#words, CONTROL.workers + worker);
       if (epoch !== IDLE) oldest = Math.min(oldest, epoch);
     }

@@ -3,7 +3,7 @@ import { DatagramPoll } from "../../kernel/datagram-poll.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { LARGE_BYTES, RateLimit } from "../rate.ts";
 import { HandedQueries } from "./handed.ts";
-import { CONTROL, IDLE, LOOK_MS, SOCKET_ROW, SOCKETS_MOST, WAITING_MOST } from "./layout.ts";
+import { CONTROL, IDLE, MAX_SOCKETS, MAX_WAITING, POLL_INTERVAL_MS, SOCKET_ROW } from "./layout.ts";
 import { Responder } from "./responder.ts";
 
 /** What a worker is started with. */
@@ -43,7 +43,7 @@ class QueryWorker {
   readonly #responder: Responder;
   readonly #handed: HandedQueries;
   readonly #batch = new DatagramBatch(BATCH, SLOT_BYTES);
-  readonly #poll = new DatagramPoll(SOCKETS_MOST);
+  readonly #poll = new DatagramPoll(MAX_SOCKETS);
   readonly #limit = new RateLimit(crypto.getRandomValues(new Int32Array(1))[0] ?? 0);
   #mayRest = false;
 
@@ -60,7 +60,7 @@ class QueryWorker {
       this.#takeSockets();
       // With one socket the same call waits and receives.
       if (fds.length === 1) this.#answerBatch(fds[0] ?? -1, true);
-      else if (this.#poll.wait(LOOK_MS)) this.#answerReady();
+      else if (this.#poll.wait(POLL_INTERVAL_MS)) this.#answerReady();
       if (this.#mayRest) this.#poll.rest(REST_MICROSECONDS);
       this.#mayRest = false;
     }
@@ -118,7 +118,7 @@ class QueryWorker {
   #handOver(fd: number, index: number): boolean {
     const control = this.#control;
     const batch = this.#batch;
-    if (Atomics.load(control, CONTROL.waiting) >= WAITING_MOST) return false;
+    if (Atomics.load(control, CONTROL.waiting) >= MAX_WAITING) return false;
     Atomics.add(control, CONTROL.waiting, 1);
     const at = batch.offsetOf(index);
     const from = batch.sourceOffset(index);

@@ -2,7 +2,7 @@ import { closeDatagram, openDatagram, portOf, retireDatagram } from "../../kerne
 import type { Ip } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { type Handed, HandedQueries } from "./handed.ts";
-import { CONTROL, IDLE, LOOK_MS, SOCKET_ROW, SOCKETS_MOST } from "./layout.ts";
+import { CONTROL, IDLE, MAX_SOCKETS, POLL_INTERVAL_MS, SOCKET_ROW } from "./layout.ts";
 import type { SharedTable } from "./table.ts";
 import type { WorkerNews, WorkerStart } from "./worker.ts";
 
@@ -59,7 +59,7 @@ export class Workers {
       for (let worker = 0; worker < this.#options.count; worker++) {
         const first = opened[0];
         const asked = first === undefined ? port : portOf(first);
-        opened.push(openDatagram({ ip, port: asked, receiveBytes: RECEIVE_BYTES, waitMs: LOOK_MS }));
+        opened.push(openDatagram({ ip, port: asked, receiveBytes: RECEIVE_BYTES, waitMs: POLL_INTERVAL_MS }));
       }
     } catch (error) {
       for (const fd of opened) closeDatagram(fd);
@@ -132,7 +132,7 @@ export class Workers {
   #give(worker: number, fd: number): void {
     const row = CONTROL.sockets + worker * SOCKET_ROW;
     const count = this.#control[row] ?? 0;
-    if (count >= SOCKETS_MOST) throw new Error(`more than ${SOCKETS_MOST} addresses`);
+    if (count >= MAX_SOCKETS) throw new Error(`more than ${MAX_SOCKETS} addresses`);
     this.#control[row + 1 + count] = fd;
     Atomics.store(this.#control, row, count + 1);
   }

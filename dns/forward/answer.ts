@@ -31,7 +31,7 @@ export interface Answer {
 
 /** Longest time that anything is kept, seconds: a day for what there is, an hour for what there isn't (RFC 2308
  *  section 5 wants one to three hours at most). */
-const KEPT_MOST = { positive: 86_400, negative: 3600 } as const;
+const MAX_KEPT = { positive: 86_400, negative: 3600 } as const;
 
 export interface LifetimeInput {
   readonly rcode: number;
@@ -47,9 +47,9 @@ export function lifetimeOf({ rcode, message, answers, authority }: LifetimeInput
   if (rcode !== RCODE.NOERROR && rcode !== RCODE.NXDOMAIN) return 0;
   const chain = Math.min(...answers.map(({ ttl }) => (ttl >= 2 ** 31 ? 0 : ttl)));
   const found = rcode === RCODE.NOERROR && answers.some(({ type }) => type !== TYPE.CNAME && type !== TYPE.RRSIG);
-  if (found) return Math.min(chain, KEPT_MOST.positive);
+  if (found) return Math.min(chain, MAX_KEPT.positive);
   const soa = authority.find(({ type }) => type === TYPE.SOA);
-  return soa === undefined ? 0 : Math.min(chain, soa.ttl, minimumOf(message, soa), KEPT_MOST.negative);
+  return soa === undefined ? 0 : Math.min(chain, soa.ttl, minimumOf(message, soa), MAX_KEPT.negative);
 }
 
 /** The last field of a SOA record's data, which has been checked. */

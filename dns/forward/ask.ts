@@ -31,7 +31,7 @@ const CONFUSED: ReadonlySet<number> = new Set([RCODE.FORMERR, RCODE.NOTIMP, RCOD
 const GOOD: ReadonlySet<number> = new Set([RCODE.NOERROR, RCODE.NXDOMAIN]);
 
 /** Messages that one exchange may bring without the true answer; more is a flood. */
-const STRANGE_MOST = 100;
+const MAX_STRANGE = 100;
 
 /** Asks upstreams until one gives a good answer: a name's records, or that there are none. Doesn't reject. */
 export function ask(question: Question, upstreams: readonly Upstream[], options: AskOptions): Promise<AskOutcome> {
@@ -168,7 +168,7 @@ class Asking {
     const stop = network[over](upstream.endpoint, sent.message, {
       message: (bytes) => {
         if (onMessage(bytes, clock.monotonic() - began)) end();
-        else if (++strange >= STRANGE_MOST) fail("garbage", `sent ${strange} messages that answer nothing`);
+        else if (++strange >= MAX_STRANGE) fail("garbage", `sent ${strange} messages that answer nothing`);
       },
       failed: (said) => fail("unreachable", said),
     });

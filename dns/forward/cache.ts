@@ -3,7 +3,7 @@ import { type Question, questionKey } from "./question.ts";
 
 /** How long an answer is cached beyond its time, for when no upstream answers, seconds (RFC 8767 section 5: one to
  *  three days). */
-const STALE_MOST = 86_400;
+const MAX_STALE = 86_400;
 /** Bytes that an entry takes beside its content, about: objects, keys, its place in the workers' table. */
 const ENTRY_BYTES = 700;
 const RECORD_BYTES = 64;
@@ -67,7 +67,7 @@ export class AnswerCache {
     if (cached === undefined) return undefined;
     const ageSeconds = now - cached.bornSeconds;
     const expired = ageSeconds >= cached.answer.lifetime;
-    if (ageSeconds >= cached.answer.lifetime + STALE_MOST) {
+    if (ageSeconds >= cached.answer.lifetime + MAX_STALE) {
       this.#forget(key, cached);
       return undefined;
     }

@@ -4,7 +4,7 @@ import type { AskOutcome } from "./ask.ts";
  *  further one doubles it, up to what RFC 8767 section 5 gives for stale answers. */
 const PAUSE_MS = { first: 1000, longest: 30_000 } as const;
 /** Questions that are remembered at a time. */
-const QUESTIONS_MOST = 10_000;
+const MAX_QUESTIONS = 10_000;
 
 type Failure = Extract<AskOutcome, { outcome: "failed" }>;
 
@@ -22,7 +22,7 @@ export class Failures {
   add(key: string, failure: Failure, now: number): void {
     const before = this.#remembered.get(key);
     const pauseMs = before === undefined ? PAUSE_MS.first : Math.min(before.pauseMs * 2, PAUSE_MS.longest);
-    if (this.#remembered.size >= QUESTIONS_MOST) this.#remembered.clear();
+    if (this.#remembered.size >= MAX_QUESTIONS) this.#remembered.clear();
     this.#remembered.set(key, { failure, pauseMs, until: now + pauseMs });
   }
 

@@ -35,9 +35,9 @@ const STALE_TTL = 30;
 /** Least time between two lines of the log about one upstream, milliseconds. */
 const LOG_GAP_MS = 1000;
 /** Seconds between two looks at upstreams that seem well. */
-const LOOK_BEATS = 30;
+const POLL_BEATS = 30;
 /** Questions in work at a time. */
-const FLIGHTS_MOST = 1000;
+const MAX_FLIGHTS = 1000;
 
 export interface ForwarderOptions {
   /** Who is asked about names, by zone; the root zone, empty, for all the rest. */
@@ -256,7 +256,7 @@ export class Forwarder implements Forwarding {
       this.#counters.joined++;
       return flying;
     }
-    if (this.#flights.size >= FLIGHTS_MOST || this.#stopped) return "busy";
+    if (this.#flights.size >= MAX_FLIGHTS || this.#stopped) return "busy";
     this.#counters.asked++;
     const { network, clock, random } = this.#options;
     const flight = ask(question, this.#upstreamsOf(route), {
@@ -305,7 +305,7 @@ export class Forwarder implements Forwarding {
         void this.#asked(question, route);
       }
       this.#beats += 1;
-      if (this.#beats % LOOK_BEATS === 0) this.#lookAtGood();
+      if (this.#beats % POLL_BEATS === 0) this.#lookAtGood();
       this.#beat();
     });
   }

@@ -1,5 +1,5 @@
 /** How often one question is sent at most, to all and to one of them (RFC 9520 section 3.1). */
-const ATTEMPTS_MOST = 6;
+const MAX_ATTEMPTS = 6;
 const ATTEMPTS_EACH = 3;
 /** Shortest time until one who was asked is asked the same again, milliseconds. */
 const AGAIN_MS = 250;
@@ -74,7 +74,7 @@ export class Hedge<T> {
 
   #next(): Candidate<T> | undefined {
     const usable = this.#usable();
-    if (usable.length === 0 || this.#asked >= ATTEMPTS_MOST) return undefined;
+    if (usable.length === 0 || this.#asked >= MAX_ATTEMPTS) return undefined;
     const fresh = usable.find(({ upstream }) => !this.#waitingFor.has(upstream));
     const open = usable.filter(({ upstream }) => this.#mayAsk(upstream));
     return fresh ?? open[this.#asked % open.length];

@@ -3,7 +3,7 @@ import { type Endpoint, endpointText, tryParseUpstream } from "../endpoint.ts";
 import { type Name, parentOf, parseName } from "../name.ts";
 
 /** Upstreams of one zone at most; the rest would never be asked. */
-const UPSTREAMS_MOST = 16;
+const MAX_UPSTREAMS = 16;
 
 /** A part of the name space with those who are asked about it. */
 export interface ForwardZone {
@@ -34,8 +34,8 @@ export class Routes {
   /** Of two zones of one name the later holds. Throws a NetError `invalid` for more upstreams than are ever asked. */
   constructor(zones: readonly ForwardZone[]) {
     for (const { zone, upstreams } of zones) {
-      if (upstreams.length <= UPSTREAMS_MOST) continue;
-      const said = `${upstreams.length} upstreams, and at most ${UPSTREAMS_MOST} are used`;
+      if (upstreams.length <= MAX_UPSTREAMS) continue;
+      const said = `${upstreams.length} upstreams, and at most ${MAX_UPSTREAMS} are used`;
       throw new NetError("invalid", { tried: `forward names of zone ${zone === "" ? "." : zone}`, said });
     }
     this.#zones = new Map(zones.map((zone) => [zone.zone, zone]));

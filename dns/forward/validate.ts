@@ -16,7 +16,7 @@ export type Judged =
   | { readonly verdict: "garbage" };
 
 /** Records of a message at most: no honest answer has more, and each takes time. */
-const RECORDS_MOST = 6000;
+const MAX_RECORDS = 6000;
 
 /** Judges a message that came from the address and port that were asked (RFC 5452 section 9). It must repeat id and
  *  question; over UDP in the same letters, or the answer is fetched over TCP, where nobody else can slip one in. */
@@ -69,7 +69,7 @@ function readAnswer(source: Uint8Array, start: number): Answer | undefined {
   const answers = u16(message, 6);
   const authority = u16(message, 8);
   const total = answers + authority + u16(message, 10);
-  if (total > RECORDS_MOST) return undefined;
+  if (total > MAX_RECORDS) return undefined;
   const records: (AnswerRecord & { readonly wire: WireRecord })[] = [];
   // What a client gets otherwise than it came here: the header, and what is between a record's owner and its data.
   const changing = new Uint8Array(message.length).fill(1, 0, HEADER_BYTES);

@@ -5,7 +5,7 @@ import { Turn } from "../../lib/turns.ts";
 import type { IpSource } from "./config.ts";
 
 /** Ports of one task at most; a range may name 65,535 in ten characters. */
-const PORTS_MOST = 4096;
+const MAX_PORTS = 4096;
 
 export interface HostPort {
   /** Address in canonical text, or a name to resolve. */
@@ -139,7 +139,7 @@ function readPorts(ranges: string): number[] {
   const ports: number[] = [];
   for (const [, first, last] of ranges.matchAll(/(\d{1,5})(?:\s*-\s*(\d{1,5}))?/g)) {
     const end = Math.min(Number(last ?? first), 65_535);
-    for (let port = Number(first); port <= end && ports.length < PORTS_MOST; port++) ports.push(port);
+    for (let port = Number(first); port <= end && ports.length < MAX_PORTS; port++) ports.push(port);
   }
   return ports;
 }

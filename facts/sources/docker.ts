@@ -26,7 +26,7 @@ export interface DockerSourceOptions {
   /** Time between complete lists without a sign of change, milliseconds. Default 60 s. */
   readonly listEveryMs?: number;
   /** Longest wait before the engine is tried again, milliseconds. Default 5 s. */
-  readonly longestRetryMs?: number;
+  readonly maxRetryMs?: number;
 }
 
 /** The containers of the local Docker engine that carry our labels, as tasks. */
@@ -60,16 +60,16 @@ class DockerSource implements Source {
   }
 
   start(sink: SourceSink): void {
-    const { clock, random, listEveryMs = 60_000, longestRetryMs = 5000 } = this.#options;
+    const { clock, random, listEveryMs = 60_000, maxRetryMs = 5000 } = this.#options;
     this.#sink = sink;
     this.#loop = startLoop({
       run: () => this.#pass(),
       clock,
       random,
-      leastGapMs: 5,
-      longestGapMs: listEveryMs,
+      minGapMs: 5,
+      maxGapMs: listEveryMs,
       firstRetryMs: 100,
-      longestRetryMs,
+      maxRetryMs,
       onFailure: (error) => this.#failed(error),
     });
   }

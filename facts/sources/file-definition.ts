@@ -31,7 +31,7 @@ import { portNumber, protocol } from "../task-shape.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "./agent.ts";
 
 /** Tasks of one file at most. */
-const TASKS_MOST = 10_000;
+const MAX_TASKS = 10_000;
 
 /** A port as the file says it. */
 interface PortDefinition {
@@ -115,7 +115,7 @@ const task = object<TaskDefinition>(
 );
 
 const file = object<FileDefinition>(
-  { framework: maybe(label), tasks: list((value: unknown) => value, TASKS_MOST) },
+  { framework: maybe(label), tasks: list((value: unknown) => value, MAX_TASKS) },
   "strict",
 );
 

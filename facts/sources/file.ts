@@ -13,11 +13,11 @@ import { isEmptyDelta, type Source, type SourceSink } from "./source.ts";
 /** Bytes of a file at most. */
 const FILE_BYTES = 4 * 1024 * 1024;
 /** Files of a directory at most. */
-const FILES_MOST = 4096;
+const MAX_FILES = 4096;
 /** A file that was written less than this many milliseconds ago may be written still; it is read when it has rested. */
 const REST_MS = 30;
 /** Tasks with a mistake that are named for each file; the others are counted. */
-const NAMED_MOST = 8;
+const MAX_NAMED = 8;
 /** Names of definitions; what editors leave beside them starts or ends otherwise. */
 const DEFINITION = /^[^.#].*\.(?:ya?ml|json)$/i;
 
@@ -71,10 +71,10 @@ class FileSource implements Source {
       run: () => this.#look(),
       clock,
       random,
-      leastGapMs: 5,
-      longestGapMs: lookEveryMs,
+      minGapMs: 5,
+      maxGapMs: lookEveryMs,
       firstRetryMs: 100,
-      longestRetryMs: lookEveryMs,
+      maxRetryMs: lookEveryMs,
       onFailure: (error) => this.#problems.note("directory", this.#failure(error)),
     });
   }
@@ -124,10 +124,10 @@ class FileSource implements Source {
   #names(): string[] {
     const { directory, files } = this.#options;
     const names = files.list(directory).filter((name) => DEFINITION.test(name));
-    if (names.length > FILES_MOST)
+    if (names.length > MAX_FILES)
       throw new NetError("exhausted", {
         tried: `read task definitions in ${directory}`,
-        said: `there are ${names.length} files, more than ${FILES_MOST}`,
+        said: `there are ${names.length} files, more than ${MAX_FILES}`,
         remedy: "put several tasks into one file",
       });
     return names.sort();
@@ -187,12 +187,12 @@ class FileSource implements Source {
 
   #noteRefused(name: string, refused: readonly TaskProblem[]): void {
     const remedy = "correct it; until then this task stays as last read, and the others of the file count";
-    for (let index = 0; index < NAMED_MOST; index++) {
+    for (let index = 0; index < MAX_NAMED; index++) {
       const problem = refused[index];
       const error = problem && this.#refusal(placeIn(name, problem), problem.said, remedy);
       this.#problems.set(`${name} task ${index}`, error);
     }
-    const more = refused.length - NAMED_MOST;
+    const more = refused.length - MAX_NAMED;
     const said = `${more} more of its tasks have mistakes`;
     const rest = more > 0 ? this.#refusal(name, said, "correct those that are named first") : undefined;
     this.#problems.set(`${name} more`, rest);

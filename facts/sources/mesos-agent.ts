@@ -30,7 +30,7 @@ export interface AgentLimits {
    *  than a part of its time on them. */
   readonly rest: number;
   /** Longest wait between attempts while the agent fails, milliseconds. */
-  readonly longestRetryMs: number;
+  readonly maxRetryMs: number;
   /** Time to an answer's headers, milliseconds. */
   readonly answerMs: number;
   /** Time of a whole call, milliseconds. */
@@ -47,7 +47,7 @@ const DEFAULT_AGENT_LIMITS: AgentLimits = {
   pollMs: 2_000,
   quickMs: 40,
   rest: 10,
-  longestRetryMs: 60_000,
+  maxRetryMs: 60_000,
   answerMs: 5_000,
   callMs: 30_000,
   bodyBytes: 64 * 1024 * 1024,
@@ -110,20 +110,20 @@ export class MesosAgentSource implements Source {
 
   start(sink: SourceSink): void {
     this.#sink = sink;
-    const { pollMs, quickMs, longestRetryMs } = this.#limits;
+    const { pollMs, quickMs, maxRetryMs } = this.#limits;
     const { caller, random } = this.#options;
     const gap = (): number => this.#gapMs();
     this.#loop = startLoop({
       run: () => this.#poll(),
       clock: caller.clock,
       random,
-      leastGapMs: quickMs,
+      minGapMs: quickMs,
       // Read at the end of each pass.
-      get longestGapMs() {
+      get maxGapMs() {
         return gap();
       },
       firstRetryMs: pollMs,
-      longestRetryMs,
+      maxRetryMs,
       onFailure: (error) => this.#problems.note("poll", netErrorOf(error)),
     });
   }

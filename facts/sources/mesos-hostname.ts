@@ -15,7 +15,7 @@ export interface HostnameOptions {
 }
 
 /** How long the resolver may take, how old an answer gets, and how soon a failure is tried again, milliseconds. */
-const LONGEST_RESOLVE_MS = 5_000;
+const MAX_RESOLVE_MS = 5_000;
 const REFRESH_MS = 300_000;
 const RETRY_MS = 30_000;
 
@@ -73,7 +73,7 @@ export class Hostnames {
       entry.cancel = clock.schedule(said === undefined ? REFRESH_MS : RETRY_MS, () => this.#ask(hostname, entry));
       this.#settled(hostname, entry, found, said);
     };
-    entry.cancel = clock.schedule(LONGEST_RESOLVE_MS, () => settle([], "no answer"));
+    entry.cancel = clock.schedule(MAX_RESOLVE_MS, () => settle([], "no answer"));
     resolve(hostname).then(
       (texts) => {
         const ips = texts.flatMap((text) => tryParseIp(text) ?? []).map(formatIp);

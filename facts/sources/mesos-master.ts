@@ -37,7 +37,7 @@ export interface MesosMasterStatus {
 const PART = 32;
 /** Waits after failures, milliseconds: the first, doubling up to the longest. The half of each is random. */
 const FIRST_WAIT_MS = 1_000;
-const LONGEST_WAIT_MS = 15_000;
+const MAX_WAIT_MS = 15_000;
 
 /**
  * Tasks of the whole cluster by the leading master's event stream. When the stream breaks, or another master leads, it
@@ -224,7 +224,7 @@ export class MesosMasterSource implements Source {
 
   #wait(failuresInARow: number): Promise<void> {
     const { random, caller } = this.#options;
-    const longest = Math.min(LONGEST_WAIT_MS, FIRST_WAIT_MS * 2 ** (failuresInARow - 1));
+    const longest = Math.min(MAX_WAIT_MS, FIRST_WAIT_MS * 2 ** (failuresInARow - 1));
     return new Promise((resolve) => {
       let cancel: Cancel = () => {};
       this.#wake = () => {

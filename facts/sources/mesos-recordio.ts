@@ -4,7 +4,7 @@ const NEWLINE = 0x0a;
 const ZERO = 0x30;
 const NINE = 0x39;
 /** No record that fits into memory has a longer length line, leading zeros included. */
-const LONGEST_HEADER = 20;
+const MAX_HEADER = 20;
 
 /**
  * Takes a RecordIO stream apart: `<decimal length>\n` and that many bytes, with nothing between records (Mesos
@@ -55,7 +55,7 @@ export class RecordDecoder {
       if (byte < ZERO || byte > NINE) this.#fail(`byte 0x${byte.toString(16)} where a length was expected`);
       this.#header = this.#header * 10 + (byte - ZERO);
       this.#headerDigits += 1;
-      if (this.#headerDigits > LONGEST_HEADER) this.#fail(`a length of more than ${LONGEST_HEADER} digits`);
+      if (this.#headerDigits > MAX_HEADER) this.#fail(`a length of more than ${MAX_HEADER} digits`);
       if (this.#header > this.#longestRecord) this.#fail(`a record of more than ${this.#longestRecord} bytes`);
     }
     return piece.length;

@@ -26,7 +26,7 @@ export const DEFAULT_LIMITS: SubscribeLimits = {
 
 /** Heartbeat interval when SUBSCRIBED names none, and the bounds between which we believe it, seconds. */
 const HEARTBEAT_SECONDS = { usual: 15, least: 1, most: 300 };
-const LONGEST_REDIRECT_CHAIN = 3;
+const MAX_REDIRECT_CHAIN = 3;
 
 export interface Subscription {
   readonly caller: Caller;
@@ -81,7 +81,7 @@ export async function subscribe(subscription: Subscription): Promise<never> {
 
 async function open({ caller, base, signal, limits }: Subscription): Promise<{ url: string; answer: HttpAnswer }> {
   let url = `${base}/api/v1`;
-  for (let hop = 0; hop <= LONGEST_REDIRECT_CHAIN; hop++) {
+  for (let hop = 0; hop <= MAX_REDIRECT_CHAIN; hop++) {
     const answer = await callMesos(caller, { url, type: "SUBSCRIBE", timeoutMs: limits.answerMs, signal });
     if (answer.status === 200) return { url, answer };
     const target = redirectTarget(url, answer.status, answer.header("location"));
@@ -91,7 +91,7 @@ async function open({ caller, base, signal, limits }: Subscription): Promise<{ u
   }
   throw new NetError("unavailable", {
     tried: `find the leading Mesos master from ${base}`,
-    said: `more than ${LONGEST_REDIRECT_CHAIN} redirects, the last to ${url}`,
+    said: `more than ${MAX_REDIRECT_CHAIN} redirects, the last to ${url}`,
     remedy: "name the masters themselves in mesos_master, not what stands before them",
   });
 }

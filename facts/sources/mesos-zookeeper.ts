@@ -17,7 +17,7 @@ export interface ZooKeeperLeaderOptions {
 /** As long as the masters' own sessions (`--zk_session_timeout`), and the longest wait for an answer. */
 const SESSION_MS = 10_000;
 /** Time between looks without being told of a change, milliseconds, with and without a known leader. */
-const LOOK_MS = { known: 20_000, unknown: 1_000 };
+const POLL_INTERVAL_MS = { known: 20_000, unknown: 1_000 };
 /** How long {@link LeaderFinder.find} waits for a first leader, milliseconds. */
 const FIND_MS = 5_000;
 
@@ -81,7 +81,7 @@ class ZooKeeperLeader implements LeaderFinder {
       } catch (error) {
         this.#problem = asNetError(error);
       }
-      await this.#pause(LOOK_MS.unknown, signal);
+      await this.#pause(POLL_INTERVAL_MS.unknown, signal);
     }
   }
 
@@ -97,7 +97,7 @@ class ZooKeeperLeader implements LeaderFinder {
     while (!signal.aborted) {
       isNew = false;
       const isKnown = await this.#look(session, onChange);
-      if (!isNew) await this.#pause(isKnown ? LOOK_MS.known : LOOK_MS.unknown, signal, changes);
+      if (!isNew) await this.#pause(isKnown ? POLL_INTERVAL_MS.known : POLL_INTERVAL_MS.unknown, signal, changes);
     }
   }
 

@@ -1,7 +1,7 @@
 import type { NetError } from "../../lib/error.ts";
 
 /** As many problems as are remembered; the earliest goes first, and may be told again. */
-const MOST = 1024;
+const LIMIT = 1024;
 
 /** Tells each problem once, until it reads differently or has been gone in between. */
 export class Problems {
@@ -19,7 +19,7 @@ export class Problems {
   note(subject: string, error: NetError): void {
     if (this.#told.get(subject)?.message === error.message) return;
     const [first] = this.#told.keys();
-    if (this.#told.size >= MOST && first !== undefined) this.#told.delete(first);
+    if (this.#told.size >= LIMIT && first !== undefined) this.#told.delete(first);
     this.#told.set(subject, error);
     this.#tell(error);
   }

@@ -15,9 +15,9 @@ import {
   FALLBACK,
   ipvsKey,
   isMarked,
+  MAX_SCHEDULER,
   marked,
   readService,
-  SCHEDULER_MOST,
   serviceKey,
   stepsTo,
 } from "./ipvs-service.ts";
@@ -255,7 +255,7 @@ function faultOf(change: Change): Error | undefined {
 function crowdingOf(change: Change): Error | undefined {
   if (change.do === "delete") return undefined;
   const { scheduler, backends } = change.service;
-  const most = SCHEDULER_MOST[scheduler] ?? backends.length;
+  const most = MAX_SCHEDULER[scheduler] ?? backends.length;
   if (backends.length <= most) return undefined;
   return new NetError("unsupported", {
     tried: `balance ${serviceName(change.service)} by ${scheduler}`,

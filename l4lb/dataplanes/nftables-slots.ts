@@ -24,7 +24,7 @@ const CLIENT_TABLES = [
   { prime: 65_521, each: 4 },
   { prime: 262_139, each: 3 },
 ] as const;
-const LARGEST_TABLE = 262_139;
+const MAX_TABLE = 262_139;
 /** Backends that take connections, from which on a service is large. */
 const LARGE_FROM = 257;
 
@@ -118,7 +118,7 @@ function isClose(weights: readonly number[], counts: readonly number[]): boolean
 function maglev(backends: readonly Backend[]): number[] {
   const takers = backends.flatMap((backend, index) => (backend.weight > 0 ? [{ backend, index }] : []));
   const fitting = CLIENT_TABLES.find(({ prime, each }) => prime >= each * takers.length);
-  const size = fitting?.prime ?? LARGEST_TABLE;
+  const size = fitting?.prime ?? MAX_TABLE;
   const total = sum(takers.map(({ backend }) => backend.weight));
   const turns = takers.map(({ backend, index }) => {
     const name = backendName(backend);

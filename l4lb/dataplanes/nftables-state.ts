@@ -104,7 +104,7 @@ export class NftablesState {
 
   /** A service's key begins with its address. */
   #stands(owner: string): boolean {
-    const address = owner.slice(0, digitsOf(owner.length < SHORTEST_KEY_6 ? 4 : 6));
+    const address = owner.slice(0, digitsOf(owner.length < MIN_KEY_6 ? 4 : 6));
     return this.addresses.has(address) && this.routes.has(address);
   }
 }
@@ -149,13 +149,13 @@ function isExactly(expected: readonly SetElement[], placed: readonly SetElement[
 }
 
 /** Digits of a service's key with an IPv6 address; the longest key with an IPv4 address has 40. */
-const SHORTEST_KEY_6 = 48;
+const MIN_KEY_6 = 48;
 
 /** Every element's key begins with that of its service. */
 function nameOf([first]: readonly SetElement[]): ServiceKey | undefined {
   if (first === undefined) return undefined;
   const { key } = first.element;
-  return keyOf(key.length < SHORTEST_KEY_6 ? 4 : 6, key);
+  return keyOf(key.length < MIN_KEY_6 ? 4 : 6, key);
 }
 
 function broken({ protocol, ip, port }: ServiceKey): Service {

@@ -36,7 +36,7 @@ const REFUSALS_MAX = 64;
 
 /** What the smallest service needs, made beforehand: a libnftables that refuses it (before 1.0.2) is known before there
  *  is a service, and another data plane can be taken. */
-const LEAST: Growth = { kind: "random", family: 4, number: 1 };
+const MINIMUM: Growth = { kind: "random", family: 4, number: 1 };
 
 /** Virtual IPs by translation of destinations: nftables chooses a backend for the first packet of a connection, and
  *  connection tracking keeps to it. Works for processes of the kernel's namespace and for all that it forwards. */
@@ -87,7 +87,7 @@ class NftablesDataplane implements Dataplane {
 
   prepare(): Foundation {
     const epoch = this.#others.epoch();
-    const table = this.#wholeAt === epoch ? [] : this.#makeTable([LEAST]);
+    const table = this.#wholeAt === epoch ? [] : this.#makeTable([MINIMUM]);
     this.#wholeAt = table.length === 0 ? epoch : undefined;
     const device = prepareVipDevice(this.kernel);
     this.#dropLeft();

@@ -9,7 +9,7 @@ import { totalOf } from "./socket-read.ts";
 /** Below so many backends a service is written anew in a millisecond. */
 const LARGE_FROM = 200;
 /** Backends that may come and go in one change in place; one that changes its weight does both. */
-const PATCH_MOST = 64;
+const MAX_PATCH = 64;
 
 /** A service as we have left it in the maps. */
 interface Arrangement {
@@ -73,7 +73,7 @@ function plan(before: Arrangement, service: Service): Patch | undefined {
     if (young !== undefined) coming.push(young);
   });
   const count = going.length + coming.length;
-  if (count === 0 || count > PATCH_MOST) return undefined;
+  if (count === 0 || count > MAX_PATCH) return undefined;
   const { slots, choices } = rearranged(before, going, coming);
   const touched: number[] = [];
   for (let number = 0; number < Math.max(slots.length, before.slots.length); number++) {

@@ -7,7 +7,7 @@ import { certificateRequest, newKey, pemOfKey } from "../tls/make.ts";
 // Talks to an ACME server (RFC 8555): an account, an order for one host name, HTTP-01, the certificate. The smallest
 // library for it brings four others that are each larger than this file.
 
-const MOST_BYTES = 1 << 20;
+const MAX_BYTES = 1 << 20;
 /** Nonces that the server doesn't know any more are usual; each refusal brings a new one. */
 const NONCE_TRIES = 5;
 const POLL_MS = 1000;
@@ -136,7 +136,7 @@ export class AcmeClient {
   async #place(name: string): Promise<string> {
     const { directory, ask } = this.#options;
     if (this.#places === undefined) {
-      const response = await ask("GET", directory, "", MOST_BYTES);
+      const response = await ask("GET", directory, "", MAX_BYTES);
       if (response.status !== 200) throw refusalIn(`read ${directory}`, response, this.#options.clock);
       this.#places = objectIn(response);
     }
@@ -154,7 +154,7 @@ export class AcmeClient {
       const head = encoded(JSON.stringify({ alg: "ES256", nonce, url, ...who }));
       const signed = sign("sha256", Buffer.from(`${head}.${content}`), { key: this.#key, dsaEncoding: "ieee-p1363" });
       const message = { protected: head, payload: content, signature: signed.toString("base64url") };
-      const response = await ask("POST", url, JSON.stringify(message), MOST_BYTES);
+      const response = await ask("POST", url, JSON.stringify(message), MAX_BYTES);
       this.#nonce = response.headers.get("replay-nonce") ?? undefined;
       if (response.status < 300) return response;
       // It may have lost its accounts: the next try opens another one.

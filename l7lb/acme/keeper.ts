@@ -14,7 +14,7 @@ const CLAIM_MS = 1000;
 /** An answer that some balancer still doesn't serve by then will do without it. */
 const SERVED_MS = 10_000;
 const POLL_MS = 50;
-const LONGEST_GAP_MS = 60_000;
+const MAX_GAP_MS = 60_000;
 
 export interface AcmeKeeperOptions {
   /** Id of this node. */
@@ -54,10 +54,10 @@ export class AcmeKeeper {
       run: () => this.#pass(),
       clock,
       random,
-      leastGapMs: POLL_MS,
-      longestGapMs: LONGEST_GAP_MS,
+      minGapMs: POLL_MS,
+      maxGapMs: MAX_GAP_MS,
       firstRetryMs: 1000,
-      longestRetryMs: LONGEST_GAP_MS,
+      maxRetryMs: MAX_GAP_MS,
       onFailure: (error) => log.error("certificates of the ACME server not kept", { problem: messageOf(error) }),
     });
     this.#unsubscribe = view.subscribe(({ certificates: { added, changed, removed }, nodes }) => {

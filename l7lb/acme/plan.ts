@@ -1,11 +1,11 @@
 import type { CertificateBody, CertificateInHand } from "../../facts/fact.ts";
 
 /** A node that asks for so long has forgotten it. */
-const LONGEST_ORDER_MS = 600_000;
+const MAX_ORDER_MS = 600_000;
 /** Share of its life after which a certificate is renewed: LE's advice, and time enough for what may fail. */
 const RENEWAL = 2 / 3;
 const FIRST_WAIT_MS = 300_000;
-const LONGEST_WAIT_MS = 86_400_000;
+const MAX_WAIT_MS = 86_400_000;
 
 /** What another balancer says of a certificate. */
 export interface OtherWord {
@@ -35,7 +35,7 @@ export function nextStep(self: string, own: CertificateBody, others: readonly Ot
   if (own.has !== undefined && now < renewalOf(own.has)) return { kind: "rest" };
   const words = [own, ...alive.map(({ body }) => body)];
   if (words.some(({ refusal }) => refusal !== undefined && refusal.until > now)) return { kind: "wait" };
-  const rivals = alive.filter(({ body: { asking } }) => asking !== undefined && now - asking < LONGEST_ORDER_MS);
+  const rivals = alive.filter(({ body: { asking } }) => asking !== undefined && now - asking < MAX_ORDER_MS);
   const isFirst = own.asking !== undefined && rivals.every(({ node }) => self < node);
   return rivals.length === 0 || isFirst ? { kind: "ask" } : { kind: "wait" };
 }
@@ -46,5 +46,5 @@ export function renewalOf({ from, until }: CertificateInHand): number {
 
 /** How long nobody asks after so many refusals in a row; `wanted` by the server. */
 export function waitAfter(times: number, wanted = 0): number {
-  return Math.max(wanted, Math.min(LONGEST_WAIT_MS, FIRST_WAIT_MS * 3 ** (times - 1)));
+  return Math.max(wanted, Math.min(MAX_WAIT_MS, FIRST_WAIT_MS * 3 ** (times - 1)));
 }

@@ -4,8 +4,8 @@ import { flag, integer, list, maybe, object, oneOf, type Parser, ShapeError, tex
 // secrets, virtual networks, cloud providers) is read over: a pool here is a process of a node.
 
 /** Characters of a document as it is stored: with all else it is one fact. */
-export const DOCUMENT_MOST = 30_000;
-const NAMES_MOST = 512;
+export const MAX_DOCUMENT = 30_000;
+const MAX_NAMES = 512;
 
 export type Protocol = "HTTP" | "HTTPS" | "TCP" | "TLS";
 
@@ -128,7 +128,7 @@ const frontend = object<FrontendDocument>({
   linkBackend: optional(
     object<NonNullable<FrontendDocument["linkBackend"]>>({
       defaultBackend: optional(name),
-      map: optional(list(link, NAMES_MOST)),
+      map: optional(list(link, MAX_NAMES)),
     }),
   ),
 });
@@ -192,7 +192,7 @@ const backend = object<BackendDocument>({
     object<NonNullable<BackendDocument["customCheck"]>>({ httpchk: optional(flag), httpchkMiscStr: optional(word) }),
   ),
   rewriteHttp: optional(rewrite),
-  services: optional(list(service, NAMES_MOST)),
+  services: optional(list(service, MAX_NAMES)),
 });
 
 const document = object<PoolDocument>({
@@ -201,8 +201,8 @@ const document = object<PoolDocument>({
     stats: optional(
       object<{ bindAddress?: string; bindPort?: number }>({ bindAddress: optional(word), bindPort: optional(port) }),
     ),
-    frontends: list(frontend, NAMES_MOST),
-    backends: list(backend, NAMES_MOST),
+    frontends: list(frontend, MAX_NAMES),
+    backends: list(backend, MAX_NAMES),
   }),
 });
 

@@ -7,16 +7,16 @@ import type { Application, Definition } from "./application.ts";
 import { readDefinition } from "./definition.ts";
 
 /** Applications are read again at most so often, however many events come … */
-const LEAST_GAP_MS = 300;
+const MIN_GAP_MS = 300;
 /** … and at least so often, in case that an event was lost: Marathon repeats none. */
-const LONGEST_GAP_MS = 60_000;
+const MAX_GAP_MS = 60_000;
 const FIRST_RETRY_MS = 1000;
-const LONGEST_RETRY_MS = 30_000;
+const MAX_RETRY_MS = 30_000;
 /** A stream that says nothing for so long may be dead without knowing. */
 const SILENCE_MS = 300_000;
 const ANSWER_MS = 46_000;
-const BYTES_MOST = 256 << 20;
-const REDIRECTS_MOST = 3;
+const MAX_BYTES = 256 << 20;
+const MAX_REDIRECTS = 3;
 /** Events after which applications may be others than they were. */
 const EVENTS = ["api_post_event", "app_terminated_event", "deployment_success", "group_change_success"];
 /** And after these, tasks. */
@@ -72,10 +72,10 @@ export class Marathon {
       run: () => this.#read(),
       clock,
       random,
-      leastGapMs: LEAST_GAP_MS,
-      longestGapMs: LONGEST_GAP_MS,
+      minGapMs: MIN_GAP_MS,
+      maxGapMs: MAX_GAP_MS,
       firstRetryMs: FIRST_RETRY_MS,
-      longestRetryMs: LONGEST_RETRY_MS,
+      maxRetryMs: MAX_RETRY_MS,
       onFailure: (error) => this.#failed(error),
     });
     void this.#listen();
@@ -143,8 +143,7 @@ export class Marathon {
     for await (const part of body) {
       parts.push(part);
       size += part.length;
-      if (size > BYTES_MOST)
-        throw new NetError("exhausted", { tried: `read ${path}`, said: `over ${BYTES_MOST} bytes` });
+      if (size > MAX_BYTES) throw new NetError("exhausted", { tried: `read ${path}`, said: `over ${MAX_BYTES} bytes` });
     }
     return textOf(Buffer.concat(parts));
   }
@@ -157,7 +156,7 @@ export class Marathon {
       const answer = await get(url, accept, signal);
       const to = answer.status >= 300 && answer.status < 400 ? answer.header("location") : undefined;
       if (answer.status === 200) return answer;
-      if (to === undefined || count === REDIRECTS_MOST) {
+      if (to === undefined || count === MAX_REDIRECTS) {
         const remedy = answer.status === 401 ? "name a file with a login with the setting mesos_token_file" : undefined;
         const said = `status ${answer.status}`;
         throw new NetError("unavailable", { tried: `GET ${url}`, said, ...(remedy && { remedy }) });

@@ -46,7 +46,7 @@ interface Found {
   readonly keys: readonly PrivateKey[];
 }
 
-const MOST_CHAIN = 10;
+const MAX_CHAIN = 10;
 
 /** Makes identities of the files of a folder. Which key belongs to which certificate say the keys, not the names of the
  *  files: so all that write such files are understood, each in its own way. */
@@ -138,7 +138,7 @@ function identitiesIn(there: readonly Found[], problems: FileProblem[]): Identit
 /** Signers from the certificate upwards, without the root, which clients have. */
 function chainOf(certificate: Certificate, named: (subject: string) => readonly Certificate[]): Certificate[] {
   const chain: Certificate[] = [];
-  for (let last = certificate; chain.length < MOST_CHAIN; ) {
+  for (let last = certificate; chain.length < MAX_CHAIN; ) {
     const next = named(last.issuer).find((other) => other.fingerprint !== last.fingerprint && last.isIssuedBy(other));
     if (next === undefined || next.isIssuedBy(next) || chain.includes(next)) break;
     chain.push(next);

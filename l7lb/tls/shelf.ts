@@ -27,7 +27,7 @@ export interface ShelfOptions extends TrialOptions {
 
 /** Bytes of a command of HAProxy with its payload at most: what is longer than one of its buffers (`tune.bufsize`),
  *  whose end it needs itself, is dropped without a word. */
-const COMMAND_MOST = 16_000;
+const MAX_COMMAND = 16_000;
 
 /** A certificate as processes are to have it. */
 export interface Shelved {
@@ -214,7 +214,7 @@ export class Shelf {
 
 /** Such a certificate, whose chain no command has room for, reaches a process only when it starts. */
 export function isTooLong(path: string, text: string): boolean {
-  return path.length + partsOf(text).chain.length > COMMAND_MOST;
+  return path.length + partsOf(text).chain.length > MAX_COMMAND;
 }
 
 function fingerprintOf(pem: string): string {

@@ -33,7 +33,7 @@ export interface Campaign {
 /** A refused configuration is tried again this often: containers end, and nodes report what they run. */
 const NETWORK_RETRY_MS = 5000;
 const FIRST_RETRY_MS = 500;
-const LONGEST_RETRY_MS = 15_000;
+const MAX_RETRY_MS = 15_000;
 
 /** Runs for leadership until stopped: term after term, with a pause that grows while terms fail at once. */
 export function startCampaign(options: CampaignOptions): Campaign {
@@ -139,7 +139,7 @@ class Runner implements Campaign {
    *  retry together. */
   #pause(failures: number): Promise<void> {
     const { clock, random } = this.#options;
-    const longest = Math.min(LONGEST_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.max(0, failures - 1));
+    const longest = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.max(0, failures - 1));
     const { promise, resolve } = Promise.withResolvers<void>();
     const cancel = clock.schedule(longest * (0.5 + random() / 2), resolve);
     const stop = () => {

@@ -6,8 +6,8 @@ import { dcosNodeId } from "./dcos-id.ts";
 import { type OverlayNetwork, parseOverlayNetwork } from "./network.ts";
 import { type NodeRecord, registryOf } from "./registry.ts";
 
-const MOST_NODES = 65_536;
-const MOST_OVERLAYS = 1000;
+const MAX_NODES = 65_536;
+const MAX_OVERLAYS = 1000;
 
 /** What a master of DC/OS has handed out. */
 export interface DcosAllocations {
@@ -22,7 +22,7 @@ export function parseDcosState(value: unknown, source: string): DcosAllocations 
   if (!isObject(value)) throw refusal(source, ["must be an object with network and agents"]);
   const network = parseOverlayNetwork(value["network"], `network in ${source}`);
   const problems: string[] = [];
-  const agents = new Section("", value, problems).sections("agents", MOST_NODES) ?? [];
+  const agents = new Section("", value, problems).sections("agents", MAX_NODES) ?? [];
   const records = agents.flatMap((agent) => recordOf(agent) ?? []);
   if (problems.length > 0) throw refusal(source, problems);
   registryOf(network, records);
@@ -32,7 +32,7 @@ export function parseDcosState(value: unknown, source: string): DcosAllocations 
 function recordOf(agent: Section): NodeRecord | undefined {
   agent.required("ip");
   const address = agent.ip("ip", 4);
-  const overlays = agent.sections("overlays", MOST_OVERLAYS) ?? [];
+  const overlays = agent.sections("overlays", MAX_OVERLAYS) ?? [];
   const [first] = overlays;
   // A node that got nothing has nothing to keep.
   if (address === undefined || first === undefined) return undefined;

@@ -17,7 +17,7 @@ import {
 } from "./stored.ts";
 
 /** 65,536 nodes with a few overlays take about 30 MB. */
-const LARGEST_FILE = 64 << 20;
+const MAX_FILE = 64 << 20;
 const EMPTY: StoredState = { network: undefined, records: [] };
 
 /**
@@ -150,7 +150,7 @@ function contentText({ epoch, state }: Content): string {
 
 /** A missing file is an empty store; an empty or damaged one is an error, because it may have held allocations. */
 function readContent(files: Files, path: string): Content {
-  const bytes = files.read(path, LARGEST_FILE);
+  const bytes = files.read(path, MAX_FILE);
   if (bytes === undefined) return { epoch: 0, state: EMPTY };
   const newline = bytes.indexOf(10);
   if (newline < 0) throw unreadable(path, "it ends within its first line");

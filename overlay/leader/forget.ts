@@ -4,7 +4,7 @@ import { giveBack } from "./pool.ts";
 import { type Draft, freeAddress, holdingsOf, type Registry } from "./registry.ts";
 
 /** A body with more names than a cluster can have nodes is refused. */
-const MOST_AGENTS = 65_536;
+const MAX_AGENTS = 65_536;
 const NAMES_SHOWN = 10;
 
 /** Frees everything that a node holds. Unknown nodes are ignored, as the reference does. Whether the node may be
@@ -61,7 +61,7 @@ export function decideDelete(
 function readAddresses(body: unknown): Set<string> | string {
   const agents = isObject(body) ? body["agents"] : undefined;
   if (!Array.isArray(agents)) return 'the body must be {"agents": ["<IPv4 address>", ...]}';
-  if (agents.length > MOST_AGENTS) return `agents has ${agents.length} entries, at most ${MOST_AGENTS} are allowed`;
+  if (agents.length > MAX_AGENTS) return `agents has ${agents.length} entries, at most ${MAX_AGENTS} are allowed`;
   const addresses = new Set<string>();
   for (const [index, agent] of agents.entries()) {
     const ip = typeof agent === "string" ? tryParseIp(agent) : undefined;

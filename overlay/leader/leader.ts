@@ -31,10 +31,10 @@ export interface LeaderOptions {
 }
 
 /** Operations of one store write: bounds its size, and how long the first of a crowd waits. */
-const LARGEST_BATCH = 256;
+const MAX_BATCH = 256;
 
 /** Requests that may wait: more than a cluster has nodes. */
-const LONGEST_QUEUE = 65_536;
+const MAX_QUEUE = 65_536;
 
 interface Operation {
   readonly apply: (draft: Draft) => void;
@@ -132,7 +132,7 @@ export class OverlayLeader {
   #ask(apply: (draft: Draft) => void): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     if (this.#over !== undefined) reject(this.#over);
-    else if (this.#queue.length >= LONGEST_QUEUE) reject(tooMany());
+    else if (this.#queue.length >= MAX_QUEUE) reject(tooMany());
     else this.#queue.push({ apply, done: resolve, failed: reject });
     // The pump starts in a later turn, so that requests which come together are stored together.
     this.#pump ??= Promise.resolve().then(() => this.#work());
@@ -140,7 +140,7 @@ export class OverlayLeader {
   }
 
   async #work(): Promise<void> {
-    while (this.#queue.length > 0 && this.#over === undefined) await this.#step(this.#queue.splice(0, LARGEST_BATCH));
+    while (this.#queue.length > 0 && this.#over === undefined) await this.#step(this.#queue.splice(0, MAX_BATCH));
     this.#pump = undefined;
   }
 
@@ -263,7 +263,7 @@ function badId(id: string): NetError {
 function tooMany(): NetError {
   return new NetError("busy", {
     tried: "take a request of the overlay leader",
-    said: `${LONGEST_QUEUE} are waiting for the store`,
+    said: `${MAX_QUEUE} are waiting for the store`,
     remedy: "it is made again by itself; see why the store is slow",
   });
 }

@@ -1,7 +1,7 @@
 import type { Prefix } from "../../lib/address.ts";
 import { isObject } from "../../lib/object.ts";
 import type { Overlay } from "../cluster.ts";
-import { LARGEST_MTU, LEAST_MTU } from "../mtu.ts";
+import { MAX_MTU, MIN_MTU } from "../mtu.ts";
 import { overlaySpaces, readOui, readOverlays, readPool } from "../network-keys.ts";
 import { type ObjectFile, readObject, refusal, Section } from "../section.ts";
 import { overlapProblems } from "../subnet.ts";
@@ -52,7 +52,7 @@ export function parseOverlayNetwork(
   const vtepSubnet = readPool(section, "vtep_subnet", 4);
   const vtepSubnet6 = readPool(section, "vtep_subnet6", 6);
   const macOui = readOui(section);
-  const vtepMtu = section.integer("vtep_mtu", LEAST_MTU, LARGEST_MTU);
+  const vtepMtu = section.integer("vtep_mtu", MIN_MTU, MAX_MTU);
   const definitions = readOverlays(section) ?? [];
   if (Array.isArray(value["overlays"]) && value["overlays"].length === 0) {
     section.problem("overlays", "must list at least one overlay; to take one out of use give it enabled: false");

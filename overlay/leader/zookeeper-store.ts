@@ -19,7 +19,7 @@ export interface ZooKeeperStoreOptions extends SessionOptions {
 }
 
 /** A server refuses requests of 1 MiB (jute.maxbuffer), so long lists of changes go in parts. */
-const LARGEST_COMMIT = 400_000;
+const MAX_COMMIT = 400_000;
 /** Reads under way at once. */
 const PARALLEL_READS = 64;
 
@@ -244,7 +244,7 @@ function inParts(writes: readonly Write[]): Write[][] {
     const size = write.path.length + 100 + (write.do === "remove" ? 0 : write.data.length);
     if (size > room || parts.length === 0) {
       parts.push([]);
-      room = LARGEST_COMMIT;
+      room = MAX_COMMIT;
     }
     parts.at(-1)?.push(write);
     room -= size;

@@ -39,7 +39,7 @@ const AGENT_NICE = "-10";
 const OWN_NICE = -15;
 /** Between the start and the first change. */
 const REST_MS = 5000;
-const LOOK_MS = 1;
+const POLL_INTERVAL_MS = 1;
 /** Between two changes, so that none is helped by the one before. */
 const PAUSE_MS = 50;
 
@@ -106,7 +106,7 @@ async function until(task: string, state: "there" | "gone"): Promise<number> {
     answers?.send(query);
     const said = await Promise.race([promise, Bun.sleep(1000).then(() => "silence")]);
     if (said === state) return performance.now() - begun;
-    await Bun.sleep(LOOK_MS);
+    await Bun.sleep(POLL_INTERVAL_MS);
   }
   throw new Error(`after ${LIMIT_MS} ms the name of ${task} isn't ${state}`);
 }
@@ -116,7 +116,7 @@ async function balanced(before: number): Promise<number> {
   const begun = performance.now();
   while (nftables.generation() === before) {
     if (performance.now() - begun > LIMIT_MS) throw new Error("a virtual IP hasn't come to the kernel");
-    await Bun.sleep(LOOK_MS);
+    await Bun.sleep(POLL_INTERVAL_MS);
   }
   return performance.now() - begun;
 }

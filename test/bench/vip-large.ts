@@ -17,7 +17,7 @@ const PLANES: readonly Plane[] = ["nftables", "socket"];
 const MANY = 6000;
 const FEW = 3;
 /** Milliseconds for which a change may keep the agent from everything else. */
-const MOST = 50;
+const LIMIT = 50;
 const WHAT: Readonly<Record<Change, string>> = {
   backend: "one backend less or more",
   weight: "one backend drained or back",
@@ -36,7 +36,7 @@ async function measure(runs: number): Promise<Measurement[]> {
           reference: `of ${FEW}`,
           ours: summarise(ours),
           theirs: summarise(theirs),
-          budget: { most: MOST },
+          budget: { most: LIMIT },
         });
       }
     }

@@ -19,7 +19,7 @@ export const VIP_SOCKET: Benchmark = {
 const RATIOS = { connects: 1.01, requests: 1.02 } as const;
 /** A packet costs the same in both; but how much goes through the loopback differs by more than 2 % from time to
  *  time. */
-const STREAM_AT_LEAST = 0.95;
+const MIN_STREAM = 0.95;
 /** Talks are short and differ more. */
 const MORE = 4;
 /** A stream takes two seconds, so there are fewer. */
@@ -76,7 +76,7 @@ async function measure(runs: number): Promise<Measurement[]> {
         reference: "direct, without programs",
         ours: summarise(rates.ours),
         theirs: summarise(rates.theirs),
-        budget: { atLeast: STREAM_AT_LEAST },
+        budget: { atLeast: MIN_STREAM },
       },
       {
         name: "socket: one change among 10,000 VIPs",

@@ -35,7 +35,7 @@ describeDocker("the docker source beside a real engine", [], function () {
     const engine = dockerEngine(machine.socket, 10_000);
     // The list is so far off that what is seen is seen through events.
     const options = { engine, agent: AGENT, clock: systemClock, random: Math.random, listEveryMs: 3_600_000 };
-    source = dockerSource({ ...options, longestRetryMs: 500 });
+    source = dockerSource({ ...options, maxRetryMs: 500 });
     source.start(sink);
   }
 

@@ -36,12 +36,12 @@ export class Candidate {
   async leave(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#client.once("disconnected", resolve));
     this.#client.close();
-    await Promise.race([closed, Bun.sleep(LONGEST_CLOSE_MS)]);
+    await Promise.race([closed, Bun.sleep(MAX_CLOSE_MS)]);
   }
 }
 
-const LONGEST_CLOSE_MS = 3_000;
-const LONGEST_CONNECT_MS = 3_000;
+const MAX_CLOSE_MS = 3_000;
+const MAX_CONNECT_MS = 3_000;
 
 /** A connected client; each attempt gets a new one, because under Bun the library doesn't try again by itself. */
 async function connected(port: number, auth: string | undefined): Promise<Client> {
@@ -50,7 +50,7 @@ async function connected(port: number, auth: string | undefined): Promise<Client
     const ready = new Promise<boolean>((resolve) => client.once("connected", () => resolve(true)));
     if (auth !== undefined) client.addAuthInfo("digest", Buffer.from(auth));
     client.connect();
-    if (await Promise.race([ready, Bun.sleep(LONGEST_CONNECT_MS).then(() => false)])) return client;
+    if (await Promise.race([ready, Bun.sleep(MAX_CONNECT_MS).then(() => false)])) return client;
     client.close();
   }
   throw new Error(`no connection to ZooKeeper on port ${port}`);

@@ -19,7 +19,7 @@ const LOST_MS = 3000;
 const TRIES = 20;
 /** Memory that a server may have, and by how much more a later million may need than the first two, kB: seven bytes a
  *  packet. */
-const MOST_KB = 450_000;
+const MAX_KB = 450_000;
 const GROWTH_KB = 28_000;
 
 const LOCAL = "shop.web.containerip.dcos.thisdcos.directory";
@@ -315,7 +315,7 @@ describe(`the DNS server, sent ${ROUNDS * ROUND} mutated packets over UDP and TC
     }
     const codes = Object.entries(judge.codes).map(([code, count]) => `${count} ${code}`);
     console.log(`      ${began} kB before; answers: ${codes.join(", ")}; silence for ${judge.silences}`);
-    expect(Math.max(...peaks)).to.be.lessThan(MOST_KB);
+    expect(Math.max(...peaks)).to.be.lessThan(MAX_KB);
     const [first = 0, second = first] = peaks;
     expect(peaks.at(-1)).to.be.lessThan(Math.max(first, second) + GROWTH_KB);
     await served.until(async () => (await served.dig("+short", FOREIGN)) === "192.0.2.7\n");

@@ -1,6 +1,6 @@
 import { release } from "node:os";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
-import { SCHEDULER_MOST } from "../../l4lb/dataplanes/ipvs-service.ts";
+import { MAX_SCHEDULER } from "../../l4lb/dataplanes/ipvs-service.ts";
 import { forgetsAtOnce } from "../support/forgets-at-once.ts";
 import { masqueradeByIptables, runIn as run } from "../support/uml-masquerade.ts";
 import { vipBehaviour } from "../support/vip-behaviour.ts";
@@ -12,7 +12,7 @@ vipBehaviour({
     masqueradeByIptables(node);
     return openIpvsDataplane(forgetsAtOnce(node), { release: release(), random: Math.random });
   },
-  balances: SCHEDULER_MOST,
+  balances: MAX_SCHEDULER,
   connections: 2000,
   countsReused: false,
   damages: [

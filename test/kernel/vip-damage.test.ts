@@ -84,13 +84,13 @@ function nft(what: string, ...commands: readonly string[]): VipDamage {
 }
 
 /** Elements of a set that are deleted, each by itself: all of them, but for hundreds of slots of one service. */
-const ELEMENTS_MOST = 6;
+const MAX_ELEMENTS = 6;
 
 function elements(node: Kernel): VipDamage[] {
   const sets = node.nftables.outline("inet", "dcos_l4lb")?.sets ?? [];
   return sets.flatMap((set) => {
     const all = node.nftables.rawElements("inet", "dcos_l4lb", set) ?? [];
-    const some = all.sort((a, b) => (a.key < b.key ? -1 : 1)).slice(0, ELEMENTS_MOST);
+    const some = all.sort((a, b) => (a.key < b.key ? -1 : 1)).slice(0, MAX_ELEMENTS);
     return some.map((element): VipDamage => {
       const change = { do: "delete", set, elements: [element] } as const;
       return {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 /** Between asking a program to end and ending it, seconds: time to remove its control groups and files. */
 const GRACE_SECONDS = 10;
-const LOOK_MS = 100;
+const POLL_INTERVAL_MS = 100;
 /** With a folder for temporary files of its own; told to end when we are killed. */
 const ENCLOSED = ["setpriv", "--pdeathsig", "TERM", join(import.meta.dir, "../../scripts/enclosed")];
 /** Elsewhere, without root or in a container that forbids it, tests can make no namespaces, mounts and control groups
@@ -95,6 +95,6 @@ export async function follow(path: string, done: Promise<unknown>): Promise<void
     process.stdout.write(news);
     shown += news.length;
     if (last) return;
-    await Bun.sleep(LOOK_MS);
+    await Bun.sleep(POLL_INTERVAL_MS);
   }
 }

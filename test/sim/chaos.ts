@@ -19,11 +19,11 @@ export interface ChaosResult {
 export const HEAL_LIMIT_MS = 10_000;
 const SUSPICION_MS = 2_000;
 const SEEDS = 3;
-const LONGEST_PAUSE_MS = 8_000;
+const MAX_PAUSE_MS = 8_000;
 const CLOCK_JUMP_MS = 7_200_000;
 
 /** Machines that are copied, or installed anew, in one run. */
-const MOST_NEW_HOSTS = 4;
+const MAX_NEW_HOSTS = 4;
 
 /** Runs a cluster through random mishaps: crashes, restarts with and without snapshot, goodbyes, standstills, splits,
  *  clock jumps, replayed packets, machines that get another address, lose their disk, are installed anew or copied;
@@ -128,7 +128,7 @@ function mishapsIn(world: World, onDoubled: (host: Host) => void): (() => void)[
     if (host.node !== undefined && world.now >= host.pausedUntil) world.follow(host);
   };
   let newHosts = 0;
-  const isRoom = (): boolean => newHosts++ < MOST_NEW_HOSTS;
+  const isRoom = (): boolean => newHosts++ < MAX_NEW_HOSTS;
   const reinstall = (host: Host): void => {
     if (!isRoom()) return;
     const anew = world.reinstall(host);
@@ -157,7 +157,7 @@ function mishapsIn(world: World, onDoubled: (host: Host) => void): (() => void)[
     each(readdress),
     end(reinstall),
     each(copy),
-    each((host) => world.pause(host, Math.floor(world.random() * LONGEST_PAUSE_MS))),
+    each((host) => world.pause(host, Math.floor(world.random() * MAX_PAUSE_MS))),
     each((host) => world.jump(host, Math.floor((world.random() - 0.5) * CLOCK_JUMP_MS))),
     () => world.split(() => (world.random() < 0.5 ? 0 : 1)),
     () => world.heal(),

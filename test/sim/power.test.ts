@@ -20,7 +20,7 @@ const SEED = Number(process.env["SEED"] ?? "1");
 /** After so many a new host begins, because the first lives are the ones that make folders. */
 const CUTS_OF_A_HOST = 20;
 /** File operations that a life has at most. */
-const LONGEST_LIFE = 150;
+const MAX_LIFETIME = 150;
 const STATE = "/var/lib/dcos-net";
 const SNAPSHOT = `${STATE}/facts.snapshot`;
 const NODES = 12;
@@ -46,7 +46,7 @@ class Host {
 
   /** Boots, works until the power goes, and loses it. */
   async live(): Promise<void> {
-    let left = Math.floor(this.#random() * LONGEST_LIFE);
+    let left = Math.floor(this.#random() * MAX_LIFETIME);
     this.#disk.onStep = () => {
       if (left-- <= 0) throw new Error(OUT);
     };

@@ -9,7 +9,7 @@ const CONFLIST = "/etc/cni/net.d/dcos-net.conflist";
 /** As the first release called it. */
 const FORMER = "/etc/cni/net.d/dcos.conflist";
 const PORT = 7;
-const LOOK_MS = 50;
+const POLL_INTERVAL_MS = 50;
 const ANSWER_LIMIT_MS = 20_000;
 
 /** A container on network `dcos` of a bare root, connected as a runtime does it, and the host talking to it on one
@@ -71,7 +71,7 @@ export class BareContainer {
     const start = performance.now();
     while ((await count()) <= before) {
       if (performance.now() - start > ANSWER_LIMIT_MS) throw new Error(`${this.address} no longer answers`);
-      await Bun.sleep(LOOK_MS);
+      await Bun.sleep(POLL_INTERVAL_MS);
     }
   }
 

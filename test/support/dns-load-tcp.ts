@@ -7,7 +7,7 @@ import { decoded, queryBytes } from "./dns.ts";
 const [hostname = "", name = "", duration = ""] = process.argv.slice(2);
 const GAP_MS = 2;
 /** Queries at least. */
-const LEAST = 200;
+const MINIMUM = 200;
 /** How long it waits for what is missing in the end. */
 const PATIENCE_MS = 20_000;
 const counts = { sent: 0, good: 0, again: 0 };
@@ -43,7 +43,7 @@ async function lookUp(message: Uint8Array): Promise<void> {
 
 const asked: Promise<void>[] = [];
 const enough = performance.now() + Number(duration);
-for (; performance.now() < enough || counts.sent < LEAST; await Bun.sleep(GAP_MS)) {
+for (; performance.now() < enough || counts.sent < MINIMUM; await Bun.sleep(GAP_MS)) {
   asked.push(lookUp(queryBytes(name, "A", counts.sent % 65_536)));
   counts.sent++;
 }

@@ -6,7 +6,7 @@ import { decoded, queryBytes } from "./dns.ts";
 const [server = "", name = "", duration = ""] = process.argv.slice(2);
 const GAP_MS = 1;
 /** Queries at least. */
-const LEAST = 1000;
+const MINIMUM = 1000;
 /** How long it waits for what is missing in the end. */
 const PATIENCE_MS = 20_000;
 const SOCKETS = 64;
@@ -26,7 +26,7 @@ const sockets = await Promise.all(
   ),
 );
 const enough = performance.now() + Number(duration);
-for (; performance.now() < enough || counts.sent < LEAST; await Bun.sleep(GAP_MS)) {
+for (; performance.now() < enough || counts.sent < MINIMUM; await Bun.sleep(GAP_MS)) {
   if (sockets[counts.sent % SOCKETS]?.send(queryBytes(name, "A", counts.sent % 65_536)) === true) counts.sent++;
 }
 for (const end = performance.now() + PATIENCE_MS; counts.answered < counts.sent && performance.now() < end; ) {

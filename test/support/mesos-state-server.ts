@@ -6,7 +6,7 @@ import { sampleMesosState } from "./mesos-state.ts";
 // One of several Mesos masters, for a test in a namespace of its own: `bun mesos-state-server.ts HOST PORT FILE`. FILE
 // has the address of the one that leads, and may change at any time.
 
-const LOOK_MS = 50;
+const POLL_INTERVAL_MS = 50;
 const [hostname = "", port = "", file = ""] = process.argv.slice(2);
 const leader = (): string => readFileSync(file, "utf8").trim();
 const streams = new Set<OpenStream>();
@@ -24,7 +24,7 @@ setInterval(() => {
   if (leader() === hostname) return;
   for (const stream of streams) stream.end();
   streams.clear();
-}, LOOK_MS);
+}, POLL_INTERVAL_MS);
 Bun.serve({
   hostname,
   port: Number(port),

@@ -21,7 +21,7 @@ const FRAMEWORK = "lab";
 /** Name of named virtual IPs in DNS after their label. */
 export const VIP_SUFFIX = `${FRAMEWORK}.l4lb.thisdcos.directory`;
 /** So many connections and datagrams show where a load goes. */
-const SERVED_LEAST = 20;
+const MIN_SERVED = 20;
 
 /** What the node of a container says of it: an entry of a task file (facts/README.md). */
 export interface SaidTask {
@@ -197,7 +197,7 @@ export class VipLab {
     const beforeAndAfter = async () => {
       const before = await this.countsOf(backend);
       const [tcp, udp] = await served();
-      await eventually(SOON_MS, served, (now) => Math.min(now[0] - tcp, now[1] - udp) >= SERVED_LEAST);
+      await eventually(SOON_MS, served, (now) => Math.min(now[0] - tcp, now[1] - udp) >= MIN_SERVED);
       return [before, await this.countsOf(backend)];
     };
     await eventually(SOON_MS, beforeAndAfter, ([before, after]) => Bun.deepEquals(before, after));

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { LOAD_LEAST, type LoadReport } from "./vip-load-protocol.ts";
+import { type LoadReport, MIN_LOAD } from "./vip-load-protocol.ts";
 
 /** When a backend died, and by when nothing went to it any more, by the wall clock in milliseconds: what was under way
  *  at its death, or comes until the other moment, may be lost with it. */
@@ -21,6 +21,6 @@ export function expectServed({ connects, datagrams }: LoadReport, deaths: readon
     (each) => each.server === undefined && !isExcused({ at: each.at, over: each.at + UNDER_WAY_MS }),
   );
   expect(lost, `not answered, of ${datagrams.length} datagrams`).to.deep.equal([]);
-  expect(connects.length, "connections").to.be.at.least(LOAD_LEAST);
-  expect(datagrams.length, "datagrams").to.be.at.least(LOAD_LEAST);
+  expect(connects.length, "connections").to.be.at.least(MIN_LOAD);
+  expect(datagrams.length, "datagrams").to.be.at.least(MIN_LOAD);
 }

@@ -1,5 +1,5 @@
 /** Connections, and datagrams, of a load at least, so that it says something: a slow machine goes on for longer. */
-export const LOAD_LEAST = 100;
+export const MIN_LOAD = 100;
 
 /** What the load program (vip-load.ts) is told, as JSON in its one argument. Times are milliseconds. */
 export interface LoadOrder {

@@ -2,7 +2,7 @@
  *  its argument says (vip-load-protocol.ts), until its input ends; then it prints what came of each. */
 import { createSocket } from "node:dgram";
 import { connect } from "node:net";
-import { type Connect, LOAD_LEAST, type LoadOrder, type LoadReport, type Sent } from "./vip-load-protocol.ts";
+import { type Connect, type LoadOrder, type LoadReport, MIN_LOAD, type Sent } from "./vip-load-protocol.ts";
 
 /** Time for the last answers. */
 const LAST_MS = 500;
@@ -56,7 +56,7 @@ function sendOnce(): void {
 }
 
 async function end(): Promise<void> {
-  while (connects.length < LOAD_LEAST || sent.length < LOAD_LEAST) await Bun.sleep(10);
+  while (connects.length < MIN_LOAD || sent.length < MIN_LOAD) await Bun.sleep(10);
   for (const timer of timers) clearInterval(timer);
   const start = Date.now();
   while (open > 0 && Date.now() - start < order.timeoutMs + LAST_MS) await Bun.sleep(10);

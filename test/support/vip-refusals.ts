@@ -30,7 +30,7 @@ const round: fc.Arbitrary<Round> = fc.record({
 
 /** Passes without any failure in which all must be right again: one that reads, and one that puts right what the
  *  reading has found to be there in part. */
-const PASSES_MOST = 2;
+const MAX_PASSES = 2;
 
 /** What the property went through. */
 export interface Went {
@@ -94,7 +94,7 @@ function tryOut(kernel: Kernel, planeOf: (kernel: Kernel) => Dataplane, rounds: 
   }
   expect({ refusals: metrics.refusals, failedPasses: metrics.failedPasses }).to.deep.equal(seen);
   queue.splice(0);
-  for (let pass = 1; keeper.reconcile(before, true).refused.length > 0; pass++) expect(pass).to.be.below(PASSES_MOST);
+  for (let pass = 1; keeper.reconcile(before, true).refused.length > 0; pass++) expect(pass).to.be.below(MAX_PASSES);
   const other = planeOf(kernel);
   expect(other.prepare().made).to.deep.equal([]);
   expect(sorted(other.read())).to.deep.equal(sorted([...before.values()]));

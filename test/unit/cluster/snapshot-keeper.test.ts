@@ -11,7 +11,7 @@ import { type FakeClock, fakeClock } from "../../support/fake-clock.ts";
 import { logOf } from "../../support/saved-log.ts";
 
 /** Least wait between two saves. */
-const LEAST_GAP_MS = 250;
+const MIN_GAP_MS = 250;
 
 describe("the keeper of what a node knows", () => {
   let folder: string;
@@ -63,7 +63,7 @@ describe("the keeper of what a node knows", () => {
   /** Calls `action` in each turn of the event loop from when the next save begins, until it says false. */
   function inEachTurn(action: () => boolean): void {
     const turn = (): void => void (action() && clock.schedule(0, turn));
-    clock.schedule(LEAST_GAP_MS, turn);
+    clock.schedule(MIN_GAP_MS, turn);
   }
 
   it("lets other work be done between the steps of a large save", async () => {
@@ -72,7 +72,7 @@ describe("the keeper of what a node knows", () => {
     keeper.note();
     let turns = 0;
     inEachTurn(() => ++turns < 1000 && saved() !== before + 1);
-    await clock.advance(LEAST_GAP_MS);
+    await clock.advance(MIN_GAP_MS);
     expect(turns).to.be.within(15, 100);
     expect(formerState(linuxFiles, path(), log)?.logs).to.deep.equal(logs);
   });
@@ -86,7 +86,7 @@ describe("the keeper of what a node knows", () => {
       if (++turns === 13) stopped = keeper.stop();
       return stopped === undefined;
     });
-    await clock.advance(LEAST_GAP_MS);
+    await clock.advance(MIN_GAP_MS);
     expect(turns).to.equal(13);
     await stopped;
     expect(saved()).to.equal(saves);

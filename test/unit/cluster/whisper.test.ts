@@ -4,7 +4,7 @@ import { deriveClusterKey } from "../../../gossip/key.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { jsonLog } from "../../../lib/log.ts";
 
-const MOST = 16;
+const LIMIT = 16;
 
 describe("what members ask one another", () => {
   it("is heard from so many at once, also after connections that failed and were told of twice", () => {
@@ -30,7 +30,7 @@ describe("what members ask one another", () => {
     const failed = begin();
     failed.closed();
     failed.closed();
-    const open = Array.from({ length: MOST }, begin);
+    const open = Array.from({ length: LIMIT }, begin);
     expect(ended).to.equal(0);
     open.push(begin());
     expect(ended).to.equal(1);

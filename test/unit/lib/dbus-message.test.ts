@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { decodeReply, encodeCall, LONGEST_MESSAGE, messageLength } from "../../../lib/dbus-message.ts";
+import { decodeReply, encodeCall, MAX_MESSAGE, messageLength } from "../../../lib/dbus-message.ts";
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
 const bytes = (text: string) => new Uint8Array(Buffer.from(text.replaceAll(/\s/g, ""), "hex"));
@@ -31,7 +31,7 @@ describe("D-Bus messages", () => {
     expect(() => messageLength(new Uint8Array(16))).to.throw("no message");
     const long = bytes("6c020101 ffffff7f 02000000 00000000");
     expect(() => messageLength(long)).to.throw(String(0x7fffffff + 16));
-    expect(LONGEST_MESSAGE).to.be.lessThan(0x7fffffff);
+    expect(MAX_MESSAGE).to.be.lessThan(0x7fffffff);
     const cut = bytes("6c020101 05000000 02000000 0f000000 05017500 07000000 08016700 01730000 09000000 41");
     expect(() => decodeReply(cut)).to.throw("ends too early");
   });

@@ -11,10 +11,10 @@ function loopUnderTest(options: Partial<LoopOptions> = {}) {
   const loop = startLoop({
     clock,
     random: () => 0,
-    leastGapMs: 100,
-    longestGapMs: 30_000,
+    minGapMs: 100,
+    maxGapMs: 30_000,
     firstRetryMs: 1_000,
-    longestRetryMs: 5_000,
+    maxRetryMs: 5_000,
     ...options,
     onFailure: (_, retryMs) => waits.push(retryMs),
     run: () => {
@@ -188,7 +188,7 @@ describe("the reconcile loop", () => {
           let fails = false;
           const { clock, loop, starts, waits } = loopUnderTest({
             random: () => seed,
-            longestGapMs: 2_000,
+            maxGapMs: 2_000,
             run: () => (fails ? failing() : undefined),
           });
           for (const step of events) {

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { type Handed, HandedQueries } from "../../../../dns/fast/handed.ts";
 
 /** Bytes of the longest query that a worker takes. */
-const LONGEST = 2048;
+const MAX_LENGTH = 2048;
 
 function queryOf(number: number, length: number): Handed {
   const message = Uint8Array.from({ length }, (_, index) => number + index);
@@ -27,7 +27,7 @@ describe("queries that are handed over", () => {
     const waiting: Handed[] = [];
     let number = 0;
     const step = fc.oneof(
-      { weight: 9, arbitrary: fc.record({ length: fc.nat(LONGEST), count: fc.integer({ min: 1, max: 60 }) }) },
+      { weight: 9, arbitrary: fc.record({ length: fc.nat(MAX_LENGTH), count: fc.integer({ min: 1, max: 60 }) }) },
       { weight: 1, arbitrary: fc.constant("take" as const) },
     );
     const property = fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
@@ -49,10 +49,10 @@ describe("queries that are handed over", () => {
   it("are refused when there is no room, and taken again when there is", () => {
     const queries = new HandedQueries();
     let held = 0;
-    while (put(queries, queryOf(held, LONGEST))) held++;
+    while (put(queries, queryOf(held, MAX_LENGTH))) held++;
     expect(held).to.be.greaterThan(100);
     expect([...queries.take()].length).to.equal(held);
-    expect(put(queries, queryOf(0, LONGEST))).to.equal(true);
+    expect(put(queries, queryOf(0, MAX_LENGTH))).to.equal(true);
   });
 
   it("are told of once, until the other side looks", () => {

@@ -29,7 +29,7 @@ function asSubscribed(state: Uint8Array): Uint8Array {
 }
 
 /** After this the source has subscribed anew. */
-const LONGEST_FIRST_WAIT_MS = 1_000;
+const MAX_FIRST_WAIT_MS = 1_000;
 
 interface ExpectedTask {
   readonly framework_id: string;
@@ -146,7 +146,7 @@ describeWithFixtures("mesos-master on captured operator streams", () => {
         ];
         const { source, sink, clock } = follow(replays);
         await settled();
-        await clock.advance(LONGEST_FIRST_WAIT_MS);
+        await clock.advance(MAX_FIRST_WAIT_MS);
         await settled();
         if (!Bun.deepEquals(sink.tasks, whole.sink.tasks))
           expect(sink.tasks, `cut at ${cut}`).to.deep.equal(whole.sink.tasks);
@@ -168,7 +168,7 @@ describeWithFixtures("mesos-master on captured operator streams", () => {
     const before = sink.task("web.t1");
     expect(before).to.include({ state: "running" });
     const told = sink.deltas.length;
-    await clock.advance(LONGEST_FIRST_WAIT_MS);
+    await clock.advance(MAX_FIRST_WAIT_MS);
     for (let turn = 0; turn < 500; turn++) await settled();
     const since = sink.deltas.slice(told);
     const states = since.flatMap(({ put }) => put.filter(({ id }) => id === "web.t1").map(({ state }) => state));

@@ -9,8 +9,8 @@ import {
   take,
 } from "../../../../overlay/leader/interval.ts";
 
-const LEAST = 1n;
-const MOST = 24n;
+const MINIMUM = 1n;
+const LIMIT = 24n;
 const NUMBERS = Array.from({ length: 24 }, (_, index) => BigInt(index + 1));
 
 /** Takes `target`, or gives it back when it is taken, in both the ranges and the plain set. */
@@ -24,19 +24,19 @@ function toggle(taken: TakenNumbers, model: Set<bigint>, target: bigint): TakenN
 function expectApart(taken: TakenNumbers): void {
   for (const [index, { first, end }] of taken.entries()) {
     expect(first < end).to.equal(true);
-    expect(end < (taken[index + 1]?.first ?? MOST + 10n)).to.equal(true);
+    expect(end < (taken[index + 1]?.first ?? LIMIT + 10n)).to.equal(true);
   }
 }
 
 describe("the numbers that are taken", () => {
   it("behave as a plain set does, over any sequence of taking and giving back", () => {
-    const step = fc.record({ lowest: fc.boolean(), number: fc.bigInt(LEAST, MOST) });
+    const step = fc.record({ lowest: fc.boolean(), number: fc.bigInt(MINIMUM, LIMIT) });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         let taken: TakenNumbers = [];
         const model = new Set<bigint>();
         for (const { lowest, number } of steps) {
-          const free = lowestFree(taken, LEAST, MOST);
+          const free = lowestFree(taken, MINIMUM, LIMIT);
           expect(free).to.equal(NUMBERS.find((each) => !model.has(each)));
           taken = toggle(taken, model, lowest ? (free ?? number) : number);
           expect(countTaken(taken)).to.equal(BigInt(model.size));
