@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import Mocha from "mocha";
 import { hearLogs } from "../support/failure-logs.ts";
+import { SEED } from "../support/seed.ts";
 import { failureText } from "./failure.ts";
 import { appendRecord, appendTold, type TestRecord } from "./record.ts";
 
@@ -34,9 +35,7 @@ hearLogs((text) => appendTold(record, text));
 /** For tests that say nothing of it: long enough that a busy machine makes no failures. */
 const HUNG_MS = 60_000;
 
-/** What lands is judged by the same cases each time; new ones are tried wherever else the tests run. */
-const CI_SEED = 20_261;
-if (process.env["CI"] === "true") fc.configureGlobal({ seed: CI_SEED });
+fc.configureGlobal({ seed: SEED });
 
 const mocha = new Mocha({
   timeout: HUNG_MS,

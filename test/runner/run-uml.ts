@@ -1,13 +1,17 @@
 import { join } from "node:path";
+import { byLevel } from "../support/level.ts";
+import { SEED } from "../support/seed.ts";
 import { runInUml, UML_RECORD } from "../support/uml.ts";
 
 // Runs mocha files inside user-mode Linux, where IPVS is: bun test/runner/run-uml.ts RECORD GREP FILE...
 // What RECORD and GREP are is said in run-mocha.ts, which does the work inside.
 
 const [record = "", grep = "", ...files] = process.argv.slice(2);
-const runner = join("scripts", "run-mocha.ts");
+const runner = join(import.meta.dir, "run-mocha.ts");
+// The guest does not inherit the environment.
+const environment = [`SEED=${SEED}`, `TEST_LEVEL=${byLevel("standard", "full")}`];
 process.exitCode = await runInUml({
-  command: [process.execPath, "--bun", runner, UML_RECORD, grep, ...files],
+  command: ["env", ...environment, process.execPath, "--bun", runner, UML_RECORD, grep, ...files],
   record,
   onLine: (line) => console.log(line),
 });
