@@ -1,6 +1,6 @@
+import { dnsResources } from "../agent/dns/resources.ts";
+import { vipResources } from "../agent/l4lb/resources.ts";
 import { connected } from "../host/cleanup/containers.ts";
-import { dnsRemnants } from "../host/cleanup/dns.ts";
-import { vipRemnants } from "../host/cleanup/vips.ts";
 import { installPlugins, isInstalled, OWN_PLUGINS, uninstallPlugins } from "../host/cni-install.ts";
 import { executable } from "../host/self.ts";
 import type { Role } from "../host/settings/node.ts";
@@ -145,7 +145,7 @@ async function stopAgent({ place: { units, kernel, files }, found: { config }, j
   units.stop(OUR_UNIT);
   units.enable(OUR_UNIT, false);
   for (const path of overlayRemains(kernel, files, config.cni_dir).files) files.remove(path);
-  for (const { remove } of dnsRemnants({ config, kernel, files })) await remove();
+  for (const { remove } of dnsResources({ config, kernel, files })) await remove();
   disown(kernel, journal.before.links);
 }
 
@@ -162,7 +162,7 @@ function disown(kernel: Kernel, before: readonly LivingLink[]): void {
 
 /** Those of IPVS stay: DC/OS' daemon goes on with them. */
 async function removeVips({ place: { kernel, files }, found: { config } }: Work): Promise<void> {
-  const vips = vipRemnants({ config, kernel, files }).filter(({ what }) => !what.endsWith(" ipvs"));
+  const vips = vipResources({ config, kernel, files }).filter(({ what }) => !what.endsWith(" ipvs"));
   for (const { remove } of vips) await remove();
 }
 

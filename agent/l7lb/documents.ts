@@ -1,7 +1,6 @@
 import { lookup } from "node:dns/promises";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { PoolFact } from "../../facts/fact.ts";
-import { balancerRemnants } from "../../host/cleanup/balancers.ts";
 import type { Config } from "../../host/config.ts";
 import type { Balancer } from "../../l7lb/balancer.ts";
 import type { CompileOptions } from "../../l7lb/edge-lb/compile.ts";
@@ -15,6 +14,7 @@ import { every } from "../../lib/every.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { keepPool } from "./keep.ts";
+import { balancerResources } from "./resources.ts";
 
 /** Time between two looks at the addresses of host names, milliseconds. */
 const LOOKUP_MS = 5000;
@@ -151,7 +151,7 @@ export class RunningDocuments {
   /** Takes the process of a pool that is deleted away. */
   async #end(name: string): Promise<void> {
     const { config, log } = this.#parts;
-    for (const { what, remove } of balancerRemnants({ config })) {
+    for (const { what, remove } of balancerResources({ config })) {
       if (what !== `balancer of pool ${name}`) continue;
       try {
         await remove();

@@ -2,7 +2,7 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import { holdRunDir } from "../../agent/run-dir.ts";
 import { storePath } from "../../cluster/store.ts";
-import { isClean, stepLines } from "../../host/cleanup/remnant.ts";
+import { isClean, stepLines } from "../../host/cleanup/resource.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
 import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
@@ -53,7 +53,7 @@ async function cleanup(app: App, options: Options): Promise<void> {
   });
   try {
     // Only this command needs the parts of all features.
-    const { cleanHost } = await import("../../host/cleanup/clean-host.ts");
+    const { cleanHost } = await import("../../agent/clean-host.ts");
     const { dryRun = false, force = false, state = false, cniBinDir } = options;
     const plugins = resolve(cniBinDir);
     if (state && files.stat(storePath(config.state_dir)) !== undefined) app.out.note(LAST_STORE);

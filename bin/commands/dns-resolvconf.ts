@@ -1,10 +1,10 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
+import { dnsResources } from "../../agent/dns/resources.ts";
 import { parseResolvConf, renderResolvConf, upstreamsOf } from "../../dns/resolv-conf.ts";
 import { DEFAULT_RESOLV_CONF, ResolvConfFile } from "../../dns/resolv-conf-file.ts";
 import { type DnsSettings, dnsSettings } from "../../dns/settings.ts";
-import { dnsRemnants } from "../../host/cleanup/dns.ts";
-import { cleanUp, isClean, stepLines } from "../../host/cleanup/remnant.ts";
+import { cleanUp, isClean, stepLines } from "../../host/cleanup/resource.ts";
 import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
 import { formatIp } from "../../lib/address.ts";
@@ -82,7 +82,7 @@ async function remove(app: App, json: boolean): Promise<void> {
   requireRoot("remove the DNS server's addresses and rules");
   const { kernel, files } = app;
   const { config } = app.settings();
-  const steps = await cleanUp(dnsRemnants({ config, kernel, files }), { dryRun: false, force: false });
+  const steps = await cleanUp(dnsResources({ config, kernel, files }), { dryRun: false, force: false });
   show(app.out, json, steps, stepLines);
   if (!isClean(steps)) app.exitCode = EXIT.bad;
 }

@@ -1,6 +1,6 @@
 import { type Command, Option } from "commander";
+import { balancerResources } from "../../agent/l7lb/resources.ts";
 import type { PoolEntry } from "../../api/l7.ts";
-import { balancerRemnants } from "../../host/cleanup/balancers.ts";
 import { age, show, table } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
 import type { BackendEntry } from "../../l7lb/report.ts";
@@ -78,7 +78,7 @@ async function balance(app: App, options: RunOptions): Promise<void> {
   await running.stop();
   // An agent may have balancers here, too.
   const own = new Set([...running.pools()].map(({ name }) => `balancer of pool ${name}`));
-  for (const { what, remove } of balancerRemnants({ config })) if (own.has(what)) await remove();
+  for (const { what, remove } of balancerResources({ config })) if (own.has(what)) await remove();
 }
 
 async function list(app: App, options: ApiOptions): Promise<void> {

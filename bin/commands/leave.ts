@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import { holdRunDir } from "../../agent/run-dir.ts";
 import { askApi } from "../../api/client.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
-import { type CleanupStep, isClean, stepLines } from "../../host/cleanup/remnant.ts";
+import { type CleanupStep, isClean, stepLines } from "../../host/cleanup/resource.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
 import type { Config } from "../../host/config.ts";
 import { show } from "../../host/output.ts";
@@ -42,7 +42,7 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   const { config } = app.settings();
   const membership = readMembership(files, config);
   if (membership === undefined) throw notOurs(config, tried);
-  const { cleanHost } = await import("../../host/cleanup/clean-host.ts");
+  const { cleanHost } = await import("../../agent/clean-host.ts");
   const options = { state: true, plugins: DEFAULT_PLUGIN_DIR, log: cleanupLog(app) };
   if (!force) {
     await refuseLastMaster(config, tried);

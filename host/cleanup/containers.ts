@@ -2,7 +2,7 @@ import type { Link } from "../../kernel/kernel.ts";
 import { isInstalled, uninstallPlugins } from "../cni-install.ts";
 import { count } from "../output.ts";
 import type { Host } from "./host.ts";
-import type { Remnant } from "./remnant.ts";
+import type { ManagedResource } from "./resource.ts";
 
 /** The host's ends of the containers that our CNI plugins have connected, on whatever network. */
 export function connected({ kernel }: Pick<Host, "kernel">): readonly Link[] {
@@ -10,7 +10,7 @@ export function connected({ kernel }: Pick<Host, "kernel">): readonly Link[] {
 }
 
 /** The links of containers, which go with them. Forced, they go before the containers. */
-export function containerRemnants(host: Host): Remnant[] {
+export function containerResources(host: Host): ManagedResource[] {
   const links = connected(host);
   if (links.length === 0) return [];
   return [
@@ -30,7 +30,7 @@ export function containerRemnants(host: Host): Remnant[] {
 
 /** The plugins that `cni install` has put into a directory. The runtime needs them to disconnect what they have
  *  connected: without them it can't end a container, and the link, the address and the host ports stay taken. */
-export function pluginRemnants(host: Host, dir: string): Remnant[] {
+export function pluginResources(host: Host, dir: string): ManagedResource[] {
   if (!isInstalled(dir)) return [];
   const links = connected(host).length;
   return [

@@ -6,14 +6,14 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import { count } from "../output.ts";
 import type { Host } from "./host.ts";
-import type { Remnant } from "./remnant.ts";
+import type { ManagedResource } from "./resource.ts";
 
 /** What the CNI plugins and the Docker driver share, and no container takes away with it. */
 const SHARED: readonly FirewallTable[] = [MASQUERADE[4], MASQUERADE[6], HOST_PORTS[4], HOST_PORTS[6], MAC_SPOOF];
 
 /** The nftables tables for containers: masquerading, host ports, guarded hardware addresses. One that has entries
  *  serves the containers that these are for. */
-export function tableRemnants({ kernel }: Host): Remnant[] {
+export function tableResources({ kernel }: Host): ManagedResource[] {
   return SHARED.flatMap(({ family, name }) => {
     const outline = outlineOf(kernel, family, name);
     if (outline === undefined) return [];

@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { cleanUp, isClean } from "../../host/cleanup/remnant.ts";
-import { vipRemnants } from "../../host/cleanup/vips.ts";
+import { vipResources } from "../../agent/l4lb/resources.ts";
+import { cleanUp, isClean } from "../../host/cleanup/resource.ts";
 import { readConfig } from "../../host/config.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { openersOf } from "../../l4lb/dataplanes/openers.ts";
@@ -30,7 +30,7 @@ describe("cleaning up after IPVS", function () {
     const { node } = network;
     const { config } = readConfig({ text: JSON.stringify({ state_dir: state }), file: "test", env: {} });
     const host = { config, kernel: node, files: linuxFiles };
-    expect(vipRemnants(host)).to.deep.equal([]);
+    expect(vipResources(host)).to.deep.equal([]);
     runIn(node, "ipvsadm -A -t 192.0.2.1:80 -s rr");
     new UsedDataplanes(linuxFiles, state).add("ipvs");
     const plane = openersOf(config).get("ipvs")?.(node);
@@ -40,11 +40,11 @@ describe("cleaning up after IPVS", function () {
     plane?.close();
     expect(runIn(node, "ipvsadm --save -n")).to.include("11.0.0.1:80");
 
-    const remnants = vipRemnants(host);
-    expect(remnants.map(({ what }) => what)).to.deep.equal(["virtual IPs in data plane ipvs"]);
-    expect(isClean(await cleanUp(remnants, { dryRun: false, force: false }))).to.equal(true);
+    const resources = vipResources(host);
+    expect(resources.map(({ what }) => what)).to.deep.equal(["virtual IPs in data plane ipvs"]);
+    expect(isClean(await cleanUp(resources, { dryRun: false, force: false }))).to.equal(true);
     expect(runIn(node, "ipvsadm --save -n").trim()).to.equal("-A -t 192.0.2.1:80 -s rr");
     expect(node.link("minuteman")).to.equal(undefined);
-    expect(vipRemnants(host)).to.deep.equal([]);
+    expect(vipResources(host)).to.deep.equal([]);
   });
 });

@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import type { CleanupStep } from "../../host/cleanup/remnant.ts";
+import type { CleanupStep } from "../../host/cleanup/resource.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { eventually, type Finished, sweepLabs } from "../support/lab.ts";
 import { imageScript } from "../support/peer-image.ts";

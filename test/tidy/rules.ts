@@ -44,7 +44,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "host",
   ],
   lab: ["lib", "kernel", "overlay", "cluster", "host"],
-  migrate: ["lib", "kernel", "cnm-driver", "overlay", "dns", "api", "host"],
+  migrate: ["lib", "kernel", "cnm-driver", "overlay", "dns", "api", "host", "agent"],
 };
 const SHIPPED = new Set(["bin", ...Object.keys(MAY_IMPORT)]);
 /** What the network page and the agent that answers it share: types, since the page is compiled for browsers. */

@@ -1,15 +1,15 @@
 import { DockerDriver } from "../../cnm-driver/driver.ts";
 import { DRIVER, dockerEngine, type Engine, type EngineNetwork } from "../../cnm-driver/engine.ts";
 import { openPluginSocket } from "../../cnm-driver/socket.ts";
+import type { Host } from "../../host/cleanup/host.ts";
+import type { ManagedResource } from "../../host/cleanup/resource.ts";
+import { bootId } from "../../host/process.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
-import { bootId } from "../process.ts";
-import type { Host } from "./host.ts";
-import type { Remnant } from "./remnant.ts";
 
 /** The networks that Docker has from us, and what we keep for them. None where the agent has never served Docker. */
-export async function dockerRemnants(host: Host, log: Log): Promise<Remnant[]> {
+export async function dockerResources(host: Host, log: Log): Promise<ManagedResource[]> {
   const { config, kernel, files } = host;
   const { docker_dir: stateDir, data_dir: dataDir, docker_socket: socket } = config;
   if (files.stat(stateDir) === undefined) return [];
@@ -19,9 +19,9 @@ export async function dockerRemnants(host: Host, log: Log): Promise<Remnant[]> {
   const known = typeof asked === "string" ? [] : asked.filter((network) => network.driver === DRIVER);
   const records = driver.store.networks().filter(({ id }) => known.every((network) => network.id !== id));
   return [
-    ...known.map((network) => networkRemnant(network, engine, driver, config.docker_plugin_socket)),
+    ...known.map((network) => networkResource(network, engine, driver, config.docker_plugin_socket)),
     ...records.map(
-      ({ id, overlay }): Remnant => ({
+      ({ id, overlay }): ManagedResource => ({
         what: `record of Docker network ${id.slice(0, 12)} of overlay ${overlay}`,
         ...(typeof asked === "string" ? { inUse: `Docker may know it still: ${asked}` } : {}),
         remove: () => void driver.network.deleteNetwork({ at: "", fields: { NetworkID: id } }),
@@ -40,12 +40,12 @@ async function networksOf(engine: Engine): Promise<readonly EngineNetwork[] | st
 }
 
 /** The engine asks its driver when it removes a network, so we stand in for the agent while it does. */
-function networkRemnant(
+function networkResource(
   { id, name, endpoints }: EngineNetwork,
   engine: Engine,
   driver: DockerDriver,
   socketPath: string,
-): Remnant {
+): ManagedResource {
   return {
     what: `Docker network ${name}`,
     ...(endpoints.length === 0 ? {} : { inUse: "containers are still on it: `docker network disconnect` them" }),

@@ -1,16 +1,16 @@
 import { expect } from "chai";
-import { cleanUp, isClean, type Remnant, stepLines } from "../../../../host/cleanup/remnant.ts";
+import { cleanUp, isClean, type ManagedResource, stepLines } from "../../../../host/cleanup/resource.ts";
 
 const AS_IT_IS = { dryRun: false, force: false };
 
-describe("the remnants of a host", () => {
+describe("the resources of a host", () => {
   let gone: string[];
-  const remnant = (what: string, inUse?: string): Remnant => ({
+  const resource = (what: string, inUse?: string): ManagedResource => ({
     what,
     ...(inUse === undefined ? {} : { inUse }),
     remove: () => void gone.push(what),
   });
-  const refusing: Remnant = {
+  const refusing: ManagedResource = {
     what: "a link",
     remove: () => Promise.reject(new Error("EBUSY")),
   };
@@ -20,27 +20,27 @@ describe("the remnants of a host", () => {
   });
 
   it("go in their order, and one that can't go keeps none of the others", async () => {
-    const steps = await cleanUp([remnant("a file"), refusing, remnant("a table")], AS_IT_IS);
+    const steps = await cleanUp([resource("a file"), refusing, resource("a table")], AS_IT_IS);
     expect(gone).to.deep.equal(["a file", "a table"]);
     expect(stepLines(steps)).to.deep.equal(["removed: a file", "failed: a link (EBUSY)", "removed: a table"]);
     expect(isClean(steps)).to.equal(false);
   });
 
   it("stay where they are in use, unless forced", async () => {
-    const remnants = [remnant("a bridge", "containers are on it"), remnant("a file")];
-    const steps = await cleanUp(remnants, AS_IT_IS);
+    const resources = [resource("a bridge", "containers are on it"), resource("a file")];
+    const steps = await cleanUp(resources, AS_IT_IS);
     expect(stepLines(steps)).to.deep.equal(["left: a bridge (containers are on it)", "removed: a file"]);
     expect(isClean(steps)).to.equal(false);
-    const forced = await cleanUp(remnants, { ...AS_IT_IS, force: true });
+    const forced = await cleanUp(resources, { ...AS_IT_IS, force: true });
     expect(gone).to.deep.equal(["a file", "a bridge", "a file"]);
     expect(isClean(forced)).to.equal(true);
   });
 
   it("are only told of in a dry run, with what would stay", async () => {
-    const remnants = [remnant("a bridge", "containers are on it"), remnant("a file")];
-    const steps = await cleanUp(remnants, { dryRun: true, force: false });
+    const resources = [resource("a bridge", "containers are on it"), resource("a file")];
+    const steps = await cleanUp(resources, { dryRun: true, force: false });
     expect(stepLines(steps)).to.deep.equal(["found: a bridge (containers are on it)", "found: a file"]);
-    expect(stepLines(await cleanUp(remnants, { dryRun: true, force: true }))[0]).to.equal("found: a bridge");
+    expect(stepLines(await cleanUp(resources, { dryRun: true, force: true }))[0]).to.equal("found: a bridge");
     expect(gone).to.deep.equal([]);
   });
 

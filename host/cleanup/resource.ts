@@ -1,7 +1,7 @@
 import { messageOf } from "../../lib/error.ts";
 
 /** Something of ours that is on this host. Finding it has changed nothing. */
-export interface Remnant {
+export interface ManagedResource {
   /** As an operator would name it: `link vtep1024`. */
   readonly what: string;
   /** Who still needs it, in words; it stays then unless forced. Absent when nothing does. */
@@ -10,7 +10,7 @@ export interface Remnant {
   readonly remove: () => void | Promise<void>;
 }
 
-/** What became of one remnant. */
+/** What became of one resource. */
 export interface CleanupStep {
   readonly what: string;
   readonly did: "found" | "removed" | "left" | "failed";
@@ -25,14 +25,17 @@ export interface CleanupOptions {
   readonly force: boolean;
 }
 
-/** Removes the remnants in their order; one that fails keeps none of the others from being removed. */
-export async function cleanUp(remnants: readonly Remnant[], options: CleanupOptions): Promise<CleanupStep[]> {
+/** Removes the resources in their order; one that fails keeps none of the others from being removed. */
+export async function cleanUp(resources: readonly ManagedResource[], options: CleanupOptions): Promise<CleanupStep[]> {
   const steps: CleanupStep[] = [];
-  for (const remnant of remnants) steps.push(await stepFor(remnant, options));
+  for (const resource of resources) steps.push(await stepFor(resource, options));
   return steps;
 }
 
-async function stepFor({ what, inUse, remove }: Remnant, { dryRun, force }: CleanupOptions): Promise<CleanupStep> {
+async function stepFor(
+  { what, inUse, remove }: ManagedResource,
+  { dryRun, force }: CleanupOptions,
+): Promise<CleanupStep> {
   const reason = force || inUse === undefined ? {} : { reason: inUse };
   if (dryRun) return { what, did: "found", ...reason };
   if (reason.reason !== undefined) return { what, did: "left", ...reason };

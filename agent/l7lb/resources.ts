@@ -1,16 +1,16 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, rmSync } from "node:fs";
+import type { Host } from "../../host/cleanup/host.ts";
+import type { ManagedResource } from "../../host/cleanup/resource.ts";
+import { endProcesses, processOf } from "../../host/process.ts";
 import { NetError } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/text-file.ts";
-import { endProcesses, processOf } from "../process.ts";
-import type { Host } from "./host.ts";
-import type { Remnant } from "./remnant.ts";
 
 /** How long a HAProxy may take to end its connections, milliseconds. */
 const GRACE_MS = 2000;
 
 /** The processes of the balancers of layer 7, which outlive the agent, with their sockets. */
-export function balancerRemnants({ config }: Pick<Host, "config">): Remnant[] {
+export function balancerResources({ config }: Pick<Host, "config">): ManagedResource[] {
   const folder = `${config.run_dir}/l7`;
   return foldersIn(folder).map((pool) => ({
     what: `balancer of pool ${pool}`,

@@ -1,15 +1,15 @@
+import type { Host } from "../../host/cleanup/host.ts";
+import type { ManagedResource } from "../../host/cleanup/resource.ts";
+import { outlineOf } from "../../host/cleanup/tables.ts";
 import type { DataplaneKind } from "../../l4lb/dataplane.ts";
 import { IPVS_TABLE } from "../../l4lb/dataplanes/ipvs-firewall.ts";
 import { L4LB_TABLE } from "../../l4lb/dataplanes/nftables-table.ts";
 import { openersOf } from "../../l4lb/dataplanes/openers.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
-import type { Host } from "./host.ts";
-import type { Remnant } from "./remnant.ts";
-import { outlineOf } from "./tables.ts";
 
 /** The data planes that this node has noted to have used, and those that show in its kernel although the note is
  *  lost. */
-export function vipRemnants({ config, kernel, files }: Host): Remnant[] {
+export function vipResources({ config, kernel, files }: Host): ManagedResource[] {
   const used = new UsedDataplanes(files, config.state_dir);
   const signs: Readonly<Record<DataplaneKind, boolean>> = {
     nftables: outlineOf(kernel, "inet", L4LB_TABLE) !== undefined,

@@ -1,17 +1,17 @@
 import { DnsKeeper } from "../../dns/apply.ts";
 import { ResolvConfFile } from "../../dns/resolv-conf-file.ts";
 import { dnsSettings } from "../../dns/settings.ts";
+import type { Host } from "../../host/cleanup/host.ts";
+import type { ManagedResource } from "../../host/cleanup/resource.ts";
+import { endProcesses, isAlive } from "../../host/process.ts";
+import { findStandby } from "../../host/standby.ts";
 import { NetError } from "../../lib/error.ts";
-import { endProcesses, isAlive } from "../process.ts";
-import { findStandby } from "../standby.ts";
-import type { Host } from "./host.ts";
-import type { Remnant } from "./remnant.ts";
 
 /** How long the standby has to end by itself, milliseconds. */
 const GRACE_MS = 5000;
 
 /** resolv.conf first, so that the host's programs never ask an address that is gone. */
-export function dnsRemnants(host: Host): Remnant[] {
+export function dnsResources(host: Host): ManagedResource[] {
   const { config, kernel } = host;
   const { device, port, addresses, untracked, resolvConf: places } = dnsSettings(config);
   const keeper = new DnsKeeper({ kernel, device, addresses, untracked, port });
@@ -19,13 +19,13 @@ export function dnsRemnants(host: Host): Remnant[] {
   const kept = keeper.remains();
   return [
     ...(resolvConf.isOwn() ? [{ what: `our ${places.path}`, remove: () => void resolvConf.restore() }] : []),
-    ...standInRemnants(host),
+    ...standbyResources(host),
     ...(kept.length === 0 ? [] : [{ what: kept.join(" and "), remove: () => void keeper.remove() }]),
   ];
 }
 
 /** The process that answers names for an agent that has ended. */
-function standInRemnants({ config: { run_dir: runDir }, files }: Host): Remnant[] {
+function standbyResources({ config: { run_dir: runDir }, files }: Host): ManagedResource[] {
   const process = findStandby(files, runDir);
   if (process === undefined) return [];
   // It takes its file away first, and ends when it has answered what it has.

@@ -1,11 +1,11 @@
 import { closeFirewalld, firewalldEntries, firewalldNotes, podmanNotes } from "../../firewall/host/firewalld.ts";
 import { iptablesRemovals } from "../../firewall/host/iptables.ts";
+import type { Host } from "../../host/cleanup/host.ts";
+import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { openDBus } from "../../lib/dbus.ts";
-import type { Host } from "./host.ts";
-import type { Remnant } from "./remnant.ts";
 
 /** What the firewalls of the host have from us. Containers that run need it, so it goes after their links. */
-export function firewallRemnants({ config, kernel, files }: Host): Remnant[] {
+export function firewallResources({ config, kernel, files }: Host): ManagedResource[] {
   const notes = [firewalldNotes(config.state_dir), podmanNotes(config.state_dir)];
   const entries = notes.flatMap((directory) => firewalldEntries(files, directory));
   return [

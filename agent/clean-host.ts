@@ -1,0 +1,45 @@
+import { containerResources, pluginResources } from "../host/cleanup/containers.ts";
+import { stateResources } from "../host/cleanup/files.ts";
+import type { Host } from "../host/cleanup/host.ts";
+import {
+  type CleanupOptions,
+  type CleanupStep,
+  cleanUp,
+  isClean,
+  type ManagedResource,
+} from "../host/cleanup/resource.ts";
+import { tableResources } from "../host/cleanup/tables.ts";
+import type { Log } from "../lib/log.ts";
+import { dnsResources } from "./dns/resources.ts";
+import { dockerResources } from "./docker/resources.ts";
+import { firewallResources } from "./host-firewall/resources.ts";
+import { vipResources } from "./l4lb/resources.ts";
+import { balancerResources } from "./l7lb/resources.ts";
+import { overlayResources } from "./overlay/resources.ts";
+
+export interface HostCleanup extends CleanupOptions {
+  /** What the node remembers goes, too. */
+  readonly state: boolean;
+  /** Directory of the CNI plugins. */
+  readonly plugins: string;
+  readonly log: Log;
+}
+
+/** Takes everything of ours off the host. What the node remembers goes last and only when nothing else is left: a later
+ *  call needs it to find the rest. */
+export async function cleanHost(host: Host, { state, plugins, log, ...options }: HostCleanup): Promise<CleanupStep[]> {
+  const resources: ManagedResource[] = [
+    ...overlayResources(host),
+    ...containerResources(host),
+    ...(await dockerResources(host, log)),
+    ...vipResources(host),
+    ...balancerResources(host),
+    ...dnsResources(host),
+    ...tableResources(host),
+    ...firewallResources(host),
+    ...pluginResources(host, plugins),
+  ];
+  const steps = await cleanUp(resources, options);
+  if (!state || !(options.dryRun || isClean(steps))) return steps;
+  return [...steps, ...(await cleanUp(stateResources(host.config), options))];
+}
