@@ -1,4 +1,6 @@
+import type { GenericSchema } from "valibot";
 import { messageOf } from "../lib/error.ts";
+import { validate } from "../lib/schema.ts";
 import { readWhole } from "../lib/stream.ts";
 import { HttpError } from "./http-error.ts";
 
@@ -23,6 +25,12 @@ export async function readJson(request: Request, tried: string): Promise<unknown
     const remedy = "send a JSON document in UTF-8, with names and text in double quotes";
     throw new HttpError(400, "invalid", { tried, said: `the body isn't JSON: ${messageOf(error)}`, remedy });
   }
+}
+
+/** Returns the validated body, or throws an HttpError 400 that names the field and shows a valid `example`. Build the
+ *  schema with `strictObject`: ignoring a misspelled field could turn a dry run into a real change. */
+export function validateBody<T>(schema: GenericSchema<unknown, T>, body: unknown, tried: string, example: string): T {
+  return validate(schema, body, (said) => new HttpError(400, "invalid", { tried, said, remedy: `send ${example}` }));
 }
 
 function checkHeaders(headers: Headers, tried: string): void {

@@ -1,7 +1,16 @@
+import * as v from "valibot";
 import type { DrainFact } from "../facts/fact.ts";
 import { NetError } from "../lib/error.ts";
-import { isObject } from "../lib/object.ts";
+import { strictObject } from "../lib/schema.ts";
+import { validateBody } from "./body.ts";
 import type { ApiState } from "./state.ts";
+
+const drainRequest = strictObject({
+  target: v.picklist(["node", "task"]),
+  id: v.pipe(v.string(), v.nonEmpty()),
+  drain: v.boolean(),
+});
+const EXAMPLE = '{"target": "node" or "task", "id": "...", "drain": true or false}';
 
 /** What is drained, as `GET /v1/drains` shows it. */
 export interface DrainEntry {
@@ -23,7 +32,7 @@ export function drainEntries({ facts }: ApiState): DrainEntry[] {
  *  NetError `not-found` for a node or task that there isn't, and for a drain that there isn't; `conflict` when another
  *  node has to call it off. */
 export async function changeDrain(state: ApiState, body: unknown): Promise<DrainEntry> {
-  const { target, id, drain } = read(body);
+  const { target, id, drain } = validateBody(drainRequest, body, "change a drain", EXAMPLE);
   const { nodes, tasks, drains } = state.facts();
   const tried = `${drain ? "drain" : "stop draining"} ${target} ${id.slice(0, 100)}`;
   const key = `${state.self.id}/${target}/${id}`;
@@ -51,14 +60,6 @@ export async function changeDrain(state: ApiState, body: unknown): Promise<Drain
   const owners = others.map(({ owner }) => nodes.get(owner)?.fact.body.name ?? owner).join(", ");
   const remedy = `call it off there: ${owners}`;
   throw new NetError("conflict", { tried, said: "it was asked for on another node", remedy });
-}
-
-function read(body: unknown): { readonly target: "node" | "task"; readonly id: string; readonly drain: boolean } {
-  const { target, id, drain } = isObject(body) ? body : {};
-  const isTarget = target === "node" || target === "task";
-  if (isTarget && typeof id === "string" && id !== "" && typeof drain === "boolean") return { target, id, drain };
-  const remedy = 'send {"target": "node" or "task", "id": "...", "drain": true or false}';
-  throw new NetError("invalid", { tried: "read what to drain", said: "that isn't said in the body", remedy });
 }
 
 function entryOf({ owner, body: { target, id, since } }: DrainFact): DrainEntry {

@@ -1,16 +1,29 @@
+import * as v from "valibot";
+import { tryParseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
-import { isObject } from "../lib/object.ts";
+import { strictObject } from "../lib/schema.ts";
 import { assignmentOfBody, networkOfBody } from "../overlay/leader/fact-body.ts";
 import { decideDelete } from "../overlay/leader/forget.ts";
 import type { Registry } from "../overlay/leader/registry.ts";
 import { agentOverlay, followerState, masterState, type StatusOf } from "../overlay/leader/state-json.ts";
 import { isNodeId } from "../overlay/leader/types.ts";
+import { validateBody } from "./body.ts";
 import { HttpError } from "./http-error.ts";
 import { leaderOf, mayBeAlive } from "./nodes.ts";
 import type { ApiState, MasterState } from "./state.ts";
 
 const NAMES_SHOWN = 5;
 const MAX_FORGOTTEN = 1000;
+/** No cluster has more nodes. */
+const MAX_AGENTS = 65_536;
+
+const ipv4 = v.pipe(
+  v.string(),
+  v.check((text) => tryParseIp(text)?.family === 4, "expected an IPv4 address"),
+);
+const nodeId = v.pipe(v.string(), v.check(isNodeId, "expected a node ID from GET /v1/nodes"));
+const deleteRequest = strictObject({ agents: v.pipe(v.array(ipv4), v.maxLength(MAX_AGENTS)) });
+const forgetRequest = strictObject({ nodes: v.pipe(v.array(nodeId), v.nonEmpty(), v.maxLength(MAX_FORGOTTEN)) });
 
 /** `GET /overlay-master/state`. */
 export function overlayMasterState(state: ApiState): object {
@@ -43,9 +56,10 @@ export function overlayAgentOverlay(state: ApiState): object {
 export async function deleteAgents(state: ApiState, body: unknown): Promise<object> {
   const tried = "delete agents of the overlay";
   const registry = leadingRegistry(state, tried);
-  const decision = decideDelete(registry, body, (id) => mayBeAlive(state, id));
+  const { agents } = validateBody(deleteRequest, body, tried, '{"agents": ["<IPv4 address>"]}');
+  const decision = decideDelete(registry, agents, (id) => mayBeAlive(state, id));
   if ("status" in decision) {
-    const code = ({ 400: "invalid", 409: "busy", 503: "unavailable" } as const)[decision.status];
+    const code = ({ 409: "busy", 503: "unavailable" } as const)[decision.status];
     throw new HttpError(decision.status, code, { tried, said: decision.message });
   }
   if (decision.forget.length > 0) await state.forget(decision.forget);
@@ -55,7 +69,8 @@ export async function deleteAgents(state: ApiState, body: unknown): Promise<obje
 /** `POST /v1/nodes/forget`: takes nodes out by id. */
 export async function forgetNodes(state: ApiState, body: unknown): Promise<{ readonly forgotten: readonly string[] }> {
   const tried = "forget nodes";
-  const ids = readIds(body, tried);
+  const { nodes } = validateBody(forgetRequest, body, tried, '{"nodes": ["<node ID>"]}');
+  const ids = [...new Set(nodes)];
   const registry = leadingRegistry(state, tried);
   const unknown = ids.filter((id) => !isKnown(state, registry, id));
   if (unknown.length > 0) {
@@ -117,20 +132,6 @@ function isKnown(state: ApiState, registry: Registry, id: string): boolean {
   if (registry.records.has(id) || state.facts().nodes.has(id)) return true;
   for (const member of state.members()) if (member.id === id && member.status !== "forgotten") return true;
   return false;
-}
-
-function readIds(body: unknown, tried: string): readonly string[] {
-  const nodes: unknown = isObject(body) ? body["nodes"] : undefined;
-  if (!Array.isArray(nodes) || nodes.length === 0 || nodes.length > MAX_FORGOTTEN) {
-    const said = `1 to ${MAX_FORGOTTEN} nodes must be named`;
-    throw new NetError("invalid", { tried, said, remedy: 'send {"nodes": ["ID"]} with ids that GET /v1/nodes gives' });
-  }
-  for (const [index, id] of nodes.entries()) {
-    if (typeof id === "string" && isNodeId(id)) continue;
-    const said = `nodes[${index}] is no node id: ${JSON.stringify(id).slice(0, 60)}`;
-    throw new NetError("invalid", { tried, said, remedy: "GET /v1/nodes gives the ids" });
-  }
-  return [...new Set<string>(nodes)];
 }
 
 function some(names: readonly string[]): string {

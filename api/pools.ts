@@ -1,9 +1,11 @@
+import * as v from "valibot";
 import type { PoolFact } from "../facts/fact.ts";
 import { type DocumentDifference, differenceOf } from "../l7lb/edge-lb/difference.ts";
 import { MAX_DOCUMENT, type PoolDocument, poolName, readDocument } from "../l7lb/edge-lb/document.ts";
 import { NetError } from "../lib/error.ts";
-import { isObject } from "../lib/object.ts";
+import { jsonObject, strictObject } from "../lib/schema.ts";
 import { ShapeError } from "../lib/shape.ts";
+import { validateBody } from "./body.ts";
 import type { ApiState } from "./state.ts";
 
 /** A pool document, in `GET /v1/pools`. */
@@ -28,19 +30,23 @@ export interface WrittenPool extends DocumentDifference {
   readonly did: "created" | "updated" | "deleted" | "nothing";
 }
 
+const dryRunFlag = v.optional(v.boolean(), false);
+const poolRequest = v.variant("action", [
+  strictObject({ action: v.literal("create"), pool: jsonObject, dryRun: dryRunFlag }),
+  strictObject({ action: v.literal("update"), pool: jsonObject, dryRun: dryRunFlag }),
+  strictObject({ action: v.literal("delete"), name: v.string(), dryRun: dryRunFlag }),
+]);
+const EXAMPLE = '{"action": "create" or "update", "pool": {...}} or {"action": "delete", "name": "..."}';
+
 const REMEDY = "see `dcos-net pool list`";
 
 /** `POST /v1/pools` with `{"action": "create" | "update", "pool": {…}}` or `{"action": "delete", "name": …}`; with
  *  `"dryRun": true` nothing happens but the answer. Throws a NetError `invalid` that names the place of a mistake,
  *  `already-exists` and `not-found`. */
 export async function writePool(state: Pick<ApiState, "pools" | "writePool">, body: unknown): Promise<WrittenPool> {
-  const { action, pool, name: given, dryRun } = isObject(body) ? body : {};
-  if (action !== "create" && action !== "update" && action !== "delete") {
-    const remedy = 'send {"action": "create", "pool": {...}}';
-    throw new NetError("invalid", { tried: "change a pool", said: "no action of create, update, delete", remedy });
-  }
-  const document = action === "delete" ? undefined : parsed(pool);
-  const name = document?.name ?? parsedName(given);
+  const request = validateBody(poolRequest, body, "change a pool", EXAMPLE);
+  const { action, dryRun } = request;
+  const { name, document } = targetOf(request);
   const before = state.pools().get(name);
   const old = before && documentOf(before);
   const tried = `${action} pool ${name}`;
@@ -52,10 +58,9 @@ export async function writePool(state: Pick<ApiState, "pools" | "writePool">, bo
     throw new NetError("not-found", { tried, said: "there is none of this name", remedy: REMEDY });
   }
   const difference = within(tried, () => differenceOf(old, document));
-  const text = document && textOf(pool);
-  if (dryRun !== true) state.writePool(name, text);
-  const did =
-    dryRun === true ? "nothing" : ({ create: "created", update: "updated", delete: "deleted" } as const)[action];
+  const text = request.action === "delete" ? undefined : textOf(request.pool);
+  if (!dryRun) state.writePool(name, text);
+  const did = dryRun ? "nothing" : ({ create: "created", update: "updated", delete: "deleted" } as const)[action];
   return { name, did, ...difference };
 }
 
@@ -63,12 +68,10 @@ function documentOf({ body: { document } }: PoolFact): PoolDocument | undefined 
   return document === undefined ? undefined : readDocument(JSON.parse(document));
 }
 
-function parsed(pool: unknown): PoolDocument {
-  return within("read the pool document", () => readDocument(pool));
-}
-
-function parsedName(name: unknown): string {
-  return within("delete a pool", () => poolName(name, "name"));
+function targetOf(request: v.InferOutput<typeof poolRequest>): { name: string; document?: PoolDocument } {
+  if (request.action === "delete") return { name: within("delete a pool", () => poolName(request.name, "name")) };
+  const document = within("read the pool document", () => readDocument(request.pool));
+  return { name: document.name, document };
 }
 
 /** Every process of every node may read what is stored, and Edge-LB's users keep private keys among the variables. */

@@ -1,3 +1,4 @@
+import * as v from "valibot";
 import { Connection, type Wire } from "../gossip/connection.ts";
 import { parseEndpoint } from "../gossip/endpoint.ts";
 import { FINGERPRINT_BYTES, type KeyRing, keyOf } from "../gossip/key.ts";
@@ -6,7 +7,7 @@ import { VISIT, type Visitor } from "../gossip/transport.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
-import { isObject } from "../lib/object.ts";
+import { validateJson } from "../lib/schema.ts";
 import { KeyAgreement } from "./join/agreement.ts";
 import type { KnownMember } from "./member.ts";
 
@@ -18,6 +19,9 @@ import type { KnownMember } from "./member.ts";
 const LIMIT_MS = 10_000;
 const MAX_BYTES = 64 * 1024;
 const MAX_VISITS = 16;
+
+const request = v.object({ key: v.string(), question: v.string() });
+const response = v.object({ key: v.string(), sealed: v.string() });
 
 /** What this node says to a question of another; undefined when it isn't told. */
 export type Answer = (question: string) => string | undefined;
@@ -63,8 +67,8 @@ async function askMember(endpoint: string, keys: KeyRing, question: string, cloc
   });
   connecting.catch((error: unknown) => failed(messageOf(error)));
   try {
-    const { key, sealed } = messageIn(await promise);
-    return agreement.open(sealed ?? "", key);
+    const { key, sealed } = validateJson(response, await promise, malformed);
+    return agreement.open(sealed, key);
   } finally {
     cancel();
     void connecting.then((socket) => socket.end()).catch(() => {});
@@ -140,7 +144,7 @@ export class Whispers {
           if (received > MAX_BYTES || this.#visits > MAX_VISITS) return wire.end();
           const [content] = connection.receive(bytes);
           if (content === undefined) return;
-          const { question = "", key } = messageIn(content);
+          const { question, key } = validateJson(request, content, malformed);
           const said = this.#answer(question);
           if (said === undefined) return wire.end();
           const agreement = new KeyAgreement();
@@ -162,13 +166,6 @@ export class Whispers {
   }
 }
 
-function messageIn(content: Uint8Array): {
-  readonly key: string;
-  readonly question?: string;
-  readonly sealed?: string;
-} {
-  const said: unknown = JSON.parse(new TextDecoder().decode(content));
-  const { key, question, sealed } = isObject(said) ? said : {};
-  if (typeof key !== "string") throw new NetError("invalid", { tried: "understand a member", said: "it has no key" });
-  return { key, ...(typeof question === "string" && { question }), ...(typeof sealed === "string" && { sealed }) };
+function malformed(said: string): NetError {
+  return new NetError("invalid", { tried: "read a peer RPC message", said });
 }

@@ -1,4 +1,5 @@
 import { decodeText, Mistake, type Place, placeAt, placeText } from "./encoding.ts";
+import { NetError } from "./error.ts";
 import type { YamlText } from "./yaml-text.ts";
 
 const loadJson = () => require("./json-text.ts") as typeof import("./json-text.ts");
@@ -61,6 +62,16 @@ export function readDocument(content: Uint8Array | string, syntax: Syntax): Docu
   }
   const { value, placeOf } = yamlOf(text);
   return { value, placeOf: (key) => placeOf(namesOf(key)) };
+}
+
+/** Returns the value in the file at `path`. Throws a NetError `invalid` with the line and cause of a syntax error. */
+export function parseFileContent(content: Uint8Array | string, path: string, syntax = syntaxOf(path)): unknown {
+  try {
+    return readDocument(content, syntax).value;
+  } catch (cause) {
+    if (!(cause instanceof Mistake)) throw cause;
+    throw new NetError("invalid", { tried: `read ${path}`, said: cause.message, cause });
+  }
 }
 
 /** What begins as JSON was meant as JSON: its mistakes are said in these words. YAML would take a comment of JavaScript

@@ -1,10 +1,23 @@
+import * as v from "valibot";
 import { replaceDurably } from "../lib/durable.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
-import { isObject } from "../lib/object.ts";
+import { jsonObject, validate, validateJson } from "../lib/schema.ts";
 import type { LivingLink } from "./living.ts";
 
 const VERSION = 1;
+
+const versioned = v.looseObject({ version: v.number() });
+/** Unknown fields are preserved when the journal is rewritten. */
+const journalFile = v.looseObject({
+  version: v.literal(VERSION),
+  done: v.array(v.string()),
+  saved: v.pipe(jsonObject, v.record(v.string(), v.nullable(v.string()))),
+  links: v.array(v.looseObject({ name: v.string(), mac: v.string(), addresses: v.array(v.string()) })),
+  vips: v.array(v.string()),
+  // JSON omits the state if it was undefined.
+  state: v.optional(v.unknown()),
+});
 
 /** What must be the same afterwards. */
 export interface Before {
@@ -12,7 +25,7 @@ export interface Before {
   /** Names and ports of virtual IPs. */
   readonly vips: readonly string[];
   /** Body of `/overlay-master/state`. */
-  readonly state: unknown;
+  readonly state?: unknown;
 }
 
 /** What a change-over has done so far, and what was before. */
@@ -42,10 +55,10 @@ export class Journal {
     const path = pathOf(stateDir);
     const bytes = files.read(path);
     if (bytes === undefined) return undefined;
-    const content: unknown = JSON.parse(new TextDecoder().decode(bytes));
-    if (isObject(content) && content["version"] === VERSION) {
-      return new Journal(files, path, content as unknown as Content);
-    }
+    const remedy = "repair the file or restore it from a backup; it is needed to undo the migration";
+    const damaged = (said: string): NetError => new NetError("invalid", { tried: `read ${path}`, said, remedy });
+    const content = validateJson(versioned, bytes, damaged);
+    if (content.version === VERSION) return new Journal(files, path, validate(journalFile, content, damaged));
     throw new NetError("unsupported", {
       tried: `read ${path}`,
       said: "another release has written it",

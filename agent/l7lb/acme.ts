@@ -2,12 +2,12 @@ import type { ClusterSource } from "../../cluster/source.ts";
 import type { Config } from "../../host/config.ts";
 import { AcmeClient, type AcmeOptions, newAccountKey } from "../../l7lb/acme/client.ts";
 import { AcmeKeeper } from "../../l7lb/acme/keeper.ts";
+import { parsePeerRequest } from "../../l7lb/acme/peer-request.ts";
 import { isCertificate, pemBlocks } from "../../l7lb/tls/pem.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import { isObject } from "../../lib/object.ts";
 import { readWhole } from "../../lib/stream.ts";
 import { VERSION } from "../../lib/version.ts";
 
@@ -73,9 +73,8 @@ export class RunningAcme {
       isServed: (address, name, token, answer) => isServed(address, portOf(config), name, token, answer),
     });
     source.whispers.listen((question) => {
-      const asked: unknown = JSON.parse(question);
-      const { node, certificate: name } = isObject(asked) ? asked : {};
-      if (typeof node !== "string" || typeof name !== "string" || !NAME.test(name)) return undefined;
+      const { node, certificate: name } = parsePeerRequest(question);
+      if (!NAME.test(name)) return undefined;
       // Only who serves the name itself gets its key.
       const isBalancer = source.facts.view.snapshot().certificates.get(`${node}/${name}`) !== undefined;
       log.info("certificate handed on", { name, node, given: isBalancer });

@@ -3,7 +3,7 @@ import type { PoolEntry } from "../../api/l7.ts";
 import type { DocumentEntry, WrittenPool } from "../../api/pools.ts";
 import type { TaskPage } from "../../api/tasks.ts";
 import { show, table } from "../../host/output.ts";
-import { readDocument, syntaxOf } from "../../lib/document.ts";
+import { parseFileContent } from "../../lib/document.ts";
 import { NetError } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 import { type App, EXIT } from "../app.ts";
@@ -58,7 +58,8 @@ export function addPool(program: Command, app: App): void {
 function documentIn(file: string): unknown {
   const bytes = readTextFile(file === "-" ? "/dev/stdin" : file);
   if (bytes === undefined) throw new NetError("not-found", { tried: `read ${file}`, said: "there is no such file" });
-  return readDocument(bytes, syntaxOf(file)).value;
+  // Standard input has no file extension, and the YAML reader also accepts JSON.
+  return file === "-" ? parseFileContent(bytes, "standard input", "yaml") : parseFileContent(bytes, file);
 }
 
 async function write(app: App, { dryRun, ...options }: WriteOptions, body: object): Promise<void> {

@@ -1,6 +1,6 @@
 import { statSync } from "node:fs";
 import { type Config, type Key, SCHEMA } from "../../host/config.ts";
-import { readDocument, syntaxOf } from "../../lib/document.ts";
+import { parseFileContent, syntaxOf } from "../../lib/document.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
@@ -132,7 +132,7 @@ function readSettings(files: Files, path: string): Settings {
     throw new NetError("unsupported", { tried: `change ${path}`, said: "it is YAML", remedy });
   }
   const text = files.read(path);
-  return text === undefined ? {} : (readDocument(text, "json").value as Settings);
+  return text === undefined ? {} : (parseFileContent(text, path) as Settings);
 }
 
 function jsonText(value: object): string {

@@ -1,5 +1,7 @@
+import * as v from "valibot";
 import { NetError } from "../../lib/error.ts";
 import { isObject } from "../../lib/object.ts";
+import { jsonObject, validateJson } from "../../lib/schema.ts";
 import type { TokenProblem } from "./tokens.ts";
 
 // A host that wants to become a member opens a TCP connection to the gossip port of one, and says VISIT and its token's
@@ -58,73 +60,45 @@ export type Answer =
 const MAX_TEXT = 4096;
 const MAX_ENTRIES = 1000;
 
+const text = v.pipe(v.string(), v.maxLength(MAX_TEXT));
+/** Text from the peer that reaches a terminal or a log. */
+const printable = v.pipe(
+  text,
+  v.transform((value) => value.replace(/\p{Cc}/gu, "?")),
+);
+
+// Unknown fields are ignored, so that a newer release can add some.
+const question = v.object({ release: text, key: text, name: printable, id: v.exactOptional(text), trial: v.boolean() });
+const acceptance = v.object({ key: text, sealed: v.string() });
+const rejection = v.object({ refusal: v.object({ said: printable, remedy: printable }) });
+const answer = v.lazy((input) => (isObject(input) && "refusal" in input ? rejection : acceptance));
+const welcome = v.object({
+  node: printable,
+  release: printable,
+  time: v.number(),
+  secret: text,
+  fingerprint: text,
+  settings: v.pipe(jsonObject, v.record(text, v.union([text, v.number()])), v.maxEntries(MAX_ENTRIES)),
+  seeds: v.pipe(v.array(text), v.maxLength(MAX_ENTRIES)),
+  ranges: v.pipe(v.array(v.object({ what: printable, prefix: text })), v.maxLength(MAX_ENTRIES)),
+});
+
 export function parseQuestion(content: Uint8Array): Question {
-  const { release, key, name, id, trial } = objectIn(new TextDecoder().decode(content));
-  if (!isText(release) || !isText(key) || !isText(name) || typeof trial !== "boolean") throw malformed();
-  if (id !== undefined && !isText(id)) throw malformed();
-  return { release, key, name: printable(name), trial, ...(id === undefined ? {} : { id }) };
+  return validateJson(question, content, malformed);
 }
 
 export function parseAnswer(content: Uint8Array): Answer {
-  const { key, sealed, refusal } = objectIn(new TextDecoder().decode(content));
-  if (isText(key) && typeof sealed === "string") return { key, sealed };
-  const { said, remedy } = objectOf(refusal);
-  if (!isText(said) || !isText(remedy)) throw malformed();
-  return { refusal: { said: printable(said), remedy: printable(remedy) } };
+  return validateJson(answer, content, malformed);
 }
 
-export function parseWelcome(text: string): Welcome {
-  const { node, release, time, secret, fingerprint, settings, seeds, ranges } = objectIn(text);
-  const values = Object.entries(objectOf(settings));
-  if (!isText(node) || !isText(release) || typeof time !== "number" || !isText(secret)) throw malformed();
-  if (!isText(fingerprint)) throw malformed();
-  if (values.length > MAX_ENTRIES || !values.every(([, value]) => isText(value) || typeof value === "number")) {
-    throw malformed();
-  }
-  if (!isList(seeds) || !seeds.every(isText) || !isList(ranges)) throw malformed();
-  return {
-    node: printable(node),
-    release: printable(release),
-    time,
-    secret,
-    fingerprint,
-    seeds,
-    settings: Object.fromEntries(values) as Welcome["settings"],
-    ranges: ranges.map((range) => {
-      const { what, prefix } = objectOf(range);
-      if (!isText(what) || !isText(prefix)) throw malformed();
-      return { what: printable(what), prefix };
-    }),
-  };
+export function parseWelcome(content: string): Welcome {
+  return validateJson(welcome, content, malformed);
 }
 
-function objectIn(text: string): Readonly<Record<string, unknown>> {
-  try {
-    return objectOf(JSON.parse(text));
-  } catch (error) {
-    throw error instanceof NetError ? error : malformed();
-  }
-}
-
-function objectOf(value: unknown): Readonly<Record<string, unknown>> {
-  if (!isObject(value)) throw malformed();
-  return value;
-}
-
-function isText(value: unknown): value is string {
-  return typeof value === "string" && value.length <= MAX_TEXT;
-}
-
-function isList(value: unknown): value is readonly unknown[] {
-  return Array.isArray(value) && value.length <= MAX_ENTRIES;
-}
-
-/** Text of another machine, fit for a terminal and a log. */
-function printable(text: string): string {
-  return text.replace(/\p{Cc}/gu, "?");
-}
-
-function malformed(): NetError {
-  const remedy = "run the same release of dcos-net on both hosts";
-  return new NetError("unsupported", { tried: "understand the other side", said: "its message is malformed", remedy });
+function malformed(problem: string): NetError {
+  return new NetError("unsupported", {
+    tried: "read the peer's join message",
+    said: `malformed message (${problem})`,
+    remedy: "run the same release of dcos-net on both hosts",
+  });
 }

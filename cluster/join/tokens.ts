@@ -1,6 +1,8 @@
+import * as v from "valibot";
 import type { ClusterKey } from "../../gossip/key.ts";
-import { messageOf, NetError } from "../../lib/error.ts";
+import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
+import { validateJson } from "../../lib/schema.ts";
 import { keyOfToken, newToken } from "./token.ts";
 
 /** A token as this node keeps it, without the token. Times are RFC 3339, UTC. */
@@ -30,6 +32,21 @@ const MAX_NAME = 64;
 /** Time for which it is remembered what became of a token, so that its user can be told. */
 const REMEMBERED_MS = 7 * 86_400_000;
 const LOCK_WAIT_MS = 5000;
+
+/** Unknown fields are preserved when the file is rewritten. */
+const tokenRecord = v.looseObject({
+  id: v.string(),
+  created: v.string(),
+  expires: v.pipe(
+    v.string(),
+    v.check((text) => Number.isFinite(Date.parse(text)), "expected a timestamp"),
+  ),
+  left: v.exactOptional(v.pipe(v.number(), v.integer(), v.minValue(0))),
+  joined: v.array(v.string()),
+  revoked: v.exactOptional(v.string()),
+  key: v.exactOptional(v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/, "expected 64 hexadecimal digits"))),
+});
+const tokenFile = v.object({ version: v.literal(VERSION), tokens: v.array(tokenRecord) });
 
 /** The tokens of this node, in a file that commands write and the agent reads at each use. */
 export class JoinTokens {
@@ -73,7 +90,10 @@ export class JoinTokens {
   /** Every token that works, and what became of others lately; the newest last. */
   list(): readonly TokenRecord[] {
     const bytes = this.#files.read(this.#path, MAX_FILE);
-    return bytes === undefined ? [] : this.#parse(new TextDecoder().decode(bytes));
+    if (bytes === undefined) return [];
+    const remedy = `remove it, and make new tokens: rm ${this.#path}`;
+    const invalid = (said: string): NetError => new NetError("invalid", { tried: `read ${this.#path}`, said, remedy });
+    return validateJson(tokenFile, bytes, invalid).tokens;
   }
 
   /** Makes tokens useless, all without `id`; returns the ids of those that worked until now. */
@@ -90,7 +110,9 @@ export class JoinTokens {
   find(fingerprint: Uint8Array): ClusterKey | TokenProblem {
     const record = this.list().find(({ id }) => id === fingerprint.toHex());
     if (record === undefined) return "unknown";
-    return this.problemOf(record) ?? { fingerprint, material: Uint8Array.fromHex(record.key ?? "") };
+    // An expired token loses its key, and must stay expired if the clock is set back.
+    if (record.key === undefined) return this.problemOf(record) ?? "expired";
+    return this.problemOf(record) ?? { fingerprint, material: Uint8Array.fromHex(record.key) };
   }
 
   /** Notes that a host joins with a token; why it may not when that has changed meanwhile. */
@@ -129,28 +151,4 @@ export class JoinTokens {
       lock.release();
     }
   }
-
-  #parse(text: string): readonly TokenRecord[] {
-    let said = "it has another form";
-    try {
-      const { version, tokens } = JSON.parse(text) as { version?: unknown; tokens?: unknown };
-      if (version === VERSION && Array.isArray(tokens) && tokens.every(isRecord)) return tokens;
-    } catch (error) {
-      said = messageOf(error);
-    }
-    const remedy = `remove it, and make new tokens: rm ${this.#path}`;
-    throw new NetError("invalid", { tried: `read ${this.#path}`, said, remedy });
-  }
-}
-
-function isRecord(value: unknown): value is TokenRecord {
-  const { id, expires, joined, key = "" } = (value ?? {}) as Partial<Record<keyof TokenRecord, unknown>>;
-  return (
-    typeof id === "string" &&
-    typeof expires === "string" &&
-    Number.isFinite(Date.parse(expires)) &&
-    Array.isArray(joined) &&
-    typeof key === "string" &&
-    /^(?:[0-9a-f]{64})?$/.test(key)
-  );
 }

@@ -1,8 +1,19 @@
 import { createHash, createPrivateKey, createPublicKey, type KeyObject, sign } from "node:crypto";
+import * as v from "valibot";
 import type { Clock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
-import { isObject } from "../../lib/object.ts";
+import { validate, validateJson } from "../../lib/schema.ts";
 import { certificateRequest, newKey, pemOfKey } from "../tls/make.ts";
+import {
+  type Directory,
+  directoryReply,
+  errorReply,
+  httpChallenge,
+  issuedOrderReply,
+  newOrderReply,
+  type Problem,
+  statusReply,
+} from "./replies.ts";
 
 // Talks to an ACME server (RFC 8555): an account, an order for one host name, HTTP-01, the certificate. The smallest
 // library for it brings four others that are each larger than this file.
@@ -62,7 +73,7 @@ export class AcmeClient {
   readonly #options: AcmeOptions;
   readonly #key: KeyObject;
   readonly #jwk: Json;
-  #places: Json | undefined;
+  #places: Directory | undefined;
   #account: string | undefined;
   #nonce: string | undefined;
 
@@ -83,15 +94,17 @@ export class AcmeClient {
     const place = await this.#place("newOrder");
     const made = await this.#post(tried, place, { identifiers: [{ type: "dns", value: name }] });
     const order = locationOf(made, tried);
-    for (const authorization of textsIn(objectIn(made)["authorizations"])) {
+    const { authorizations, finalize } = validateJson(newOrderReply, made.body, malformed);
+    for (const authorization of authorizations) {
       await this.#authorize(tried, authorization, publish, until);
     }
     await this.#until(tried, order, ["ready", "valid"], until);
     const pair = newKey();
     const csr = certificateRequest([name], pair).toBase64({ alphabet: "base64url", omitPadding: true });
-    await this.#post(tried, textIn(objectIn(made), "finalize"), { csr });
+    await this.#post(tried, finalize, { csr });
     const ready = await this.#until(tried, order, ["valid"], until);
-    const { body } = await this.#post(tried, textIn(ready, "certificate"), undefined);
+    const { certificate } = validateJson(issuedOrderReply, ready.body, malformed);
+    const { body } = await this.#post(tried, certificate, undefined);
     return { pem: `${body.trim()}\n${pemOfKey(pair.privateKey)}` };
   }
 
@@ -105,27 +118,29 @@ export class AcmeClient {
   }
 
   async #authorize(tried: string, url: string, publish: Publish, until: number): Promise<void> {
-    const authorization = objectIn(await this.#post(tried, url, undefined));
-    if (authorization["status"] === "valid") return;
-    const challenges = Array.isArray(authorization["challenges"]) ? authorization["challenges"].filter(isObject) : [];
+    const { body } = await this.#post(tried, url, undefined);
+    const { status, challenges } = validateJson(statusReply, body, malformed);
+    if (status === "valid") return;
     const challenge = challenges.find(({ type }) => type === CHALLENGE);
     if (challenge === undefined) throw new AcmeRefusal(tried, "the server doesn't offer to ask over HTTP", undefined);
-    const token = textIn(challenge, "token");
+    const { token, url: challengeUrl } = validate(httpChallenge, challenge, malformed);
     const print = createHash("sha256").update(JSON.stringify(this.#jwk)).digest("base64url");
     await publish(token, `${token}.${print}`);
-    await this.#post(tried, textIn(challenge, "url"), {});
+    await this.#post(tried, challengeUrl, {});
     await this.#until(tried, url, ["valid"], until);
   }
 
   /** Asks until an object has one of these states. */
-  async #until(tried: string, url: string, states: readonly string[], limit: number): Promise<Json> {
+  async #until(tried: string, url: string, states: readonly string[], limit: number): Promise<AcmeResponse> {
     const { clock } = this.#options;
     for (;;) {
       const response = await this.#post(tried, url, undefined);
-      const found = objectIn(response);
-      const state = String(found["status"]);
-      if (states.includes(state)) return found;
-      if (!["pending", "processing", "ready"].includes(state)) throw new AcmeRefusal(tried, reasonIn(found), undefined);
+      const { status: state, error, challenges } = validateJson(statusReply, response.body, malformed);
+      if (states.includes(state)) return response;
+      if (!["pending", "processing", "ready"].includes(state)) {
+        const reason = describeProblem([error, ...challenges.map((challenge) => challenge.error)]);
+        throw new AcmeRefusal(tried, reason ?? `the server reports the status ${state}`, undefined);
+      }
       if (clock.monotonic() > limit) throw new AcmeRefusal(tried, `the server has it ${state} for too long`, undefined);
       const { promise, resolve } = Promise.withResolvers<void>();
       clock.schedule(Math.min(waitOf(response, clock) ?? POLL_MS, 10 * POLL_MS), resolve);
@@ -133,14 +148,14 @@ export class AcmeClient {
     }
   }
 
-  async #place(name: string): Promise<string> {
+  async #place(name: keyof Directory): Promise<string> {
     const { directory, ask } = this.#options;
     if (this.#places === undefined) {
       const response = await ask("GET", directory, "", MAX_BYTES);
       if (response.status !== 200) throw refusalIn(`read ${directory}`, response, this.#options.clock);
-      this.#places = objectIn(response);
+      this.#places = validateJson(directoryReply, response.body, malformed);
     }
-    return textIn(this.#places, name);
+    return this.#places[name];
   }
 
   /** `payload` undefined: only reads. */
@@ -177,24 +192,8 @@ function encoded(text: string): string {
   return Buffer.from(text).toString("base64url");
 }
 
-function objectIn({ body }: AcmeResponse): Json {
-  try {
-    const found: unknown = JSON.parse(body);
-    if (isObject(found)) return found;
-  } catch {
-    // It isn't JSON: the same as another form of it.
-  }
-  throw new AcmeRefusal("understand the ACME server", `it says ${JSON.stringify(body.slice(0, 100))}`, undefined);
-}
-
-function textIn(object: Json, name: string): string {
-  const found = object[name];
-  if (typeof found === "string" && found !== "" && found.length < 2000) return found;
-  throw new AcmeRefusal("understand the ACME server", `its answer has no ${name}`, undefined);
-}
-
-function textsIn(value: unknown): string[] {
-  return Array.isArray(value) ? value.filter((each) => typeof each === "string").slice(0, 10) : [];
+function malformed(problem: string): AcmeRefusal {
+  return new AcmeRefusal("read the ACME server's reply", `malformed ACME reply (${problem})`, undefined);
 }
 
 function locationOf({ headers }: AcmeResponse, tried: string): string {
@@ -204,22 +203,15 @@ function locationOf({ headers }: AcmeResponse, tried: string): string {
 }
 
 function refusalIn(tried: string, response: AcmeResponse, clock: Clock): AcmeRefusal {
-  let said = `the server answers with status ${response.status}`;
-  try {
-    said = reasonIn({ error: JSON.parse(response.body) });
-  } catch {
-    // An error page of a proxy, perhaps: the status says enough.
-  }
-  return new AcmeRefusal(tried, said, waitOf(response, clock));
+  const reply = v.safeParse(errorReply, response.body);
+  const reason = reply.success ? describeProblem([reply.output]) : undefined;
+  return new AcmeRefusal(tried, reason ?? `the server answers with status ${response.status}`, waitOf(response, clock));
 }
 
-/** What a problem document (RFC 7807) says, of an object or of its parts. */
-function reasonIn(found: Json): string {
-  const parts = [found, ...(Array.isArray(found["challenges"]) ? found["challenges"].filter(isObject) : [])];
-  const details = parts.flatMap(({ error }) => (isObject(error) ? [error["detail"], error["type"]] : []));
-  const said = details.find((detail) => typeof detail === "string" && detail !== "");
-  const plain = typeof said === "string" ? said.replace(/\p{Cc}/gu, " ").slice(0, 500) : "";
-  return plain === "" ? `the server has it ${String(found["status"])}` : plain;
+/** Returns the first explanation in these problem documents, made safe for logs. */
+function describeProblem(problems: readonly Problem[]): string | undefined {
+  const explanation = problems.flatMap((problem) => [problem?.detail, problem?.type]).find(Boolean);
+  return explanation?.replace(/\p{Cc}/gu, " ").slice(0, 500);
 }
 
 /** `Retry-After`, in seconds or as a date. */

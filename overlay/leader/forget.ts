@@ -1,10 +1,7 @@
-import { formatIp, tryParseIp } from "../../lib/address.ts";
-import { isObject } from "../../lib/object.ts";
+import { formatIp } from "../../lib/address.ts";
 import { giveBack } from "./pool.ts";
 import { type Draft, freeAddress, holdingsOf, type Registry } from "./registry.ts";
 
-/** A body with more names than a cluster can have nodes is refused. */
-const MAX_AGENTS = 65_536;
 const NAMES_SHOWN = 10;
 
 /** Frees everything that a node holds. Unknown nodes are ignored, as the reference does. Whether the node may be
@@ -27,24 +24,23 @@ export function forget(draft: Draft, id: string): void {
  *  master's state; or the status and sentence of the refusal. */
 export type DeleteDecision =
   | { readonly forget: readonly string[] }
-  | { readonly status: 400 | 409 | 503; readonly message: string };
+  | { readonly status: 409 | 503; readonly message: string };
 
 /**
- * Decides on the parsed body `{"agents": ["10.0.0.5"]}`. As in the reference, the entries are IPv4 addresses of nodes,
+ * Selects the nodes to forget. As in the reference, the entries of `agents` are IPv4 addresses of nodes,
  * unknown ones are ignored, and until the stored state is there (`registry` undefined, or this is not the leading
  * master) the answer is 503. Unlike it, a node that may be alive is never forgotten: its containers would go on using
  * addresses that belong to another node by then. One such node refuses the whole request, and nothing is done.
  */
 export function decideDelete(
   registry: Registry | undefined,
-  body: unknown,
+  agents: readonly string[],
   isAlive: (id: string) => boolean,
 ): DeleteDecision {
   if (registry === undefined) {
     return { status: 503, message: "allocations are not loaded, or another master leads: ask the leading master" };
   }
-  const addresses = readAddresses(body);
-  if (typeof addresses === "string") return { status: 400, message: addresses };
+  const addresses = new Set(agents);
   const ids = [...registry.records.values()]
     .filter(({ address }) => addresses.has(formatIp(address)))
     .map(({ id }) => id);
@@ -55,20 +51,6 @@ export function decideDelete(
   const refused = alive.filter((id) => !hit.has(addressOf(registry, id)));
   if (refused.length > 0) return { status: 409, message: aliveMessage(registry, refused) };
   return { forget: meant };
-}
-
-/** The addresses of the request, or what is wrong with it. */
-function readAddresses(body: unknown): Set<string> | string {
-  const agents = isObject(body) ? body["agents"] : undefined;
-  if (!Array.isArray(agents)) return 'the body must be {"agents": ["<IPv4 address>", ...]}';
-  if (agents.length > MAX_AGENTS) return `agents has ${agents.length} entries, at most ${MAX_AGENTS} are allowed`;
-  const addresses = new Set<string>();
-  for (const [index, agent] of agents.entries()) {
-    const ip = typeof agent === "string" ? tryParseIp(agent) : undefined;
-    if (ip?.family !== 4) return `agents[${index}] must be an IPv4 address, not ${JSON.stringify(agent).slice(0, 60)}`;
-    addresses.add(formatIp(ip));
-  }
-  return addresses;
 }
 
 function aliveMessage(registry: Registry, ids: readonly string[]): string {

@@ -243,6 +243,8 @@ function foreignImports(files: readonly SourceFile[]): string[] {
   return everyImport(files.filter(isShipped), (file, { target, typeOnly, specifier }) => {
     if (target !== undefined || typeOnly || PROGRAM.has(roomOf(file.path)) || specifier.startsWith("bun:"))
       return undefined;
+    // Any boundary may validate its input; startUpImports keeps the library out of the plugins.
+    if (specifier === "valibot") return undefined;
     if (FOREIGN[file.path]?.includes(specifier)) return undefined;
     if (roomOf(file.path) === "web" && /^preact(?:\/hooks)?$/.test(specifier)) return undefined;
     return `${file.path} imports ${specifier}`;

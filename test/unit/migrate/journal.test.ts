@@ -38,6 +38,34 @@ describe("the journal of a change-over", () => {
     expect(existsSync(fresh)).to.equal(false);
   });
 
+  const stored = {
+    version: 1,
+    done: ["settings"],
+    saved: { "/absent": null, "/empty": "" },
+    links: [{ name: "m-dcos", mac: "02:00:00:00:00:01", addresses: ["9.0.7.1/25"], mtu: 1420 }],
+    vips: ["web:80"],
+  };
+
+  it("preserves every stored byte on a rewrite, with or without the overlay state", async () => {
+    const path = join(folder, "migration.json");
+    for (const content of [stored, { ...stored, state: { agents: [{ ip: "10.0.0.1" }] }, future: true }]) {
+      writeFileSync(path, JSON.stringify(content));
+      await Journal.open(linuxFiles, folder)?.note("settings", true);
+      expect(readFileSync(path, "utf8")).to.equal(`${JSON.stringify(content, null, 2)}\n`);
+    }
+  });
+
+  it("names the damaged field without quoting saved content", () => {
+    for (const [text, problem] of [
+      ['{"saved": hunter2', "invalid JSON"],
+      [JSON.stringify({ ...stored, saved: ["hunter2"] }), "saved: expected an object, got an array"],
+      [JSON.stringify({ ...stored, done: "hunter2" }), "done: expected an array, got a string"],
+    ] as const) {
+      writeFileSync(join(folder, "migration.json"), text);
+      expect(() => Journal.open(linuxFiles, folder)).to.throw(`migration.json: ${problem}; repair`);
+    }
+  });
+
   it("refuses one of another release", () => {
     writeFileSync(join(folder, "migration.json"), '{"version": 9}');
     expect(() => Journal.open(linuxFiles, folder)).to.throw("another release");

@@ -12,8 +12,8 @@ function cluster(): Draft {
 
 const nobody = () => false;
 
-function decide(body: unknown, isAlive: (id: string) => boolean = nobody): DeleteDecision {
-  return decideDelete(cluster(), body, isAlive);
+function decide(agents: readonly string[], isAlive: (id: string) => boolean = nobody): DeleteDecision {
+  return decideDelete(cluster(), agents, isAlive);
 }
 
 describe("forgetting a node", () => {
@@ -43,32 +43,16 @@ describe("forgetting a node", () => {
 
 describe("the decision on agents/delete", () => {
   it("takes IPv4 addresses and ignores unknown ones", () => {
-    expect(decide({ agents: ["10.0.0.3", "10.0.0.1", "10.9.9.9"] })).to.deep.equal({ forget: ["a", "c"] });
-    expect(decide({ agents: [] })).to.deep.equal({ forget: [] });
+    expect(decide(["10.0.0.3", "10.0.0.1", "10.9.9.9"])).to.deep.equal({ forget: ["a", "c"] });
+    expect(decide([])).to.deep.equal({ forget: [] });
   });
 
-  for (const body of [
-    undefined,
-    null,
-    [],
-    "x",
-    {},
-    { agents: "10.0.0.1" },
-    { agents: [1] },
-    { agents: ["x"] },
-    { agents: ["fd01::1"] },
-  ]) {
-    it(`answers 400 to ${JSON.stringify(body)}`, () => {
-      expect(decide(body)).to.include({ status: 400 });
-    });
-  }
-
   it("answers 503 until the stored state is there", () => {
-    expect(decideDelete(undefined, { agents: [] }, nobody)).to.include({ status: 503 });
+    expect(decideDelete(undefined, [], nobody)).to.include({ status: 503 });
   });
 
   it("refuses the whole request when one of the nodes is alive, and names it", () => {
-    const decision = decide({ agents: ["10.0.0.1", "10.0.0.2"] }, (id) => id === "b");
+    const decision = decide(["10.0.0.1", "10.0.0.2"], (id) => id === "b");
     expect(decision).to.include({ status: 409 });
     expect(decision)
       .to.have.property("message")
@@ -78,7 +62,7 @@ describe("the decision on agents/delete", () => {
   it("forgets the dead former owner of an address and leaves the living one", () => {
     const draft = cluster();
     register(draft, node("new", "10.0.0.1"), () => undefined);
-    const decision = decideDelete(draft, { agents: ["10.0.0.1"] }, (id) => id === "new");
+    const decision = decideDelete(draft, ["10.0.0.1"], (id) => id === "new");
     expect(decision).to.deep.equal({ forget: ["a"] });
   });
 });

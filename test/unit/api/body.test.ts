@@ -1,0 +1,81 @@
+import { expect } from "chai";
+import { changeDrain } from "../../../api/drains.ts";
+import { deleteAgents, forgetNodes } from "../../../api/overlay.ts";
+import { writePool } from "../../../api/pools.ts";
+import { LocalFacts } from "../../../cluster/local-facts.ts";
+import { PoolDocuments } from "../../../cluster/pool-documents.ts";
+import { registryOf } from "../../../overlay/leader/registry.ts";
+import { member, sampleState } from "../../support/api-state.ts";
+import { network, rejectionOf } from "../overlay/leader/fixture.ts";
+
+const QUIET = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
+const POOL = { apiVersion: "V2", name: "web", haproxy: { frontends: [], backends: [] } };
+
+/** A leading master with the pool `web` and the departed node `n9`. */
+function setUp() {
+  const sample = sampleState();
+  sample.master = {
+    network: network(),
+    leading: { epoch: 1, registry: registryOf(network(), []) },
+    problem: undefined,
+  };
+  sample.members.push(member("n9", "left"));
+  const pools = new PoolDocuments(new LocalFacts({ id: "m1", clock: { now: () => 1 }, log: QUIET }), () => 1);
+  pools.write("web", JSON.stringify(POOL));
+  const state = { ...sample.state, pools: () => pools.latest(), writePool: pools.write.bind(pools) };
+  return { state, effects: () => [[...pools.latest()], sample.forgotten.length, state.facts().drains.size] };
+}
+
+function invalidVariants(valid: object): unknown[] {
+  const extra = ["dry_run", "__proto__", "constructor", "toString", ""].map((key) => ({ ...valid, [key]: true }));
+  const changed = Object.keys(valid).flatMap((key) =>
+    [undefined, null, 7, "", [1], ["../x"], [[]]].map((value) => ({ ...valid, [key]: value })),
+  );
+  return JSON.parse(JSON.stringify([null, "x", 1, [], [valid], {}, { ["__proto__"]: valid }, ...extra, ...changed]));
+}
+
+describe("API request bodies", () => {
+  for (const [handler, valid] of [
+    [writePool, { action: "create", pool: { ...POOL, name: "new" } }],
+    [writePool, { action: "update", pool: POOL }],
+    [writePool, { action: "delete", name: "web" }],
+    [changeDrain, { target: "node", id: "m1", drain: true }],
+    [forgetNodes, { nodes: ["n9"] }],
+    [deleteAgents, { agents: ["10.0.0.9"] }],
+  ] as const) {
+    it(`accepts ${JSON.stringify(valid)} and rejects its invalid variants without effect`, async () => {
+      const { state, effects } = setUp();
+      const before = effects();
+      for (const body of invalidVariants(valid)) {
+        expect(await rejectionOf(handler(state, body)), JSON.stringify(body)).to.include({ code: "invalid" });
+      }
+      expect(effects()).to.deep.equal(before);
+      await handler(state, valid);
+    });
+  }
+
+  for (const [body, said] of [
+    [{ action: "delete", name: "web", dry_run: true }, "dry_run: unknown field (did you mean dryRun?)"],
+    [{ action: "delete", name: "web", dryRun: "true" }, "dryRun: expected a boolean, got a string"],
+    [{ action: "delete", name: "web", dryRun: null }, "dryRun: expected a boolean, got null"],
+    [{ action: "delete", name: "web", pool: POOL }, "pool: unknown field (known fields: action, name, dryRun)"],
+    [{ action: "update", pol: POOL }, "pool: is missing, and pol is unknown (did you mean pool?)"],
+    [
+      { action: "update", document: POOL },
+      "pool: is missing, and document is unknown (known fields: action, pool, dryRun)",
+    ],
+    [{ action: "remove" }, 'action: expected "create" or "update" or "delete"'],
+    [{}, "action: is missing"],
+    [[], "expected an object, got an array"],
+  ] as const) {
+    it(`reports ${said}`, async () => {
+      expect(await rejectionOf(writePool(setUp().state, body))).to.include({ status: 400, said });
+    });
+  }
+
+  it("deletes a pool only if dryRun is not true", async () => {
+    const { state } = setUp();
+    expect(await writePool(state, { action: "delete", name: "web", dryRun: true })).to.include({ did: "nothing" });
+    expect(await writePool(state, { action: "delete", name: "web", dryRun: false })).to.include({ did: "deleted" });
+  });
+});

@@ -1,0 +1,33 @@
+import { expect } from "chai";
+import { parseAnswer, parseQuestion, parseWelcome } from "../../../../cluster/join/conversation.ts";
+
+const QUESTION = { release: "1", key: "k", name: "n", trial: false };
+const WELCOME = {
+  node: "n",
+  release: "1",
+  time: 1,
+  secret: "s",
+  fingerprint: "f",
+  settings: { a: 1 },
+  seeds: [],
+  ranges: [],
+};
+const encode = (value: object): Uint8Array => Buffer.from(JSON.stringify(value));
+
+describe("join message validation", () => {
+  it("ignores fields from newer releases", () => {
+    expect(parseQuestion(encode({ ...QUESTION, future: 1 }))).to.deep.equal(QUESTION);
+    expect(parseAnswer(encode({ key: "k", sealed: "s", future: 1 }))).to.deep.equal({ key: "k", sealed: "s" });
+    expect(parseWelcome(JSON.stringify({ ...WELCOME, future: 1 }))).to.deep.equal(WELCOME);
+  });
+
+  it("replaces control characters in displayed text", () => {
+    expect(parseQuestion(encode({ ...QUESTION, name: "a\nb" })).name).to.equal("a?b");
+  });
+
+  it("names the malformed field", () => {
+    expect(() => parseQuestion(encode({ ...QUESTION, key: "k".repeat(4097) }))).to.throw("key: has more than 4096");
+    expect(() => parseAnswer(encode({ refusal: { said: "no" } }))).to.throw("refusal.remedy: is missing");
+    expect(() => parseWelcome(JSON.stringify({ ...WELCOME, settings: [] }))).to.throw("settings: expected an object");
+  });
+});
