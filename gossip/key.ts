@@ -31,6 +31,7 @@ export function deriveClusterKey(secret: Uint8Array, identity: string | undefine
       remedy: "make one with: head -c 32 /dev/urandom | base64",
     });
   }
+  // Protocol input: changing these labels changes the keys and breaks compatibility with released versions.
   const info = identity === undefined ? "cluster without identity" : `cluster identity ${identity}`;
   const bytes = derive(secret, new Uint8Array(0), info, 32 + FINGERPRINT_BYTES);
   return { material: bytes.subarray(0, 32), fingerprint: bytes.subarray(32) };
@@ -38,7 +39,13 @@ export function deriveClusterKey(secret: Uint8Array, identity: string | undefine
 
 /** Bytes derived from a key for one purpose. */
 export function derive(material: Uint8Array, salt: Uint8Array, purpose: string, length = 32): Uint8Array {
-  return new Uint8Array(hkdfSync("sha256", material, salt, `dcos-net gossip 1 ${purpose}`, length));
+  // Protocol input: the prefix and every `purpose` are pinned by test/golden/crypto-vectors.json.
+  return hkdf(material, salt, `dcos-net gossip 1 ${purpose}`, length);
+}
+
+/** HKDF with SHA-256 (RFC 5869). */
+export function hkdf(material: Uint8Array, salt: Uint8Array, info: Uint8Array | string, length: number): Uint8Array {
+  return new Uint8Array(hkdfSync("sha256", material, salt, info, length));
 }
 
 /** The key of the ring with this fingerprint; undefined when it has none. */

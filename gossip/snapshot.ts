@@ -11,6 +11,7 @@ import { Reader, Writer } from "./wire.ts";
 
 // The file: "dcos-net facts ", format, SHA-256 of what follows, content.
 
+// Part of the file format: changing this text makes existing snapshots unreadable.
 const MAGIC = new TextEncoder().encode("dcos-net facts ");
 const HASH_BYTES = 32;
 const HEAD_BYTES = MAGIC.length + 1 + HASH_BYTES;

@@ -1,4 +1,4 @@
-import { createPublicKey, diffieHellman, generateKeyPairSync } from "node:crypto";
+import { createPublicKey, diffieHellman, generateKeyPairSync, type KeyObject } from "node:crypto";
 import { openWith, sealWith } from "../../gossip/cipher.ts";
 import { derive } from "../../gossip/key.ts";
 import { NetError } from "../../lib/error.ts";
@@ -8,11 +8,16 @@ const NOTHING = new Uint8Array(0);
 /** One side of a key agreement (X25519, RFC 7748) with keys that live as long as the connection: who finds a token
  *  later can't open what was recorded while it worked. */
 export class KeyAgreement {
-  readonly #pair = generateKeyPairSync("x25519");
+  readonly #privateKey: KeyObject;
+
+  /** Pass a key only to check test vectors: reusing one repeats the GCM nonce. */
+  constructor(privateKey: KeyObject = generateKeyPairSync("x25519").privateKey) {
+    this.#privateKey = privateKey;
+  }
 
   /** For the other side, base64url. */
   get publicKey(): string {
-    return this.#pair.publicKey.export({ format: "jwk" }).x ?? "";
+    return createPublicKey(this.#privateKey).export({ format: "jwk" }).x ?? "";
   }
 
   /** Seals the one text that this side sends. */
@@ -31,7 +36,8 @@ export class KeyAgreement {
   #keyWith(theirs: string, sender: string): Uint8Array {
     try {
       const publicKey = createPublicKey({ key: { kty: "OKP", crv: "X25519", x: theirs }, format: "jwk" });
-      const secret = diffieHellman({ privateKey: this.#pair.privateKey, publicKey });
+      const secret = diffieHellman({ privateKey: this.#privateKey, publicKey });
+      // Protocol input: changing this label changes the key and breaks compatibility with released versions.
       return derive(secret, Buffer.from([this.publicKey, theirs].sort().join(" ")), `join answer of ${sender}`);
     } catch (cause) {
       throw new NetError("invalid", { tried: "agree on a key", said: "the other side's isn't one", cause });

@@ -21,6 +21,7 @@ export function keyOfToken(text: string): ClusterKey {
       remedy: "copy it whole, from the line that `dcos-net init` or `dcos-net token create` has printed",
     });
   }
+  // Protocol input: changing this label changes the key and breaks compatibility with released versions.
   const bytes = derive(Uint8Array.fromHex(digits), new Uint8Array(0), "join token", 32 + FINGERPRINT_BYTES);
   return { material: bytes.subarray(0, 32), fingerprint: bytes.subarray(32) };
 }
