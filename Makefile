@@ -14,9 +14,12 @@ SOURCES := $(shell find * \( -path node_modules -o -path dist -o -path test -o -
 # A build without a C compiler lacks the CNI relay, and is made again when there is one.
 COMPILER := dist/.built-$(if $(shell command -v cc),with,without)-cc
 
-# `make test TIER=unit TEST=lease` runs one tier, and in it only the tests whose names match.
+# Test selection: TIER=unit,sim by tier, FILE='test/unit/dns test/e2e/cli.bats' by path, TEST=lease by title.
 TIER ?=
+FILE =
 TEST ?=
+# The number of cores that tests may use. CORES=0.5 runs one job at a time.
+CORES =
 # `make bench BENCH=startup RUNS=400` runs one benchmark, with more runs.
 BENCH ?=
 RUNS ?=
@@ -57,18 +60,31 @@ check: npm ## types, format, lint and the rules of the tree
 	node_modules/.bin/biome check --error-on-warnings
 	$(BUN) --bun node_modules/mocha/bin/mocha.js --forbid-only 'test/tidy/*.test.ts'
 
-.PHONY: test
-test: npm ## run all tests; TIER=unit, TEST=pattern run a part
+RUN_TESTS = $(BUN) test/runner/test.ts $(if $(TIER),--tier '$(TIER)') $(if $(TEST),--grep="$$TEST") \
+  $(if $(CORES),--cores '$(CORES)') $(FILE)
+
+.PHONY: test-setup
+test-setup: npm
 	@$(call install,test)
 	@scripts/install-beside || [ $$? -eq 3 ]
 	@$(MAKE) --no-print-directory build
-	@$(BUN) test/runner/test.ts $(if $(TIER),--tier '$(TIER)') $(if $(TEST),--grep '$(TEST)')
+
+.PHONY: test-quick
+test-quick: npm ## run the unit tests; needs no root and no system packages
+	@TEST_LEVEL=quick $(RUN_TESTS)
+
+.PHONY: test
+test: test-setup ## test every feature against its real peers (as root); select with TIER=, FILE=, TEST=
+	@TEST_LEVEL=standard $(RUN_TESTS)
+
+.PHONY: test-full
+test-full: test-setup ## also run version matrices, long repetitions, all faults, QEMU and a fresh Debian (as root)
+	@$(call install,fresh)
+	@TEST_LEVEL=full $(RUN_TESTS)
 
 .PHONY: fuzz
-fuzz: npm ## run the fuzz tests for longer; FUZZ_SECONDS=60 for each target
-	@$(call install,test)
-	@$(MAKE) --no-print-directory build
-	@FUZZ_SECONDS=$(FUZZ_SECONDS) $(BUN) test/runner/test.ts --tier fuzz $(if $(TEST),--grep '$(TEST)')
+fuzz: test-setup ## run all fuzz, property and seeded tests with a random seed; SEED=7, FUZZ_SECONDS=60
+	@SEED=$${SEED:-$$(shuf -i 1-2000000000 -n 1)} FUZZ_SECONDS=$(FUZZ_SECONDS) $(RUN_TESTS) --seeded
 
 .PHONY: sim
 sim: npm ## simulate a cluster with mishaps; SEED=7, SIM_NODES=30, SIM_SECONDS=60, SIM_RUNS=1
@@ -128,4 +144,4 @@ packages: npm ## .deb and .rpm for x86-64 and ARM64, and the archive, into dist
 
 .PHONY: clean
 clean: ## remove what was built and measured; node_modules stays
-	rm -rf dist bench-results
+	rm -rf dist bench-results test-logs

@@ -1,21 +1,21 @@
 #!/usr/bin/env bats
-# Whoever ends `make test` or `make demo` has it ended, with nothing left on the machine.
+# Interrupting `make test` or `make demo` stops it and cleans up.
 
 setup() {
   [ "$(id -u)" -eq 0 ] || skip "needs root"
   cd "$BATS_TEST_DIRNAME/../.."
   [ -x dist/dcos-net ] || skip "dist/dcos-net is not built: make build"
-  # All that the run makes has this name in it. A socket's path is short.
-  folder=$(mktemp -d)
+  # This path identifies the run's processes and mounts. It must be short enough for Unix sockets.
+  directory=$(mktemp -d)
   log=$BATS_TEST_TMPDIR/log
 }
 
 teardown() {
-  [ -z "${folder:-}" ] || rm -rf "$folder"
+  [ -z "${directory:-}" ] || rm -rf "$directory"
 }
 
-# Waits until the run has said this.
-said() {
+# Fails if the command exits before it prints the pattern.
+wait_for_output() {
   until grep -q "$1" "$log"; do
     kill -0 "$run" || return 1
     sleep 0.1
@@ -24,18 +24,18 @@ said() {
 
 groups() { find /sys/fs/cgroup -name 'dcos-net-*' | sort; }
 
-# Starts a command in a process group of its own, as a terminal does; bats itself ignores Ctrl-C in the background.
+# Starts a command in its own process group, as a terminal does; bats itself ignores Ctrl-C in the background.
 start() {
   groups_before=$(groups)
-  TMPDIR=$folder setsid env --default-signal=INT "$@" >"$log" 2>&1 3>&- &
+  TMPDIR=$directory setsid env --default-signal=INT "$@" >"$log" 2>&1 3>&- &
   run=$!
 }
 
-tests_are_ended_by() {
-  start node_modules/.bin/bun test/runner/test.ts --tier peers,cluster,fresh \
-    --grep 'lets containers of other hosts ping|500 containers|killed at a random moment'
-  # An agent has begun.
-  until pgrep -f "$folder.* agent" >"$BATS_TEST_TMPDIR/agents"; do
+interrupt_tests() {
+  # One core admits two of the three jobs, and each job starts agents.
+  start node_modules/.bin/bun test/runner/test.ts --cores 1 --logs "$BATS_TEST_TMPDIR/logs" \
+    test/cluster/{cluster,lab,vips}.test.ts
+  until pgrep -f "$directory.* agent" >"$BATS_TEST_TMPDIR/agents"; do
     kill -0 "$run"
     sleep 0.1
   done
@@ -43,27 +43,28 @@ tests_are_ended_by() {
   status=0
   wait "$run" || status=$?
   [ "$status" -eq "$2" ]
-  [ -z "$(pgrep -f "$folder")" ]
-  [ -z "$(grep "$folder" /proc/self/mountinfo)" ]
-  [ -z "$(ls -A "$folder")" ]
+  [ -z "$(pgrep -f "$directory")" ]
+  [ -z "$(grep "$directory" /proc/self/mountinfo)" ]
+  [ -z "$(ls -A "$directory")" ]
   [ "$(groups)" = "$groups_before" ]
-  [ -z "$(grep '=== fresh' "$log")" ]
+  [ "$(find "$BATS_TEST_TMPDIR/logs" -name '*.log' | wc -l)" -eq 2 ]
+  [ "$(tail -n 1 "$log")" = "Interrupted after 0 of 3 jobs." ]
 }
 
-@test "SIGTERM ends the tests: no further tier begins, and no agent, mount, control group or file is left" {
-  tests_are_ended_by TERM 143
+@test "SIGTERM stops the tests and leaves no agent, mount, cgroup or temporary file" {
+  interrupt_tests TERM 143
 }
 
-@test "so does Ctrl-C" {
-  tests_are_ended_by INT 130
+@test "Ctrl-C stops the tests and leaves no agent, mount, cgroup or temporary file" {
+  interrupt_tests INT 130
 }
 
-@test "Ctrl-C ends the demo, which takes its hosts down, even if it comes twice" {
+@test "Ctrl-C stops the demo and removes its hosts, even if pressed twice" {
   start make demo
-  said 'n3: agent .* converged'
+  wait_for_output 'n3: agent .* converged'
   lab=$(sed -n 's/^\$ dcos-net lab up --lab \([^ ]*\).*/\1/p' "$log")
   kill -INT "-$run"
-  said "lab down --lab $lab"
+  wait_for_output "lab down --lab $lab"
   kill -INT "-$run" || true
   wait "$run" || true
   # `make` doesn't wait after the second.

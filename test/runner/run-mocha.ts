@@ -1,9 +1,10 @@
+import { relative } from "node:path";
 import fc from "fast-check";
 import Mocha from "mocha";
-import { hearLogs } from "../support/failure-logs.ts";
+import { onFailureLog } from "../support/failure-logs.ts";
 import { SEED } from "../support/seed.ts";
 import { failureText } from "./failure.ts";
-import { appendRecord, appendTold, type TestRecord } from "./record.ts";
+import { appendDetail, appendRecord, type TestRecord } from "./record.ts";
 
 // Runs mocha files and records every test: bun test/runner/run-mocha.ts RECORD GREP FILE...
 // GREP is a regular expression over full test names; empty for all.
@@ -12,28 +13,29 @@ const [record = "", grep = "", ...files] = process.argv.slice(2);
 const { EVENT_TEST_PASS, EVENT_TEST_FAIL, EVENT_TEST_PENDING } = Mocha.Runner.constants;
 const REASON = /\s*\(skipped: (.*?)\)(?= |$)/;
 
-/** A skipped test says why in its title or in its suite's: `… (skipped: needs root)`. */
+/** A skipped test gives the reason in its own title or its suite's title: `… (skipped: needs root)`. */
 function skipped(title: string): TestRecord {
   const reason = REASON.exec(title)?.[1] ?? "the test gives no reason";
   return { outcome: "skipped", name: title.replace(REASON, ""), reason };
 }
 
-/** Mocha's own report for people, and the record for the sum. */
+/** Prints mocha's usual report to the log and records each result for the runner. */
 class RecordingReporter extends Mocha.reporters.Spec {
   constructor(runner: Mocha.Runner, options?: Mocha.MochaOptions) {
     super(runner, options);
     runner.on(EVENT_TEST_PASS, (test) => appendRecord(record, { outcome: "passed", name: test.fullTitle() }));
     runner.on(EVENT_TEST_FAIL, (test, error) => {
-      appendRecord(record, { outcome: "failed", name: test.fullTitle(), detail: failureText(error) });
+      const file = test.file === undefined ? undefined : relative(process.cwd(), test.file);
+      appendRecord(record, { outcome: "failed", name: test.fullTitle(), file, detail: failureText(error) });
     });
     runner.on(EVENT_TEST_PENDING, (test) => appendRecord(record, skipped(test.fullTitle())));
   }
 }
 
-hearLogs((text) => appendTold(record, text));
+onFailureLog((text) => appendDetail(record, text));
 
-/** For tests that say nothing of it: long enough that a busy machine makes no failures. */
-const HUNG_MS = 60_000;
+/** The default timeout only detects hangs; a busy machine must not reach it. */
+const HUNG_MS = 300_000;
 
 fc.configureGlobal({ seed: SEED });
 
@@ -46,4 +48,14 @@ const mocha = new Mocha({
 });
 for (const file of files) mocha.addFile(file);
 await mocha.loadFilesAsync();
-mocha.run((failures) => process.exit(failures === 0 ? 0 : 1));
+
+/** If the code under test calls `process.exit(0)`, the remaining tests must not go missing silently. */
+function failEarlyExit(): void {
+  console.error("the process exited before all tests had run");
+  process.exitCode = 2;
+}
+process.on("exit", failEarlyExit);
+mocha.run((failures) => {
+  process.off("exit", failEarlyExit);
+  process.exit(failures === 0 ? 0 : 1);
+});

@@ -4,7 +4,7 @@ import { SEED } from "../support/seed.ts";
 import { runInUml, UML_RECORD } from "../support/uml.ts";
 
 // Runs mocha files inside user-mode Linux, where IPVS is: bun test/runner/run-uml.ts RECORD GREP FILE...
-// What RECORD and GREP are is said in run-mocha.ts, which does the work inside.
+// The arguments are passed to run-mocha.ts in the guest.
 
 const [record = "", grep = "", ...files] = process.argv.slice(2);
 const runner = join(import.meta.dir, "run-mocha.ts");

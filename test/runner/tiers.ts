@@ -1,28 +1,31 @@
 import { UML_PROGRAMS } from "../support/uml.ts";
 
-/** A tier of tests: what it holds, what it needs and how long it may take. */
+/** Each level includes the ones before it. */
+export const LEVELS = ["quick", "standard", "full"] as const;
+export type Level = (typeof LEVELS)[number];
+
+/** A set of test files with the same prerequisites. */
 export interface Tier {
   readonly name: string;
-  /** `uml`: mocha inside user-mode Linux. */
+  /** `uml` runs mocha inside user-mode Linux. */
   readonly runner: "mocha" | "bats" | "uml";
-  /** Glob patterns from the root of the tree. */
+  /** Glob patterns relative to the root of the checkout. */
   readonly files: readonly string[];
   readonly needsRoot: boolean;
-  /** Programs to find on PATH. */
+  /** Programs that must be on PATH. */
   readonly programs: readonly string[];
-  /** A tier that takes longer than this many seconds is ended and has failed. */
-  readonly limitSeconds: number;
-  /** Lanes run at the same time, and take about as long as each other; the first when absent. */
-  readonly lane?: 2 | 3;
-  /** It may fetch packages, and so has the network of the machine. */
+  /** The lowest level that runs this tier. Defaults to `standard`. */
+  readonly level?: Level;
+  /** Spreads the files over this many jobs to save startup time. By default each file is a job. */
+  readonly shards?: number;
+  /** Reserves a whole core for each job instead of half a core. */
+  readonly cpuBound?: boolean;
+  /** The tier downloads packages, so it keeps the machine's network. */
   readonly fetches?: boolean;
-  /** Runs only in CI, and when it is named. */
-  readonly onlyAsked?: boolean;
-  /** The list in scripts/packages that has what the tier calls; `test` when absent. */
+  /** The list in scripts/packages that provides the tier's programs. Defaults to `test`. */
   readonly packages?: string;
 }
 
-/** In the order in which they run: what is quick and needs least comes first. */
 export const TIERS: readonly Tier[] = [
   {
     name: "unit",
@@ -30,7 +33,8 @@ export const TIERS: readonly Tier[] = [
     files: ["test/tidy/*.test.ts", "test/unit/**/*.test.ts", "test/kernel/fake*.test.ts", "test/fake-mesos/*.test.ts"],
     needsRoot: false,
     programs: ["git"],
-    limitSeconds: 1200,
+    level: "quick",
+    shards: 4,
   },
   {
     name: "sim",
@@ -38,7 +42,7 @@ export const TIERS: readonly Tier[] = [
     files: ["test/sim/*.test.ts"],
     needsRoot: false,
     programs: [],
-    limitSeconds: 1200,
+    cpuBound: true,
   },
   {
     name: "kernel",
@@ -46,7 +50,7 @@ export const TIERS: readonly Tier[] = [
     files: ["test/kernel/!(fake)*.test.ts"],
     needsRoot: true,
     programs: ["ip", "bridge", "nft", "conntrack"],
-    limitSeconds: 1800,
+    shards: 3,
   },
   {
     name: "ipvs",
@@ -54,7 +58,8 @@ export const TIERS: readonly Tier[] = [
     files: ["test/ipvs/**/*.test.ts"],
     needsRoot: false,
     programs: [...UML_PROGRAMS, "ipvsadm", "iptables-legacy"],
-    limitSeconds: 1800,
+    shards: 1,
+    cpuBound: true,
   },
   {
     name: "fuzz",
@@ -62,7 +67,7 @@ export const TIERS: readonly Tier[] = [
     files: ["test/fuzz/**/*.test.ts"],
     needsRoot: false,
     programs: [],
-    limitSeconds: 1800,
+    cpuBound: true,
   },
   {
     name: "peers",
@@ -70,8 +75,6 @@ export const TIERS: readonly Tier[] = [
     files: ["test/peers/**/*.test.ts"],
     needsRoot: true,
     programs: ["ip", "nft", "conntrack", "iptables", "podman", "containerd", "ctr", "runc", "busybox", "curl", "flock"],
-    limitSeconds: 3600,
-    lane: 2,
   },
   {
     name: "docker",
@@ -79,7 +82,6 @@ export const TIERS: readonly Tier[] = [
     files: ["test/docker/*.test.ts"],
     needsRoot: true,
     programs: ["ip", "nft", "conntrack", "iptables", "dockerd", "busybox", "curl"],
-    limitSeconds: 3600,
   },
   {
     name: "cluster",
@@ -87,8 +89,6 @@ export const TIERS: readonly Tier[] = [
     files: ["test/cluster/**/*.test.ts"],
     needsRoot: true,
     programs: ["ip", "bridge", "nft", "ping", "curl"],
-    limitSeconds: 3600,
-    lane: 3,
   },
   {
     name: "install",
@@ -97,7 +97,6 @@ export const TIERS: readonly Tier[] = [
     files: ["test/install/*.test.ts"],
     needsRoot: true,
     programs: ["ip", "nft", "npm", "dpkg-deb", "rpmbuild", "debootstrap", "zstd"],
-    limitSeconds: 1800,
   },
   {
     name: "e2e",
@@ -106,7 +105,6 @@ export const TIERS: readonly Tier[] = [
     files: ["test/e2e/*.bats"],
     needsRoot: false,
     programs: ["bats", "jq"],
-    limitSeconds: 1200,
   },
   {
     name: "fresh",
@@ -115,9 +113,7 @@ export const TIERS: readonly Tier[] = [
     files: ["test/fresh/*.bats"],
     needsRoot: true,
     programs: ["bats", "debootstrap", "zstd"],
-    limitSeconds: 1800,
-    lane: 2,
-    onlyAsked: true,
+    level: "full",
     packages: "fresh",
   },
 ];

@@ -7,7 +7,7 @@ type Listener = (text: string) => void;
 const listeners = new Set<Listener>();
 
 /** Lets a runner of tests hear the ends of logs, which it repeats where it tells of failures. */
-export function hearLogs(listener: Listener): void {
+export function onFailureLog(listener: Listener): void {
   listeners.add(listener);
 }
 

@@ -1,0 +1,62 @@
+import { relative, resolve } from "node:path";
+import { ROOT } from "./root.ts";
+import { isSeeded } from "./seeded.ts";
+import { LEVELS, type Level, type Tier } from "./tiers.ts";
+
+/** Test files that run in one process. */
+export interface Job {
+  /** Identifies the job in the output, in log file names and in durations.json. */
+  readonly name: string;
+  readonly tier: Tier;
+  readonly files: readonly string[];
+}
+
+/** The tests to run. Tiers and paths that are named explicitly run at any level. */
+export interface Selection {
+  readonly level: Level;
+  readonly tiers: readonly string[];
+  /** Test files, or directories that contain them. */
+  readonly paths: readonly string[];
+  /** Keeps only the files whose cases depend on the seed. */
+  readonly seededOnly: boolean;
+}
+
+function listFiles(tier: Tier): string[] {
+  return tier.files.flatMap((pattern) => [...new Bun.Glob(pattern).scanSync({ cwd: ROOT })]).sort();
+}
+
+/** Splits the selected files into jobs. Throws if a tier or path matches nothing. */
+export function planJobs(tiers: readonly Tier[], selection: Selection): Job[] {
+  const paths = selection.paths.map((path) => relative(ROOT, resolve(ROOT, path)));
+  const isSelected = (file: string): boolean =>
+    (paths.length === 0 || paths.some((path) => contains(path, file))) && (!selection.seededOnly || isSeeded(file));
+  const jobs = selectTiers(tiers, selection).flatMap((tier) => {
+    const files = listFiles(tier);
+    if (files.length === 0) throw new Error(`tier ${tier.name} has no test files`);
+    return splitTier(tier, files.filter(isSelected));
+  });
+  const selected = jobs.flatMap(({ files }) => files);
+  const unmatched = paths.find((path) => !selected.some((file) => contains(path, file)));
+  if (unmatched !== undefined) throw new Error(`no selected test file matches "${unmatched}"`);
+  return jobs;
+}
+
+function contains(path: string, file: string): boolean {
+  return file === path || file.startsWith(`${path}/`);
+}
+
+function selectTiers(tiers: readonly Tier[], selection: Selection): readonly Tier[] {
+  const names = tiers.map(({ name }) => name);
+  const unknown = selection.tiers.find((name) => !names.includes(name));
+  if (unknown !== undefined) throw new Error(`unknown tier "${unknown}"; the tiers are ${names.join(", ")}`);
+  if (selection.tiers.length > 0) return tiers.filter(({ name }) => selection.tiers.includes(name));
+  if (selection.paths.length > 0) return tiers;
+  return tiers.filter(({ level = "standard" }) => LEVELS.indexOf(level) <= LEVELS.indexOf(selection.level));
+}
+
+function splitTier(tier: Tier, files: readonly string[]): Job[] {
+  const { shards } = tier;
+  const jobName = (file: string, index: number): string =>
+    shards === undefined ? file.replaceAll(/^test\/|\.test\.ts$|\.bats$/g, "") : `${tier.name}/${(index % shards) + 1}`;
+  return [...Map.groupBy(files, jobName)].map(([name, group]) => ({ name, tier, files: group }));
+}

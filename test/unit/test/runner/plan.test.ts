@@ -1,0 +1,53 @@
+import { expect } from "chai";
+import { planJobs, type Selection } from "../../../runner/plan.ts";
+import { ROOT } from "../../../runner/root.ts";
+import { TIERS } from "../../../runner/tiers.ts";
+import { makeJob } from "./fixture.ts";
+
+const DEFAULTS: Selection = { level: "standard", tiers: [], paths: [], seededOnly: false };
+const plan = (selection: Partial<Selection>) => planJobs(TIERS, { ...DEFAULTS, ...selection });
+const plannedFiles = (selection: Partial<Selection>) =>
+  plan(selection)
+    .flatMap(({ files }) => files)
+    .sort();
+
+describe("test planning", () => {
+  it("runs every test file exactly once at full level, in uniquely named jobs", () => {
+    const all = [...new Bun.Glob("test/**/*.{test.ts,bats}").scanSync(ROOT)].sort();
+    expect(plannedFiles({ level: "full" })).to.deep.equal(all);
+    const names = plan({ level: "full" }).map(({ name }) => name);
+    expect([...new Set(names)]).to.deep.equal(names);
+  });
+
+  it("needs no root at quick level", () => {
+    expect(plan({ level: "quick" }).map(({ tier }) => tier.needsRoot))
+      .to.include(false)
+      .and.not.include(true);
+  });
+
+  it("runs a full-level tier at standard level only on request", () => {
+    expect(plannedFiles({})).not.to.include("test/fresh/demo.bats");
+    expect(plannedFiles({ tiers: ["fresh"] })).to.include("test/fresh/demo.bats");
+    expect(plannedFiles({ paths: ["test/fresh/"] })).to.include("test/fresh/demo.bats");
+  });
+
+  it("selects several files by relative or absolute path", () => {
+    const paths = ["./test/e2e/cli.bats", import.meta.path];
+    expect(plannedFiles({ paths })).to.deep.equal(["test/e2e/cli.bats", "test/unit/test/runner/plan.test.ts"]);
+  });
+
+  it("selects the fuzz tier, properties and seeded tests for fuzzing", () => {
+    const seeded = ["test/peers/crash.test.ts", "test/unit/lib/address.test.ts"];
+    const paths = ["test/fuzz", "test/peers", "test/unit/lib"];
+    expect(plannedFiles({ paths, seededOnly: true }))
+      .to.include.members([...plannedFiles({ tiers: ["fuzz"] }), ...seeded])
+      .and.not.include("test/unit/lib/version.test.ts");
+  });
+
+  it("rejects tiers and paths that match nothing", () => {
+    expect(() => plan({ tiers: ["unit", "uint"] })).to.throw('unknown tier "uint"');
+    expect(() => plan({ paths: ["test/e2e", "test/uni"] })).to.throw('matches "test/uni"');
+    expect(() => plan({ tiers: ["unit"], paths: ["test/e2e"] })).to.throw('matches "test/e2e"');
+    expect(() => planJobs([makeJob("a").tier], DEFAULTS)).to.throw("has no test files");
+  });
+});
