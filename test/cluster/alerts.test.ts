@@ -6,6 +6,7 @@ import { firing, type Play, RULES, type Scrape } from "../support/alert-rules.ts
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, SOON_MS, TEST_LIMIT_MS } from "../support/lab.ts";
+import { REPLY_SECONDS } from "../support/wait.ts";
 
 const HOSTS = [1, 2, 3];
 /** How long an agent is stopped at a time: more than an alert lets it be late, milliseconds. */
@@ -39,7 +40,15 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
 
   const netns = (host: number): string => `--net=${lab.path(host, "netns")}`;
   const scrapeOne = async (host: number): Promise<string | undefined> => {
-    const command = ["nsenter", netns(host), "curl", "-sSf", "--max-time", "5", "http://127.0.0.1:62080/metrics"];
+    const command = [
+      "nsenter",
+      netns(host),
+      "curl",
+      "-sSf",
+      "--max-time",
+      String(REPLY_SECONDS),
+      "http://127.0.0.1:62080/metrics",
+    ];
     const curl = Bun.spawn(command, { stdio: ["ignore", "pipe", "ignore"] });
     const page = await curl.stdout.text();
     return (await curl.exited) === 0 ? page : undefined;

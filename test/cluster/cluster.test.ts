@@ -5,6 +5,7 @@ import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
 import { expectNoLoss, expectNoLossTillSignal } from "../support/ping.ts";
+import { REPLY_SECONDS } from "../support/wait.ts";
 
 const ALL = [1, 2, 3] as const;
 
@@ -27,7 +28,7 @@ describeLab("a cluster of three hosts with one master", function () {
     await lab.agree(ALL, 3);
     const address = await lab.addressOf("c1");
     for (const from of ["c2", "c3"]) {
-      expectNoLoss(await lab.inContainer(from, "ping", "-c", "3", "-i", "0.1", "-W", "2", address));
+      expectNoLoss(await lab.inContainer(from, "ping", "-c", "3", "-i", "0.1", "-W", String(REPLY_SECONDS), address));
     }
     expect((await lab.status()).nodes.map(({ cluster }) => cluster?.leader?.leads)).to.deep.equal([
       true,
@@ -102,7 +103,19 @@ describeLab("a cluster of three hosts with one master", function () {
       await lab.agree(ALL, 3);
     });
     expectNoLossTillSignal(output);
-    expectNoLoss(await lab.inContainer("c3", "ping", "-c", "3", "-i", "0.1", "-W", "2", await lab.addressOf("c1")));
+    expectNoLoss(
+      await lab.inContainer(
+        "c3",
+        "ping",
+        "-c",
+        "3",
+        "-i",
+        "0.1",
+        "-W",
+        String(REPLY_SECONDS),
+        await lab.addressOf("c1"),
+      ),
+    );
   });
 
   for (const [what, changes] of [
@@ -165,6 +178,18 @@ describeLab("a cluster of three hosts with one master", function () {
     await lab.agree(ALL, 3, 1);
     expect(await lab.subnetsOf(3)).to.not.deep.equal(before);
     await lab.labs.ok("lab", "run", "--node", "3", "--name", "c3", "--", "sleep", "1h");
-    expectNoLoss(await lab.inContainer("c3", "ping", "-c", "3", "-i", "0.1", "-W", "2", await lab.addressOf("c1")));
+    expectNoLoss(
+      await lab.inContainer(
+        "c3",
+        "ping",
+        "-c",
+        "3",
+        "-i",
+        "0.1",
+        "-W",
+        String(REPLY_SECONDS),
+        await lab.addressOf("c1"),
+      ),
+    );
   });
 });

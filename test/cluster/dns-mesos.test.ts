@@ -4,6 +4,7 @@ import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { becomes, describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { REPLY_SECONDS } from "../support/wait.ts";
 
 const STATE_SERVER = fileURLToPath(new URL("../support/mesos-state-server.ts", import.meta.url));
 /** Mesos masters run on the first two hosts. */
@@ -38,10 +39,12 @@ describeLab("the names of Mesos-DNS, made by the master of three hosts", functio
   });
 
   const dig = (...query: string[]) =>
-    cluster.inContainer("client", "dig", "@198.51.100.1", "+tries=1", "+timeout=5", ...query).catch(String);
+    cluster
+      .inContainer("client", "dig", "@198.51.100.1", "+tries=1", `+timeout=${REPLY_SECONDS}`, ...query)
+      .catch(String);
   const short = (name: string, type = "A") => dig("+short", name, type);
   const onMaster = (...query: string[]) =>
-    cluster.onHost(1, "dig", "+short", "+tries=1", "+timeout=2", ...query).catch(String);
+    cluster.onHost(1, "dig", "+short", "+tries=1", `+timeout=${REPLY_SECONDS}`, ...query).catch(String);
 
   it("are answered by the master itself, on its own addresses and where Mesos-DNS is, under both zones", async () => {
     const ask = () => onMaster("@198.51.100.1", "nginx.marathon.mesos");

@@ -5,6 +5,7 @@ import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { becomes, describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { REPLY_SECONDS } from "../support/wait.ts";
 
 const ZONE = "lab.containerip.dcos.thisdcos.directory";
 /** Instances of one name in the test of large answers. */
@@ -111,7 +112,9 @@ describeLab("resolvers of others in a container", function () {
   }
 
   const dig = (...query: string[]) =>
-    cluster.inContainer("client", "dig", "@198.51.100.1", "+tries=1", "+timeout=2", ...query).catch(String);
+    cluster
+      .inContainer("client", "dig", "@198.51.100.1", "+tries=1", `+timeout=${REPLY_SECONDS}`, ...query)
+      .catch(String);
 
   /** Runs a program in the container as its own resolv.conf tells it; what it prints, whatever its status. */
   async function resolving(...command: string[]): Promise<string> {
@@ -153,7 +156,8 @@ describeLab("resolvers of others in a container", function () {
 
   it("kdig sees an authoritative answer over UDP and TCP, and many questions on one connection", async function () {
     needs(this, "kdig");
-    const ask = (...how: string[]) => resolving("kdig", "@198.51.100.1", "+retry=0", "+timeout=2", ...how);
+    const ask = (...how: string[]) =>
+      resolving("kdig", "@198.51.100.1", "+retry=0", `+timeout=${REPLY_SECONDS}`, ...how);
     for (const how of ["+notcp", "+tcp"]) expect(await ask(how, `web.${ZONE}`)).to.match(/Flags: qr aa rd ra?/);
     const names = Array.from({ length: 20 }, () => `web.${ZONE}`);
     const answers = (await ask("+tcp", "+keepopen", "+short", ...names)).trim().split("\n");
@@ -239,7 +243,7 @@ describeLab("resolvers of others in a container", function () {
     const short = (...how: string[]) => dig("+short", ...how, `many.${ZONE}`);
     // A message over TCP has at most 65,535 bytes: 4,090 records of 16 bytes.
     const whole = async () => (await short("+tcp")).trim().split("\n");
-    const all = await eventually(20_000, whole, (lines) => lines.length > 4000);
+    const all = await eventually(SOON_MS, whole, (lines) => lines.length > 4000);
     expect(new Set(all).size).to.equal(all.length);
     const parts = await Promise.all(["1", "2"].map(() => short("+ignore", "+nocookie", "+notcp")));
     const [first = [], second = []] = parts.map((part) => part.trim().split("\n"));

@@ -4,6 +4,7 @@ import { NOTRACK_TABLE } from "../../dns/notrack.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { becomes, describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { PROBE_SECONDS, REPLY_SECONDS } from "../support/wait.ts";
 
 const DIRECTORY = "thisdcos.directory";
 const LOAD = fileURLToPath(new URL("../support/dns-load.ts", import.meta.url));
@@ -25,9 +26,12 @@ describeLab("names in a cluster of three hosts", function () {
   after(() => labs.clear());
 
   const digIn = (container: string, server: string, ...query: string[]) =>
-    cluster.inContainer(container, "dig", "+short", "+tries=1", "+timeout=2", `@${server}`, ...query);
-  const lookUp = (container: string, name: string, type = "A", server = "198.51.100.1") =>
-    digIn(container, server, name, type).catch(String);
+    cluster.inContainer(container, "dig", "+short", "+tries=1", `+timeout=${REPLY_SECONDS}`, `@${server}`, ...query);
+  const lookUp = (container: string, name: string, type = "A") =>
+    digIn(container, "198.51.100.1", name, type).catch(String);
+  /** For polling while queries may be dropped. */
+  const probe = (name: string, server = "198.51.100.1") =>
+    digIn("client", server, `+timeout=${PROBE_SECONDS}`, name).catch(String);
   const web = `web.lab.containerip.dcos.${DIRECTORY}`;
 
   it("are resolved in a container, on each of the addresses, over UDP and TCP", async () => {
@@ -84,7 +88,9 @@ describeLab("names in a cluster of three hosts", function () {
 
   it("are answered without an entry in connection tracking, which other packets of the container get", async () => {
     await lookUp("client", web);
-    await cluster.inContainer("client", "dig", "+tries=1", "+timeout=1", "@10.77.0.1", "-p", "5354", web).catch(String);
+    await cluster
+      .inContainer("client", "dig", "+tries=1", `+timeout=${PROBE_SECONDS}`, "@10.77.0.1", "-p", "5354", web)
+      .catch(String);
     const tracked = await cluster.onHost(2, "conntrack", "-L", "-p", "udp");
     expect(tracked)
       .to.match(/dport=5354\b/)
@@ -105,7 +111,7 @@ describeLab("names in a cluster of three hosts", function () {
         (tables) => tables.includes(NOTRACK_TABLE),
       );
       for (const server of ["198.51.100.2", "fd01:d::c633:6401"])
-        await becomes(SOON_MS, () => lookUp("client", `thisnode.${DIRECTORY}`, "A", server), "10.77.0.2\n");
+        await becomes(SOON_MS, () => probe(`thisnode.${DIRECTORY}`, server), "10.77.0.2\n");
     });
   }
 
@@ -113,7 +119,7 @@ describeLab("names in a cluster of three hosts", function () {
   it("go on being answered when the only master is gone, and while the node's own daemon starts anew", async () => {
     await labs.ok("lab", "run", "--node", "3", "--name", "far", "--", "sleep", "1h");
     const far = [`far.lab.containerip.dcos.${DIRECTORY}`, `${await cluster.addressOf("far")}\n`] as const;
-    const isAnswered = () => becomes(SOON_MS, () => lookUp("client", far[0]), far[1]);
+    const isAnswered = () => becomes(SOON_MS, () => probe(far[0]), far[1]);
     await isAnswered();
     await cluster.signal(1, "SIGKILL");
     await isAnswered();

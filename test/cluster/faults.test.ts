@@ -5,19 +5,14 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { FAULTS, type Fault } from "../support/faults.ts";
 import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
 
-/** What is looked at rarely, and told for a while, takes longer. */
-const SLOW_MS = 150_000;
-
 interface Said {
   /** `object: cause`, or the text of the broken hop. */
   readonly text: string;
   readonly remedy: string;
 }
 
-describeLab("what is wrong in a cluster", function () {
-  this.timeout(2 * SLOW_MS);
+describeLab("what is wrong in a cluster", () => {
   const lab = new ClusterLab();
-  const limit = process.env["FAULTS"] === "all" ? SLOW_MS : SOON_MS;
 
   before(async function () {
     this.timeout(TEST_LIMIT_MS);
@@ -35,7 +30,7 @@ describeLab("what is wrong in a cluster", function () {
   };
   const isWell = () =>
     eventually(
-      limit,
+      SOON_MS,
       async () => (await Promise.all([1, 2, 3].map(findings))).flat(),
       (said) => said.length === 0,
     );
@@ -65,7 +60,7 @@ describeLab("what is wrong in a cluster", function () {
       else await breaks(lab);
       const brokenAt = performance.now();
       const all = await eventually(
-        limit,
+        SOON_MS,
         () => said(fault),
         (each) => each.some(({ text }) => cause.test(text)),
       );

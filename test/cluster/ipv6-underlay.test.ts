@@ -19,7 +19,7 @@ describeLab("hosts with IPv6 alone between them", function () {
     const [v4 = "", v6 = ""] = far?.addresses ?? [];
     const name = "far.lab.containerip.dcos.thisdcos.directory";
     for (const host of [v4, `[${v6}]`, name]) {
-      const options = ["--timeout", "3", "--resolver", "198.51.100.1", `http://${host}/bytes/100000`];
+      const options = ["--resolver", "198.51.100.1", `http://${host}/bytes/100000`];
       const fetch = () => lab.labs.run("lab", "exec", "--name", "near", "--", "dcos-net", "lab", "fetch", ...options);
       await eventually(SOON_MS, fetch, ({ status }) => status === 0);
     }

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeLab } from "../support/lab.ts";
+import { REPLY_SECONDS } from "../support/wait.ts";
 
 const FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 /** As Debian's nftables.conf has it. */
@@ -14,8 +15,7 @@ function commandIn(refusal: string, pattern: RegExp): string {
   return command;
 }
 
-describeLab("init and join", function () {
-  this.timeout(300_000);
+describeLab("init and join", () => {
   let hosts: BareHosts;
   let a: BareHost;
   let b: BareHost;
@@ -295,7 +295,7 @@ describeLab("init and join", function () {
       const peers = JSON.parse(await b.must("dcos-net node ls --json")) as readonly {
         readonly vtep?: readonly string[];
       }[];
-      for (const { vtep = [] } of peers) await b.must(`ping -c 1 -W 5 ${vtep[0]?.split("/")[0]}`);
+      for (const { vtep = [] } of peers) await b.must(`ping -c 1 -W ${REPLY_SECONDS} ${vtep[0]?.split("/")[0]}`);
     });
   });
 });

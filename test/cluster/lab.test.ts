@@ -15,6 +15,7 @@ import {
   sweepLabs,
   TEST_LIMIT_MS,
 } from "../support/lab.ts";
+import { PROBE_SECONDS, REPLY_SECONDS } from "../support/wait.ts";
 
 /** Everything of the overlay on a host as the tools of operators show it, without the numbers that the kernel gives
  *  anew. */
@@ -53,7 +54,7 @@ describeLab("a static lab of three hosts", function () {
   const onHost = (node: number, ...command: string[]) =>
     labs.ok("lab", "exec", "--node", String(node), "--", ...command);
   const fetchFrom = (name: string, url: string) =>
-    labs.ok("lab", "exec", "--name", name, "--", "dcos-net", "lab", "fetch", "--wait", "5", url);
+    labs.ok("lab", "exec", "--name", name, "--", "dcos-net", "lab", "fetch", "--wait", String(REPLY_SECONDS), url);
   const cniDir = (node: number) => join(labs.root, "lab", `n${node}`, "cni");
   const snapshot = (node: number) => onHost(node, "sh", "-c", SNAPSHOT, "sh", cniDir(node));
   const nodesFile = () => join(labs.root, "lab", "nodes.json");
@@ -79,7 +80,9 @@ describeLab("a static lab of three hosts", function () {
     ["IPv6", "fd01:b::2"],
   ] as const) {
     it(`lets containers of other hosts ping over ${family}`, async () => {
-      expect(await inClient("ping", "-c", "2", "-i", "0.2", "-W", "2", address)).to.include(" 0% packet loss");
+      expect(await inClient("ping", "-c", "2", "-i", "0.2", "-W", String(REPLY_SECONDS), address)).to.include(
+        " 0% packet loss",
+      );
     });
   }
 
@@ -256,7 +259,9 @@ describeLab("a static lab of three hosts", function () {
     );
     expect(down.status).to.equal(1);
     expect(await snapshot(2)).to.equal(whole);
-    expect(await inClient("ping", "-c", "2", "-i", "0.2", "-W", "2", "9.0.0.2")).to.include(" 0% packet loss");
+    expect(await inClient("ping", "-c", "2", "-i", "0.2", "-W", String(REPLY_SECONDS), "9.0.0.2")).to.include(
+      " 0% packet loss",
+    );
     const config = join(labs.root, "lab", "n2", "config.json");
     labs.spawn("lab", "exec", "--node", "2", "--", "dcos-net", "--config", config, "agent");
     await eventually(
@@ -375,9 +380,9 @@ describeLab("labs", function () {
       }
       const ask = (from: string, url: string, ...patience: string[]) =>
         labs.run("lab", "exec", "--lab", lab, "--name", from, "--", "dcos-net", "lab", "fetch", url, ...patience);
-      const answered = (from: string, url: string) => ask(from, url, "--wait", "5");
+      const answered = (from: string, url: string) => ask(from, url, "--wait", String(REPLY_SECONDS));
       const refused = async (from: string, url: string) => {
-        const { status, stderr } = await ask(from, url, "--timeout", "2");
+        const { status, stderr } = await ask(from, url, "--timeout", String(PROBE_SECONDS));
         expect(status, `${from} to ${url}`).to.equal(1);
         expect(stderr).to.include("cannot fetch");
       };

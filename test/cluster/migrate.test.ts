@@ -4,6 +4,7 @@ import type { MigrationPlan } from "../../migrate/plan.ts";
 import { containerOf, DcosCluster, HOST_PORT, type Host, moduleConfig } from "../support/dcos-host.ts";
 import { eventually } from "../support/lab.ts";
 import { describePeer, REFERENCE } from "../support/peer-needs.ts";
+import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 import { zooKeeperProblem } from "../support/zookeeper-server.ts";
 
 const NEEDS = {
@@ -11,8 +12,6 @@ const NEEDS = {
   files: [`${REFERENCE}/bridge`],
   unavailable: zooKeeperProblem(),
 };
-const LIMIT_MS = 60_000;
-const APPLY_MS = 120_000;
 const CNI_DIR = "/opt/mesosphere/etc/dcos/network/cni";
 const PLUGINS = "/opt/mesosphere/active/cni";
 /** How often a change-over, there or back, is killed at some moment and made again. */
@@ -26,7 +25,7 @@ const PAGE = readFileSync(new URL("../../docs/migration-dcos.md", import.meta.ur
 const COMMANDS = [...PAGE.matchAll(/^```sh\n(.*?)^```$/gms)].flatMap(([, block = ""]) => block.trim().split("\n"));
 
 describePeer("changing a living DC/OS cluster over", NEEDS, function () {
-  this.timeout(300_000 + KILLS * 60_000);
+  this.timeout(TEST_LIMIT_MS + KILLS * HANG_MS);
   let cluster: DcosCluster;
   let addresses: readonly string[];
 
@@ -40,7 +39,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
   after(() => cluster?.stop());
 
   const everywhere = <T>(action: (host: Host) => Promise<T>) => Promise.all(cluster.hosts.map(action));
-  const run = (host: Host, script: string) => cluster.machine(host).script(script, { timeoutMs: APPLY_MS });
+  const run = (host: Host, script: string) => cluster.machine(host).script(script);
   /** Runs a command as the manual has it. */
   const manual = (host: Host, command: string) => {
     expect(COMMANDS).to.include(command);
@@ -71,7 +70,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
     const isOn = (now: typeof start) =>
       Object.keys(start).length === 8 &&
       Object.entries(now).every(([target, { answered }]) => answered > (start[target]?.answered ?? 0) + 5);
-    const now = await eventually(LIMIT_MS, () => cluster.traffic(), isOn);
+    const now = await eventually(HANG_MS, () => cluster.traffic(), isOn);
     const failures = Object.entries(now).flatMap(([target, asked]) =>
       asked.failures.filter((text) => !mayMissNames || !text.includes("not found")).map((text) => `${target}: ${text}`),
     );
@@ -125,7 +124,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
     const machine = cluster.machine(host);
     await machine.write(`${CNI_DIR}/dcos.conf`, JSON.stringify(moduleConfig(host)));
     const config = await eventually(
-      LIMIT_MS,
+      HANG_MS,
       () => run(host, `cat ${CNI_DIR}/dcos.conf`),
       (text) => text.includes('"managed": true'),
     );
@@ -139,7 +138,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
     expect(ip4.ip)
       .to.match(new RegExp(`^9\\.0\\.${host.subnet}\\.`))
       .and.not.equal(`${containerOf(host)}/25`);
-    await run(host, "ip netns exec new ping -c 1 -W 5 9.0.5.2");
+    await run(host, `ip netns exec new ping -c 1 -W ${REPLY_SECONDS} 9.0.5.2`);
     await call("DEL", "new", "dcos", config);
     // One that was connected before ends: its rule goes, too. Another one keeps its own.
     const rule = `iptables -t nat -A M-DCOS -p tcp --dport 31005 -j DNAT --to-destination 9.0.7.9:80 \
@@ -181,8 +180,8 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
     await call("ADD");
     await run(host, "ip netns exec ucr busybox httpd -p 80 -h /etc");
     const ask = () => cluster.machine(other).run(["busybox", "wget", "-qO-", `http://${host.address}:31080/hostname`]);
-    await eventually(LIMIT_MS, ask, ({ code }) => code === 0);
-    await run(host, `ip netns exec ucr ping -c 1 -W 5 ${other.address}`);
+    await eventually(HANG_MS, ask, ({ code }) => code === 0);
+    await run(host, `ip netns exec ucr ping -c 1 -W ${REPLY_SECONDS} ${other.address}`);
     await expectTraffic();
     await call("DEL");
     await run(host, "ip netns pids ucr | xargs kill; ip netns delete ucr; ip link delete ucr-br0");
@@ -203,7 +202,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
       const verb = (await run(host, "test -e /var/lib/dcos-net/migration.json && echo undo || echo apply")).trim();
       const moment = (next() * KILLED_WITHIN).toFixed(2);
       await cluster.machine(host).run(["timeout", "-s", "KILL", moment, "dcos-net", "migrate", verb]);
-      const { code, stderr } = await cluster.machine(host).run(["dcos-net", "migrate", verb], { timeoutMs: APPLY_MS });
+      const { code, stderr } = await cluster.machine(host).run(["dcos-net", "migrate", verb]);
       // What was over before it was killed can't be undone again, and an agent waits for a master.
       const refusals = /it hasn't changed over|no master has changed over/;
       if (code !== 0) expect(stderr, `${verb} on ${host.address} after ${moment} s`).to.match(refusals);
@@ -214,9 +213,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
 
   it("can be undone everywhere", async () => {
     for (const host of cluster.hosts) {
-      const { code, stderr } = await cluster
-        .machine(host)
-        .run(["dcos-net", "migrate", "undo"], { timeoutMs: APPLY_MS });
+      const { code, stderr } = await cluster.machine(host).run(["dcos-net", "migrate", "undo"]);
       if (code !== 0) expect(stderr).to.include("it hasn't changed over");
       expect(
         await run(

@@ -19,7 +19,7 @@ describeLab("a path that takes less than the links say", function () {
   after(() => lab.labs.clear());
 
   it("carries large answers as soon as probes have found what passes, without a setting", async () => {
-    const fetching = ["lab", "exec", "--name", "near", "--", "dcos-net", "lab", "fetch", "--timeout", "3"];
+    const fetching = ["lab", "exec", "--name", "near", "--", "dcos-net", "lab", "fetch"];
     const address = await lab.addressOf("far");
     const fetch = () => lab.labs.run(...fetching, `http://${address}/bytes/1000000`);
     await eventually(SOON_MS, fetch, ({ status }) => status === 0);

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, EXECUTABLE, type Finished, Labs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { describeLab, EXECUTABLE, eventually, type Finished, Labs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { HANG_MS } from "../support/wait.ts";
 
 /** The commands of ours that a message names. */
 function commandsIn({ stderr }: Finished): string[][] {
@@ -91,12 +92,8 @@ describeLab("what messages say to do in a cluster", function () {
     const { stderr } = await fails(onHost(["cleanup", "--dry-run"]), "stop it first");
     const pid = Number(/process (\d+) is the agent/.exec(stderr)?.[1]);
     process.kill(pid, "SIGTERM");
-    const deadline = performance.now() + TEST_LIMIT_MS / 2;
-    let cleaned = await onHost(["cleanup", "--dry-run"]);
-    while (cleaned.stderr.includes("stop it first") && performance.now() < deadline) {
-      await Bun.sleep(50);
-      cleaned = await onHost(["cleanup", "--dry-run"]);
-    }
+    const clean = () => onHost(["cleanup", "--dry-run"]);
+    const cleaned = await eventually(HANG_MS, clean, (result) => !result.stderr.includes("stop it first"));
     expect(cleaned.status, cleaned.stderr).to.equal(0);
   });
 });

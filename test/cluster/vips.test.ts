@@ -4,6 +4,7 @@ import { BROKEN_TASKS, type BrokenTask, TRIAL } from "../support/broken-tasks.ts
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { PROBE_SECONDS, REPLY_SECONDS } from "../support/wait.ts";
 
 const ALL = [1, 2, 3] as const;
 const NAME = "web.lab.l4lb.thisdcos.directory";
@@ -51,8 +52,18 @@ describeLab("virtual IPs of three hosts", function () {
           return live?.length === count && entry?.addresses.every(({ kernel }) => kernel === "ok");
         }),
     );
-  const fetch = (from: string, count: number, url = `http://${address}/`) =>
-    lab.inContainer(from, "dcos-net", "lab", "fetch", "--timeout", "2", "--count", String(count), url);
+  const fetch = (from: string, count: number, seconds = REPLY_SECONDS) =>
+    lab.inContainer(
+      from,
+      "dcos-net",
+      "lab",
+      "fetch",
+      "--timeout",
+      `${seconds}`,
+      "--count",
+      `${count}`,
+      `http://${address}/`,
+    );
   const servers = (output: string): string[] => [...new Set(output.match(/^web\d$/gm))].sort();
 
   /** The first broken hop, as `trace vip` on host 1 names it. */
@@ -117,7 +128,7 @@ describeLab("virtual IPs of three hosts", function () {
       await eventually(
         SOON_MS,
         // A connection that was begun without the rules never comes back.
-        () => fetch("client", 1).catch(String),
+        () => fetch("client", 1, PROBE_SECONDS).catch(String),
         (output) => /^200 /m.test(output),
       );
     }

@@ -9,8 +9,7 @@ const RECORDING = "/run/calls";
 /** Docker calls a driver as its socket is called. */
 const DRIVER = "recorded";
 
-describeDockers("the recording of what Docker says", ["curl"], function (engine) {
-  this.timeout(120_000);
+describeDockers("the recording of what Docker says", ["curl"], (engine) => {
   const release = RECORDED.find((each) => each === engine.release);
   if (release === undefined) {
     it.skip(`is of other releases than ${engine.name}`);

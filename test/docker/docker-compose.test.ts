@@ -30,11 +30,10 @@ const PROJECT = {
   },
 };
 
-describeDocker("a Compose file with networks of our driver", ["docker-compose", "curl"], function () {
-  this.timeout(240_000);
+describeDocker("a Compose file with networks of our driver", ["docker-compose", "curl"], () => {
   let node: DockerNode;
   const compose = (...words: string[]) =>
-    node.machine.must(["docker-compose", "--file", "/run/test/compose.yaml", ...words], { timeoutMs: 120_000 });
+    node.machine.must(["docker-compose", "--file", "/run/test/compose.yaml", ...words]);
 
   before(async () => {
     node = await DockerNode.start({ engine: DOCKER });

@@ -3,6 +3,7 @@ import { type LifeCall, lifeOf, RECORDED, type Release } from "../support/docker
 import { DockerNode, lines } from "../support/docker-node.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { randomNumbers } from "../support/peer-random.ts";
+import { REPLY_SECONDS } from "../support/wait.ts";
 
 /** Node n1's half of the overlay. */
 const PLACE = { v4: "9.0.0", v6: "fd01:b::8000:0" };
@@ -30,8 +31,7 @@ const MOVE_OUT = `
 /** What is done to the agent before, during or after a call. */
 type Disturb = (index: number, call: () => Promise<string>) => Promise<string>;
 
-describePeer("the agent killed while Docker calls it", { programs: ["curl", "ping"] }, function () {
-  this.timeout(300_000);
+describePeer("the agent killed while Docker calls it", { programs: ["curl", "ping"] }, () => {
   const random = randomNumbers();
   let node: DockerNode;
   let undisturbed: string;
@@ -61,7 +61,8 @@ describePeer("the agent killed while Docker calls it", { programs: ["curl", "pin
   }
 
   const ping = async (peer: string) =>
-    (await node.machine.run(["ip", "netns", "exec", "box", "ping", "-c", "1", "-W", "2", peer])).code === 0;
+    (await node.machine.run(["ip", "netns", "exec", "box", "ping", "-c", "1", "-W", String(REPLY_SECONDS), peer]))
+      .code === 0;
 
   /** Plays the recorded life with `disturb` around every call; gives what there was of the container before it left. */
   async function live(release: Release, disturb: Disturb): Promise<string> {

@@ -4,15 +4,15 @@ import { DOCKER, describeDockers } from "../support/docker-engines.ts";
 import { DockerNode, IMAGE, lines, PLUGIN_SOCKET } from "../support/docker-node.ts";
 import { randomNumbers } from "../support/peer-random.ts";
 import { expectNoLossTillSignal } from "../support/ping.ts";
+import { REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const RECORDER = fileURLToPath(new URL("../support/docker-recorder.ts", import.meta.url));
 const PROGRAMS = ["curl", "ping", "iptables"];
-const HOST_PORT = ["curl", "--silent", "--max-time", "3", "http://127.0.0.1:8080"];
+const HOST_PORT = ["curl", "--silent", "--max-time", String(REPLY_SECONDS), "http://127.0.0.1:8080"];
 /** The same, of a container that has only just been started: its server may not listen yet. */
-const HOST_PORT_SOON = [...HOST_PORT, "--retry", "5", "--retry-connrefused"];
+const HOST_PORT_SOON = [...HOST_PORT, "--retry", String(REPLY_SECONDS), "--retry-delay", "1", "--retry-connrefused"];
 
-describeDockers("Docker containers that outlive engine and agent", PROGRAMS, function (engine) {
-  this.timeout(480_000);
+describeDockers("Docker containers that outlive engine and agent", PROGRAMS, (engine) => {
   const random = randomNumbers();
   let node: DockerNode;
 
@@ -67,7 +67,7 @@ describeDockers("Docker containers that outlive engine and agent", PROGRAMS, fun
       const web = await node.address("web");
       const traffic = node.machine.run(
         ["sh", "-c", `ip netns exec netns-near ping -i 0.1 ${web} & echo $! >/run/ping.pid; wait`],
-        { timeoutMs: 240_000 },
+        { timeoutMs: TEST_LIMIT_MS },
       );
       await restart();
       await node.machine.script("sleep 0.3; kill -INT $(cat /run/ping.pid)");
@@ -108,7 +108,7 @@ describeDockers("Docker containers that outlive engine and agent", PROGRAMS, fun
     let finished = false;
     // A call that was under way fails when Docker repeats it, because it repeats it without its body.
     const starts = node.machine
-      .run(["sh", "-c", `seq 10 49 | xargs -P 6 -I N sh -c '${start} && echo started'`], { timeoutMs: 240_000 })
+      .run(["sh", "-c", `seq 10 49 | xargs -P 6 -I N sh -c '${start} && echo started'`], { timeoutMs: TEST_LIMIT_MS })
       .finally(() => {
         finished = true;
       });
@@ -125,14 +125,13 @@ describeDockers("Docker containers that outlive engine and agent", PROGRAMS, fun
     // Docker tries for 45 s to tell us.
     await Promise.all([node.docker("stop", "stopped"), node.docker("rm", "--force", "removed")]);
     await node.startAgent();
-    await node.until("nothing is left", async () => (await node.leftovers()).length === 0, 90_000);
+    await node.until("nothing is left", async () => (await node.leftovers()).length === 0);
     await node.docker("start", "stopped");
     expect(await node.machine.must(HOST_PORT_SOON)).to.equal("stopped\n");
   });
 });
 
-describeDockers("Docker containers that end with their engine", PROGRAMS, function (engine) {
-  this.timeout(480_000);
+describeDockers("Docker containers that end with their engine", PROGRAMS, (engine) => {
   let node: DockerNode;
 
   before(async () => {

@@ -3,6 +3,7 @@ import { expect } from "chai";
 import { describeDockers } from "../support/docker-engines.ts";
 import { CLUSTER, DockerNode, IMAGE, lines } from "../support/docker-node.ts";
 import { NODE } from "../support/peer-machine.ts";
+import { PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const SUBNETS = "{{range .IPAM.Config}}{{.Subnet}} {{end}}";
 /** Its pool has been given to the agent's network already, so it has to be named. */
@@ -11,8 +12,7 @@ const OUTSIDE = "198.51.100.77";
 const ECHO = fileURLToPath(new URL("../support/peer-echo.ts", import.meta.url));
 const RESOLVER = fileURLToPath(new URL("../support/docker-dns.ts", import.meta.url));
 
-describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function (engine) {
-  this.timeout(240_000);
+describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine) => {
   let node: DockerNode;
 
   before(async () => {
@@ -46,7 +46,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function
     } else {
       await node.until("IPv6 suffices", async () => (await node.networks()).includes("only6"));
       await node.run("six", "--network", "only6");
-      await node.until("the other node is reached", () => node.pings("six", "fd06:b::1:0:0:1"));
+      await node.until("the other node is reached", () => node.pings("six", "fd06:b::1:0:0:1", PROBE_SECONDS));
       await node.docker("rm", "--force", "six");
     }
     await node.docker("network", "create", "--driver", "dcos", "--ipam-driver", "dcos", ...EXTRA_OPTIONS, "by-hand");
@@ -94,7 +94,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function
   it("publishes ports on the host, refuses one that is taken, and frees it when the container stops", async () => {
     await node.run("web", "--network", "dcos", "-p", "8080:80", "-p", "8081:80");
     const curl = async (url: string, prefix: string[] = []) =>
-      (await node.machine.run([...prefix, "curl", "--silent", "--max-time", "3", url])).stdout.trim();
+      (await node.machine.run([...prefix, "curl", "--silent", "--max-time", String(REPLY_SECONDS), url])).stdout.trim();
     expect(await curl("http://127.0.0.1:8080")).to.equal("web");
     expect(await curl(`http://${NODE.v4}:8081`, ["ip", "netns", "exec", "internet"])).to.equal("web");
     expect(await node.refusal("run", "--network", "dcos", "-p", "8080:80", IMAGE, "sleep", "1")).to.include(
@@ -124,11 +124,11 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function
     await node.run("web", "--network", "dcos");
     await node.run("inner", "--network", "closed");
     const inner = await node.address("inner", "closed");
-    expect(await node.pings("web", inner), "a closed overlay from outside").to.equal(false);
+    expect(await node.pings("web", inner, PROBE_SECONDS), "a closed overlay from outside").to.equal(false);
     await node.docker("network", "connect", "closed", "web");
     expect(await node.pings("web", inner), "from inside").to.equal(true);
     await node.docker("network", "disconnect", "closed", "web");
-    expect(await node.pings("web", inner), "from outside again").to.equal(false);
+    expect(await node.pings("web", inner, PROBE_SECONDS), "from outside again").to.equal(false);
     expect(await node.pings("web", "9.0.1.1"), "the first overlay").to.equal(true);
   });
 
@@ -137,13 +137,14 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function
     await node.machine.script(`ip -n internet address replace ${OUTSIDE}/24 dev wan0`);
     const server = ["ip", "netns", "exec", "internet", process.execPath, ECHO, "7000", OUTSIDE];
     const echo = await node.machine.start(server);
-    const seen = (from: string) => node.docker("exec", from, "sh", "-c", `nc -w 2 ${OUTSIDE} 7000 </dev/null || true`);
+    const seen = (from: string, seconds = REPLY_SECONDS) =>
+      node.docker("exec", from, "sh", "-c", `nc -w ${seconds} ${OUTSIDE} 7000 </dev/null || true`);
     await node.run("web", "--network", "dcos");
     expect(await seen("web")).to.match(new RegExp(`^${NODE.v4} `));
     const create = ["network", "create", "--driver", "dcos", "--ipam-driver", "dcos", "--internal"];
     await node.docker(...create, "--subnet", "9.0.0.128/25", "inside");
     await node.run("in", "--network", "inside");
-    expect(await seen("in")).to.equal("");
+    expect(await seen("in", PROBE_SECONDS)).to.equal("");
     expect(await node.pings("in", "9.0.1.1"), "the overlay on the other node").to.equal(true);
     await node.docker("rm", "--force", "in");
     await node.docker("network", "rm", "inside");
@@ -211,7 +212,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function
     await node.stopEngine();
     await node.startEngine();
     await node.docker("start", "web");
-    await node.until("it is reached from another host's network", () => node.pings("web", "9.0.1.1"));
+    await node.until("it is reached from another host's network", () => node.pings("web", "9.0.1.1", PROBE_SECONDS));
     await node.clear();
     await node.docker("network", "rm", "two");
   });
@@ -229,7 +230,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function
     await node.docker(...create, "-o", "isolated=true", "--aux-address", "printer=9.0.0.250", "apart");
     await node.run("one", "--network", "apart");
     await node.run("two", "--network", "apart");
-    expect(await node.pings("one", await node.address("two", "apart"))).to.equal(false);
+    expect(await node.pings("one", await node.address("two", "apart"), PROBE_SECONDS)).to.equal(false);
     expect(await node.pings("one", "9.0.1.1")).to.equal(true);
     expect(await node.refusal("run", "--network", "apart", "--ip", "9.0.0.250", IMAGE, "sleep", "1")).to.include(
       "not available",
@@ -244,9 +245,9 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function
     await node.run("inner", "--network", "plain");
     expect(await node.fetch("inner", await node.address("web")), "out of Docker's network").to.equal("web");
     const inner = await node.address("inner", "plain");
-    expect(await node.pings("web", inner), "into Docker's network").to.equal(false);
+    expect(await node.pings("web", inner, PROBE_SECONDS), "into Docker's network").to.equal(false);
     await node.machine.must(["iptables", "-I", "DOCKER-USER", "-i", "d-dcos", "-d", "9.0.1.1", "-j", "DROP"]);
-    expect(await node.pings("web", "9.0.1.1"), "what the operator forbids").to.equal(false);
+    expect(await node.pings("web", "9.0.1.1", PROBE_SECONDS), "what the operator forbids").to.equal(false);
     await node.machine.must(["iptables", "-D", "DOCKER-USER", "1"]);
     expect(await node.pings("web", "9.0.1.1")).to.equal(true);
     expect(lines(await node.machine.must(["iptables", "-S", "FORWARD"])).at(-1)).to.equal("-A FORWARD -j DCOS-NET");
@@ -258,7 +259,17 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function
     await node.run("web", "--network", "dcos", "-p", "8080:80");
     await node.machine.script("iptables -F FORWARD; nft delete table ip dcos_host_ports");
     await node.machine.script("ip link set d-dcos down; ip address flush dev d-dcos");
-    const curl = ["ip", "netns", "exec", "internet", "curl", "--silent", "--max-time", "1", `http://${NODE.v4}:8080`];
+    const curl = [
+      "ip",
+      "netns",
+      "exec",
+      "internet",
+      "curl",
+      "--silent",
+      "--max-time",
+      String(PROBE_SECONDS),
+      `http://${NODE.v4}:8080`,
+    ];
     await node.until("the host port works", async () => (await node.machine.run(curl)).stdout.trim() === "web");
     expect(await node.machine.must(["iptables", "-S", "FORWARD"])).to.include("-P FORWARD DROP");
     expect(await node.pings("web", "9.0.1.1")).to.equal(true);
@@ -270,18 +281,27 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], function
     await node.startEngine();
     await node.machine.must(["iptables", "-P", "FORWARD", "DROP"]);
     await node.run("web", "--network", "dcos", "-p", "8080:80");
-    await node.until("the other node is reached", () => node.pings("web", "9.0.1.1"));
-    await node.until("and over IPv6", () => node.pings("web", "fd01:b::1:0:0:1"));
-    const curl = ["ip", "netns", "exec", "internet", "curl", "--silent", "--max-time", "1", `http://${NODE.v4}:8080`];
+    await node.until("the other node is reached", () => node.pings("web", "9.0.1.1", PROBE_SECONDS));
+    await node.until("and over IPv6", () => node.pings("web", "fd01:b::1:0:0:1", PROBE_SECONDS));
+    const curl = [
+      "ip",
+      "netns",
+      "exec",
+      "internet",
+      "curl",
+      "--silent",
+      "--max-time",
+      String(PROBE_SECONDS),
+      `http://${NODE.v4}:8080`,
+    ];
     await node.until("the host port works", async () => (await node.machine.run(curl)).stdout.trim() === "web");
     expect(await node.machine.must(["iptables", "-S", "FORWARD"])).to.include("-P FORWARD DROP");
   });
 
-  it("starts and removes many containers, eight at a time, and leaves nothing", async function () {
-    this.timeout(600_000);
+  it("starts and removes many containers, eight at a time, and leaves nothing", async () => {
     await node.machine.script(
       `seq 40 | xargs -P 8 -I N docker -H unix:///run/docker.sock run --rm --network dcos ${IMAGE} busybox true`,
-      { timeoutMs: 500_000 },
+      { timeoutMs: TEST_LIMIT_MS },
     );
   });
 });

@@ -8,6 +8,7 @@ import type { LabStatus } from "../../lab/status.ts";
 import { eventually, Labs, mountsWith, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
 import { imageScript, nameServer } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
+import { REPLY_SECONDS } from "../support/wait.ts";
 
 const IMAGE = "busybox:test";
 const NEEDS = { programs: ["dockerd", "docker", "containerd", "runc", "busybox", "ping", "bridge"] };
@@ -73,7 +74,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
 
   /** What the HTTP server at an address answers, asked from a container. */
   async function fetchFrom(member: Member, address: string): Promise<string> {
-    const script = `printf 'GET / HTTP/1.0\\r\\nHost: peer\\r\\n\\r\\n' | busybox nc -w 3 ${address} 80`;
+    const script = `printf 'GET / HTTP/1.0\\r\\nHost: peer\\r\\n\\r\\n' | busybox nc -w ${REPLY_SECONDS} ${address} 80`;
     return within(member, "sh", "-c", script);
   }
 

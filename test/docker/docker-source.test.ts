@@ -6,12 +6,12 @@ import type { Task } from "../../facts/task.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { describeDocker } from "../support/docker-engines.ts";
 import { DockerMachine } from "../support/docker-machine.ts";
-import { eventually, RecordingSink } from "../support/facts-sink.ts";
+import { RecordingSink } from "../support/facts-sink.ts";
+import { REPLY_MS, retry } from "../support/wait.ts";
 
 const AGENT = { id: "node-a", addresses: ["198.51.100.1", "2001:db8:51::1"] };
 
-describeDocker("the docker source beside a real engine", [], function () {
-  this.timeout(180_000);
+describeDocker("the docker source beside a real engine", [], () => {
   let machine: DockerMachine;
   let source: Source | undefined;
   let sink = new RecordingSink();
@@ -32,17 +32,17 @@ describeDocker("the docker source beside a real engine", [], function () {
   });
 
   function start(): void {
-    const engine = dockerEngine(machine.socket, 10_000);
+    const engine = dockerEngine(machine.socket, REPLY_MS);
     // The list is so far off that what is seen is seen through events.
     const options = { engine, agent: AGENT, clock: systemClock, random: Math.random, listEveryMs: 3_600_000 };
     source = dockerSource({ ...options, maxRetryMs: 500 });
     source.start(sink);
   }
 
-  const names = (...expected: readonly string[]): Promise<void> =>
-    eventually(() => expect(sink.names()).to.deep.equal(expected));
+  const names = (...expected: readonly string[]): Promise<unknown> =>
+    retry(() => expect(sink.names()).to.deep.equal(expected));
   const eventuallyTask = (name: string, check: (task: Task | undefined) => void): Promise<void> =>
-    eventually(() => check(sink.named(name)));
+    retry(() => check(sink.named(name)));
   const addressOf = (name: string, network = "bridge"): Promise<string> =>
     machine.docker("inspect", "--format", `{{(index .NetworkSettings.Networks "${network}").IPAddress}}`, name);
 
@@ -80,7 +80,7 @@ describeDocker("the docker source beside a real engine", [], function () {
 
   it("sees containers come and go", async () => {
     start();
-    await eventually(() => expect(sink.calls).to.deep.equal(["replace"]));
+    await retry(() => expect(sink.calls).to.deep.equal(["replace"]));
     await machine.run("one", "--label", "dcos.task=one");
     await machine.run("two", "--label", "VIP_0=/two:80");
     await names("one", "two");
@@ -183,7 +183,7 @@ describeDocker("the docker source beside a real engine", [], function () {
     start();
     await names("dies", "stays");
     await machine.killEngine();
-    await eventually(() => expect(sink.problems).to.not.deep.equal([]));
+    await retry(() => expect(sink.problems).to.not.deep.equal([]));
     await machine.kill(pid);
     await Bun.sleep(700);
     expect(sink.names()).to.deep.equal(["dies", "stays"]);
@@ -199,12 +199,12 @@ describeDocker("the docker source beside a real engine", [], function () {
     await machine.killEngine();
     try {
       start();
-      await eventually(() => expect(sink.problems.join("\n")).to.match(/cannot listen to events of the Docker engine/));
+      await retry(() => expect(sink.problems.join("\n")).to.match(/cannot listen to events of the Docker engine/));
       expect(sink.calls).to.deep.equal([]);
     } finally {
       await machine.startEngine();
     }
-    await eventually(() => expect(sink.calls).to.deep.equal(["replace"]));
+    await retry(() => expect(sink.calls).to.deep.equal(["replace"]));
   });
 
   it("agrees with the engine after many containers came and went at once", async () => {
@@ -217,7 +217,7 @@ describeDocker("the docker source beside a real engine", [], function () {
 
   it("tells nothing after it was stopped", async () => {
     start();
-    await eventually(() => expect(sink.calls).to.deep.equal(["replace"]));
+    await retry(() => expect(sink.calls).to.deep.equal(["replace"]));
     await source?.stop();
     await machine.run("one", "--label", "dcos.task=one");
     await Bun.sleep(300);

@@ -154,7 +154,7 @@ as_root() {
   printf '{"nodes_file": "%s/nodes.json", "node": "a", "run_dir": "%s/run", "cni_dir": "%s/cni"}' \
     "$PWD" "$PWD" "$PWD" >config.json
   # Its namespace ends with the shell in it.
-  run timeout 20 unshare --net sh -euc '
+  run timeout 180 unshare --net sh -euc '
     "$1" --config config.json agent >agent.log &
     until "$1" --config config.json status >status; do sleep 0.1; done
     kill -TERM $!
@@ -176,7 +176,7 @@ as_root() {
   echo '{"nodes": [{"name": "a", "address": "10.0.0.1"}]}' >nodes.json
   printf '{"nodes_file": "%s/nodes.json", "node": "a", "run_dir": "%s/run", "cni_dir": "%s/cni", "nodes_poll_ms": 60000}' \
     "$PWD" "$PWD" "$PWD" >config.json
-  run timeout 20 unshare --net sh -euc '
+  run timeout 180 unshare --net sh -euc '
     status() { "$1" --config config.json status --json; }
     "$1" --config config.json agent >agent.log &
     until status "$1" >status; do sleep 0.1; done
@@ -191,7 +191,7 @@ as_root() {
 
 @test "an agent without a usable nodes file says why and ends" {
   as_root
-  run timeout 20 "$PROGRAM" agent --nodes "$PWD/none.json" --node a --run-dir "$PWD/run"
+  run timeout 180 "$PROGRAM" agent --nodes "$PWD/none.json" --node a --run-dir "$PWD/run"
   [ "$status" -eq 1 ]
   [[ "$output" == *"there is no such file"* ]]
 }
@@ -203,7 +203,7 @@ as_root() {
   web=$("$PROGRAM" lab run --node 1 --name web --json -- dcos-net lab serve | jq -re '.addresses[0]')
   [[ "$web" == 9.0.[01].2 ]]
   "$PROGRAM" lab run --node 2 --name idle -- sleep 1h
-  "$PROGRAM" lab exec --name idle -- dcos-net lab fetch --wait 5 --json "http://$web/" | jq -e '.status == 200'
+  "$PROGRAM" lab exec --name idle -- dcos-net lab fetch --wait 60 --json "http://$web/" | jq -e '.status == 200'
   "$PROGRAM" lab status --json | jq -e '.healthy and (.containers | length) == 2'
   # On a host of a lab commands find its own agent.
   "$PROGRAM" lab exec --node 2 -- dcos-net status --json | jq -e '.healthy and .agent.node[0:2] == "n2"'

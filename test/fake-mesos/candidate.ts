@@ -1,4 +1,5 @@
 import { ACL, type Client, CreateMode, createClient, Id, Permission } from "node-zookeeper-client";
+import { HANG_MS } from "../support/wait.ts";
 
 /** A Mesos master as ZooKeeper sees it: a session with an ephemeral znode that tells where the master is. */
 export class Candidate {
@@ -45,8 +46,8 @@ const MAX_CONNECT_MS = 3_000;
 
 /** A connected client; each attempt gets a new one, because under Bun the library doesn't try again by itself. */
 async function connected(port: number, auth: string | undefined): Promise<Client> {
-  for (let attempt = 0; attempt < 5; attempt++) {
-    const client = createClient(`127.0.0.1:${port}`, { sessionTimeout: 4_000, spinDelay: 100, retries: 0 });
+  for (let attempt = 0; attempt < HANG_MS / MAX_CONNECT_MS; attempt++) {
+    const client = createClient(`127.0.0.1:${port}`, { sessionTimeout: 10_000, spinDelay: 100, retries: 0 });
     const ready = new Promise<boolean>((resolve) => client.once("connected", () => resolve(true)));
     if (auth !== undefined) client.addAuthInfo("digest", Buffer.from(auth));
     client.connect();

@@ -42,15 +42,6 @@ export class Collector implements SourceSink {
   }
 }
 
-/** Waits for the condition, looking at it every few milliseconds of real time; throws when it stays false too long. */
-export async function until(condition: () => boolean, what: string, longestMs = 30_000): Promise<void> {
-  const end = performance.now() + longestMs;
-  while (!condition()) {
-    if (performance.now() > end) throw new Error(`waited ${longestMs} ms in vain: ${what}`);
-    await Bun.sleep(5);
-  }
-}
-
 /** HTTP that knows how many requests wait for their answer, so that a fake clock needn't run on while they do. */
 export function countingHttp(send: HttpSend): HttpSend & { readonly waiting: () => number } {
   let waiting = 0;

@@ -8,7 +8,7 @@ import { redirectingMasters } from "../../facts/sources/mesos-leader.ts";
 import { MesosMasterSource } from "../../facts/sources/mesos-master.ts";
 import { FactView } from "../../facts/view.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { until } from "./collector.ts";
+import { until } from "../support/wait.ts";
 import { FakeMesos } from "./mesos.ts";
 
 const SPEC = { id: "S1", hostname: "agent.invalid", pidAddress: "10.0.0.9" };

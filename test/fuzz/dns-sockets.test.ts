@@ -4,6 +4,7 @@ import { rcodeText } from "../../dns/codes.ts";
 import { queryBytes } from "../support/dns.ts";
 import { faultOf, rcodeOf, type Verdict, verdictOf, type World } from "../support/dns-oracle.ts";
 import { DnsProcess } from "../support/dns-process.ts";
+import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 const IS_LONG = Number(process.env["FUZZ_SECONDS"] ?? 2) >= 60;
 /** `make fuzz`: a million, and five more that show whether memory stays; `make test`: what takes a few seconds. */
@@ -275,7 +276,7 @@ function residentKb(pid: number): number {
 }
 
 describe(`the DNS server, sent ${ROUNDS * ROUND} mutated packets over UDP and TCP (SEED=${SEED}),`, function () {
-  this.timeout(3_600_000);
+  this.timeout(ROUNDS * TEST_LIMIT_MS);
   const random = numbers(SEED);
   const judge = new Judge();
   const stops: (() => unknown)[] = [];

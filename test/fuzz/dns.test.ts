@@ -5,6 +5,7 @@ import { SharedTable } from "../../dns/fast/table.ts";
 import { aliases, recordsOf } from "../../dns/naming.ts";
 import { respond } from "../../dns/respond.ts";
 import { decoded, localZones, queryBytes, taskWith } from "../support/dns.ts";
+import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 const SECONDS = Number(process.env["FUZZ_SECONDS"] ?? 2);
 const DCOS = "dcos.thisdcos.directory";
@@ -36,7 +37,7 @@ describe("the DNS server, given garbage,", () => {
   const authority = { zones, aliases: aliases(), recursion: false };
 
   it("answers what can be answered in messages that others can read, and the workers no differently", function () {
-    this.timeout((SECONDS + 60) * 1000);
+    this.timeout(TEST_LIMIT_MS + SECONDS * 1000);
     const output = new Uint8Array(2048);
     const property = fc.property(fc.oneof(mutated, fc.uint8Array({ maxLength: 100 })), (message) => {
       const { ...outcome } = respond(message, "udp", authority);

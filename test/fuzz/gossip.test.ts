@@ -10,6 +10,7 @@ import { decodeSnapshot, encodeSnapshot } from "../../gossip/snapshot.ts";
 import { StreamSeal } from "../../gossip/stream-seal.ts";
 import { NetError } from "../../lib/error.ts";
 import { chaos } from "../sim/chaos.ts";
+import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 const SECONDS = Number(process.env["FUZZ_SECONDS"] ?? "0");
 const LIMITS =
@@ -63,7 +64,7 @@ function refuses(action: () => void): void {
 }
 
 describe("fuzz of gossip", function () {
-  this.timeout(SECONDS * 1000 + 60_000);
+  this.timeout(TEST_LIMIT_MS + SECONDS * 1000);
 
   it("packets that are damaged are refused as a whole, or are what they encode", () => {
     fc.assert(

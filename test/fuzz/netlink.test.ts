@@ -14,6 +14,7 @@ import { fromHex } from "../../lib/bytes.ts";
 import { NetError } from "../../lib/error.ts";
 import type { IpvsRecordings } from "../golden/ipvs-cases.ts";
 import type { Replies } from "../golden/questions.ts";
+import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 const SECONDS = Number(process.env["FUZZ_SECONDS"] ?? "0");
 const RUNS = 3000;
@@ -137,7 +138,7 @@ function withOuterLength(bytes: Uint8Array): Uint8Array {
 const seed = fc.constantFrom(...SEEDS);
 
 describe("the netlink decoders", function () {
-  this.timeout((SECONDS + 60) * 1000);
+  this.timeout(TEST_LIMIT_MS + SECONDS * 1000);
 
   it("read every recorded answer of a kernel", () => {
     for (const [index, datagram] of DATAGRAMS.entries()) {

@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually, type Labs, SOON_MS } from "../support/lab.ts";
+import { REPLY_SECONDS } from "../support/wait.ts";
 
 /** Commands that print JSON on a host of a lab, each with the words that follow it. `NAME` is of the lab's service. */
 const ON_HOST: readonly (readonly string[])[] = [
@@ -62,7 +63,19 @@ export async function printedPlaces(labs: Labs): Promise<Record<string, string[]
     ["lab", "list"],
   ])
     places[words.join(" ")] = placesOf(await labs.json(...words));
-  const url = ["lab", "exec", "--name", "web", "--", "dcos-net", "lab", "fetch", "--wait", "5", "http://127.0.0.1/"];
+  const url = [
+    "lab",
+    "exec",
+    "--name",
+    "web",
+    "--",
+    "dcos-net",
+    "lab",
+    "fetch",
+    "--wait",
+    String(REPLY_SECONDS),
+    "http://127.0.0.1/",
+  ];
   places["lab fetch"] = placesOf(JSON.parse(await labs.ok(...url, "--json")));
   return places;
 }

@@ -1,5 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { runInUml } from "../support/uml.ts";
+import { HANG_MS } from "../support/wait.ts";
 import { IPVS_CASES, IPVS_LISTED, type IpvsRecordings } from "./ipvs-cases.ts";
 import { datagramsIn } from "./strace.ts";
 
@@ -13,7 +14,7 @@ const IPVS_COMMANDS_THAT_CHANGE = new Set([1, 2, 3, 5, 6, 7]);
 const IPVS_ANSWERS = new Set([1, 5]);
 
 function run(command: readonly string[]): { readonly stdout: string; readonly stderr: string } {
-  const { stdout, stderr } = Bun.spawnSync([...command], { timeout: 20_000 });
+  const { stdout, stderr } = Bun.spawnSync([...command], { timeout: HANG_MS });
   return { stdout: stdout.toString(), stderr: stderr.toString() };
 }
 

@@ -1,4 +1,5 @@
 import { fileURLToPath } from "node:url";
+import { HANG_MS } from "../support/wait.ts";
 import { CASES, type Recording, type Recordings, SETUP } from "./cases.ts";
 import { QUESTIONS, type Question, REPLY_SETUP, type Replies } from "./questions.ts";
 import { datagramsIn } from "./strace.ts";
@@ -14,7 +15,7 @@ function run(command: readonly string[]): {
   readonly stderr: string;
   readonly success: boolean;
 } {
-  const { stdout, stderr, success } = Bun.spawnSync([...command], { timeout: 10_000 });
+  const { stdout, stderr, success } = Bun.spawnSync([...command], { timeout: HANG_MS });
   return { stdout: stdout.toString(), stderr: stderr.toString(), success };
 }
 

@@ -12,8 +12,7 @@ import { runIn } from "../support/uml-masquerade.ts";
 import { openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
 import { service } from "../support/vip-services.ts";
 
-describe("cleaning up after IPVS", function () {
-  this.timeout(60_000);
+describe("cleaning up after IPVS", () => {
   let network: VipNetwork;
   let state: string;
 

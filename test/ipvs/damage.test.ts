@@ -5,9 +5,9 @@ import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
 import { deviceAndRoutes, keeps } from "../support/vip-damages.ts";
 import type { VipDamage } from "../support/vip-harness.ts";
 import { openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
+import { HANG_MS } from "../support/wait.ts";
 
-describe("every object of IPVS, deleted by somebody else", function () {
-  this.timeout(120_000);
+describe("every object of IPVS, deleted by somebody else", () => {
   let network: VipNetwork;
   before(() => {
     network = openVipNetwork();
@@ -46,7 +46,7 @@ function servicesAndBackends(node: Kernel): VipDamage[] {
 }
 
 function ipvsadm(node: Kernel, ...words: readonly string[]): string {
-  const { stdout, stderr, success } = node.enter(() => Bun.spawnSync(["ipvsadm", ...words], { timeout: 20_000 }));
+  const { stdout, stderr, success } = node.enter(() => Bun.spawnSync(["ipvsadm", ...words], { timeout: HANG_MS }));
   if (!success) throw new Error(`ipvsadm ${words.join(" ")}: ${stderr}`);
   return stdout.toString();
 }

@@ -2,8 +2,7 @@ import { openLinux } from "../../kernel/linux.ts";
 import { type Fixture, openFixture } from "../kernel/fixture.ts";
 import { ipvsCases } from "../kernel/suite-ipvs.ts";
 
-describe("IPVS of Linux", function () {
-  this.timeout(60_000);
+describe("IPVS of Linux", () => {
   let fixture: Fixture | undefined;
 
   beforeEach(() => {

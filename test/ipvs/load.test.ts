@@ -31,8 +31,7 @@ interface Met {
   datagrams: number;
 }
 
-describe("clients of IPVS that never stop, while everything changes", function () {
-  this.timeout(300_000);
+describe("clients of IPVS that never stop, while everything changes", () => {
   const undo: (() => unknown)[] = [];
   let network: VipNetwork;
   let plane: Dataplane;

@@ -6,6 +6,7 @@ import { delayPackets } from "../../kernel/qdisc.ts";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
 import { openRealFixture } from "../kernel/fixture.ts";
 import { BridgeBench } from "../kernel/suite-bridge.ts";
+import { REPLY_SECONDS } from "../support/wait.ts";
 
 describe("what needs modules that small kernels lack", () => {
   it("containers of two VLANs on one bridge each reach their gateway, and have left the default VLAN", () => {
@@ -18,7 +19,9 @@ describe("what needs modules that small kernels lack", () => {
         const config = bench.config({ name: `vlan${vlan}`, vlan, preserveDefaultVlan: false, ipam });
         const prevResult = bench.succeed("ADD", config, env);
         bench.succeed("CHECK", { ...config, prevResult }, env);
-        const ping = kernel.enter(() => Bun.spawnSync(["ping", "-c", "1", "-w", "20", `10.${vlan}.0.1`]));
+        const ping = kernel.enter(() =>
+          Bun.spawnSync(["ping", "-c", "1", "-w", String(REPLY_SECONDS), `10.${vlan}.0.1`]),
+        );
         expect(ping.exitCode, ping.stdout.toString()).to.equal(0);
       }
       const vids = bench.ports().flatMap((port) => bench.fixture.kernel.vlans(port).map(({ vid }) => vid));

@@ -12,12 +12,12 @@ import { Namespaces } from "../support/namespaces.ts";
 import { ADDRESS, BACKEND_PORT, openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
 import { type Peer, startPeer } from "../support/vip-peers.ts";
 import { service } from "../support/vip-services.ts";
+import { HANG_MS, PROBE_MS } from "../support/wait.ts";
 
 const DIRECTORY = "/run/dcos-l4lb";
 
 /** The container `client` of the behaviour suite's network, whose node doesn't know any virtual IP. */
-describe("a container that carries virtual IPs itself", function () {
-  this.timeout(60_000);
+describe("a container that carries virtual IPs itself", () => {
   const undo: (() => unknown)[] = [];
   const machine = openLinux();
   let network: VipNetwork;
@@ -47,7 +47,7 @@ describe("a container that carries virtual IPs itself", function () {
 
   /** Connections to `tcp 11.0.0.1:80`, once there are so many: the kernel adds them up every two seconds. */
   const balanced = async (wanted: number): Promise<number> => {
-    for (let left = 50; ; left--) {
+    for (let left = HANG_MS / 100; ; left--) {
       const web = plane.counters().find(({ key }) => key.port === 80 && key.ip.family === 4);
       const sum = web?.backends.reduce((before, { total = 0 }) => before + total, 0) ?? 0;
       if (sum >= wanted || left === 0) return sum;
@@ -113,6 +113,6 @@ describe("a container that carries virtual IPs itself", function () {
     expect(call("DEL")).to.include({ exitCode: 0 });
     plane.prepare();
     expect(network.client.link("minuteman")).to.equal(undefined);
-    expect(await client.ask({ address: "11.0.0.1", port: 80, timeoutMs: 500 }, 1)).to.not.have.property(second);
+    expect(await client.ask({ address: "11.0.0.1", port: 80, timeoutMs: PROBE_MS }, 1)).to.not.have.property(second);
   });
 });

@@ -16,8 +16,7 @@ const EXPIRY_MS = 200;
 /** Each port comes back some sixty times, while IPVS remembers a closed connection for two minutes. */
 const PORTS = "40000 40049";
 
-describe("clients of IPVS that open connections without pause", function () {
-  this.timeout(300_000);
+describe("clients of IPVS that open connections without pause", () => {
   const undo: (() => unknown)[] = [];
   let network: VipNetwork;
   let plane: Dataplane;

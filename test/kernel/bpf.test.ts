@@ -49,8 +49,7 @@ function refused(action: () => unknown): NetError {
   throw new Error("it wasn't refused");
 }
 
-describe("eBPF of the kernel", function () {
-  this.timeout(60_000);
+describe("eBPF of the kernel", () => {
   let place: SocketPlace;
   const undo: (() => void)[] = [];
   const create = (spec: MapSpec): BpfMap => {

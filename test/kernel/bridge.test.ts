@@ -51,8 +51,7 @@ describe("the bridge plugin on a kernel in memory", () => {
   }
 });
 
-describe("the bridge plugin on the kernel of this machine", function () {
-  this.timeout(60_000);
+describe("the bridge plugin on the kernel of this machine", () => {
   before(needsRoot);
   bridgeSuite(openRealFixture);
 

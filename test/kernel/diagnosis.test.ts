@@ -15,8 +15,7 @@ import { Namespaces } from "../support/namespaces.ts";
 
 const [HERE, THERE] = [parseIp("10.9.0.1"), parseIp("10.9.0.2")];
 
-describe("what a diagnosis asks the kernel", function () {
-  this.timeout(60_000);
+describe("what a diagnosis asks the kernel", () => {
   let folder: string;
   let namespaces: Namespaces;
   let kernel: Kernel;

@@ -8,6 +8,7 @@ import { openLinux } from "../../kernel/linux.ts";
 import { NetError } from "../../lib/error.ts";
 import { openFake } from "../fake-kernel/kernel.ts";
 import { needsRoot } from "../support/needs-root.ts";
+import { TEST_LIMIT_MS } from "../support/wait.ts";
 import { openFixture, snapshot, textOf } from "./fixture.ts";
 import {
   address,
@@ -186,7 +187,7 @@ function linesOnlyIn(inMemory: object, onLinux: object): string[] {
 }
 
 describe("the kernel in memory, beside the kernel of this machine", function () {
-  this.timeout(RUNS * 2000);
+  this.timeout(TEST_LIMIT_MS + RUNS * 2000);
   before(needsRoot);
 
   it("does and refuses the same, whatever it is told", () => {

@@ -13,8 +13,7 @@ import { needsRoot } from "../support/needs-root.ts";
 const ADDRESSES = ["10.123.0.1", "10.123.0.2", "fd00:123::1", "fd00:123::2"];
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 
-describe("a DNS server on every address of a host", function () {
-  this.timeout(60_000);
+describe("a DNS server on every address of a host", () => {
   before(needsRoot);
 
   it("answers over UDP from the address that was asked", async () => {

@@ -7,7 +7,7 @@ import { openLinux } from "../../kernel/linux.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import type { Files } from "../../lib/files.ts";
 import { Namespaces } from "../support/namespaces.ts";
-import { eventually } from "./fixture.ts";
+import { REPLY_MS, retrySync } from "../support/wait.ts";
 
 /** A host with a bridge and two containers on it, and a machine outside that knows no way to the containers:
  *
@@ -26,10 +26,6 @@ export interface FirewallNetwork {
   readonly folder: string;
   close(): void;
 }
-
-/** Milliseconds until silence is an answer. The networks are veth pairs: an answer takes far less than one; but a busy
- *  machine may let this process wait. */
-const SILENCE_MS = 1500;
 
 export function openFirewallNetwork(): FirewallNetwork {
   const folder = mkdtempSync(join(tmpdir(), "dcos-net-firewall-"));
@@ -78,7 +74,7 @@ export function openFirewallNetwork(): FirewallNetwork {
       ...addresses("eth0", "192.0.2.2/24", "2001:db8::2/64"),
       { do: "address.add", address: { dev: "lo", address: parsePrefix("198.51.100.9/32") } },
     ]);
-    eventually(() => {
+    retrySync(() => {
       for (const { kernel } of [host, web, job, outside]) {
         for (const { name, running, bridgePort } of kernel.links()) {
           if (!running || bridgePort?.forwarding === false) throw new Error(`${name} isn't ready`);
@@ -155,10 +151,10 @@ function plain(address: string): string {
 }
 
 /** What a TCP server says to `from`; `no answer` when there is none or the connection is refused. */
-export function askTcp(from: Kernel, hostname: string, port: number): Promise<string> {
+export function askTcp(from: Kernel, hostname: string, port: number, limitMs = REPLY_MS): Promise<string> {
   return new Promise((resolve) => {
     let heard = "";
-    const timer = setTimeout(() => resolve("no answer"), SILENCE_MS);
+    const timer = setTimeout(() => resolve("no answer"), limitMs);
     const done = (text: string) => {
       clearTimeout(timer);
       resolve(text);
@@ -184,9 +180,9 @@ export async function udpClient(from: Kernel, hostname: string, port: number) {
     }),
   );
   return {
-    ask: () =>
+    ask: (limitMs = REPLY_MS) =>
       new Promise<string>((resolve) => {
-        const timer = setTimeout(() => resolve("no answer"), SILENCE_MS);
+        const timer = setTimeout(() => resolve("no answer"), limitMs);
         hear = (text) => {
           clearTimeout(timer);
           resolve(text);
@@ -198,10 +194,10 @@ export async function udpClient(from: Kernel, hostname: string, port: number) {
 }
 
 /** What a UDP server says to a new client in `from`. */
-export async function askUdp(from: Kernel, hostname: string, port: number): Promise<string> {
+export async function askUdp(from: Kernel, hostname: string, port: number, limitMs = REPLY_MS): Promise<string> {
   const client = await udpClient(from, hostname, port);
   try {
-    return await client.ask();
+    return await client.ask(limitMs);
   } finally {
     client.close();
   }

@@ -11,6 +11,7 @@ import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { becomes, SOON_MS } from "../support/lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
+import { PROBE_MS, REPLY_MS, retrySync } from "../support/wait.ts";
 import {
   askTcp,
   askUdp,
@@ -65,15 +66,14 @@ function caught(action: () => unknown): NetError {
   throw new Error("it was not refused");
 }
 
-describe("the firewall on this machine's kernel", function () {
-  this.timeout(60_000);
+describe("the firewall on this machine's kernel", () => {
   let net: FirewallNetwork;
   const servers: { close(): void }[] = [];
   const add = (...entries: (FirewallEntry | FirewallEntry[])[]) => addFirewall(net.host, net.files, entries.flat());
   const remove = (owner: Owner) => removeFirewall(net.host, net.files, TABLES, owner);
-  const both = async (from: "outside" | "web" | "job" | "host", address: string, port: number) => [
-    await askTcp(net[from], address, port),
-    await askUdp(net[from], address, port),
+  const both = async (from: "outside" | "web" | "job" | "host", address: string, port: number, limitMs = REPLY_MS) => [
+    await askTcp(net[from], address, port, limitMs),
+    await askUdp(net[from], address, port, limitMs),
   ];
   const nobody = ["no answer", "no answer"];
 
@@ -92,7 +92,7 @@ describe("the firewall on this machine's kernel", function () {
   });
 
   it("masquerade gives the outside the host's address, but not the own subnet and not the exclusions", async () => {
-    expect(await both("web", "192.0.2.2", 99), "no way back without").to.deep.equal(nobody);
+    expect(await both("web", "192.0.2.2", 99, PROBE_MS), "no way back without").to.deep.equal(nobody);
     add(masqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [parsePrefix("198.51.100.0/24")] }));
     expect(await both("web", "192.0.2.2", 99)).to.deep.equal(["outside sees 192.0.2.1", "outside sees 192.0.2.1"]);
     expect(await both("web", "2001:db8::2", 99)).to.deep.equal([
@@ -137,7 +137,7 @@ describe("the firewall on this machine's kernel", function () {
       }
       expect(await both(container, "fd77::1", 8080)).to.deep.equal(["web sees fd77::1", "web sees fd77::1"]);
     }
-    expect(await both("outside", "192.0.2.1", 8081)).to.deep.equal(nobody);
+    expect(await both("outside", "192.0.2.1", 8081, PROBE_MS)).to.deep.equal(nobody);
     expect(await both("job", "10.77.0.5", 80), "direct").to.deep.equal(["web sees 10.77.0.6", "web sees 10.77.0.6"]);
   });
 
@@ -150,7 +150,7 @@ describe("the firewall on this machine's kernel", function () {
       expect(server.nextPort()).to.equal(undefined);
       add(ports(WEB, [mapping("sctp", 3868, 38680), mapping("tcp", 3868, 80)]));
       send(5001);
-      expect(server.nextPort()).to.equal(38680);
+      retrySync(() => expect(server.nextPort()).to.equal(38680));
     } finally {
       server.close();
     }
@@ -164,7 +164,7 @@ describe("the firewall on this machine's kernel", function () {
     net.job.setSysctl("net/ipv4/conf/all/rp_filter", "0");
     net.job.apply([{ do: "address.delete", address: { dev: "lo", address: parsePrefix("127.0.0.1/8") } }]);
     allowLoopback(net.host, "br0");
-    expect(await both("job", "127.0.0.2", 7000)).to.deep.equal(nobody);
+    expect(await both("job", "127.0.0.2", 7000, PROBE_MS)).to.deep.equal(nobody);
     net.host.nftables.run(["flush chain ip dcos_host_ports guard"]);
     expect(await both("job", "127.0.0.2", 7000), "only the guard stood between").to.deep.equal([
       "host sees 10.77.0.6",
@@ -174,15 +174,17 @@ describe("the firewall on this machine's kernel", function () {
 
   it("a port bound to one host address is reached there and nowhere else", async () => {
     add(ports(WEB, [mapping("tcp", 8080, 80, "192.0.2.1"), mapping("udp", 8080, 80, "2001:db8::1")]));
-    expect(await both("outside", "192.0.2.1", 8080)).to.deep.equal(["web sees 192.0.2.2", "no answer"]);
-    expect(await both("outside", "2001:db8::1", 8080)).to.deep.equal(["no answer", "web sees 2001:db8::2"]);
-    expect(await both("job", "10.77.0.1", 8080)).to.deep.equal(nobody);
+    expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
+    expect(await askUdp(net.outside, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
+    expect(await askTcp(net.outside, "2001:db8::1", 8080, PROBE_MS)).to.equal("no answer");
+    expect(await askUdp(net.outside, "2001:db8::1", 8080)).to.equal("web sees 2001:db8::2");
+    expect(await both("job", "10.77.0.1", 8080, PROBE_MS)).to.deep.equal(nobody);
   });
 
   it("without snat the container sees real addresses and loops don't work; masqAll hides all addresses", async () => {
     add(ports(WEB, [mapping("tcp", 8080, 80)], { snat: false }));
     expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
-    expect(await askTcp(net.job, "192.0.2.1", 8080)).to.equal("no answer");
+    expect(await askTcp(net.job, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
     add(ports(JOB, [mapping("tcp", 9090, 80)], { masqAll: true }));
     expect(await askTcp(net.outside, "192.0.2.1", 9090)).to.equal("job sees 10.77.0.1");
   });
@@ -191,15 +193,15 @@ describe("the firewall on this machine's kernel", function () {
     add(ports(WEB, [mapping("tcp", 8080, 80)], { conditions: { 4: "ip saddr 192.0.2.0/24", 6: "iifname lo" } }));
     add(ports(JOB, [mapping("tcp", 9090, 80)]));
     expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
-    expect(await askTcp(net.outside, "2001:db8::1", 8080)).to.equal("no answer");
-    expect(await askTcp(net.job, "192.0.2.1", 8080)).to.equal("no answer");
+    expect(await askTcp(net.outside, "2001:db8::1", 8080, PROBE_MS)).to.equal("no answer");
+    expect(await askTcp(net.job, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
     expect(await askTcp(net.job, "192.0.2.1", 9090)).to.equal("job sees 10.77.0.1");
   });
 
   it("excluded devices lead nowhere but for the container itself", async () => {
     add(ports(WEB, [mapping("tcp", 8080, 80)], { excludeDevices: ["br0", "br1"] }));
     expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
-    expect(await askTcp(net.job, "192.0.2.1", 8080)).to.equal("no answer");
+    expect(await askTcp(net.job, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
     expect(await askTcp(net.web, "192.0.2.1", 8080)).to.equal("web sees 10.77.0.1");
     expect(await askTcp(net.web, "fd77::1", 8080)).to.equal("web sees fd77::1");
     remove(WEB);
@@ -257,7 +259,7 @@ describe("the firewall on this machine's kernel", function () {
       forgetUdpFlows(net.host, removed);
       expect(await client.ask()).to.equal("job sees 192.0.2.2");
       forgetUdpFlows(net.host, remove(JOB));
-      expect(await client.ask()).to.equal("no answer");
+      expect(await client.ask(PROBE_MS)).to.equal("no answer");
       add(first);
       forgetUdpFlows(net.host, elementsOf(first));
       expect(await client.ask(), "also a flow that began while nobody listened").to.equal("web sees 192.0.2.2");
@@ -284,13 +286,13 @@ describe("the firewall on this machine's kernel", function () {
     expect(await askTcp(net.web, "10.77.0.6", 80)).to.equal("job sees 10.77.0.5");
     servers.push(await serve(net.host, "host", 7000));
     net.web.apply([{ do: "link.set", dev: "eth0", set: { mac: "02:00:00:00:00:99" } }]);
-    expect(await both("web", "10.77.0.1", 7000)).to.deep.equal(nobody);
+    expect(await both("web", "10.77.0.1", 7000, PROBE_MS)).to.deep.equal(nobody);
     net.job.apply([{ do: "link.set", dev: "eth0", set: { mac: "02:00:00:00:00:98" } }]);
     expect(await askTcp(net.job, "10.77.0.1", 7000), "others are free").to.equal("host sees 10.77.0.6");
     remove(WEB);
     expect(ruleset(net.host)).to.equal("");
     // For some seconds its kernel fails connections to a neighbour that it has looked for in vain.
-    await becomes(SOON_MS, () => askTcp(net.web, "10.77.0.1", 7000), "host sees 10.77.0.5");
+    await becomes(SOON_MS, () => askTcp(net.web, "10.77.0.1", 7000, PROBE_MS), "host sees 10.77.0.5");
   });
 
   it("sixteen processes that add and remove at once get no error and leave nothing", async () => {

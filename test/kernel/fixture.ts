@@ -114,16 +114,3 @@ export function textOf(value: unknown): string {
   const entries = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1));
   return entries.map(([key, each]) => `${key} ${textOf(each)}`).join(" ");
 }
-
-/** Waits for what the kernel does at its own time (carrier, port states), at most ten seconds. */
-export function eventually(check: () => void): void {
-  for (let left = 1000; ; left--) {
-    try {
-      check();
-      return;
-    } catch (error) {
-      if (left === 0) throw error;
-      Bun.sleepSync(10);
-    }
-  }
-}

@@ -24,8 +24,7 @@ function sendUdp(kernel: Kernel, port: number): void {
   if (!sent.success) throw new Error(`no datagram could be sent: ${sent.stderr}`);
 }
 
-describe("the kernel of this machine", function () {
-  this.timeout(60_000);
+describe("the kernel of this machine", () => {
   before(needsRoot);
 
   const open = () => {

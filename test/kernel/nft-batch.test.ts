@@ -51,8 +51,7 @@ function vipCommands(): string[] {
   return tableRepair(undefined, growth).transactions.flat();
 }
 
-describe("commands encoded for the kernel directly", function () {
-  this.timeout(60_000);
+describe("commands encoded for the kernel directly", () => {
   let net: FirewallNetwork;
 
   before(needsRoot);

@@ -3,12 +3,11 @@ import { parsePrefix } from "../../lib/address.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { type Container, type OverlayNetwork, openOverlayNetwork } from "../support/overlay-network.ts";
 import { testCluster } from "../support/overlay-suite.ts";
-import { eventually } from "./fixture.ts";
+import { PROBE_SECONDS, retrySync } from "../support/wait.ts";
 
 const ISOLATED = "a-very-long-name";
 
-describe("packets in the overlay", function () {
-  this.timeout(60_000);
+describe("packets in the overlay", () => {
   let network: OverlayNetwork;
   let here: Container;
   let there: Container;
@@ -33,7 +32,8 @@ describe("packets in the overlay", function () {
       [closedHere, closedThere],
     ];
     for (const [from, to] of pairs) {
-      for (const address of to.addresses) eventually(() => expect(from.ping(address)).to.equal(true));
+      for (const address of to.addresses)
+        retrySync(() => expect(from.ping(address, undefined, PROBE_SECONDS)).to.equal(true));
     }
   });
 
@@ -49,7 +49,7 @@ describe("packets in the overlay", function () {
 
   it("of the size of the MTU pass unfragmented, and larger ones are refused", () => {
     expect(here.ping("9.0.1.2", 1450)).to.equal(true);
-    expect(here.ping("9.0.1.2", 1451)).to.equal(false);
+    expect(here.ping("9.0.1.2", 1451, PROBE_SECONDS)).to.equal(false);
     expect(here6.ping(first(there6), 1450)).to.equal(true);
   });
 
@@ -82,7 +82,7 @@ describe("packets in the overlay", function () {
   it("from an isolated overlay reach no other overlay, on the same node or another", () => {
     expect(closedHere.knock("9.0.0.2", 80)).to.equal("filtered");
     expect(closedHere.knock("9.0.1.2", 80)).to.equal("filtered");
-    expect(closedHere.ping(first(there6))).to.equal(false);
+    expect(closedHere.ping(first(there6), undefined, PROBE_SECONDS)).to.equal(false);
   });
 
   it("from an isolated overlay reach neither nodes nor the gateway's services, but the gateway answers pings", () => {
@@ -129,7 +129,7 @@ describe("packets in the overlay", function () {
     const { kernel } = network.node(1);
     const entries = kernel.fdb("vtep1024");
     kernel.apply(entries.map((entry) => ({ do: "fdb.delete", entry })));
-    expect(here.ping("9.0.1.2")).to.equal(false);
+    expect(here.ping("9.0.1.2", undefined, PROBE_SECONDS)).to.equal(false);
     network.reconcile(1);
     expect(here.ping("9.0.1.2")).to.equal(true);
   });

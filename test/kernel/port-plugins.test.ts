@@ -4,12 +4,12 @@ import { pluginFor } from "../../cni/plugins.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { type CallInput, callPlugin, errorOf } from "../support/cni-host.ts";
 import { needsRoot } from "../support/needs-root.ts";
+import { PROBE_MS } from "../support/wait.ts";
 import { askTcp, askUdp, type FirewallNetwork, openFirewallNetwork, ruleset, serve } from "./firewall-network.ts";
 
 /** The plugins that map ports, called in this process, on a host of its own with bridge `br0` (see
  *  firewall-network.ts). */
-describe("the port plugins on this machine's kernel", function () {
-  this.timeout(60_000);
+describe("the port plugins on this machine's kernel", () => {
   let net: FirewallNetwork;
   let undo: (() => void)[] = [];
 
@@ -89,7 +89,7 @@ describe("the port plugins on this machine's kernel", function () {
     expect(await askTcp(task.kernel, "192.0.2.1", 31300), "itself, though br0 is excluded").to.equal(
       "task sees 10.77.0.1",
     );
-    expect(await askTcp(net.job, "192.0.2.1", 31300), "a neighbour on br0").to.equal("no answer");
+    expect(await askTcp(net.job, "192.0.2.1", 31300, PROBE_MS), "a neighbour on br0").to.equal("no answer");
     for (let times = 0; times < 2; times++) {
       const deleted = call("mesos-cni-port-mapper", "DEL", mesos(31300), { CNI_NETNS: undefined });
       expect(deleted.exitCode, deleted.stdout).to.equal(0);

@@ -3,9 +3,7 @@ import { homeNetnsOf, inhabitedNetns, netnsIdentity, processesIn } from "../../h
 import { inNetns, openNetns } from "../../kernel/netns.ts";
 import { needsRoot } from "../support/needs-root.ts";
 
-describe("the processes of a network namespace", function () {
-  this.timeout(60_000);
-
+describe("the processes of a network namespace", () => {
   before(needsRoot);
 
   it("are those that live in it, and none that only looks in", async () => {

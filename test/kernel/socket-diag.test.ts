@@ -12,8 +12,7 @@ import { eventually, SOON_MS } from "../support/lab.ts";
 
 const LOOPBACK = parseIp("127.0.0.1");
 
-describe("sockets of a namespace", function () {
-  this.timeout(60_000);
+describe("sockets of a namespace", () => {
   const undo: (() => void)[] = [];
   let diag: SocketDiag;
 
@@ -62,7 +61,7 @@ describe("sockets of a namespace", function () {
     expect(diag.owners(sourceOf(mapped), port)).to.deep.equal([0]);
     expect(diag.owners(sourceOf(own), port + 1)).to.deep.equal([]);
     // Says its port, and hangs up without waiting for the other side.
-    const script = `exec 3<>/dev/tcp/127.0.0.1/${port}; cat <&0 >/dev/null; exec 3>&-; sleep 60`;
+    const script = `exec 3<>/dev/tcp/127.0.0.1/${port}; cat <&0 >/dev/null; exec 3>&-; exec sleep 1h`;
     const other = Bun.spawn(["setpriv", "--reuid=65534", "--clear-groups", "bash", "-c", script], { stdin: "pipe" });
     undo.push(() => other.kill());
     const connected = () =>

@@ -1,7 +1,8 @@
 import { expect } from "chai";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { formatPrefix, type Ip, parseIp, parsePrefix } from "../../lib/address.ts";
-import { eventually, type Fixture, refuses, routeText } from "./fixture.ts";
+import { retrySync } from "../support/wait.ts";
+import { type Fixture, refuses, routeText } from "./fixture.ts";
 import { address, down, remove, route, up, veth } from "./operations.ts";
 
 /** Addresses of a link as text, those that the kernel gives by itself left out. */
@@ -211,7 +212,7 @@ export function addressCases(current: () => Fixture): void {
     const local = () => kernel.addresses("v0").map(({ address: prefix, scope }) => `${formatPrefix(prefix)} ${scope}`);
     expect(local()).to.deep.equal([]);
     kernel.apply([up("v1")]);
-    eventually(() => expect(local()).to.deep.equal(["fe80::ff:fe00:1/64 link"]));
+    retrySync(() => expect(local()).to.deep.equal(["fe80::ff:fe00:1/64 link"]));
   });
 
   it("where IPv6 is switched off there are no IPv6 addresses, and none can be added", () => {

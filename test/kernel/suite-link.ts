@@ -2,7 +2,8 @@ import { expect } from "chai";
 import { parseIp } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
 import { skipBecause } from "../support/needs-root.ts";
-import { eventually, type Fixture, refuses } from "./fixture.ts";
+import { retrySync } from "../support/wait.ts";
+import { type Fixture, refuses } from "./fixture.ts";
 import { add, address, bridge, down, remove, set, up, veth, vxlan } from "./operations.ts";
 
 /** Cases about links, bridges and their ports. */
@@ -34,9 +35,9 @@ export function linkCases(current: () => Fixture): void {
     kernel.apply([bridge("br0", { up: true }), bridge("br1", { mac: "0a:00:00:00:00:01", up: true })]);
     expect(kernel.link("br0")?.running).to.equal(true);
     expect(kernel.link("br0")?.bridge?.active).to.equal(false);
-    eventually(() => expect(kernel.link("br1")?.running).to.equal(false));
+    retrySync(() => expect(kernel.link("br1")?.running).to.equal(false));
     kernel.apply([set("br0", { mac: "0a:00:00:00:00:02" })]);
-    eventually(() => expect(kernel.link("br0")?.running).to.equal(false));
+    retrySync(() => expect(kernel.link("br0")?.running).to.equal(false));
   });
 
   it("a link is found by name and by number, or not at all", () => {
@@ -122,12 +123,12 @@ export function linkCases(current: () => Fixture): void {
     kernel.apply([veth("v0", "v1", { up: true })]);
     expect(kernel.link("v0")).to.include({ kind: "veth", up: true, running: false });
     kernel.apply([up("v1")]);
-    eventually(() => {
+    retrySync(() => {
       expect(kernel.link("v0")?.running).to.equal(true);
       expect(kernel.link("v1")?.running).to.equal(true);
     });
     kernel.apply([down("v0")]);
-    eventually(() => expect(kernel.link("v1")?.running).to.equal(false));
+    retrySync(() => expect(kernel.link("v1")?.running).to.equal(false));
   });
 
   it("both ends of a pair get what they were given and know each other", () => {
@@ -268,9 +269,9 @@ function portCases(current: () => Fixture): void {
     const { kernel } = current();
     kernel.apply([bridge("br0", { up: true }), veth("v0", "v1", { up: true }), set("v0", { master: "br0" })]);
     expect(kernel.link("v0")?.bridgePort?.forwarding).to.equal(false);
-    eventually(() => expect(kernel.link("br0")?.running).to.equal(false));
+    retrySync(() => expect(kernel.link("br0")?.running).to.equal(false));
     kernel.apply([up("v1")]);
-    eventually(() => {
+    retrySync(() => {
       expect(kernel.link("v0")?.bridgePort?.forwarding).to.equal(true);
       expect(kernel.link("br0"))
         .to.include({ running: true })

@@ -1,7 +1,8 @@
 import { expect } from "chai";
 import { parseIp } from "../../lib/address.ts";
 import { hasErrno, NetError } from "../../lib/error.ts";
-import { eventually, type Fixture, refuses } from "./fixture.ts";
+import { retrySync } from "../support/wait.ts";
+import { type Fixture, refuses } from "./fixture.ts";
 import { address, bridge, neighbor, remove, set, up, veth, vxlan } from "./operations.ts";
 
 function thrownBy(action: () => void): unknown {
@@ -70,7 +71,7 @@ export function namespaceCases(current: () => Fixture): void {
     refuses(kernel, veth("v1", "eth0", { peer: { name: "eth0", netns: there.netns } }), "EEXIST");
     there.kernel.apply([up("eth0")]);
     kernel.apply([up("v0")]);
-    eventually(() => expect(kernel.link("v0")?.running).to.equal(true));
+    retrySync(() => expect(kernel.link("v0")?.running).to.equal(true));
     kernel.apply([remove("v0")]);
     expect(there.kernel.link("eth0")).to.equal(undefined);
   });
@@ -124,7 +125,7 @@ export function namespaceCases(current: () => Fixture): void {
     machine.deleteNetns(extra);
     expect(kernel.link("v0")?.name).to.equal("v0");
     netns.close();
-    eventually(() => expect(kernel.link("v0")).to.equal(undefined));
+    retrySync(() => expect(kernel.link("v0")).to.equal(undefined));
   });
 
   it("a setting is read, set and missing", () => {

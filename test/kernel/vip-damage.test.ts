@@ -14,8 +14,7 @@ import { deviceAndRoutes, keeps } from "../support/vip-damages.ts";
 import type { VipDamage } from "../support/vip-harness.ts";
 import { openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
 
-describe("every object of a data plane, deleted by somebody else", function () {
-  this.timeout(240_000);
+describe("every object of a data plane, deleted by somebody else", () => {
   let network: VipNetwork;
   before(function () {
     needsRoot.call(this);

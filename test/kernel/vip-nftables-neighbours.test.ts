@@ -17,8 +17,7 @@ import { service } from "../support/vip-services.ts";
 const { node, client, far } = ADDRESS[4];
 const [FAR] = far;
 
-describe("virtual IPs on nftables beside other tables of ours", function () {
-  this.timeout(60_000);
+describe("virtual IPs on nftables beside other tables of ours", () => {
   let network: VipNetwork;
   const peers: Peer[] = [];
   const start = async (place: "node" | "client" | "far" | "job"): Promise<Peer> => {

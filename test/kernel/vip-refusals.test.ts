@@ -16,8 +16,7 @@ import { needsRoot } from "../support/needs-root.ts";
 import { keepsThrough } from "../support/vip-refusals.ts";
 import { service } from "../support/vip-services.ts";
 
-describe("the keeper of virtual IPs, when calls to this machine's kernel fail", function () {
-  this.timeout(120_000);
+describe("the keeper of virtual IPs, when calls to this machine's kernel fail", () => {
   const folder = mkdtempSync(join(tmpdir(), "dcos-net-refusals-"));
   const machine = openLinux();
   let count = 0;

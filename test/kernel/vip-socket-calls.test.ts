@@ -27,12 +27,10 @@ import {
   withExclusiveProgram,
 } from "../support/socket-place.ts";
 import { service, sorted } from "../support/vip-services.ts";
+import { HANG_MS, REPLY_MS } from "../support/wait.ts";
 
-const SILENCE_MS = 2000;
 /** Changes, and connections at least, of the test that makes them at the same time. */
 const ROUNDS = 30;
-/** A change with a new program takes a tenth of a second of a processor that many others want. */
-const ROUNDS_LIMIT_MS = 120_000;
 
 /** Moves this process, with all sockets that it makes from now on, into a control group. */
 function enterCgroup(path: string): void {
@@ -88,7 +86,7 @@ async function answerer(name: string, type: SocketType = "udp4"): Promise<Datagr
 /** The next thing that happens to a socket: `text from address:port`, or an error's code. */
 function next(socket: Datagrams): Promise<string> {
   return new Promise((resolve) => {
-    const timer = setTimeout(() => resolve("timeout"), SILENCE_MS);
+    const timer = setTimeout(() => resolve("timeout"), REPLY_MS);
     const finish = (what: string): void => {
       clearTimeout(timer);
       socket.removeAllListeners("message").removeAllListeners("error");
@@ -108,7 +106,7 @@ function sendTo(socket: Datagrams, host: string, port: number): Promise<string> 
 
 function ended(socket: Socket): Promise<string> {
   return new Promise((resolve) => {
-    const timer = setTimeout(() => resolve("open"), SILENCE_MS);
+    const timer = setTimeout(() => resolve("open"), REPLY_MS);
     const finish = (how: string): void => {
       clearTimeout(timer);
       resolve(how);
@@ -128,8 +126,7 @@ function onLoopback(name: string, ports: readonly (number | readonly [port: numb
   return { ...rest, ip, backends };
 }
 
-describe("virtual IPs at the system calls of sockets", function () {
-  this.timeout(60_000);
+describe("virtual IPs at the system calls of sockets", () => {
   const undo: (() => void)[] = [];
   let place: SocketPlace;
   let plane: Dataplane;
@@ -347,7 +344,7 @@ describe("virtual IPs at the system calls of sockets", function () {
       const end = ended(second.socket);
       want(onLoopback("tcp 11.0.0.1:80", []));
       expect(await end).to.equal("ECONNABORTED");
-      await becomes(SILENCE_MS, async () => noted().join(), "");
+      await becomes(HANG_MS, async () => noted().join(), "");
       expect(held()).to.deep.equal(before);
     });
   }
@@ -417,7 +414,7 @@ describe("virtual IPs at the system calls of sockets", function () {
     }
     stop = true;
     await hammers;
-  }).timeout(ROUNDS_LIMIT_MS);
+  });
 
   it("what a killed process has made stands, and is taken over", async () => {
     const port = await greet("survivor");
@@ -493,7 +490,7 @@ describe("virtual IPs at the system calls of sockets", function () {
     for (const name of ["members", "slots", "addresses"] as const) {
       expect(map(name).dump().count, name).to.equal(0);
     }
-    await becomes(SILENCE_MS, async () => noted().join(), "");
+    await becomes(HANG_MS, async () => noted().join(), "");
     expect(plane.prepare().made).to.deep.equal([]);
   });
 

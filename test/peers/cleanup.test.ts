@@ -8,14 +8,12 @@ import { eventually, type Finished, sweepLabs } from "../support/lab.ts";
 import { imageScript } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { openSocketPlace, type SocketPlace } from "../support/socket-place.ts";
+import { HANG_MS } from "../support/wait.ts";
 
 const IMAGE = "busybox:test";
 const NEEDS = { programs: ["dockerd", "docker", "containerd", "runc", "busybox", "ip", "nft"] };
-/** In which a container or an agent must have come or gone, milliseconds. */
-const LIMIT_MS = 30_000;
 
-describePeer("cleaning a host up", NEEDS, function () {
-  this.timeout(120_000);
+describePeer("cleaning a host up", NEEDS, () => {
   const lab = new ClusterLab();
   const folder = mkdtempSync(join(tmpdir(), "cleanup-"));
   let place: SocketPlace;
@@ -124,7 +122,7 @@ describePeer("cleaning a host up", NEEDS, function () {
     );
     await lab.start(1, ...variables);
     const isThere = async () => existsSync(place.pins) && existsSync(lab.path(1, "cni/dcos-net.conflist"));
-    await eventually(LIMIT_MS, isThere, (yes) => yes);
+    await eventually(HANG_MS, isThere, (yes) => yes);
     await lab.labs.ok("lab", "run", "--node", "1", "--name", "again", "--publish", "8081:80", "--", "sleep", "1d");
     await lab.signal(1, "SIGTERM");
     const { status, stdout } = await run(["--force"], variables);

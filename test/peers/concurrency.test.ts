@@ -3,6 +3,7 @@ import { WAYS } from "../support/cni-server.ts";
 import { leftovers } from "../support/peer-leftovers.ts";
 import { Machine, PLUGIN_PATH } from "../support/peer-machine.ts";
 import { describePeer } from "../support/peer-needs.ts";
+import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 const CONTAINERS = 500;
 const AT_ONCE = 32;
@@ -38,7 +39,7 @@ async function callForAll(machine: Machine, command: string): Promise<Answer[]> 
      for c in $(seq -f 'c%g' ${CONTAINERS}); do
        echo "$c $(cat /run/test/$c.code) $(tr -d '\\n' </run/test/$c.out)"
      done >/run/test/answers`,
-    { timeoutMs: 240_000 },
+    { timeoutMs: TEST_LIMIT_MS },
   );
   const lines = ((await machine.read("/run/test/answers")) ?? "").trim().split("\n");
   return lines.map((line) => {
@@ -53,14 +54,15 @@ function addressOf({ stdout }: Answer): string {
 }
 
 for (const { way, plugins } of WAYS) {
-  describePeer(`${CONTAINERS} containers at once (${way})`, { programs: ["xargs", "seq"] }, function () {
-    this.timeout(600_000);
+  describePeer(`${CONTAINERS} containers at once (${way})`, { programs: ["xargs", "seq"] }, () => {
     let machine: Machine;
     let added: Answer[];
 
     before(async () => {
       machine = await Machine.start(plugins());
-      await machine.script(`for c in $(seq -f 'c%g' ${CONTAINERS}); do ip netns add $c; done`, { timeoutMs: 240_000 });
+      await machine.script(`for c in $(seq -f 'c%g' ${CONTAINERS}); do ip netns add $c; done`, {
+        timeoutMs: TEST_LIMIT_MS,
+      });
       added = await callForAll(machine, "ADD");
     });
 
@@ -83,7 +85,7 @@ for (const { way, plugins } of WAYS) {
          a=$(ip -n $c -4 -o address show dev eth0 | awk '{print $4}')
          echo "$c $a $(head -n 1 "/var/lib/cni/networks/crowd/\${a%/*}" | tr -d '\\r')"
        done`,
-        { timeoutMs: 240_000 },
+        { timeoutMs: TEST_LIMIT_MS },
       );
       const expected = added.map((answer) => `${answer.container} ${addressOf(answer)} ${answer.container}`);
       expect(text.trim().split("\n")).to.deep.equal(expected);

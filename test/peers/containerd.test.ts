@@ -1,4 +1,3 @@
-import { setTimeout as pause } from "node:timers/promises";
 import { expect } from "chai";
 import { listFile } from "../../overlay/cni-config.ts";
 import { WAYS } from "../support/cni-server.ts";
@@ -8,6 +7,7 @@ import { describePeer, namedProgram, REFERENCE } from "../support/peer-needs.ts"
 import { networkCases } from "../support/peer-networks.ts";
 import { configurePodman } from "../support/peer-podman.ts";
 import { type Container, PORT_MAPPINGS, type Runtime, runtimeCases } from "../support/peer-runtime.ts";
+import { retry } from "../support/wait.ts";
 
 const NERDCTL = namedProgram("NERDCTL");
 const SOCKET = "/run/containerd/containerd.sock";
@@ -30,7 +30,7 @@ async function startContainerd(plugins: string): Promise<Machine> {
     "-c",
     "echo started; exec containerd --config /etc/containerd/config.toml --log-level error",
   ]);
-  await eventually(() => ctr(machine, ["version"]));
+  await retry(() => ctr(machine, ["version"]));
   // The agent writes a file for Mesos beside the list, which nobody else may take.
   await machine.write("/etc/cni/net.d/peer.conf", '{"name": "peer", "type": "for-mesos"}');
   return machine;
@@ -80,25 +80,22 @@ async function openContainerd(plugins: string, bare: string, published: string):
       const rootfs = `/run/test/${name}`;
       await machine.script(`rm -rf ${rootfs}; cp -a ${ROOTFS} ${rootfs}`);
       // Attached: only then ctr calls DEL, after the container has ended.
-      const attempt = machine.run(
-        [
-          "ctr",
-          "run",
-          "--rm",
-          "--cni",
-          "--cgroup",
-          `/${machine.cgroup}/${name}`,
-          "--env",
-          "PATH=/bin",
-          "--rootfs",
-          rootfs,
-          name,
-          ...nameServer(name),
-        ],
-        { timeoutMs: 120_000 },
-      );
+      const attempt = machine.run([
+        "ctr",
+        "run",
+        "--rm",
+        "--cni",
+        "--cgroup",
+        `/${machine.cgroup}/${name}`,
+        "--env",
+        "PATH=/bin",
+        "--rootfs",
+        rootfs,
+        name,
+        ...nameServer(name),
+      ]);
       attempts.set(name, attempt);
-      return Promise.race([eventually(() => find(machine, name)), attempt.then(failed)]);
+      return Promise.race([retry(() => find(machine, name)), attempt.then(failed)]);
     },
     exec: (container, argv) =>
       ctr(machine, ["task", "exec", "--exec-id", `x${crypto.randomUUID()}`, container.name, ...argv]),
@@ -129,22 +126,8 @@ async function find(machine: Machine, name: string): Promise<Container> {
   return { name, id: `default-${name}`, pid: Number(pid) };
 }
 
-/** The value of `attempt` once it succeeds, trying for thirty seconds. */
-async function eventually<T>(attempt: () => Promise<T>): Promise<T> {
-  const deadline = Date.now() + 30_000;
-  for (;;) {
-    try {
-      return await attempt();
-    } catch (error) {
-      if (Date.now() > deadline) throw error;
-      await pause(50);
-    }
-  }
-}
-
 for (const { way, plugins } of WAYS) {
-  describePeer(`nerdctl (${way})`, { programs: ["containerd"], unavailable: NERDCTL.unavailable }, function () {
-    this.timeout(180_000);
+  describePeer(`nerdctl (${way})`, { programs: ["containerd"], unavailable: NERDCTL.unavailable }, () => {
     const conflist = networkCases("1.0.0", false).at(-1)?.conflist ?? "";
     runtimeCases({ restarts: true, lateDel: true }, () => openNerdctl(plugins(), conflist));
 
@@ -160,7 +143,7 @@ for (const { way, plugins } of WAYS) {
         await machine.script(`cd /run/test; podman import ${ROOTFS_TAR} ${web.image}
           podman save ${web.image} | ctr image import --snapshotter=native -
           ${nerdctl} compose up --detach --pull=never`);
-        expect(await eventually(() => machine.must(["curl", "-sf", "http://127.0.0.1:8080/"]))).to.equal("web\n");
+        expect(await retry(() => machine.must(["curl", "-sf", "http://127.0.0.1:8080/"]))).to.equal("web\n");
         await machine.script(`cd /run/test; ${nerdctl} compose down`);
       } finally {
         await stop();
@@ -168,8 +151,7 @@ for (const { way, plugins } of WAYS) {
     });
   });
 
-  describePeer(`containerd (${way})`, { programs: ["containerd", "ctr", "runc", "busybox", "curl"] }, function () {
-    this.timeout(180_000);
+  describePeer(`containerd (${way})`, { programs: ["containerd", "ctr", "runc", "busybox", "curl"] }, () => {
     const published = networkCases("1.0.0", true);
     for (const [index, { title, conflist }] of networkCases("1.0.0", false).entries()) {
       describe(`with ${title}`, () => {

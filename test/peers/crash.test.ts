@@ -35,8 +35,7 @@ const MARKS = ["8080", "5353", ...Array.from({ length: 253 }, (_, host) => `10.7
 const NEEDS = { beyondReference: "keep what a kill leaves" };
 
 for (const { way, plugins } of WAYS) {
-  describePeer(`a plugin killed at a random moment (${way})`, NEEDS, function () {
-    this.timeout(300_000);
+  describePeer(`a plugin killed at a random moment (${way})`, NEEDS, () => {
     const random = randomNumbers();
     let machine: Machine;
     let empty: string;

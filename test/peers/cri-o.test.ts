@@ -79,8 +79,7 @@ async function openCrio(plugins: string): Promise<Runtime> {
 }
 
 for (const { way, plugins } of WAYS) {
-  describePeer(`CRI-O (${way})`, { programs: ["podman", "runc"], unavailable: PROGRAMS.unavailable }, function () {
-    this.timeout(180_000);
+  describePeer(`CRI-O (${way})`, { programs: ["podman", "runc"], unavailable: PROGRAMS.unavailable }, () => {
     runtimeCases({ restarts: true, lateDel: false, ownPorts: true }, () => openCrio(plugins()));
   });
 }

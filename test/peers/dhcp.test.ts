@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS, REFERENCE } from "../support/peer-needs.ts";
+import { REPLY_SECONDS } from "../support/wait.ts";
 
 const NEEDS = { programs: ["busybox"], files: [`${REFERENCE}/dhcp`] };
 /** A site's network with a DHCP server of its own, and the daemon of the plugin, which keeps leases. */
@@ -28,8 +29,7 @@ END
   ip netns add web
 `;
 
-describePeer("a bridge network with addresses by DHCP", NEEDS, function () {
-  this.timeout(60_000);
+describePeer("a bridge network with addresses by DHCP", NEEDS, () => {
   let machine: Machine;
 
   before(async () => {
@@ -55,7 +55,7 @@ describePeer("a bridge network with addresses by DHCP", NEEDS, function () {
       });
     const { ips } = JSON.parse(await call("ADD")) as { ips: { address: string }[] };
     expect(ips[0]?.address).to.match(/^192\.168\.77\.10\d\/24$/);
-    await machine.must(["ip", "netns", "exec", "web", "ping", "-c", "1", "-W", "5", "192.168.77.1"]);
+    await machine.must(["ip", "netns", "exec", "web", "ping", "-c", "1", "-W", String(REPLY_SECONDS), "192.168.77.1"]);
     await call("DEL");
     expect(await machine.must(["ip", "-n", "web", "-o", "link"])).not.to.contain("eth0");
   });

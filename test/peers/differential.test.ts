@@ -45,8 +45,7 @@ function describeDifference({ index, step, path, reference, ours }: Difference):
 
 const needs = { programs: ["iptables"], files: [`${REFERENCE}/bridge`] };
 
-describePeer("the same calls to the reference plugins and to ours", needs, function () {
-  this.timeout(60_000);
+describePeer("the same calls to the reference plugins and to ours", needs, () => {
   const used = new Set<string>();
   let calls = 0;
 

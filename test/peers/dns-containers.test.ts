@@ -6,6 +6,7 @@ import { ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine, NODE } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
 import { configurePodman, whyNoCni } from "../support/peer-podman.ts";
+import { PROBE_SECONDS } from "../support/wait.ts";
 
 /** The machine's own uplink has the first of the usual addresses. */
 const SERVER = "198.51.100.3";
@@ -19,7 +20,7 @@ async function startAgent(machine: Pick<Machine, "write" | "start" | "run">): Pr
   const settings = { dns: "on", dns_addresses: `${SERVER},fd01:d::c633:6403`, task_dir: "/etc/dcos-net/tasks" };
   await machine.write("/etc/dcos-net/config.json", JSON.stringify({ ...settings, node: "node-a" }));
   await machine.start([EXECUTABLE, "agent", "--nodes", "/etc/dcos-net/nodes.json"]);
-  const ask = ["dig", "+short", "+tries=1", "+timeout=1", `@${SERVER}`, NAME];
+  const ask = ["dig", "+short", "+tries=1", `+timeout=${PROBE_SECONDS}`, `@${SERVER}`, NAME];
   await eventually(
     SOON_MS,
     async () => (await machine.run(ask)).stdout,
@@ -41,8 +42,7 @@ async function resolves(inside: (...command: string[]) => Promise<string>): Prom
 
 const PODMAN = { programs: ["podman", "runc", "busybox", "dig"], unavailable: whyNoCni() };
 
-describePeer("names in a podman container", PODMAN, function () {
-  this.timeout(180_000);
+describePeer("names in a podman container", PODMAN, () => {
   let machine: Machine;
 
   before(async () => {
@@ -75,8 +75,7 @@ describePeer("names in a podman container", PODMAN, function () {
   });
 });
 
-describeDocker("names in a Docker container", ["dig"], function () {
-  this.timeout(180_000);
+describeDocker("names in a Docker container", ["dig"], () => {
   let docker: DockerMachine;
 
   before(async () => {

@@ -5,6 +5,7 @@ import * as packet from "dns-packet";
 import { DnsProcess } from "../support/dns-process.ts";
 import { a, answerTo } from "../support/dns-upstream.ts";
 import { unboundConfiguration } from "../support/unbound.ts";
+import { HANG_MS, PROBE_SECONDS, until } from "../support/wait.ts";
 
 /** A real unbound that knows a zone, on a port of its own. */
 class Unbound {
@@ -31,12 +32,8 @@ class Unbound {
     this.#process = Bun.spawn(["unbound", "-c", join(this.#directory, "unbound.conf")], {
       stdio: ["ignore", "ignore", "ignore"],
     });
-    for (let attempt = 0; attempt < 100; attempt++) {
-      const dig = ["dig", "@127.0.0.1", "-p", `${this.port}`, "+short", "+tries=1", "+timeout=1", "www.example.org"];
-      if (Bun.spawnSync(dig).stdout.toString().includes("192.0.2.7")) return;
-      await Bun.sleep(50);
-    }
-    throw new Error("unbound does not answer");
+    const dig = ["dig", "@127.0.0.1", "-p", `${this.port}`, "+short", "+tries=1", `+timeout=${PROBE_SECONDS}`];
+    await until(() => Bun.spawnSync([...dig, "www.example.org"]).stdout.includes("192.0.2.7"), "unbound to start");
   }
 
   signal(signal: "SIGSTOP" | "SIGCONT"): void {
@@ -70,8 +67,7 @@ function freePort(): number {
 const missing = ["dig", "unbound"].filter((program) => Bun.which(program) === null);
 const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} missing)`;
 
-(missing.length === 0 ? describe : describe.skip)(`names that a real resolver answers for${why}`, function () {
-  this.timeout(60_000);
+(missing.length === 0 ? describe : describe.skip)(`names that a real resolver answers for${why}`, () => {
   const stops: (() => unknown)[] = [];
   let served: DnsProcess;
   let unbound: Unbound;
@@ -234,7 +230,7 @@ const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} mis
         "--upstream",
         `127.0.0.1:${port}`,
       ],
-      { timeout: 10_000 },
+      { timeout: HANG_MS },
     );
     expect(started.exitCode).not.to.equal(0);
     expect(started.stderr.toString()).to.match(/would ask itself for ever/);

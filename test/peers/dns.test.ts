@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
+import { HANG_MS, REPLY_SECONDS, until } from "../support/wait.ts";
 
 const ROOT = join(import.meta.dir, "../..");
 const DCOS = "dcos.thisdcos.directory";
@@ -44,19 +45,17 @@ class Served {
   }
 
   dig(...query: string[]): string {
-    const common = ["@127.0.0.1", "-p", String(this.port), "+tries=1", "+timeout=2"];
-    return Bun.spawnSync(["dig", ...common, ...query], { timeout: 10_000 }).stdout.toString();
+    const common = ["@127.0.0.1", "-p", String(this.port), "+tries=1", `+timeout=${REPLY_SECONDS}`];
+    return Bun.spawnSync(["dig", ...common, ...query], { timeout: HANG_MS }).stdout.toString();
   }
 
   kdig(...query: string[]): string {
-    const common = ["@127.0.0.1", "-p", String(this.port), "+retry=0", "+timeout=2"];
-    return Bun.spawnSync(["kdig", ...common, ...query], { timeout: 10_000 }).stdout.toString();
+    const common = ["@127.0.0.1", "-p", String(this.port), "+retry=0", `+timeout=${REPLY_SECONDS}`];
+    return Bun.spawnSync(["kdig", ...common, ...query], { timeout: HANG_MS }).stdout.toString();
   }
 
   async until(done: () => boolean): Promise<void> {
-    for (const deadline = performance.now() + 30_000; !done(); await Bun.sleep(20)) {
-      if (performance.now() > deadline) throw new Error("it did not come");
-    }
+    await until(done, "the DNS server");
   }
 
   async stop(): Promise<number | undefined> {
@@ -67,8 +66,7 @@ class Served {
   }
 }
 
-describe("dcos-net dns serve, asked by others,", function () {
-  this.timeout(60_000);
+describe("dcos-net dns serve, asked by others,", () => {
   const served = new Served();
   const missing = ["dig", "kdig"].filter((program) => Bun.which(program) === null);
 

@@ -5,6 +5,7 @@ import type { LabStatus } from "../../lab/status.ts";
 import { becomes, EXECUTABLE, eventually, SOON_MS, TEST_LIMIT_MS } from "../support/lab.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
+import { PROBE_SECONDS, REPLY_SECONDS } from "../support/wait.ts";
 
 /** Where scripts/install-beside puts firewalld and ufw, and the reason why it couldn't. */
 const FIREWALLS = fileURLToPath(new URL("../../.cache/firewalls", import.meta.url));
@@ -30,8 +31,6 @@ const SITE_RULES = `table inet site {
   }
 }
 `;
-/** What ends with a connection that is refused or unanswered takes this long, seconds. */
-const PATIENCE = "2";
 
 function whyMissing(): string | undefined {
   if (existsSync(FIREWALLS)) return undefined;
@@ -64,10 +63,10 @@ describePeer("a host with a firewall of its own", NEEDS, function () {
     ...command,
   ];
   const inOne = (...command: string[]) => ["dcos-net", "lab", "exec", "--name", "one", "--", ...command];
-  const get = (url: string) => ["curl", "--silent", "--fail", "--max-time", PATIENCE, "--output", "/dev/null", url];
 
-  /** The ways that are open, among all that there are between container `one` and others. */
-  async function open(): Promise<string> {
+  /** Lists the open paths between container `one` and others. Paths named in `expected` get the full reply timeout. */
+  async function open(expected = ""): Promise<string> {
+    const get = (url: string) => ["curl", "--silent", "--fail", "--output", "/dev/null", url];
     const ways: Readonly<Record<string, readonly string[]>> = {
       host: inOne(...get("http://10.77.0.1:9090/")),
       "other host": inOne(...get("http://10.77.0.2:9090/")),
@@ -75,10 +74,14 @@ describePeer("a host with a firewall of its own", NEEDS, function () {
       "from there": onHost(2, ...get(`http://${addresses.one}/`)),
       outside: inOne(...get("http://203.0.113.1:9090/")),
       "host port": onHost(2, ...get("http://10.77.0.1:8080/")),
-      names: inOne("dig", `+time=${PATIENCE}`, "+tries=1", "@198.51.100.1", "ready.spartan"),
+      names: inOne("dig", "+tries=1", "@198.51.100.1", "ready.spartan"),
     };
     const tried = await Promise.all(
-      Object.entries(ways).map(async ([name, way]) => ((await machine.run(way)).code === 0 ? [name] : [])),
+      Object.entries(ways).map(async ([name, way]) => {
+        const seconds = expected.split(", ").includes(name) ? REPLY_SECONDS : PROBE_SECONDS;
+        const limit = way.includes("dig") ? [`+time=${seconds}`] : ["--max-time", String(seconds)];
+        return (await machine.run([...way, ...limit])).code === 0 ? [name] : [];
+      }),
     );
     return tried.flat().join(", ");
   }
@@ -148,15 +151,15 @@ describePeer("a host with a firewall of its own", NEEDS, function () {
   it("is opened in firewalld by the agent, and stays so without it through reload and restart", async () => {
     await stopAgent();
     await startFirewalld();
-    expect(await open(), "before").to.equal("host port");
+    expect(await open("host port"), "before").to.equal("host port");
     await startAgent();
     await becomes(SOON_MS, open, OPEN);
     await stopAgent();
     await machine.must(["firewall-cmd", "--reload"]);
-    expect(await open(), "after a reload").to.equal(OPEN);
+    expect(await open(OPEN), "after a reload").to.equal(OPEN);
     await stopFirewalld();
     await startFirewalld();
-    expect(await open(), "after a restart").to.equal(OPEN);
+    expect(await open(OPEN), "after a restart").to.equal(OPEN);
   });
 
   it("has nothing of ours in its firewalls after a cleanup", async () => {

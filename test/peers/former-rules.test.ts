@@ -23,8 +23,7 @@ const MAPPER = {
 describePeer(
   "DEL of a container that a former plugin has connected",
   { programs: ["iptables"], files: [`${REFERENCE}/portmap`], beyondReference: "are the former ones" },
-  function () {
-    this.timeout(60_000);
+  () => {
     let machine: Machine;
     before(async () => {
       machine = await Machine.start(PLUGINS);

@@ -5,6 +5,7 @@ import { expect } from "chai";
 import { allocate, held, release } from "../../ipam/allocate.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import { addresses, makeScratch, NETWORK, netErrorOf, rangeSets, type Scratch } from "../support/ipam-scratch.ts";
+import { HANG_MS } from "../support/wait.ts";
 
 const REFERENCE = "/usr/lib/cni/host-local";
 const RANGES = [
@@ -38,7 +39,7 @@ describe("Debian's host-local and our leases in one directory", () => {
     const { stdout } = spawnSync(REFERENCE, {
       input: JSON.stringify(config),
       encoding: "utf8",
-      timeout: 10_000,
+      timeout: HANG_MS,
       env: {
         CNI_COMMAND: verb,
         CNI_CONTAINERID: id,
@@ -124,5 +125,5 @@ describe("Debian's host-local and our leases in one directory", () => {
       alive.delete(oldest);
     }
     expect(Object.keys(scratch.leases())).to.have.length(alive.size * 2);
-  }).timeout(60_000);
+  });
 });

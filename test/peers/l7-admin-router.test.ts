@@ -5,6 +5,7 @@ import { TestAuthority } from "../support/certificates.ts";
 import { nodeFact } from "../support/facts.ts";
 import { freePort } from "../support/free-port.ts";
 import { L7Balancer, until } from "../support/l7-balancer.ts";
+import { REPLY_SECONDS } from "../support/wait.ts";
 
 const NAME = "dcos.example";
 const ASKERS = 4;
@@ -73,7 +74,15 @@ describe("the pool admin-router", () => {
   async function curl(path: string, ...words: string[]): Promise<string> {
     const resolved = ["--resolve", `${NAME}:${port}:127.0.0.1`, "--cacert", `${balancer.folder}/own.crt`];
     const url = `https://${NAME}:${port}${path}`;
-    return await Bun.spawn(["curl", "-s", "--max-time", "60", ...resolved, ...words, url]).stdout.text();
+    return await Bun.spawn([
+      "curl",
+      "-s",
+      "--max-time",
+      String(REPLY_SECONDS),
+      ...resolved,
+      ...words,
+      url,
+    ]).stdout.text();
   }
 
   it("shows the operator's certificate, and keeps name and port of who asks", async () => {

@@ -7,8 +7,7 @@ const APPS = ["shop", "news", "mail"] as const;
 const ROUNDS = 4;
 
 for (const program of HAPROXIES) {
-  describePeer(`layer 7: deployments under load (${program})`, { programs: ["haproxy"] }, function () {
-    this.timeout(120_000);
+  describePeer(`layer 7: deployments under load (${program})`, { programs: ["haproxy"] }, () => {
     const balancer = new L7Balancer();
     const deploys = new Deploys(byFacts(balancer));
     after(async () => {

@@ -87,8 +87,7 @@ const labels = fc.record(Object.fromEntries(Object.entries(GOOD).map(([name, goo
 });
 const application = fc.record({ name: fc.oneof(nasty, fc.constant("web")), labels });
 
-describePeer("layer 7: text of users", { programs: ["haproxy"] }, function () {
-  this.timeout(120_000);
+describePeer("layer 7: text of users", { programs: ["haproxy"] }, () => {
   const folder = mkdtempSync(join(tmpdir(), "l7-text-"));
   const places: Places = {
     config: `${folder}/haproxy.cfg`,

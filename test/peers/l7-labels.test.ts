@@ -4,8 +4,7 @@ import { OWN_CASE, wrongWith } from "../support/l7-own-cases.ts";
 import { HAPROXY, play } from "../support/l7-play.ts";
 import { describePeer } from "../support/peer-needs.ts";
 
-describePeer("layer 7: labels, through a real HAProxy", HAPROXY, function () {
-  this.timeout(120_000);
+describePeer("layer 7: labels, through a real HAProxy", HAPROXY, () => {
   let result: L7Result;
 
   before(async () => {

@@ -5,8 +5,7 @@ import { describePeer } from "../support/peer-needs.ts";
 
 const PAGE = "<p>The same again. </p>".repeat(500);
 
-describePeer("layer 7: limits and compression, through a real HAProxy", { programs: ["haproxy"] }, function () {
-  this.timeout(60_000);
+describePeer("layer 7: limits and compression, through a real HAProxy", { programs: ["haproxy"] }, () => {
   const balancer = new L7Balancer();
 
   before(async () => {

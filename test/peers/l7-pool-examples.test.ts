@@ -28,8 +28,7 @@ const REWRITES = [
   ["/old/", "/new/", "/old/b.html", "/new/b.html"],
 ] as const;
 
-describePeer("layer 7: the kinds of pools that Edge-LB documents", { programs: ["haproxy", "curl"] }, function () {
-  this.timeout(120_000);
+describePeer("layer 7: the kinds of pools that Edge-LB documents", { programs: ["haproxy", "curl"] }, () => {
   const balancer = new L7Balancer();
   const { pools } = balancer.source;
   const state = { pools: () => pools.latest(), writePool: pools.write.bind(pools) };

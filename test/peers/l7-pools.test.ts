@@ -5,8 +5,7 @@ import { HAPROXIES, L7Balancer, until } from "../support/l7-balancer.ts";
 import { describePeer } from "../support/peer-needs.ts";
 
 for (const program of HAPROXIES) {
-  describePeer(`layer 7: pools by documents of Edge-LB (${program})`, { programs: ["haproxy"] }, function () {
-    this.timeout(120_000);
+  describePeer(`layer 7: pools by documents of Edge-LB (${program})`, { programs: ["haproxy"] }, () => {
     const balancer = new L7Balancer();
     const { pools } = balancer.source;
     const state = {

@@ -9,8 +9,7 @@ import { describePeer, recordingsAt } from "../support/peer-needs.ts";
 
 const RECORDINGS = recordingsAt("marathon-lb");
 
-describePeer("layer 7, asked what marathon-lb was asked", { ...HAPROXY, recordings: "marathon-lb" }, function () {
-  this.timeout(900_000);
+describePeer("layer 7, asked what marathon-lb was asked", { ...HAPROXY, recordings: "marathon-lb" }, () => {
   const cases = casesIn(RECORDINGS);
   let results: readonly L7Result[] = [];
 

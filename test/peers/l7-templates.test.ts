@@ -12,8 +12,7 @@ const HEADS = {
 };
 
 for (const program of HAPROXIES) {
-  describePeer(`layer 7: template labels and error pages (${program})`, { programs: ["haproxy"] }, function () {
-    this.timeout(120_000);
+  describePeer(`layer 7: template labels and error pages (${program})`, { programs: ["haproxy"] }, () => {
     const balancer = new L7Balancer();
     const ask = (app: string) =>
       fetch(`http://127.0.0.1:${balancer.http}/`, { headers: { host: `${app}.example` }, keepalive: false });

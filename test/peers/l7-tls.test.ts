@@ -5,6 +5,7 @@ import { expect } from "chai";
 import { type Issued, TestAuthority } from "../support/certificates.ts";
 import { HAPROXIES, L7Balancer, until } from "../support/l7-balancer.ts";
 import { askHttp2, shownCertificate } from "../support/l7-clients.ts";
+import { REPLY_SECONDS } from "../support/wait.ts";
 
 for (const program of HAPROXIES) suite(program);
 
@@ -47,7 +48,9 @@ function suite(program: string): void {
     async function curl(name: string, ...words: string[]): Promise<string> {
       const url = `https://${name}:${balancer.https}/cart`;
       const resolved = ["--resolve", `${name}:${balancer.https}:127.0.0.1`, "--cacert", `${balancer.folder}/root.crt`];
-      const child = Bun.spawn(["curl", "-sS", "--max-time", "60", ...resolved, ...words, url], { stderr: "pipe" });
+      const child = Bun.spawn(["curl", "-sS", "--max-time", String(REPLY_SECONDS), ...resolved, ...words, url], {
+        stderr: "pipe",
+      });
       const [answer, error] = await Promise.all([child.stdout.text(), child.stderr.text()]);
       return answer + error;
     }

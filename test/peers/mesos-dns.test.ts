@@ -11,8 +11,7 @@ import { ZooKeeperServer, zooKeeperProblem } from "../support/zookeeper-server.t
 const problem = Bun.which("dig") === null ? "there is no dig" : zooKeeperProblem();
 const why = problem === undefined ? "" : ` (skipped: ${problem})`;
 
-(problem === undefined ? describe : describe.skip)(`dcos-net mesos-dns, with a file of Mesos-DNS,${why}`, function () {
-  this.timeout(180_000);
+(problem === undefined ? describe : describe.skip)(`dcos-net mesos-dns, with a file of Mesos-DNS,${why}`, () => {
   const stops: (() => unknown)[] = [];
   const served = new DnsProcess();
   let zooKeeper: ZooKeeperServer;

@@ -95,8 +95,7 @@ function marksOf(calls: readonly Recorded[]): string[] {
 const NEEDS = { recordings: RECORDINGS, programs: ["flock", "curl"] };
 
 for (const { way, plugins } of WAYS) {
-  describePeer(`calls recorded on a Mesos agent (${way})`, NEEDS, function () {
-    this.timeout(180_000);
+  describePeer(`calls recorded on a Mesos agent (${way})`, NEEDS, () => {
     let machine: Machine | undefined;
 
     afterEach(async () => {
@@ -203,7 +202,7 @@ for (const { way, plugins } of WAYS) {
       machine = node;
       // ADD has to wait for the lease directory's lock, which somebody else holds, and so DEL comes while it runs.
       await node.script(`mkdir -p ${LEASES}/dcos`);
-      const holder = await node.start(["flock", "--close", `${LEASES}/dcos/lock`, "sh", "-c", "echo held; sleep 30"]);
+      const holder = await node.start(["flock", "--close", `${LEASES}/dcos/lock`, "sh", "-c", "echo held; sleep 1h"]);
       const adding = replay(node, add);
       await node.script(
         `until [ "$(ls -l /proc/[0-9]*/fd 2>/dev/null | grep -c ${LEASES}/dcos/lock)" -ge 2 ]; do sleep 0.02; done`,

@@ -16,10 +16,11 @@ import { defaultWish, type NodeRequest } from "../../overlay/leader/types.ts";
 import { zooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
 import { Cable } from "../support/cable.ts";
+import { REPLY_MS, until } from "../support/wait.ts";
 import { ZooKeeperServer, zooKeeperProblem } from "../support/zookeeper-server.ts";
 
-/** The longest that the server grants, so that a busy machine ends none. */
-const SESSION_MS = 5000;
+/** Long enough that a busy machine expires no session. */
+const SESSION_MS = REPLY_MS;
 /** For candidates that stand again by themselves. */
 const SHORT_SESSION_MS = 2000;
 const NETWORK = parseOverlayNetwork(DEFAULT_NETWORK);
@@ -43,14 +44,6 @@ function fact(id: string, address: string): NodeRequest {
   return { id, address: parseIp(address), address6: undefined, wish: defaultWish("agent") };
 }
 
-async function eventually(what: string, test: () => boolean | Promise<boolean>, withinMs = 20_000): Promise<void> {
-  const until = performance.now() + withinMs;
-  while (!(await test())) {
-    if (performance.now() > until) throw new Error(`not within ${withinMs} ms: ${what}`);
-    await pause(25);
-  }
-}
-
 async function codeOf(promise: Promise<unknown>): Promise<string> {
   const outcome = await promise.then(
     () => "accepted",
@@ -59,8 +52,7 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
   return outcome instanceof NetError ? outcome.code : String(outcome);
 }
 
-describe("leadership in a real ZooKeeper", function () {
-  this.timeout(120_000);
+describe("leadership in a real ZooKeeper", () => {
   let server: ZooKeeperServer;
   let url: ZooKeeperUrl;
   /** Undone after each test, last first, whatever has failed. */
@@ -73,7 +65,7 @@ describe("leadership in a real ZooKeeper", function () {
       console.log(`      skipped: ${problem}`);
       this.skip();
     }
-    server = await ZooKeeperServer.create(250);
+    server = await ZooKeeperServer.create(250, SESSION_MS);
   });
   after(async () => await server?.remove());
   beforeEach(() => {
@@ -100,7 +92,7 @@ describe("leadership in a real ZooKeeper", function () {
   /** Waits until so many candidates stand in ZooKeeper. */
   async function standing(count: number, admin: ZooKeeperSession): Promise<void> {
     const election = `${url.path}/election`;
-    await eventually(`${count} candidates`, async () => (await admin.children(election)).length === count);
+    await until(async () => (await admin.children(election)).length === count, `${count} candidates`);
   }
 
   /** Takes the candidate znode of the leader away, so that another one is elected while it believes to lead. */
@@ -250,14 +242,14 @@ describe("leadership in a real ZooKeeper", function () {
   it("goes on with the same allocations after ZooKeeper was killed and started again", async () => {
     const nodes = new Map([fact("a", "10.0.0.1"), fact("b", "10.0.0.2")].map((node) => [node.id, node]));
     const { running, publications } = campaign("only", nodes);
-    await eventually("two nodes", () => running.leader()?.registry.records.size === 2);
+    await until(() => running.leader()?.registry.records.size === 2, "two nodes");
     const before = new Map(running.leader()?.registry.records);
     const epoch = running.leader()?.epoch ?? 0;
     await server.kill();
-    await eventually("no leader", () => running.leader() === undefined);
+    await until(() => running.leader() === undefined, "no leader");
     nodes.set("c", fact("c", "10.0.0.3"));
     await server.start();
-    await eventually("three nodes", () => running.leader()?.registry.records.size === 3, 40_000);
+    await until(() => running.leader()?.registry.records.size === 3, "three nodes");
     expect(running.leader()?.epoch).to.be.greaterThan(epoch);
     for (const [id, held] of before) expect(running.leader()?.registry.records.get(id)).to.deep.equal(held);
     const last = publications.flatMap(({ assignments }) => assignments).filter(({ node }) => node === "a");
@@ -267,15 +259,15 @@ describe("leadership in a real ZooKeeper", function () {
   it("lets go of leadership when ZooKeeper hangs, and leads again when it goes on", async () => {
     const nodes = new Map([["a", fact("a", "10.0.0.1")]]);
     const { running } = campaign("only", nodes);
-    await eventually("one node", () => running.leader()?.registry.records.size === 1);
+    await until(() => running.leader()?.registry.records.size === 1, "one node");
     const epoch = running.leader()?.epoch ?? 0;
     server.freeze();
     try {
-      await eventually("no leader", () => running.leader() === undefined);
+      await until(() => running.leader() === undefined, "no leader");
     } finally {
       server.thaw();
     }
-    await eventually("leader again", () => (running.leader()?.epoch ?? 0) > epoch, 40_000);
+    await until(() => (running.leader()?.epoch ?? 0) > epoch, "leader again");
     expect(running.leader()?.registry.records.size).to.equal(1);
   });
 
@@ -300,18 +292,18 @@ describe("leadership in a real ZooKeeper", function () {
     const published = () => lines.filter(({ event }) => event === "published");
 
     tell("a 10.0.0.1\n");
-    await eventually("the child leads", () => published().some(({ node }) => node === "a"));
+    await until(() => published().some(({ node }) => node === "a"), "the child leads");
     const nodes = new Map([["b", fact("b", "10.0.0.2")]]);
     const { running, publications } = campaign("other", nodes);
     child.kill("SIGSTOP");
     // The child finds these on its input when it wakes, and takes itself for the leader still.
     tell("c 10.0.0.3\nd 10.0.0.4\n");
-    await eventually("the other leads", () => running.leader()?.registry.records.size === 2);
+    await until(() => running.leader()?.registry.records.size === 2, "the other leads");
     nodes.set("e", fact("e", "10.0.0.5"));
     running.observe(fact("e", "10.0.0.5"));
-    await eventually("three nodes", () => running.leader()?.registry.records.size === 3);
+    await until(() => running.leader()?.registry.records.size === 3, "three nodes");
     child.kill("SIGCONT");
-    await eventually("the child knows", () => lines.some(({ event }) => event === "no longer leads the overlay"));
+    await until(() => lines.some(({ event }) => event === "no longer leads the overlay"), "the child knows");
 
     expect([...(running.leader()?.registry.records.keys() ?? [])].sort()).to.deep.equal(["a", "b", "e"]);
     const own = publications

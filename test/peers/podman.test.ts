@@ -52,8 +52,7 @@ async function inspect(machine: Machine, name: string): Promise<Container> {
 }
 
 for (const { way, plugins } of WAYS) {
-  describePeer(`podman (${way})`, NEEDS, function () {
-    this.timeout(180_000);
+  describePeer(`podman (${way})`, NEEDS, () => {
     for (const { title, conflist } of networkCases("0.4.0", false)) {
       describe(`with ${title}`, () => {
         runtimeCases({ restarts: true, lateDel: false }, () => openPodman(plugins(), conflist));

@@ -68,13 +68,11 @@ async function openPodman(): Promise<Runtime> {
   };
 }
 
-describePeer("podman 5 with our driver", NEEDS, function () {
-  this.timeout(180_000);
+describePeer("podman 5 with our driver", NEEDS, () => {
   runtimeCases({ restarts: true, lateDel: false }, openPodman);
 });
 
-describePeer("networks of podman 5", NEEDS, function () {
-  this.timeout(180_000);
+describePeer("networks of podman 5", NEEDS, () => {
   let machine: Machine;
   const podman = (...words: string[]) => machine.must(["podman", ...words]);
 

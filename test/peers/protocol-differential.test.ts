@@ -8,6 +8,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { callPlugin, recordingPlugin } from "../support/cni-host.ts";
 import { describePeer, REFERENCE } from "../support/peer-needs.ts";
+import { HANG_MS } from "../support/wait.ts";
 
 /** What a runtime sees of a call; standard output that is no error document is parsed. */
 interface Seen {
@@ -374,7 +375,7 @@ describePeer("the protocol beside the reference plugins", { files: [join(REFEREN
   });
 
   function theirs(program: string, { env, stdin = named("n") }: Case): Seen {
-    const options = { env: environment("theirs", env), stdin: new TextEncoder().encode(stdin), timeout: 10_000 };
+    const options = { env: environment("theirs", env), stdin: new TextEncoder().encode(stdin), timeout: HANG_MS };
     const child = host.enter(() => Bun.spawnSync([join(REFERENCE, program)], options));
     return seen(child.exitCode ?? -1, child.stdout.toString(), environment("theirs").CNI_NETNS);
   }

@@ -3,6 +3,7 @@ import fc from "fast-check";
 import Mocha from "mocha";
 import { onFailureLog } from "../support/failure-logs.ts";
 import { SEED } from "../support/seed.ts";
+import { TEST_LIMIT_MS } from "../support/wait.ts";
 import { failureText } from "./failure.ts";
 import { appendDetail, appendRecord, type TestRecord } from "./record.ts";
 
@@ -34,13 +35,10 @@ class RecordingReporter extends Mocha.reporters.Spec {
 
 onFailureLog((text) => appendDetail(record, text));
 
-/** The default timeout only detects hangs; a busy machine must not reach it. */
-const HUNG_MS = 300_000;
-
 fc.configureGlobal({ seed: SEED });
 
 const mocha = new Mocha({
-  timeout: HUNG_MS,
+  timeout: TEST_LIMIT_MS,
   reporter: RecordingReporter,
   forbidOnly: true,
   color: process.stdout.isTTY === true,

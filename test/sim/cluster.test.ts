@@ -31,9 +31,7 @@ function agree({ world, invariants }: { world: World; invariants: Invariants }, 
   invariants.assertKept();
 }
 
-describe("a simulated cluster", function () {
-  this.timeout(300_000);
-
+describe("a simulated cluster", () => {
   it("keeps every invariant through random mishaps, and agrees within 10 s of the last", () => {
     for (let seed = 1; seed <= 25; seed++) {
       const { invariants, healedMs } = chaos({ seed, nodes: 24, seconds: 40, loss: 0.03, doubled: 0.02 });

@@ -14,9 +14,7 @@ const refuse = (error: Error): never => {
 
 const addressOf = ({ address }: Host): string => address.replace(/:\d+$/, "");
 
-describe("tasks on a node that dies, in a simulated cluster", function () {
-  this.timeout(120_000);
-
+describe("tasks on a node that dies, in a simulated cluster", () => {
   it("leave the view of every node when gossip calls that one unreachable, whoever told of them", () => {
     const world = new World({ seed: 11, loss: 0.01 });
     const views = new Map<Host, FactView>();

@@ -32,9 +32,7 @@ function violationsOf(seed: number, loss: number): string {
   return chaos({ seed, nodes: 16, seconds: 40, loss }).invariants.violations.join("\n");
 }
 
-describe("the invariants of the simulator", function () {
-  this.timeout(120_000);
-
+describe("the invariants of the simulator", () => {
   it("find nothing when nothing is broken", () => {
     expect(violationsOf(1, 0.05)).to.equal("");
   });

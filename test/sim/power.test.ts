@@ -9,6 +9,7 @@ import { OverlayLeader, type Publication } from "../../overlay/leader/leader.ts"
 import { nodeId } from "../../overlay/leader/node-id.ts";
 import type { Assignment } from "../../overlay/leader/types.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
+import { TEST_LIMIT_MS } from "../support/wait.ts";
 import { network, node, quiet } from "../unit/overlay/leader/fixture.ts";
 import { seededRandom } from "./random.ts";
 
@@ -139,7 +140,7 @@ function dockerNetwork(id: string) {
 }
 
 describe("a master that loses its power at any moment", function () {
-  this.timeout(1_200_000);
+  this.timeout(2 * TEST_LIMIT_MS);
 
   it(`stands by all it has told, through ${CUTS} cuts`, async () => {
     for (let cut = 0; cut < CUTS; cut += CUTS_OF_A_HOST) {

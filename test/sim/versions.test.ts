@@ -6,9 +6,7 @@ import { World } from "./world.ts";
 const NODES = 10;
 const RESTART_MS = 700;
 
-describe("a cluster of two releases", function () {
-  this.timeout(300_000);
-
+describe("a cluster of two releases", () => {
   it("is one cluster while its nodes are upgraded one by one, in any order, and when they go back", () => {
     for (let seed = 1; seed <= 6; seed++) {
       const world = new World({ seed, loss: 0.02, codec: true });

@@ -3,14 +3,13 @@ import { fileURLToPath } from "node:url";
 import { type PluginConfig, pluginConfigs } from "../../lab/runtime.ts";
 import type { BareRoot } from "./bare-root.ts";
 import type { Running } from "./peer-machine.ts";
+import { until } from "./wait.ts";
 
 const CONVERSATION = readFileSync(fileURLToPath(new URL("conversation.pl", import.meta.url)), "utf8");
 const CONFLIST = "/etc/cni/net.d/dcos-net.conflist";
 /** As the first release called it. */
 const FORMER = "/etc/cni/net.d/dcos.conflist";
 const PORT = 7;
-const POLL_INTERVAL_MS = 50;
-const ANSWER_LIMIT_MS = 20_000;
 
 /** A container on network `dcos` of a bare root, connected as a runtime does it, and the host talking to it on one
  *  connection that nobody makes anew. */
@@ -68,11 +67,7 @@ export class BareContainer {
   async answers(): Promise<void> {
     const count = async (): Promise<number> => Number(await this.#root.must(`cat ${this.#log} 2>/dev/null | wc -l`));
     const before = await count();
-    const start = performance.now();
-    while ((await count()) <= before) {
-      if (performance.now() - start > ANSWER_LIMIT_MS) throw new Error(`${this.address} no longer answers`);
-      await Bun.sleep(POLL_INTERVAL_MS);
-    }
+    await until(async () => (await count()) > before, `another answer from ${this.address}`);
   }
 
   /** Ends it as a runtime does: its plugin takes back what it gave, then its processes end. */

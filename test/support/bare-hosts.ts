@@ -3,9 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { EXECUTABLE } from "./lab.ts";
 import { Machine, type Ran } from "./peer-machine.ts";
-
-/** Starting an agent and waiting for others takes a while on a busy machine, milliseconds. */
-const COMMAND_LIMIT_MS = 180_000;
+import { HANG_MS } from "./wait.ts";
 
 /** A host on which nothing of ours is set up: a {@link Machine} with a name of its own and a link to its neighbours. */
 export class BareHost {
@@ -26,7 +24,7 @@ export class BareHost {
     const script = `hostname ${this.name}; exec bash -c "$1"`;
     const variables = { ...env, HOME: "/root", TMPDIR: "/run/tmp", PATH: `/run/ours:${process.env["PATH"]}` };
     const argv = ["unshare", "--uts", "sh", "-c", script, "sh", line];
-    return this.machine.run(argv, { env: variables, stdin, timeoutMs: COMMAND_LIMIT_MS });
+    return this.machine.run(argv, { env: variables, stdin, timeoutMs: HANG_MS });
   }
 
   /** Like {@link type}, for what must succeed: gives standard output. */

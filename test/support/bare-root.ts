@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Machine, type Ran, type Running, type RunOptions } from "./peer-machine.ts";
+import { TEST_LIMIT_MS } from "./wait.ts";
 
 const TREE = fileURLToPath(new URL("../..", import.meta.url));
 const CACHE = join(TREE, ".cache");
@@ -12,8 +13,6 @@ const SETUP = fileURLToPath(new URL("bare-root.sh", import.meta.url));
 /** Where it is in its machine. */
 const ROOT = "/run/bare";
 const ENV = { PATH: "/usr/sbin:/usr/bin:/sbin:/bin", HOME: "/root", DEBIAN_FRONTEND: "noninteractive" };
-/** Packing, unpacking and apt take a while on a busy machine, milliseconds. */
-const LIMIT_MS = 600_000;
 
 function archive(): string | undefined {
   if (!existsSync(CACHE)) return undefined;
@@ -42,7 +41,7 @@ export class BareRoot {
     const machine = await Machine.start(nothing);
     const root = new BareRoot(machine, nothing);
     try {
-      await machine.must(["bash", SETUP, TREE, archive() ?? "", ROOT], { timeoutMs: LIMIT_MS });
+      await machine.must(["bash", SETUP, TREE, archive() ?? "", ROOT], { timeoutMs: TEST_LIMIT_MS });
       return root;
     } catch (error) {
       await root.stop();
@@ -52,12 +51,12 @@ export class BareRoot {
 
   /** Runs a shell script as root of the host, stopping at its first failing command. */
   run(script: string, options: RunOptions = {}): Promise<Ran> {
-    return this.machine.run(inside("bash", "-ec", script), { timeoutMs: LIMIT_MS, env: ENV, ...options });
+    return this.machine.run(inside("bash", "-ec", script), { timeoutMs: TEST_LIMIT_MS, env: ENV, ...options });
   }
 
   /** The same for what must succeed: gives standard output. */
   must(script: string, options: RunOptions = {}): Promise<string> {
-    return this.machine.must(inside("bash", "-ec", script), { timeoutMs: LIMIT_MS, env: ENV, ...options });
+    return this.machine.must(inside("bash", "-ec", script), { timeoutMs: TEST_LIMIT_MS, env: ENV, ...options });
   }
 
   /** The same in the network of the real machine, where apt finds its mirror. */
@@ -74,7 +73,7 @@ export class BareRoot {
 
   /** Puts a file of the real machine into the host's /root. */
   async bring(file: string): Promise<void> {
-    await this.machine.must(["cp", file, `${ROOT}/root/`], { timeoutMs: LIMIT_MS });
+    await this.machine.must(["cp", file, `${ROOT}/root/`], { timeoutMs: TEST_LIMIT_MS });
   }
 
   async stop(): Promise<void> {

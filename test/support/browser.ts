@@ -2,6 +2,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type BrowserContext, chromium } from "playwright-core";
+import { HANG_MS } from "./wait.ts";
 
 /** The browser that tests look at the page with: `CHROMIUM`, or `chromium` on PATH, which Debian's package brings. */
 export function browserPath(): string | undefined {
@@ -42,11 +43,13 @@ export async function openBrowser({ netns, host, baseURL }: BrowserOptions = {})
   const context = await chromium.launchPersistentContext(join(directory, "profile"), {
     executablePath: program,
     headless: true,
+    timeout: HANG_MS,
     args: [...ARGUMENTS, ...(host === undefined ? [] : [`--host-resolver-rules=MAP ${host} 127.0.0.1`])],
     // Root can't have it.
     chromiumSandbox: process.getuid?.() !== 0,
     ...(baseURL !== undefined && { baseURL }),
   });
+  context.setDefaultTimeout(HANG_MS);
   return {
     context,
     async close() {

@@ -4,9 +4,7 @@ import { expect } from "chai";
 import type { LabNodeStatus, LabStatus } from "../../lab/status.ts";
 import { type Agreement, agreementOf } from "./agreement.ts";
 import { eventually, Labs, SOON_MS } from "./lab.ts";
-
-/** In which a daemon must have begun, and ended, on a busy machine, milliseconds. */
-const BEGIN_LIMIT_MS = 60_000;
+import { REPLY_SECONDS } from "./wait.ts";
 
 /** Debian's libfaketime: gives a program another clock. */
 const FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
@@ -69,7 +67,7 @@ export class ClusterLab {
   /** Pings from one container to another while `action` runs; what ping says. */
   async pinging(from: string, to: string, action: () => Promise<void>): Promise<string> {
     const [address, netns] = [await this.addressOf(to), await this.netnsOf(from)];
-    const ping = Bun.spawn(["nsenter", `--net=${netns}`, "ping", "-i", "0.02", "-W", "2", address], {
+    const ping = Bun.spawn(["nsenter", `--net=${netns}`, "ping", "-i", "0.02", "-W", String(REPLY_SECONDS), address], {
       stdio: ["ignore", "pipe", "inherit"],
     });
     const output = ping.stdout.text();
@@ -93,7 +91,7 @@ export class ClusterLab {
     process.kill(agent.pid, signal);
     if (signal === "SIGSTOP" || signal === "SIGCONT" || signal === "SIGHUP") return;
     await eventually(
-      BEGIN_LIMIT_MS,
+      SOON_MS,
       () => this.#isThere(agent.pid ?? 0),
       (isThere) => !isThere,
     );
@@ -108,7 +106,7 @@ export class ClusterLab {
       'config=$1 log=$2; shift 2; setsid env "$@" dcos-net --config "$config" agent >>"$log" 2>&1 </dev/null &';
     const files = [this.path(number, "config.json"), this.path(number, "agent.log")];
     await this.onHost(number, "sh", "-c", script, "sh", ...files, ...variables);
-    await eventually(BEGIN_LIMIT_MS, pid, (now) => now !== before);
+    await eventually(SOON_MS, pid, (now) => now !== before);
   }
 
   /** Starts the daemon of a host with a wall clock of its own, which is moved by {@link moveClock}. */

@@ -18,12 +18,12 @@ if ($role eq 'serve') {
   }
 }
 my ($address, $port, $log) = @place;
-my $server = IO::Socket::INET->new(PeerAddr => $address, PeerPort => $port, Timeout => 10) or die "connect: $!";
+my $server = IO::Socket::INET->new(PeerAddr => $address, PeerPort => $port, Timeout => 60) or die "connect: $!";
 $server->autoflush(1);
 print "connected\n";
 local $SIG{ALRM} = sub { die "no answer\n" };
 for (my $count = 1;; $count++) {
-  alarm 10;
+  alarm 60;
   print $server "$count\n";
   defined(my $answer = <$server>) or die "closed\n";
   open my $file, '>>', $log or die "$log: $!";

@@ -1,4 +1,5 @@
 import { renameSync, writeFileSync } from "node:fs";
+import { REPLY_MS } from "./wait.ts";
 
 // Traffic of a test cluster, as a program. `bun dcos-traffic.ts serve NAME`: answers each line on port 80 with NAME.
 // `bun dcos-traffic.ts ask REPORT TARGET…`: asks each target again and again, and holds a connection to the first one
@@ -13,8 +14,6 @@ export interface Asked {
   readonly failures: string[];
 }
 
-/** Longer than several lost packets of a connection take, on a machine that is busy with other things too. */
-const LIMIT_MS = 30_000;
 const PAUSE_MS = 40;
 /** The first ones tell what went wrong. */
 const FAILURES_KEPT = 5;
@@ -31,7 +30,7 @@ function serve(name: string): void {
 async function exchange(address: string, port: number, hold?: () => boolean, onAnswer?: () => void): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   const timer = setInterval(() => {
-    if (performance.now() - last > LIMIT_MS) reject(new Error("no answer"));
+    if (performance.now() - last > REPLY_MS) reject(new Error("no answer"));
   }, 200);
   let last = performance.now();
   const socket = await Bun.connect({

@@ -1,4 +1,5 @@
 import { decoded, queryBytes } from "./dns.ts";
+import { REPLY_MS } from "./wait.ts";
 
 // Asks the DNS server of the first argument for the A records of the second over TCP, each query on a connection of its
 // own, for so many milliseconds, and on a slow machine until it was often enough. It prints how many were sent, were
@@ -8,8 +9,6 @@ const [hostname = "", name = "", duration = ""] = process.argv.slice(2);
 const GAP_MS = 2;
 /** Queries at least. */
 const MINIMUM = 200;
-/** How long it waits for what is missing in the end. */
-const PATIENCE_MS = 20_000;
 const counts = { sent: 0, good: 0, again: 0 };
 
 /** The answer over a new connection; undefined when that was refused, or closed before. */
@@ -47,6 +46,6 @@ for (; performance.now() < enough || counts.sent < MINIMUM; await Bun.sleep(GAP_
   asked.push(lookUp(queryBytes(name, "A", counts.sent % 65_536)));
   counts.sent++;
 }
-await Promise.race([Promise.all(asked), Bun.sleep(PATIENCE_MS)]);
+await Promise.race([Promise.all(asked), Bun.sleep(REPLY_MS)]);
 console.log(JSON.stringify(counts));
 process.exit(0);

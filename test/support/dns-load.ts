@@ -1,4 +1,5 @@
 import { decoded, queryBytes } from "./dns.ts";
+import { REPLY_MS } from "./wait.ts";
 
 // Asks the DNS server of the first argument for the A records of the second, again and again for so many milliseconds,
 // and on a slow machine until it was often enough, from many sockets in turn. It prints how many queries were sent,
@@ -7,8 +8,6 @@ const [server = "", name = "", duration = ""] = process.argv.slice(2);
 const GAP_MS = 1;
 /** Queries at least. */
 const MINIMUM = 1000;
-/** How long it waits for what is missing in the end. */
-const PATIENCE_MS = 20_000;
 const SOCKETS = 64;
 const counts = { sent: 0, answered: 0, good: 0 };
 
@@ -29,7 +28,7 @@ const enough = performance.now() + Number(duration);
 for (; performance.now() < enough || counts.sent < MINIMUM; await Bun.sleep(GAP_MS)) {
   if (sockets[counts.sent % SOCKETS]?.send(queryBytes(name, "A", counts.sent % 65_536)) === true) counts.sent++;
 }
-for (const end = performance.now() + PATIENCE_MS; counts.answered < counts.sent && performance.now() < end; ) {
+for (const end = performance.now() + REPLY_MS; counts.answered < counts.sent && performance.now() < end; ) {
   await Bun.sleep(10);
 }
 console.log(JSON.stringify(counts));

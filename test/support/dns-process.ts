@@ -1,6 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { HANG_MS, REPLY_SECONDS, until } from "./wait.ts";
 
 const EXECUTABLE = join(import.meta.dir, "../../dist/dcos-net");
 
@@ -44,16 +45,14 @@ export class DnsProcess {
   }
 
   async dig(...query: readonly string[]): Promise<string> {
-    const common = ["@127.0.0.1", "-p", String(this.port), "+tries=1", "+timeout=4"];
+    const common = ["@127.0.0.1", "-p", String(this.port), "+tries=1", `+timeout=${REPLY_SECONDS}`];
     // Not waited for in one step: the test may be its upstream.
-    const child = Bun.spawn(["dig", ...common, ...query], { stdio: ["ignore", "pipe", "ignore"], timeout: 10_000 });
+    const child = Bun.spawn(["dig", ...common, ...query], { stdio: ["ignore", "pipe", "ignore"], timeout: HANG_MS });
     return await new Response(child.stdout).text();
   }
 
-  async until(done: () => boolean | Promise<boolean>, seconds = 30): Promise<void> {
-    for (const deadline = performance.now() + seconds * 1000; !(await done()); await Bun.sleep(20)) {
-      if (performance.now() > deadline) throw new Error(`it did not come; the log is ${this.log.slice(-2000)}`);
-    }
+  async until(done: () => boolean | Promise<boolean>): Promise<void> {
+    await until(done, () => this.log.slice(-2000));
   }
 
   /** The exit status. */

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { DOCKER } from "./docker-engines.ts";
 import { ROOTFS_TAR, writeImage } from "./peer-image.ts";
 import { Machine, type Running } from "./peer-machine.ts";
+import { until } from "./wait.ts";
 
 const SOCKET = "/run/docker.sock";
 export const IMAGE = "busybox:test";
@@ -50,11 +51,10 @@ export class DockerMachine {
     ].join(" ");
     const command = `echo starts; exec dockerd ${options} >>/run/dockerd.log 2>&1`;
     this.#engine = await this.machine.start(["sh", "-c", command]);
-    for (let tries = 0; tries < 300; tries++) {
-      if ((await this.machine.run(this.#argv(["version"]))).code === 0) return;
-      await Bun.sleep(50);
-    }
-    throw new Error(`dockerd doesn't answer: ${(await this.machine.read("/run/dockerd.log"))?.slice(-1000)}`);
+    await until(
+      async () => (await this.machine.run(this.#argv(["version"]))).code === 0,
+      async () => `dockerd did not start: ${(await this.machine.read("/run/dockerd.log"))?.slice(-1000)}`,
+    );
   }
 
   /** Ends the engine with SIGKILL; its containers go on. */

@@ -5,6 +5,7 @@ import { fileURLToPath } from "node:url";
 import type { DockerEngine } from "./docker-engines.ts";
 import { nameServer, ROOTFS_TAR, writeImage } from "./peer-image.ts";
 import { INTERNET, Machine, NODE, type Running } from "./peer-machine.ts";
+import { REPLY_SECONDS, until } from "./wait.ts";
 
 const ENGINE_SOCKET = "/run/docker.sock";
 export const PLUGIN_SOCKET = "/run/docker/plugins/dcos.sock";
@@ -132,7 +133,15 @@ export class DockerNode {
   async call(method: string, body: object | string = ""): Promise<string> {
     const data = typeof body === "string" ? body : JSON.stringify(body);
     const url = `http://plugin/${method}`;
-    const options = ["--silent", "--max-time", "20", "--unix-socket", PLUGIN_SOCKET, "--data-binary", "@-"];
+    const options = [
+      "--silent",
+      "--max-time",
+      String(REPLY_SECONDS),
+      "--unix-socket",
+      PLUGIN_SOCKET,
+      "--data-binary",
+      "@-",
+    ];
     return (await this.machine.run(["curl", ...options, url], { stdin: data })).stdout;
   }
 
@@ -145,7 +154,7 @@ export class DockerNode {
 
   /** Runs the command line client and gives what it prints; throws when it fails. */
   async docker(...argv: readonly string[]): Promise<string> {
-    return (await this.machine.must(this.#argv(argv), { timeoutMs: 120_000 })).trim();
+    return (await this.machine.must(this.#argv(argv))).trim();
   }
 
   async networks(): Promise<string[]> {
@@ -154,7 +163,7 @@ export class DockerNode {
 
   /** What the command line client says when it fails. */
   async refusal(...argv: readonly string[]): Promise<string> {
-    const { code, stderr } = await this.machine.run(this.#argv(argv), { timeoutMs: 120_000 });
+    const { code, stderr } = await this.machine.run(this.#argv(argv));
     if (code === 0) throw new Error(`docker ${argv.join(" ")} was not refused`);
     return stderr;
   }
@@ -176,7 +185,7 @@ export class DockerNode {
   /** What the container's HTTP server is answered from inside another container. */
   fetch(from: string, address: string): Promise<string> {
     const host = address.includes(":") ? `[${address}]` : address;
-    const script = `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w 3 ${host.replace(/[[\]]/g, "")} 80 | tail -n 1`;
+    const script = `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w ${REPLY_SECONDS} ${host.replace(/[[\]]/g, "")} 80 | tail -n 1`;
     return this.docker("exec", from, "sh", "-c", script);
   }
 
@@ -192,12 +201,12 @@ export class DockerNode {
     return ip4.ip.replace(/\/.*$/, "");
   }
 
-  /** True when one echo request from a container (`docker`) or a namespace is answered within two seconds. */
-  async pings(from: string, target: string): Promise<boolean> {
+  /** True when one echo request from a container (`docker`) or a namespace is answered within `seconds`. */
+  async pings(from: string, target: string, seconds = REPLY_SECONDS): Promise<boolean> {
     const ping = target.includes(":") ? "ping6" : "ping";
     const argv = from.startsWith("netns-")
-      ? ["ip", "netns", "exec", from, "ping", "-c", "1", "-W", "2", target]
-      : this.#argv(["exec", from, ping, "-c", "1", "-W", "2", target]);
+      ? ["ip", "netns", "exec", from, "ping", "-c", "1", "-W", String(seconds), target]
+      : this.#argv(["exec", from, ping, "-c", "1", "-W", String(seconds), target]);
     return (await this.machine.run(argv)).code === 0;
   }
 
@@ -220,13 +229,11 @@ export class DockerNode {
   }
 
   /** Waits until `action` gives true; a failure is a false. */
-  async until(what: string, action: () => Promise<boolean>, limitMs = 60_000): Promise<void> {
-    const deadline = performance.now() + limitMs;
-    for (;;) {
-      if (await action().catch(() => false)) return;
-      if (performance.now() > deadline) throw new Error(`in vain: ${what}\n${await this.logs()}`);
-      await Bun.sleep(100);
-    }
+  async until(what: string, action: () => Promise<boolean>): Promise<void> {
+    await until(
+      () => action().catch(() => false),
+      async () => `${what}\n${await this.logs()}`,
+    );
   }
 
   /** The ends of the engine's and the agents' logs. */

@@ -1,6 +1,6 @@
 import type { SourceSink, TaskDelta } from "../../facts/sources/source.ts";
 import { keyOfTask, type Task, taskKey } from "../../facts/task.ts";
-import { messageOf, type NetError } from "../../lib/error.ts";
+import type { NetError } from "../../lib/error.ts";
 
 /** A sink that keeps what it is told. */
 export class RecordingSink implements SourceSink {
@@ -39,19 +39,5 @@ export class RecordingSink implements SourceSink {
 
   named(name: string): Task | undefined {
     return [...this.tasks.values()].find((task) => task.name === name);
-  }
-}
-
-/** Tries until `check` no longer throws; throws its last error after `limitMs`. */
-export async function eventually(check: () => void, limitMs = 30_000): Promise<void> {
-  const end = performance.now() + limitMs;
-  for (;;) {
-    try {
-      check();
-      return;
-    } catch (error) {
-      if (performance.now() > end) throw error instanceof Error ? error : new Error(messageOf(error));
-    }
-    await Bun.sleep(10);
   }
 }

@@ -8,6 +8,7 @@ import { linuxFiles } from "../../kernel/file.ts";
 import { formatPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
+import { HANG_MS } from "./wait.ts";
 
 export const NETWORK = "net";
 
@@ -33,7 +34,7 @@ export function makeScratch(): Scratch {
     path,
     indexPath: join(dataDir, ".dcos-net", NETWORK),
     store: ({ files = linuxFiles, bootId = "boot-1" } = {}) =>
-      openStore(files, { dataDir, network: NETWORK, bootId, lockWaitMs: 1000 }),
+      openStore(files, { dataDir, network: NETWORK, bootId, lockWaitMs: HANG_MS }),
     leases: () =>
       Object.fromEntries(
         readdirSync(path)

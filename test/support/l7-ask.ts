@@ -1,6 +1,7 @@
 import { connect, type Socket } from "node:net";
 import { connect as connectTls, TLSSocket } from "node:tls";
 import type { L7Answer, L7Request } from "./l7-case.ts";
+import { REPLY_MS } from "./wait.ts";
 
 /** What a server of a test answers with. */
 export interface Echo {
@@ -9,7 +10,6 @@ export interface Echo {
   readonly seen: NonNullable<L7Answer["seen"]>;
 }
 
-const LIMIT_MS = 20_000;
 /** Headers that every answer has. */
 const COMMON = new Set([
   "content-length",
@@ -31,7 +31,7 @@ export async function ask(request: L7Request, certificateOf: (fingerprint: strin
   const socket: Socket | TLSSocket = request.tls
     ? connectTls({ host, port: request.port, servername: request.sni ?? "", rejectUnauthorized: false })
     : connect({ host, port: request.port });
-  socket.setTimeout(LIMIT_MS, () => socket.destroy(new Error("timeout")));
+  socket.setTimeout(REPLY_MS, () => socket.destroy(new Error("timeout")));
   socket.on(request.tls ? "secureConnect" : "connect", () => {
     if (socket instanceof TLSSocket) certificate = certificateOf(socket.getPeerCertificate().fingerprint256);
     socket.write(textOf(request));

@@ -12,6 +12,9 @@ import { jsonLog } from "../../lib/log.ts";
 import { nodeFact, sampleTask, taskFact } from "./facts.ts";
 import { freePort } from "./free-port.ts";
 import { localFacts, sourceOf } from "./l7-source.ts";
+import { until } from "./wait.ts";
+
+export { until };
 
 /** The program of this machine, and a newer one that `scripts/install-beside haproxy` has fetched. */
 export const HAPROXIES: readonly string[] = [
@@ -144,15 +147,6 @@ export class L7Balancer {
     await endPrograms(`${this.folder}/run/l7`);
     for (const server of this.#servers) server.close();
     rmSync(this.folder, { recursive: true, force: true });
-  }
-}
-
-/** Asks until it holds; after a minute throws with what `seen` says. */
-export async function until(holds: () => boolean | Promise<boolean>, seen: () => unknown): Promise<void> {
-  const limit = performance.now() + 60_000;
-  while (!(await holds())) {
-    if (performance.now() > limit) throw new Error(`it didn't happen: ${String(seen())}`);
-    await Bun.sleep(5);
   }
 }
 

@@ -2,6 +2,7 @@ import { factName } from "../../facts/fact.ts";
 import type { TaskState } from "../../facts/task.ts";
 import { sampleTask, taskFact } from "./facts.ts";
 import type { L7Balancer } from "./l7-balancer.ts";
+import { HANG_MS } from "./wait.ts";
 
 /** Who is told of instances, and asked for applications. */
 export interface DeployTarget {
@@ -88,7 +89,7 @@ export class Deploys {
       const toldAt = performance.now();
       const { id } = this.#begin(app);
       while (!this.#answered.has(id)) {
-        if (performance.now() - toldAt > 60_000) throw new Error(`${id} never answers: ${this.failures}`);
+        if (performance.now() - toldAt > HANG_MS) throw new Error(`${id} never answers: ${this.failures}`);
         await Bun.sleep(1);
       }
       this.delays.push((this.#answered.get(id) ?? 0) - toldAt);

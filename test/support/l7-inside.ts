@@ -13,6 +13,7 @@ import { nodeFact, taskFact } from "./facts.ts";
 import { ask } from "./l7-ask.ts";
 import type { L7Answer, L7Case, L7Result } from "./l7-case.ts";
 import { localFacts, sourceOf } from "./l7-source.ts";
+import { until } from "./wait.ts";
 
 // Plays cases against a real HAProxy, in a network namespace of its own: `bun l7-inside.ts FOLDER`, with the cases as
 // JSON in FOLDER/cases.json. Writes FOLDER/results.json.
@@ -72,10 +73,10 @@ async function play(each: L7Case, place: string): Promise<L7Result> {
     source: sourceOf(facts, ["192.0.2.1"]),
   });
   try {
-    for (let tries = 0; !log.some((line) => /balancer started/.test(line)); tries++) {
-      if (tries > 3000) throw new Error(`${each.name}: no balancer\n${log.join("")}`);
-      await Bun.sleep(10);
-    }
+    await until(
+      () => log.some((line) => /balancer started/.test(line)),
+      () => `${each.name}: no balancer\n${log.join("")}`,
+    );
     await Bun.sleep((each.wait_seconds ?? 0) * 1000);
     const most = Math.max(
       1,

@@ -3,19 +3,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
+import { HANG_MS, TEST_LIMIT_MS } from "./wait.ts";
+
+export { HANG_MS as SOON_MS, TEST_LIMIT_MS };
 
 /** The executable under test: what the build leaves, or `DCOS_NET_EXECUTABLE`. */
 export const EXECUTABLE =
   process.env["DCOS_NET_EXECUTABLE"] ?? fileURLToPath(new URL("../../dist/dcos-net", import.meta.url));
 
 const PREFIX = "dcos-net-labs-";
-/** In which what a test waits for must have come, on a machine that is busy with other things too, milliseconds. What
- *  is promised in less is measured, by the benches. */
-export const SOON_MS = 30_000;
-/** For a test that waits several times. */
-export const TEST_LIMIT_MS = 180_000;
-/** No command of a lab takes long; one that hangs is ended, milliseconds. */
-const COMMAND_LIMIT_MS = 60_000;
 const POLL_MS = 50;
 /** Between two questions, as a multiple of the time that one takes: most start programs, and those that wait must leave
  *  the processors to what they wait for. */
@@ -38,7 +34,7 @@ export class Labs {
   /** Runs the executable, without any setting of the caller's but the directory of labs. */
   async run(...args: string[]): Promise<Finished> {
     const child = this.spawn(...args);
-    const limit = setTimeout(() => child.kill(), COMMAND_LIMIT_MS);
+    const limit = setTimeout(() => child.kill(), HANG_MS);
     const [stdout, stderr, status] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
     clearTimeout(limit);
     return { status, stdout, stderr };
@@ -95,7 +91,7 @@ export async function sweepLabs(): Promise<void> {
 async function takeDownAll(root: string): Promise<void> {
   const env = { PATH: process.env["PATH"] ?? "", DCOS_NET_LAB_DIR: root };
   for (const lab of existsSync(root) ? readdirSync(root) : []) {
-    await Bun.spawn([EXECUTABLE, "lab", "down", "--lab", lab], { env, timeout: COMMAND_LIMIT_MS }).exited;
+    await Bun.spawn([EXECUTABLE, "lab", "down", "--lab", lab], { env, timeout: HANG_MS }).exited;
   }
 }
 

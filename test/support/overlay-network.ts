@@ -10,12 +10,13 @@ import type { Cluster } from "../../overlay/cluster.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import type { DesiredState } from "../../overlay/table.ts";
 import { Namespaces } from "./namespaces.ts";
+import { HANG_MS, REPLY_SECONDS } from "./wait.ts";
 
 /** A namespace of the test network, and commands run inside it. */
 export interface Place {
   readonly kernel: Kernel;
   /** One echo request; true when an answer came within a second. `bytes` of IP packet, not to be fragmented. */
-  ping(target: string, bytes?: number): boolean;
+  ping(target: string, bytes?: number, seconds?: number): boolean;
   /** Opens a TCP connection that nobody accepts: `refused` tells that the target was reached, `filtered` that a
    *  firewall said no, `nothing` that no answer came. */
   knock(target: string, port: number): "refused" | "filtered" | "nothing";
@@ -117,17 +118,17 @@ function attach(node: NodeRoom, place: Room, overlay: string, index: number): Co
 }
 
 function placeOf(kernel: Kernel): Place {
-  const run = (command: string[]) => kernel.enter(() => Bun.spawnSync(command, { timeout: 5_000 }));
+  const run = (command: string[]) => kernel.enter(() => Bun.spawnSync(command, { timeout: HANG_MS }));
   return {
     kernel,
-    ping(target, bytes) {
+    ping(target, bytes, seconds = REPLY_SECONDS) {
       const header = target.includes(":") ? 48 : 28;
       const size = bytes === undefined ? [] : ["-M", "do", "-s", String(bytes - header)];
-      return run(["ping", "-c", "1", "-W", "1", ...size, target]).success;
+      return run(["ping", "-c", "1", "-W", String(seconds), ...size, target]).success;
     },
     knock(target, port) {
       // A refusal by ICMP counts for TCP only when the first retransmission, after a second, is refused too.
-      const { stderr } = run(["timeout", "3", "bash", "-c", `exec 3<>/dev/tcp/${target}/${port}`]);
+      const { stderr } = run(["timeout", String(REPLY_SECONDS), "bash", "-c", `exec 3<>/dev/tcp/${target}/${port}`]);
       const said = stderr.toString();
       if (said.includes("Connection refused")) return "refused";
       return /No route to host|Permission denied/.test(said) ? "filtered" : "nothing";

@@ -1,5 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { cgroupName, removeCgroups, sweepCgroups } from "./peer-cgroups.ts";
+import { HANG_MS } from "./wait.ts";
 
 /** What a finished program left. */
 export interface Ran {
@@ -13,7 +14,7 @@ export interface RunOptions {
   readonly stdin?: string;
   /** The whole environment; `PATH` and `TMPDIR` only when absent. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Milliseconds; the program counts as failed with code 137 afterwards. 30,000 when absent. */
+  /** Milliseconds; the program counts as failed with code 137 afterwards. HANG_MS when absent. */
   readonly timeoutMs?: number;
 }
 
@@ -82,7 +83,7 @@ export class Machine {
       stdout: "pipe",
       stderr: "pipe",
       env: options.env ?? this.#env,
-      timeout: options.timeoutMs ?? 30_000,
+      timeout: options.timeoutMs ?? HANG_MS,
       killSignal: "SIGKILL",
     });
     const [stdout, stderr, code] = await Promise.all([

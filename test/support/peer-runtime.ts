@@ -3,6 +3,7 @@ import { expect } from "chai";
 import { leftovers, ruleset } from "./peer-leftovers.ts";
 import { INTERNET, type Machine, NODE, type Running } from "./peer-machine.ts";
 import { TESTING_REFERENCE } from "./peer-needs.ts";
+import { REPLY_SECONDS } from "./wait.ts";
 
 /** A running container. */
 export interface Container {
@@ -116,7 +117,7 @@ export function runtimeCases(traits: RuntimeTraits, open: () => Promise<Runtime>
 
   it("appears to the world under the node's address", async () => {
     for (const family of ["v4", "v6"] as const) {
-      const seen = await runtime.exec(web, ["nc", "-w", "20", INTERNET[family], String(ECHO_PORT)]);
+      const seen = await runtime.exec(web, ["nc", "-w", String(REPLY_SECONDS), INTERNET[family], String(ECHO_PORT)]);
       expect(seen.split(" ")[0]).to.equal(NODE[family]);
     }
   });
@@ -202,7 +203,7 @@ async function startUdp(machine: Machine, container: Container): Promise<Running
 }
 
 function udpFromInternet(machine: Machine): Promise<string> {
-  const client = `exec 3<>/dev/udp/${NODE.v4}/${PORTS.udp}; echo ask >&3; timeout 3 dd bs=2048 count=1 status=none <&3`;
+  const client = `exec 3<>/dev/udp/${NODE.v4}/${PORTS.udp}; echo ask >&3; timeout ${REPLY_SECONDS} dd bs=2048 count=1 status=none <&3`;
   return machine.must(inNamespace("/run/netns/internet", ["bash", "-ec", client]));
 }
 
@@ -221,7 +222,15 @@ function inNamespace(path: string, argv: readonly string[]): string[] {
 /** Fetches a web page from a named namespace of the machine, or from the node itself. */
 async function curl(machine: Machine, namespace: string | undefined, url: string): Promise<string> {
   // The server of a container that has only just been started may not listen yet.
-  const patience = ["--retry", "5", "--retry-connrefused", "--max-time", "5"];
+  const patience = [
+    "--retry",
+    String(REPLY_SECONDS),
+    "--retry-delay",
+    "1",
+    "--retry-connrefused",
+    "--max-time",
+    String(REPLY_SECONDS),
+  ];
   const argv = ["curl", "--silent", "--show-error", "--fail", "--noproxy", "*", ...patience, url];
   const text = await machine.must(namespace === undefined ? argv : inNamespace(`/run/netns/${namespace}`, argv));
   return text.trim();
@@ -229,7 +238,7 @@ async function curl(machine: Machine, namespace: string | undefined, url: string
 
 /** Fetches a web page from inside a container: the last line of what the server answers. */
 async function ask(runtime: Runtime, from: Container, address: string, port: number): Promise<string> {
-  const request = `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w 5 ${address} ${port}`;
+  const request = `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w ${REPLY_SECONDS} ${address} ${port}`;
   const answer = await runtime.exec(from, ["sh", "-c", request]);
   return answer.trim().split("\n").at(-1) ?? "";
 }

@@ -1,8 +1,9 @@
 import type { Kernel } from "../../kernel/kernel.ts";
+import { HANG_MS } from "./wait.ts";
 
 /** Runs a command in the node's namespace and returns what it prints. */
 export function runIn(node: Kernel, command: string): string {
-  const { stdout, stderr, success } = node.enter(() => Bun.spawnSync(command.split(" "), { timeout: 20_000 }));
+  const { stdout, stderr, success } = node.enter(() => Bun.spawnSync(command.split(" "), { timeout: HANG_MS }));
   if (!success) throw new Error(`${command}: ${stderr}`);
   return stdout.toString();
 }

@@ -28,8 +28,7 @@ export interface VipWorld {
 
 /** Declares the tests that every data plane passes: real sockets in real namespaces. */
 export function vipBehaviour(harness: VipHarness): void {
-  describe(`virtual IPs on ${harness.name}`, function () {
-    this.timeout(120_000);
+  describe(`virtual IPs on ${harness.name}`, () => {
     let world: VipWorld | undefined;
     let close = async (): Promise<void> => undefined;
     const current = (): VipWorld => {

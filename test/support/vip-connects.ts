@@ -10,14 +10,15 @@ import {
   type Place,
   type ServesReport,
 } from "./vip-connects-protocol.ts";
+import { HANG_MS } from "./wait.ts";
 
 const AF_INET = 2;
 const SOCK_STREAM = 1;
 /** Turns that each place has. */
 const ROUNDS = 4;
 /** How long the other side may take until it listens. */
-const TRIES = 200;
 const WAIT_MS = 50;
+const TRIES = HANG_MS / WAIT_MS;
 
 interface Tally {
   served: number;

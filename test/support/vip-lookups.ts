@@ -4,11 +4,10 @@ import { createSocket } from "node:dgram";
 import { connect } from "node:net";
 import * as packet from "dns-packet";
 import type { LookupOrder, LookupReport } from "./vip-lookups-protocol.ts";
+import { REPLY_MS } from "./wait.ts";
 
 const DNS_PORT = 53;
 const SILENCE_MS = 1000;
-/** A busy machine may let the server wait. */
-const ANSWER_MS = 10_000;
 /** When a connection fails the name is looked up once more. If that took longer than this the name may have gone and
  *  come back meanwhile, and nothing can be said. The test leaves more time between its changes. */
 const CONCLUSIVE_MS = 150;
@@ -24,7 +23,7 @@ function lookUp(): Promise<string | undefined> {
   id = (id + 1) % 65_536;
   const own = id;
   return new Promise((resolve) => {
-    const timer = setTimeout(() => resolve(undefined), ANSWER_MS);
+    const timer = setTimeout(() => resolve(undefined), REPLY_MS);
     hear = ({ id: answered, answers = [] }) => {
       if (answered !== own) return;
       clearTimeout(timer);

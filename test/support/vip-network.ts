@@ -4,8 +4,8 @@ import { join } from "node:path";
 import type { Kernel, Netns, Operation } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
-import { eventually } from "../kernel/fixture.ts";
 import { Namespaces } from "./namespaces.ts";
+import { retrySync } from "./wait.ts";
 
 /** A node with two containers on its bridge, and a machine behind it with the other backends. The node has no default
  *  route: whatever leads to a virtual IP is the data plane's.
@@ -70,7 +70,7 @@ export function openVipNetwork(): VipNetwork {
     const behind = [11, 12, 13].flatMap((host) => [`10.88.0.${host}/24`, `fd88::${host}/64`]);
     attach(far.kernel, behind, ["10.88.0.1", "fd88::1"]);
     const kernels = { node: node.kernel, client: client.kernel, job: job.kernel, far: far.kernel };
-    eventually(() => ready(Object.values(kernels)));
+    retrySync(() => ready(Object.values(kernels)));
     return { ...kernels, clientPath: `${folder}/client`, close };
   } catch (error) {
     close();

@@ -5,13 +5,14 @@ import { createSocket, type Socket as Datagrams } from "node:dgram";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { createInterface } from "node:readline";
 import type { PeerAnswer, PeerQuestion } from "./vip-peer-protocol.ts";
+import { REPLY_MS } from "./wait.ts";
 
 /** Connections and sockets that stay open between questions, by the number of the question that opened them. */
 const connections = new Map<number, Talk>();
 
 /** How often, and after which waits, a fixed port is tried again that isn't free yet. */
-const PORT_TRIES = 200;
 const PORT_WAIT_MS = 10;
+const PORT_TRIES = REPLY_MS / PORT_WAIT_MS;
 
 interface Talk {
   say(text: string, timeoutMs: number): Promise<string>;

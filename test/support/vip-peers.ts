@@ -2,11 +2,9 @@ import { join } from "node:path";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { inCgroup } from "./in-cgroup.ts";
 import type { PeerAnswer, PeerQuestion, ServedPort, Target } from "./vip-peer-protocol.ts";
+import { REPLY_MS } from "./wait.ts";
 
 const PROGRAM = join(import.meta.dir, "vip-peer.ts");
-/** Milliseconds until silence is an answer. The networks are veth pairs: an answer takes far less than one; but a
- *  loaded machine may let a process wait. */
-const SILENCE_MS = 10_000;
 
 /** Omit that keeps the members of a union apart. */
 type Unnumbered<T> = T extends unknown ? Omit<T, "id"> : never;
@@ -86,12 +84,12 @@ type Put = (question: Unnumbered<PeerQuestion>) => { id: number; answer: Promise
 
 function peerOf(put: Put, ends: Pick<Peer, "stop" | "kill">): Peer {
   const asked = async (where: Where, times: number, whole: boolean) =>
-    (await put({ do: "ask", timeoutMs: SILENCE_MS, ...where, times, whole }).answer) as Record<string, number>;
+    (await put({ do: "ask", timeoutMs: REPLY_MS, ...where, times, whole }).answer) as Record<string, number>;
   const open = async (protocol: "tcp" | "udp", where: Where): Promise<PeerConnection> => {
-    const { id, answer } = put({ do: "open", protocol, timeoutMs: SILENCE_MS, ...where });
+    const { id, answer } = put({ do: "open", protocol, timeoutMs: REPLY_MS, ...where });
     return {
       greeting: String(await answer),
-      say: async (text, timeoutMs = SILENCE_MS) =>
+      say: async (text, timeoutMs = REPLY_MS) =>
         String(await put({ do: "say", connection: id, text, timeoutMs }).answer),
       close: async () => void (await put({ do: "close", connection: id }).answer),
     };

@@ -51,7 +51,7 @@ export function reachCases(current: () => VipWorld): void {
       want(service(name("tcp"), [far[2]]));
       const connection = await peers.client.open("tcp", { address, port: 80 });
       const text = "x".repeat(200_000);
-      expect(await connection.say(text, 10_000)).to.equal(`${far[2]} ${text}`);
+      expect(await connection.say(text)).to.equal(`${far[2]} ${text}`);
       await connection.close();
     });
 
@@ -143,7 +143,7 @@ async function allReachAll({ peers, want }: VipWorld, family: Family): Promise<v
  *  vain. An address that no service has any more is the network's own affair: a router that knows no way says so,
  *  though not each time (icmp_ratelimit), and the client asks again after a second. */
 async function refused(peers: VipWorld["peers"], address: string, port = 80): Promise<void> {
-  const outcome = async (peer: Peer) => Object.keys(await peer.ask({ address, port, timeoutMs: 10_000 }, 1))[0];
+  const outcome = async (peer: Peer) => Object.keys(await peer.ask({ address, port }, 1))[0];
   for (const peer of [peers.node, peers.client]) {
     expect(await outcome(peer), `${address} ${port}`).to.be.oneOf(["refused", "unreachable", "closed"]);
   }

@@ -3,10 +3,10 @@ import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePort } from "./free-port.ts";
+import { HANG_MS } from "./wait.ts";
 
 /** Debian's package `zookeeper` puts its class path here. */
 const JAR = "/usr/share/java/zookeeper.jar";
-const READY_MS = 30_000;
 const ANSWER_MS = 1000;
 
 /** Why no ZooKeeper can be started here; undefined when one can. */
@@ -21,10 +21,11 @@ export class ZooKeeperServer {
   readonly #directory = mkdtempSync(join(tmpdir(), "dcos-net-zookeeper-"));
   #process: Bun.Subprocess | undefined;
 
-  private constructor(port: number, tickMs: number) {
+  private constructor(port: number, tickMs: number, maxSessionMs: number) {
     this.port = port;
     const lines = [
       `tickTime=${tickMs}`,
+      `maxSessionTimeout=${maxSessionMs}`,
       `dataDir=${this.#directory}`,
       "clientPortAddress=127.0.0.1",
       `clientPort=${port}`,
@@ -34,9 +35,9 @@ export class ZooKeeperServer {
     writeFileSync(join(this.#directory, "zoo.cfg"), `${lines.join("\n")}\n`);
   }
 
-  /** A server that serves. It grants sessions of 2 to 20 ticks. */
-  static async create(tickMs: number): Promise<ZooKeeperServer> {
-    const server = new ZooKeeperServer(await freePort(), tickMs);
+  /** Starts a server that grants sessions from 2 ticks to `maxSessionMs`. */
+  static async create(tickMs: number, maxSessionMs = 20 * tickMs): Promise<ZooKeeperServer> {
+    const server = new ZooKeeperServer(await freePort(), tickMs, maxSessionMs);
     try {
       await server.start();
       return server;
@@ -56,7 +57,7 @@ export class ZooKeeperServer {
       stdout: "ignore",
       stderr: "ignore",
     });
-    const until = performance.now() + READY_MS;
+    const until = performance.now() + HANG_MS;
     while (!(await this.#serves())) {
       if (performance.now() > until || this.#process.exitCode !== null) throw new Error("ZooKeeper did not start");
       await Bun.sleep(100);

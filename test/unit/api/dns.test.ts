@@ -4,9 +4,7 @@ import { NOW, sampleState } from "../../support/api-state.ts";
 import { dnsState, REPORT } from "../../support/dns-state.ts";
 
 const ZONE = "dcos.thisdcos.directory";
-describe("names over HTTP", function () {
-  this.timeout(60_000);
-
+describe("names over HTTP", () => {
   it("have their addresses, IPv4 first, asked in whatever case and form, and none when they aren't there", () => {
     const { dns } = dnsState();
     const host = `app.marathon.containerip.${ZONE}`;

@@ -47,8 +47,7 @@ if (Bun.which("promtool") === null) {
     it("fire when they are due (skipped: promtool is not installed)");
   });
 } else {
-  describe(title, function () {
-    this.timeout(120_000);
+  describe(title, () => {
     const { groups } = parse(readFileSync(RULES, "utf8")) as RuleFile;
     const alerts = groups.flatMap(({ rules }) => rules.map(({ alert }) => alert));
 

@@ -7,9 +7,10 @@ import { type Config, readConfig } from "../../../host/config.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { FakeAgent } from "../../fake-mesos/agent.ts";
-import { Collector, until } from "../../fake-mesos/collector.ts";
+import { Collector } from "../../fake-mesos/collector.ts";
 import { FakeMaster } from "../../fake-mesos/master.ts";
 import { netErrorOf } from "../../support/ipam-scratch.ts";
+import { until } from "../../support/wait.ts";
 
 function configOf(settings: Readonly<Record<string, string>>): Config {
   return readConfig({ text: JSON.stringify(settings), file: "config.json", env: {} }).config;

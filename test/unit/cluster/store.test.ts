@@ -9,8 +9,8 @@ import { linuxFiles } from "../../../kernel/file.ts";
 import { assignmentOfBody } from "../../../overlay/leader/fact-body.ts";
 import type { LeaderStore } from "../../../overlay/leader/store.ts";
 import { assignmentFact, nodeFact } from "../../support/facts.ts";
-import { eventually } from "../../support/facts-sink.ts";
 import { type FakeClock, fakeClock } from "../../support/fake-clock.ts";
+import { retry } from "../../support/wait.ts";
 import { quiet } from "../overlay/leader/fixture.ts";
 
 const NEVER = new AbortController().signal;
@@ -106,7 +106,7 @@ describe("the store of a master", () => {
     tell(assignmentFact("m0", "a1", 7));
     await clock.advance(5000);
     await first.lost;
-    await eventually(() => expect(existsSync(join(folder, "overlay.store.unused"))).to.equal(true));
+    await retry(() => expect(existsSync(join(folder, "overlay.store.unused"))).to.equal(true));
     const second = await store.lead(NEVER);
     expect(second.stored.records.map(({ id }) => id)).to.deep.equal(["a1"]);
     await second.resign();

@@ -7,8 +7,7 @@ import { decoded, localZones, queryBytes, taskWith } from "../../support/dns.ts"
 
 const NAME = "myapp-mygroup.marathon.containerip.dcos.thisdcos.directory";
 
-describe("the server", function () {
-  this.timeout(60_000);
+describe("the server", () => {
   const zones = localZones();
   const warnings: string[] = [];
   const quiet = { debug() {}, info() {}, warn: (event: string) => void warnings.push(event), error: console.error };

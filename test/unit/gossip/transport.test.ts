@@ -5,6 +5,7 @@ import { GossipNode } from "../../../gossip/node.ts";
 import { startTransport, type Transport } from "../../../gossip/transport.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { type Fields, jsonLog } from "../../../lib/log.ts";
+import { until } from "../../support/wait.ts";
 
 interface Running {
   readonly node: GossipNode;
@@ -14,7 +15,6 @@ interface Running {
 }
 
 const SECRET = Buffer.from("a secret of sixteen");
-const LIMIT_MS = 20_000;
 
 /** A port that is free on loopback now. */
 function freeAddress(): string {
@@ -38,14 +38,7 @@ async function start(name: string, seeds: readonly string[], keys: KeyRing, addr
   return { node, transport, address, logged };
 }
 
-async function until(isDone: () => boolean): Promise<void> {
-  const end = performance.now() + LIMIT_MS;
-  while (!isDone() && performance.now() < end) await Bun.sleep(10);
-  expect(isDone(), "within the time").to.equal(true);
-}
-
-describe("the transport", function () {
-  this.timeout(3 * LIMIT_MS);
+describe("the transport", () => {
   const running: Running[] = [];
   const keys = { primary: deriveClusterKey(SECRET, "one"), others: [] };
 
@@ -63,22 +56,25 @@ describe("the transport", function () {
     const first = await startKept("a", [], keys);
     const second = await startKept("b", [first.address], keys);
     const third = await startKept("c", [first.address], keys);
-    await until(() => running.every(({ node }) => node.members.present === 3));
+    await until(() => running.every(({ node }) => node.members.present === 3), "the nodes to exchange packets");
     const large = randomBytes(50_000);
     const facts = [...Array(300).keys()].map((index) => ({ key: `k${index}`, value: randomBytes(1000) }));
     second.transport.send(second.node.write([{ key: "small", value: Uint8Array.of(1) }]));
     second.transport.send(second.node.write([{ key: "large", value: large }, ...facts]));
-    await until(() => third.node.replica.facts("b").length === 302 && first.node.replica.facts("b").length === 302);
+    await until(
+      () => third.node.replica.facts("b").length === 302 && first.node.replica.facts("b").length === 302,
+      "the nodes to exchange packets",
+    );
     expect(Buffer.compare(third.node.replica.get("b", "large") ?? new Uint8Array(0), large)).to.equal(0);
     second.transport.stop(true);
-    await until(() => third.node.members.get("b")?.state === "left");
+    await until(() => third.node.members.get("b")?.state === "left", "the nodes to exchange packets");
   });
 
   it("neither lets in nor answers a node of another cluster, and logs it once with its address", async () => {
     const first = await startKept("a", [], keys);
     const foreign = { primary: deriveClusterKey(SECRET, undefined), others: [] };
     const stranger = await startKept("stranger", [first.address], foreign);
-    await until(() => first.transport.counts().foreign >= 3);
+    await until(() => first.transport.counts().foreign >= 3, "the nodes to exchange packets");
     expect(first.node.members.present).to.equal(1);
     expect(stranger.node.members.present).to.equal(1);
     expect(first.logged).to.have.length(1);

@@ -15,7 +15,7 @@ describe("the standby", () => {
 
   it("is known while it runs, and ended once", async () => {
     expect(findStandby(linuxFiles, directory)).to.equal(undefined);
-    const child = Bun.spawn(["sleep", "60"]);
+    const child = Bun.spawn(["sleep", "1h"]);
     const own = processOf(child.pid);
     writeFileSync(standbyPath(directory), JSON.stringify(own));
     expect(findStandby(linuxFiles, directory)).to.deep.equal(own);

@@ -95,7 +95,7 @@ describe("ipam, when a process dies at any file operation", () => {
           expectWhole(scratch, last);
         }
         expect(last).to.be.greaterThan(5);
-      }).timeout(60_000);
+      });
     }
   }
 
@@ -116,7 +116,7 @@ describe("ipam, when a process dies at any file operation", () => {
       const leases = ["c", "d", "e", "f", "g"].flatMap((id) => addresses(allocate(after, sets, eth0(id))));
       expect(new Set(leases).size, `died at operation ${last}`).to.equal(5);
     }
-  }).timeout(60_000);
+  });
 });
 
 /** What the runtime does after a crash (DEL), then every address of the pool given out once and only once. */

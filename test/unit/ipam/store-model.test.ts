@@ -199,7 +199,7 @@ describe("ipam against a model", () => {
       }),
       { numRuns: 150 },
     );
-  }).timeout(60_000);
+  });
 
   it("never gives an address twice nor loses one when files vanish without a change of the directory's time", () => {
     const requestsAndLosses = fc.array(fc.oneof(request, hiddenDelete), { maxLength: 40 });
@@ -224,5 +224,5 @@ describe("ipam against a model", () => {
       }),
       { numRuns: 100 },
     );
-  }).timeout(60_000);
+  });
 });

@@ -215,7 +215,7 @@ describe("ipam/store", () => {
       const few = costAt(10);
       expect(few).to.be.lessThan(40);
       expect(costAt(400)).to.be.at.most(few + 2);
-    }).timeout(60_000);
+    });
   });
 
   describe("after a reboot", () => {

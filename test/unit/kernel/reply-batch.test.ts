@@ -2,6 +2,7 @@ import { expect } from "chai";
 import { closeDatagram, DatagramBatch, openDatagram, portOf } from "../../../kernel/datagram.ts";
 import { systemCall } from "../../../kernel/ffi.ts";
 import { parseIp } from "../../../lib/address.ts";
+import { REPLY_MS, until } from "../../support/wait.ts";
 
 const SOL_SOCKET = 1;
 /** Datagrams without checksums, which the kernel doesn't make of segments. */
@@ -28,7 +29,7 @@ const content = (client: number, index: number, length: number) => Buffer.alloc(
 
 /** Echoes everything that `count` clients send, in batches, and gives what each of them got. */
 async function echoed(hostname: string, prepare: (fd: number) => void = () => {}): Promise<string[][]> {
-  const fd = openDatagram({ ip: parseIp(hostname), port: 0, receiveBytes: 1 << 20, waitMs: 1000 });
+  const fd = openDatagram({ ip: parseIp(hostname), port: 0, receiveBytes: 1 << 20, waitMs: REPLY_MS });
   const clients = await Promise.all([1, 2, 3].map(() => clientOf(hostname)));
   try {
     prepare(fd);
@@ -49,10 +50,7 @@ async function echoed(hostname: string, prepare: (fd: number) => void = () => {}
       batch.send(fd);
       left -= received;
     }
-    for (const end = performance.now() + 5000; clients.some(({ got }) => got.length < LENGTHS.length); ) {
-      if (performance.now() > end) break;
-      await Bun.sleep(2);
-    }
+    await until(() => clients.every(({ got }) => got.length >= LENGTHS.length), "all replies");
     return clients.map(({ got }) => got.sort());
   } finally {
     closeDatagram(fd);

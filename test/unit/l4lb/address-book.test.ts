@@ -47,9 +47,7 @@ function take(book: AddressBook, step: Step): void {
   else book[step.do](step.name);
 }
 
-describe("the address book", function () {
-  this.timeout(60_000);
-
+describe("the address book", () => {
   it("gives a name the address of its hash until somebody claims another for it", () => {
     const book = new AddressBook(POOL);
     book.want("a");

@@ -4,8 +4,7 @@ import { openFake } from "../../fake-kernel/kernel.ts";
 import { keepsThrough } from "../../support/vip-refusals.ts";
 
 describe("the keeper of virtual IPs, when calls to the kernel fail", () => {
-  it("ends with what is wanted, on IPVS in memory, and counts every refusal and failed pass", function () {
-    this.timeout(60_000);
+  it("ends with what is wanted, on IPVS in memory, and counts every refusal and failed pass", () => {
     const open = () => {
       const kernel = openFake();
       kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);

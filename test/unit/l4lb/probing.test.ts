@@ -65,9 +65,7 @@ class Trial {
   }
 }
 
-describe("probing", function () {
-  this.timeout(60_000);
-
+describe("probing", () => {
   it("gives each name, in their order, the first free address from its hash on, whatever happened before", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {

@@ -92,8 +92,7 @@ describeWithFixtures("the table of virtual IPs from captured Mesos streams", () 
 });
 
 describe("the table of virtual IPs from generated Mesos tasks", () => {
-  it("is on every node what the rules of the reference give, for all networks, runtimes, states and labels", async function () {
-    this.timeout(60_000);
+  it("is on every node what the rules of the reference give, for all networks, runtimes, states and labels", async () => {
     const seen = new Set<string>();
     await fc.assert(
       fc.asyncProperty(rawState, async ({ state, event }) => {

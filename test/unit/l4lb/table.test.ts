@@ -263,9 +263,7 @@ const anyChange: fc.Arbitrary<FactChange> = fc.oneof(
     .map(({ owner, verdict }) => judge(owner, verdict)),
 );
 
-describe("the table of many virtual IPs", function () {
-  this.timeout(60_000);
-
+describe("the table of many virtual IPs", () => {
   it("reads no other task when one of 10,000 changes", () => {
     const reads = new Set<string>();
     const watched = noting(reads);
@@ -283,9 +281,7 @@ describe("the table of many virtual IPs", function () {
   });
 });
 
-describe("the table of virtual IPs, whatever happens", function () {
-  this.timeout(60_000);
-
+describe("the table of virtual IPs, whatever happens", () => {
   it("takes the claims of a forgotten node, once it is heard of again, as those of any other", () => {
     const bench = new Bench([put(nodeFact("n3")), judge("n3", "unreachable")]);
     bench.say(judge("n3", "forgotten"), put(vipFact("n3", "app.marathon", "11.0.0.1", 1)));

@@ -1,11 +1,13 @@
 import { expect } from "chai";
 import { fetchedLine, fetchOnce } from "../../../lab/fetch.ts";
 import { serve } from "../../../lab/serve.ts";
+import { HANG_MS, REPLY_MS } from "../../support/wait.ts";
 
 describe("the server and the client for trying a network", () => {
   const lines: string[] = [];
   let server: ReturnType<typeof serve>;
-  const get = (path: string, host = "127.0.0.1") => fetchOnce(new URL(`http://${host}:${server.port}${path}`), 5000, 0);
+  const get = (path: string, host = "127.0.0.1") =>
+    fetchOnce(new URL(`http://${host}:${server.port}${path}`), REPLY_MS, 0);
 
   before(() => {
     server = serve({ port: 0, text: "me", out: { line: (text) => void lines.push(text), note: () => {} } });
@@ -35,7 +37,7 @@ describe("the server and the client for trying a network", () => {
     await closed.stop();
     expect(closed.port).to.not.equal(port);
     let said = "";
-    await fetchOnce(new URL(`http://127.0.0.1:${closed.port}/`), 1000, 0).catch((error: Error) => {
+    await fetchOnce(new URL(`http://127.0.0.1:${closed.port}/`), REPLY_MS, 0).catch((error: Error) => {
       said = error.message;
     });
     expect(said).to.include(`cannot fetch http://127.0.0.1:${closed.port}/`);
@@ -45,7 +47,7 @@ describe("the server and the client for trying a network", () => {
     const later = serve({ port: 0, text: "later", out: { line: () => {}, note: () => {} } });
     const { port } = later;
     await later.stop();
-    const asked = fetchOnce(new URL(`http://127.0.0.1:${port}/`), 5000, 10_000);
+    const asked = fetchOnce(new URL(`http://127.0.0.1:${port}/`), REPLY_MS, HANG_MS);
     await Bun.sleep(120);
     const again = serve({ port, text: "later", out: { line: () => {}, note: () => {} } });
     expect((await asked).text).to.include("later");

@@ -5,9 +5,7 @@ import { linuxFiles } from "../../../../kernel/file.ts";
 import { jsonLog } from "../../../../lib/log.ts";
 import { sampleMesosState } from "../../../support/mesos-state.ts";
 
-describe("Mesos-DNS that hears of a change", function () {
-  this.timeout(60_000);
-
+describe("Mesos-DNS that hears of a change", () => {
   it("asks the masters soon, and not only when their time has come", async () => {
     let task = "before";
     const master: Bun.Server<undefined> = Bun.serve({

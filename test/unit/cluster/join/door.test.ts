@@ -16,9 +16,9 @@ import { systemClock } from "../../../../lib/clock.ts";
 import { NetError } from "../../../../lib/error.ts";
 import { jsonLog } from "../../../../lib/log.ts";
 import { freePort } from "../../../support/free-port.ts";
+import { REPLY_MS } from "../../../support/wait.ts";
 
 const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
-const LIMIT_MS = 20_000;
 const WELCOME: Welcome = {
   node: "node-a",
   release: "1",
@@ -30,8 +30,7 @@ const WELCOME: Welcome = {
   ranges: [{ what: "overlay dcos", prefix: "9.0.0.0/8" }],
 };
 
-describe("the door for hosts that want to join", function () {
-  this.timeout(3 * LIMIT_MS);
+describe("the door for hosts that want to join", () => {
   let dir: string;
   let tokens: JoinTokens;
   let token: string;
@@ -88,7 +87,7 @@ describe("the door for hosts that want to join", function () {
       endpoint,
       key: keyOfToken(given),
       randomBytes,
-      limitMs: LIMIT_MS,
+      limitMs: REPLY_MS,
       question: { release: "1", name: "node-b", trial },
     });
   const refusal = async (asked: Promise<unknown>): Promise<string> => {

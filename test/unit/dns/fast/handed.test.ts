@@ -20,8 +20,7 @@ function put(queries: HandedQueries, { fd, message, source }: Handed): boolean {
 }
 
 describe("queries that are handed over", () => {
-  it("come out whole and in order, wherever in the ring they are", function () {
-    this.timeout(60_000);
+  it("come out whole and in order, wherever in the ring they are", () => {
     const writer = new HandedQueries();
     const reader = new HandedQueries(writer.memory);
     const waiting: Handed[] = [];

@@ -7,8 +7,7 @@ import { localZones, queryBytes, taskWith } from "../../../support/dns.ts";
 
 const NAME = "myapp-mygroup.marathon.containerip.dcos.thisdcos.directory";
 
-describe("the threads that answer over UDP", function () {
-  this.timeout(60_000);
+describe("the threads that answer over UDP", () => {
   const RealWorker = globalThis.Worker;
   const threads: Worker[] = [];
   const failures: string[] = [];

@@ -52,9 +52,7 @@ const state: fc.Arbitrary<ModelState> = fc.record({
   ),
 });
 
-describe("the records of Mesos-DNS for generated states", function () {
-  this.timeout(60_000);
-
+describe("the records of Mesos-DNS for generated states", () => {
   it("are those that a table of its names gives, record for record, and what is served can go on the wire", async () => {
     await fc.assert(
       fc.asyncProperty(state, async (value) => {

@@ -7,7 +7,8 @@ import { watchDirectory } from "../../../../facts/sources/file-watch.ts";
 import type { Source } from "../../../../facts/sources/source.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { systemClock } from "../../../../lib/clock.ts";
-import { eventually, RecordingSink } from "../../../support/facts-sink.ts";
+import { RecordingSink } from "../../../support/facts-sink.ts";
+import { retry } from "../../../support/wait.ts";
 
 const AGENT = { id: "node-a", addresses: ["10.0.0.1"] };
 /** Far longer than any test: what is found is found because the kernel told. */
@@ -38,8 +39,8 @@ describe("the file source", () => {
   const write = (name: string, text: string): void => writeFileSync(join(directory, name), text);
   const define = (name: string, ...tasks: readonly string[]): void =>
     write(name, `tasks:\n${tasks.map((task) => `  - name: ${task}\n`).join("")}`);
-  const names = (...expected: readonly string[]): Promise<void> =>
-    eventually(() => expect(sink.names()).to.deep.equal(expected));
+  const names = (...expected: readonly string[]): Promise<unknown> =>
+    retry(() => expect(sink.names()).to.deep.equal(expected));
 
   it("tells at first of all tasks in YAML and JSON files", async () => {
     define("a.yaml", "one");
@@ -53,12 +54,12 @@ describe("the file source", () => {
 
   it("tells of an empty directory too", async () => {
     start();
-    await eventually(() => expect(sink.calls).to.deep.equal(["replace"]));
+    await retry(() => expect(sink.calls).to.deep.equal(["replace"]));
   });
 
   it("sees files come, change, and go", async () => {
     start();
-    await eventually(() => expect(sink.calls).to.have.length(1));
+    await retry(() => expect(sink.calls).to.have.length(1));
     define("a.yaml", "one");
     await names("one");
     define("a.yaml", "one", "two");
@@ -128,13 +129,13 @@ describe("the file source", () => {
     start();
     await names("one");
     write("a.yaml", "tasks: [");
-    await eventually(() => expect(sink.problems).to.have.length(1));
+    await retry(() => expect(sink.problems).to.have.length(1));
     expect(sink.problems[0]).to.match(/a\.yaml, line 1/);
     expect(sink.names()).to.deep.equal(["one"]);
     define("a.yaml", "two");
     await names("two");
     write("a.yaml", "tasks: [");
-    await eventually(() => expect(sink.problems).to.have.length(2));
+    await retry(() => expect(sink.problems).to.have.length(2));
   });
 
   it("counts a task that two files define once, and names both files", async () => {
@@ -142,7 +143,7 @@ describe("the file source", () => {
     write("b.yaml", "tasks: [{ id: same, name: two }, { name: three }]");
     start();
     await names("one", "three");
-    await eventually(() => expect(sink.problems).to.have.length(1));
+    await retry(() => expect(sink.problems).to.have.length(1));
     expect(sink.problems[0]).to.match(/b\.yaml: the task "same" is also defined in a\.yaml, which counts/);
     unlinkSync(join(directory, "a.yaml"));
     await names("three", "two");
@@ -166,7 +167,7 @@ describe("the file source", () => {
     start(50);
     await names("one");
     rmSync(directory, { recursive: true });
-    await eventually(() => expect(sink.problems).to.have.length(1));
+    await retry(() => expect(sink.problems).to.have.length(1));
     await Bun.sleep(300);
     expect(sink.problems).to.have.length(1);
     expect(sink.problems[0]).to.match(/there is no such directory/);
@@ -190,10 +191,10 @@ describe("the file source", () => {
   it("loses nothing when hundreds of files change at once", async () => {
     start();
     for (let index = 0; index < 300; index++) define(`file-${index}.yaml`, `task-${index}`);
-    await eventually(() => expect(sink.tasks.size).to.equal(300));
+    await retry(() => expect(sink.tasks.size).to.equal(300));
     for (let index = 0; index < 300; index += 2) unlinkSync(join(directory, `file-${index}.yaml`));
     for (let index = 1; index < 300; index += 2) define(`file-${index}.yaml`, `new-${index}`);
-    await eventually(() => {
+    await retry(() => {
       expect(sink.tasks.size).to.equal(150);
       expect(sink.names().every((name) => name.startsWith("new-"))).to.equal(true);
     });

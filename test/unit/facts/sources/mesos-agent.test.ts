@@ -2,10 +2,11 @@ import { expect } from "chai";
 import { type MesosAgentOptions, MesosAgentSource } from "../../../../facts/sources/mesos-agent.ts";
 import { networkHttp } from "../../../../facts/sources/mesos-http.ts";
 import { FakeAgent } from "../../../fake-mesos/agent.ts";
-import { Collector, countingHttp, until } from "../../../fake-mesos/collector.ts";
+import { Collector, countingHttp } from "../../../fake-mesos/collector.ts";
 import { describeWithFixtures, fixtureText } from "../../../fake-mesos/fixtures.ts";
 import { containerStatus, type Json, taskOf } from "../../../fake-mesos/json.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
+import { until } from "../../../support/wait.ts";
 
 function running(id: string, address: string, framework = "F"): Json {
   const status = { state: "TASK_RUNNING", timestamp: 1, container_status: containerStatus([address], "dcos") };

@@ -6,6 +6,7 @@ import { callMesos, networkHttp, readBody, type TlsOptions } from "../../../../f
 import { systemClock } from "../../../../lib/clock.ts";
 import { FakeMaster } from "../../../fake-mesos/master.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
+import { REPLY_MS } from "../../../support/wait.ts";
 
 const forever = new AbortController().signal;
 
@@ -29,7 +30,7 @@ describe("networkHttp with TLS", () => {
 
   const health = async (tls: TlsOptions, token = "Bearer t"): Promise<number | string> => {
     const caller = { http: networkHttp(tls), clock: systemClock, authorization: () => token };
-    const call = { url: `${master.url}/api/v1`, type: "GET_HEALTH", timeoutMs: 5_000, signal: forever };
+    const call = { url: `${master.url}/api/v1`, type: "GET_HEALTH", timeoutMs: REPLY_MS, signal: forever };
     return callMesos(caller, call).then(
       ({ status }) => status,
       (error) => String(error),
@@ -51,7 +52,7 @@ describe("networkHttp with TLS", () => {
     const named = new FakeMaster({ tls });
     const asked = (names: readonly string[]): Promise<number | string> => {
       const http = networkHttp({ caFile: cert ?? "", namesOf: async () => names });
-      const call = { url: `${named.url}/api/v1`, type: "GET_HEALTH", timeoutMs: 5_000, signal: forever };
+      const call = { url: `${named.url}/api/v1`, type: "GET_HEALTH", timeoutMs: REPLY_MS, signal: forever };
       return callMesos({ http, clock: systemClock }, call).then(({ status }) => status, String);
     };
     try {
@@ -69,7 +70,7 @@ describe("networkHttp with TLS", () => {
     const server = Bun.serve({ hostname: "127.0.0.1", port: 0, tls, fetch: () => new Response("{}") });
     const asked = (own: TlsOptions): Promise<number | string> => {
       const http = networkHttp({ caFile: file("cert.pem"), ...own });
-      const call = { url: server.url.origin, type: "GET_HEALTH", timeoutMs: 5_000, signal: forever };
+      const call = { url: server.url.origin, type: "GET_HEALTH", timeoutMs: REPLY_MS, signal: forever };
       return callMesos({ http, clock: systemClock }, call).then(({ status }) => status, String);
     };
     try {
@@ -99,7 +100,7 @@ describe("callMesos", () => {
     const clock = fakeClock();
     const http = ({ signal }: { signal: AbortSignal }) =>
       new Promise<never>((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
-    const call = { url: "http://m/api/v1", type: "GET_STATE", timeoutMs: 5_000, signal: forever };
+    const call = { url: "http://m/api/v1", type: "GET_STATE", timeoutMs: REPLY_MS, signal: forever };
     const said = callMesos({ http, clock }, call).catch((error) => String(error));
     await clock.advance(5_000);
     expect(await said).to.include("POST http://m/api/v1: no answer within 5000 ms");

@@ -3,7 +3,7 @@ import { networkHttp } from "../../../../facts/sources/mesos-http.ts";
 import { type LeaderFinder, redirectingMasters } from "../../../../facts/sources/mesos-leader.ts";
 import { MesosMasterSource } from "../../../../facts/sources/mesos-master.ts";
 import { type Clock, systemClock } from "../../../../lib/clock.ts";
-import { Collector, countingHttp, until } from "../../../fake-mesos/collector.ts";
+import { Collector, countingHttp } from "../../../fake-mesos/collector.ts";
 import { containerStatus } from "../../../fake-mesos/json.ts";
 import { listedMasters } from "../../../fake-mesos/listed-masters.ts";
 import { FakeMaster, type MasterOptions } from "../../../fake-mesos/master.ts";
@@ -11,6 +11,7 @@ import { encodeRecord } from "../../../fake-mesos/record.ts";
 import { settled } from "../../../fake-mesos/replay.ts";
 import type { MasterState } from "../../../fake-mesos/state.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
+import { until } from "../../../support/wait.ts";
 
 const A = { id: "A", hostname: "10.0.0.9" };
 const B = { id: "B", hostname: "10.0.0.10" };
@@ -31,8 +32,7 @@ function populate({ state }: FakeMaster): void {
   runningTask(state, "b", "B", "9.0.2.2");
 }
 
-describe("MesosMasterSource", function () {
-  this.timeout(60_000);
+describe("MesosMasterSource", () => {
   const opened: { stop(): Promise<void> }[] = [];
   let clock: FakeClock;
   const http = countingHttp(networkHttp());

@@ -94,8 +94,7 @@ describeWithFixtures("RecordDecoder on recorded vectors", () => {
   });
 
   for (const name of fixtureNames("mesos-live/streams", ".recordio")) {
-    it(`gives the same records of ${name} wherever it is cut`, function () {
-      this.timeout(60_000);
+    it(`gives the same records of ${name} wherever it is cut`, () => {
       const bytes = fixture(`mesos-live/streams/${name}`);
       const whole = [...new RecordDecoder(1e6).push(bytes)].map((record) => record.length);
       const lines = fixtureText(`mesos-live/streams/${name.replace(".recordio", ".jsonl")}`)

@@ -5,12 +5,13 @@ import { MesosMasterSource } from "../../../../facts/sources/mesos-master.ts";
 import { DEFAULT_LIMITS, subscribe } from "../../../../facts/sources/mesos-subscribe.ts";
 import type { JsonObject } from "../../../../facts/task-mesos-json.ts";
 import { systemClock } from "../../../../lib/clock.ts";
-import { Collector, until } from "../../../fake-mesos/collector.ts";
+import { Collector } from "../../../fake-mesos/collector.ts";
 import type { Json } from "../../../fake-mesos/json.ts";
 import { listedMasters } from "../../../fake-mesos/listed-masters.ts";
 import { encodeRecord } from "../../../fake-mesos/record.ts";
 import { answerWith } from "../../../fake-mesos/replay.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
+import { until } from "../../../support/wait.ts";
 
 const encode = (event: Json): Uint8Array => encodeRecord(new TextEncoder().encode(JSON.stringify(event)));
 
@@ -61,8 +62,7 @@ describe("subscribe", () => {
     expect(error).to.include("HTTP 503: No leader elected").and.have.length.lessThan(500);
   });
 
-  it("holds no more memory after half a gigabyte of events than after few", async function () {
-    this.timeout(120_000);
+  it("holds no more memory after half a gigabyte of events than after few", async () => {
     const program = fileURLToPath(new URL("../../../fake-mesos/huge-stream.ts", import.meta.url));
     const events = 5_000;
     const server = Bun.spawn([process.execPath, program, String(events), "100000"], { stdout: "pipe" });
@@ -75,10 +75,10 @@ describe("subscribe", () => {
       random: () => 0,
     });
     source.start(sink);
-    await until(() => source.status().events > 500, "the first tenth", 60_000);
+    await until(() => source.status().events > 500, "the first tenth");
     Bun.gc(true);
     const early = process.memoryUsage.rss();
-    await until(() => source.status().events > events, "all events", 100_000);
+    await until(() => source.status().events > events, "all events");
     Bun.gc(true);
     const late = process.memoryUsage.rss();
     await source.stop();

@@ -31,9 +31,7 @@ function countsOf({ lead }: ServiceEntry): Map<string, number> {
   return counts;
 }
 
-describe("the choice among the backends of a large service", function () {
-  this.timeout(60_000);
-
+describe("the choice among the backends of a large service", () => {
   it("gives each its slots, fills more than half of its map from 0 on, and moves no more than changes", () => {
     fc.assert(
       fc.property(many, changes, (first, later) => {

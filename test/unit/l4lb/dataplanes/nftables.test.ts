@@ -25,9 +25,7 @@ function settle(plane: Dataplane, wanted: readonly Service[]): Error[] {
 /** Connections are forgotten while the data plane goes on. */
 const flowsSettle = () => Bun.sleep(0);
 
-describe("the nftables data plane when the kernel refuses", function () {
-  this.timeout(60_000);
-
+describe("the nftables data plane when the kernel refuses", () => {
   it("does what it can, says what it can't, and has it all with the next pass", () => {
     const failure = fc.record({
       errno: fc.constantFrom("EBUSY", "ENOBUFS", "EEXIST", "ENOENT", "EPERM"),

@@ -203,7 +203,7 @@ describe("the leader's history", () => {
       }),
       { numRuns: 400 },
     );
-  }).timeout(120_000);
+  });
 
   it("never frees what a living node holds", async () => {
     await fc.assert(
@@ -220,5 +220,5 @@ describe("the leader's history", () => {
       }),
       { numRuns: 100 },
     );
-  }).timeout(120_000);
+  });
 });

@@ -70,7 +70,7 @@ describe("registering a node", () => {
     expect(at(65_535)).to.deep.equal(["fd01:b:0:0:ffff::/80"]);
     expect(at(65_536)).to.equal(undefined);
     expect(reasons(state, "n65536")[0]).to.match(/^overlay v6 subnet6: all 65536 .* are handed out; forget nodes/);
-  }).timeout(60_000);
+  });
 
   it("cuts prefixes off byte borders right", () => {
     const overlays = [{ name: "odd", subnet: "9.0.0.0/15", prefix: 23, subnet6: "fd01:b::/45", prefix6: 51 }];

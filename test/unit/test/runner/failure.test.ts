@@ -27,8 +27,7 @@ describe("a suite that can't begin", () => {
 });
 `;
 
-describe("the record of a test run", function () {
-  this.timeout(60_000);
+describe("the record of a test run", () => {
   let directory = "";
   let records: TestRecord[] = [];
 

@@ -1,0 +1,65 @@
+// Time limits in tests only detect hangs. Assert the product's own deadlines on the fake clock, and measure speed in
+// the benchmarks.
+
+/** Limit for one wait or one command. */
+export const HANG_MS = 180_000;
+/** Limit for one test or hook. It exceeds HANG_MS so that a stuck wait reports its own error first. */
+export const TEST_LIMIT_MS = 5 * HANG_MS;
+/** Client timeout for a request that must succeed. It is below HANG_MS so that a wait outlasts a lost request. */
+export const REPLY_SECONDS = 60;
+export const REPLY_MS = REPLY_SECONDS * 1000;
+/** Client timeout for a request that must go unanswered, or that a wait repeats. Its expiry must never fail a test. */
+export const PROBE_SECONDS = 2;
+export const PROBE_MS = PROBE_SECONDS * 1000;
+
+const MIN_POLL_MS = 5;
+/** Pause between attempts, as a multiple of an attempt's duration. It leaves CPU time for the awaited process. */
+const POLL_BACKOFF = 2;
+
+/** Polls until `condition` holds. `detail` names the condition, or returns diagnostics for the timeout error. */
+export async function until(
+  condition: () => boolean | Promise<boolean>,
+  detail: string | (() => unknown),
+): Promise<void> {
+  const deadline = performance.now() + HANG_MS;
+  for (;;) {
+    const startedAt = performance.now();
+    if (await condition()) return;
+    if (performance.now() > deadline) {
+      throw new Error(`timed out after ${HANG_MS} ms: ${typeof detail === "string" ? detail : await detail()}`);
+    }
+    await Bun.sleep(pauseMs(startedAt));
+  }
+}
+
+/** Repeats `attempt` until it stops throwing and returns its result. On timeout, throws its last error. */
+export async function retry<T>(attempt: () => T | Promise<T>): Promise<T> {
+  const deadline = performance.now() + HANG_MS;
+  for (;;) {
+    const startedAt = performance.now();
+    try {
+      return await attempt();
+    } catch (error) {
+      if (performance.now() > deadline) throw error;
+    }
+    await Bun.sleep(pauseMs(startedAt));
+  }
+}
+
+/** Blocking variant of {@link retry}, for changes that the kernel or another process makes. */
+export function retrySync<T>(attempt: () => T): T {
+  const deadline = performance.now() + HANG_MS;
+  for (;;) {
+    const startedAt = performance.now();
+    try {
+      return attempt();
+    } catch (error) {
+      if (performance.now() > deadline) throw error;
+    }
+    Bun.sleepSync(pauseMs(startedAt));
+  }
+}
+
+function pauseMs(startedAt: number): number {
+  return Math.max(MIN_POLL_MS, POLL_BACKOFF * (performance.now() - startedAt));
+}
