@@ -1,19 +1,19 @@
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import { decodeHeader, encodeHeader } from "../../ipam/index-file.ts";
+import { setCurrentBootId } from "../released/recording.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
 
-// What three nodes of a release had stored, and what its commands said of it then: each `nN/` holds the directories of a
-// host of `dcos-net lab up`.
+// Starts current agents on the directories that three lab nodes of an earlier release wrote, and compares their reports
+// with the recorded ones. See test/released/README.md.
 
 const HERE = join(import.meta.dir, "../golden/released");
 const FIXTURES = process.env["DCOS_NET_FIXTURES"];
 const RECORDED = [HERE, ...(FIXTURES === undefined ? [] : [join(FIXTURES, "released")])]
-  .filter((folder) => existsSync(folder))
-  .flatMap((folder) => readdirSync(folder).map((release) => join(folder, release)));
+  .filter((directory) => existsSync(directory))
+  .flatMap((directory) => readdirSync(directory).map((release) => join(directory, release)));
 
 const ALL = [1, 2, 3] as const;
 const STORED = ["state", "leases", "tasks"];
@@ -34,7 +34,7 @@ interface LeaseLine {
   readonly holders: readonly { readonly id: string }[];
 }
 
-/** What must be the same, of what a command prints. */
+/** The part of each command's output that must survive an upgrade. */
 const KEPT = {
   "node ls": (nodes: readonly NodeLine[]) => nodes.map(({ id, vtep, subnets }) => ({ id, vtep, subnets })),
   "vip ls": (vips: readonly VipLine[]) =>
@@ -45,14 +45,17 @@ const KEPT = {
     })),
   "ipam show": (networks: readonly LeaseLine[]) =>
     networks.map(({ network, used, holders }) => ({ network, used, holders: holders.map(({ id }) => id) })),
+  "drain ls": (drains: unknown) => drains,
+  "pool list": (pools: unknown) => pools,
 };
 
 for (const recorded of RECORDED) {
-  describeLab(`nodes with what release ${recorded.split("/").at(-1)} had stored`, function () {
+  describeLab(`nodes with the stored state of release ${recorded.split("/").at(-1)}`, function () {
     this.timeout(TEST_LIMIT_MS);
+    const hasLayer7 = existsSync(join(recorded, "pool-list.json"));
     let lab: ClusterLab;
 
-    const sayAs = async (number: number, words: keyof typeof KEPT, file: string) => {
+    const expectRecorded = async (number: number, words: keyof typeof KEPT, file: string) => {
       const keep = KEPT[words] as (value: unknown) => unknown;
       const ask = async () => {
         const config = lab.path(number, "config.json");
@@ -60,8 +63,8 @@ for (const recorded of RECORDED) {
         return JSON.stringify(keep(JSON.parse(text)), null, 1);
       };
       const wanted = JSON.stringify(keep(JSON.parse(readFileSync(join(recorded, file), "utf8"))), null, 1);
-      const said = await eventually(SOON_MS, ask, (answer) => answer === wanted).catch(ask);
-      expect(said).to.equal(wanted);
+      const actual = await eventually(SOON_MS, ask, (answer) => answer === wanted).catch(ask);
+      expect(actual).to.equal(wanted);
     };
 
     before(async () => {
@@ -77,41 +80,39 @@ for (const recorded of RECORDED) {
           const from = join(recorded, `n${number}`, name);
           if (existsSync(from)) cpSync(from, to, { recursive: true });
         }
-        sayOfThisBoot(lab.path(number, "leases"));
+        if (hasLayer7) lab.configure(number, { ...lab.config(number), l7: "on" });
+        setCurrentBootId(lab.path(number, "leases"));
       }
       for (const number of ALL) await lab.start(number);
     });
     printsLogsOfFailures(() => lab.labs.logs());
     after(() => lab.labs.clear());
 
-    it("start on it, with the same ids, tunnel endpoints and subnets", async () => {
+    it("keep their IDs, tunnel endpoints and subnets", async () => {
       await lab.agree(ALL, 3);
-      await sayAs(1, "node ls", "node-ls.json");
+      await expectRecorded(1, "node ls", "node-ls.json");
     });
 
-    it("balance the same virtual IPs", () => sayAs(1, "vip ls", "vip-ls.json"));
+    it("balance the same virtual IPs", () => expectRecorded(1, "vip ls", "vip-ls.json"));
 
-    it("know the same leases, and give a new container an address that nobody has", async () => {
+    if (hasLayer7) {
+      it("keep drains and pool definitions", async () => {
+        await expectRecorded(1, "drain ls", "drain-ls.json");
+        await expectRecorded(1, "pool list", "pool-list.json");
+      });
+    }
+
+    it("keep their leases and allocate an unused address to a new container", async () => {
       const taken = ALL.flatMap((number) => {
-        const folder = join(lab.path(number, "leases"), "dcos");
-        return existsSync(folder) ? readdirSync(folder) : [];
+        const directory = join(lab.path(number, "leases"), "dcos");
+        return existsSync(directory) ? readdirSync(directory) : [];
       });
       for (const number of ALL) {
         const file = `ipam-n${number}.json`;
-        if (existsSync(join(recorded, file))) await sayAs(number, "ipam show", file);
+        if (existsSync(join(recorded, file))) await expectRecorded(number, "ipam show", file);
         await lab.labs.ok("lab", "run", "--node", String(number), "--name", `new${number}`, "--", "sleep", "1h");
         expect(taken).not.to.include(await lab.addressOf(`new${number}`));
       }
     });
   });
-}
-
-/** Leases of another boot are given back, and this machine has had another since. */
-function sayOfThisBoot(leases: string): void {
-  const boot = readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
-  for (const path of new Bun.Glob(".dcos-net/*/header").scanSync({ cwd: leases, dot: true })) {
-    const header = decodeHeader(readFileSync(join(leases, path)));
-    if (header === undefined) throw new Error(`${path} can't be read any more`);
-    writeFileSync(join(leases, path), encodeHeader({ ...header, boot }));
-  }
 }

@@ -30,7 +30,13 @@ export const TIERS: readonly Tier[] = [
   {
     name: "unit",
     runner: "mocha",
-    files: ["test/tidy/*.test.ts", "test/unit/**/*.test.ts", "test/kernel/fake*.test.ts", "test/fake-mesos/*.test.ts"],
+    files: [
+      "test/tidy/*.test.ts",
+      "test/unit/**/*.test.ts",
+      "test/released/*.test.ts",
+      "test/kernel/fake*.test.ts",
+      "test/fake-mesos/*.test.ts",
+    ],
     needsRoot: false,
     programs: ["git"],
     level: "quick",

@@ -1,0 +1,46 @@
+import { expect } from "chai";
+import { collectJoinShapes, collectLabShapes, type Shapes } from "../released/output.ts";
+import { Recording } from "../released/recording.ts";
+import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, Labs, TEST_LIMIT_MS } from "../support/lab.ts";
+
+function itKeepsShapes(file: string, current: () => Shapes): void {
+  for (const recording of Recording.containing(file)) {
+    it(`keeps every key, type and enumerated value of release ${recording.release}`, () => {
+      const missing = Object.entries(recording.json<Shapes>(file)).flatMap(([name, entries]) =>
+        entries.filter((entry) => !current()[name]?.includes(entry)).map((entry) => `${name}: ${entry}`),
+      );
+      expect(missing).to.deep.equal([]);
+    });
+  }
+}
+
+describeLab("JSON output of commands and routes", function () {
+  this.timeout(2 * TEST_LIMIT_MS);
+  let labs: Labs;
+  let shapes: Shapes;
+
+  before(async () => {
+    labs = new Labs();
+    shapes = await collectLabShapes(labs);
+  });
+  printsLogsOfFailures(() => labs.logs());
+  after(() => labs.clear());
+
+  itKeepsShapes("output.json", () => shapes);
+});
+
+describeLab("JSON output of init, join and token", function () {
+  this.timeout(2 * TEST_LIMIT_MS);
+  let hosts: BareHosts;
+  let shapes: Shapes;
+
+  before(async () => {
+    hosts = await bareHosts();
+    shapes = await collectJoinShapes(hosts);
+  });
+  after(() => hosts?.stop());
+
+  itKeepsShapes("join-output.json", () => shapes);
+});

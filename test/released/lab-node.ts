@@ -1,0 +1,43 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { eventually, type Finished, type Labs, SOON_MS } from "../support/lab.ts";
+
+/** An Edge-LB pool definition that routes port 8088 to the lab's `web` task. */
+const POOL = {
+  apiVersion: "V2",
+  name: "edge",
+  haproxy: {
+    stats: { bindPort: 9099 },
+    frontends: [{ bindPort: 8088, protocol: "HTTP", linkBackend: { defaultBackend: "web" } }],
+    backends: [
+      {
+        name: "web",
+        protocol: "HTTP",
+        services: [{ mesos: { frameworkName: "lab", taskName: "web" }, endpoint: { port: 80 } }],
+      },
+    ],
+  },
+};
+
+/** The arguments of `lab run` for a web server that has a virtual IP and a hostname. */
+export const WEB_SERVER = `--name web --publish 8080:80 --vip web:80 --label HAPROXY_GROUP=external
+  --label HAPROXY_0_VHOST=web.example.com -- dcos-net lab serve --port 80`.split(/\s+/);
+
+/** Writes a pool definition named `edge` and returns its path. */
+export function writePoolFile(labs: Labs): string {
+  const path = join(labs.root, "lab/pool.json");
+  writeFileSync(path, JSON.stringify(POOL));
+  return path;
+}
+
+/** Runs a dcos-net command on a lab node, with that node's configuration. */
+export function runOnNode(labs: Labs, node: number, command: string): Promise<Finished> {
+  const config = join(labs.root, `lab/n${node}/config.json`);
+  return labs.run("lab", "exec", "--node", String(node), "--", "dcos-net", "--config", config, ...command.split(" "));
+}
+
+/** Repeats a command until it succeeds and prints `expected`. Returns the output. */
+export async function awaitOutput(labs: Labs, node: number, command: string, expected = ""): Promise<string> {
+  const isReady = ({ status, stdout }: Finished): boolean => status === 0 && stdout.includes(expected);
+  return (await eventually(SOON_MS, () => runOnNode(labs, node, command), isReady)).stdout;
+}

@@ -1,0 +1,90 @@
+import { writeFileSync } from "node:fs";
+import { selfSigned } from "../../l7lb/tls/make.ts";
+import { withImage } from "../../scripts/demo-docker.ts";
+import { ClusterLab } from "../support/cluster-lab.ts";
+import { DcosCluster } from "../support/dcos-host.ts";
+import { TEST_LIMIT_MS } from "../support/lab.ts";
+import { awaitOutput, WEB_SERVER, writePoolFile } from "./lab-node.ts";
+import { captureJoin } from "./record-wire.ts";
+import type { Recording } from "./recording.ts";
+
+const NODES = [1, 2, 3];
+
+/** Records the files of a three-node cluster that uses every feature, and the commands that report on them. */
+export async function recordState(recording: Recording): Promise<void> {
+  const lab = new ClusterLab();
+  const run = (command: string, expected = ""): Promise<string> => awaitOutput(lab.labs, 1, command, expected);
+  try {
+    await lab.up("--nodes", "3", "--l7", "--docker");
+    await enableAcme(lab);
+    await startContainers(lab);
+    await run(`pool create ${writePoolFile(lab.labs)}`);
+    await run("drain task idle3");
+    await run("facts --kind certificate --json", "fingerprint");
+
+    await run("token create");
+    await run("token revoke --all");
+    const { token } = JSON.parse(await run("token create --uses 2 --json"));
+    recording.write("join.json", await captureJoin(lab.path(1, "netns"), token));
+
+    for (const command of ["node ls", "vip ls", "drain ls", "pool list"]) {
+      recording.write(`${command.replace(" ", "-")}.json`, await run(`${command} --json`));
+    }
+    recording.write("backup.json", await run("overlay backup -"));
+    recording.copy(lab.path(1, "run/status.json"), "n1/run/status.json");
+    recording.copy(lab.path(1, "docker/state"), "n1/docker");
+    for (const node of NODES) {
+      recording.write(`ipam-n${node}.json`, await awaitOutput(lab.labs, node, "ipam show --json"));
+      await lab.signal(node, "SIGTERM");
+      for (const name of ["state", "leases", "tasks"]) recording.copy(lab.path(node, name), `n${node}/${name}`);
+    }
+  } finally {
+    await lab.labs.clear();
+  }
+}
+
+/** Starts Pebble on the first node and restarts that node's agent as its client. `lab down` stops Pebble. */
+async function enableAcme(lab: ClusterLab): Promise<void> {
+  const [pem, config] = [lab.path(1, "pebble.pem"), lab.path(1, "pebble.json")];
+  writeFileSync(pem, selfSigned("localhost", Date.now()));
+  const pebble = { listenAddress: "127.0.0.1:14000", certificate: pem, privateKey: pem };
+  writeFileSync(config, JSON.stringify({ pebble }));
+  const start = 'PEBBLE_VA_NOSLEEP=1 PEBBLE_VA_ALWAYS_VALID=1 setsid pebble -config "$0" >/dev/null 2>&1 &';
+  await lab.onHost(1, "sh", "-c", start, config);
+  await lab.signal(1, "SIGTERM");
+  lab.configure(1, {
+    ...lab.config(1),
+    l7_acme: "https://localhost:14000/dir",
+    l7_acme_names: "acme.test",
+    l7_acme_authorities: pem,
+  });
+  await lab.start(1);
+}
+
+async function startContainers(lab: ClusterLab): Promise<void> {
+  await lab.labs.ok("lab", "run", "--node", "2", ...WEB_SERVER);
+  for (const node of ["1", "3"])
+    await lab.labs.ok("lab", "run", "--node", node, "--name", `idle${node}`, "sleep", "1h");
+  await withImage((tar) => lab.onHost(1, "docker", "import", tar, "busybox"));
+  await lab.onHost(
+    1,
+    ..."docker run --detach --name shop --network dcos --publish 8081:80 busybox httpd -f".split(" "),
+  );
+}
+
+/** Migrates the masters and the first agent of a DC/OS cluster, and records a journal of each role. */
+export async function recordMigration(recording: Recording): Promise<void> {
+  const cluster = await DcosCluster.start();
+  try {
+    for (const host of cluster.hosts) {
+      const machine = cluster.machine(host);
+      await machine.script("mkdir -p /etc/dcos-net; umask 077; echo recorded-cluster-secret >/etc/dcos-net/secret");
+      await machine.script("dcos-net migrate apply", { timeoutMs: TEST_LIMIT_MS });
+      const journal = await machine.script("cat /var/lib/dcos-net/migration.json");
+      recording.write(`migrated-${host.role}/migration.json`, journal);
+      if (host.role === "agent") break;
+    }
+  } finally {
+    await cluster.stop();
+  }
+}

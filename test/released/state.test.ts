@@ -1,0 +1,144 @@
+import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { expect } from "chai";
+import { readMembership } from "../../bin/membership/settings-file.ts";
+import { savedId } from "../../cluster/identity.ts";
+import { keyOfToken } from "../../cluster/join/token.ts";
+import { JoinTokens } from "../../cluster/join/tokens.ts";
+import { DockerStore } from "../../cnm-driver/store.ts";
+import { decodeFact } from "../../facts/codec.ts";
+import { type Fact, factName } from "../../facts/fact.ts";
+import { decodeSnapshot } from "../../gossip/snapshot.ts";
+import { readConfig } from "../../host/config.ts";
+import { readStatus } from "../../host/status-file.ts";
+import { linuxFiles as files } from "../../kernel/file.ts";
+import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
+import { readDocument } from "../../l7lb/edge-lb/document.ts";
+import { identitiesOf } from "../../l7lb/tls/identities.ts";
+import { jsonLog } from "../../lib/log.ts";
+import { Journal } from "../../migrate/journal.ts";
+import { isOver } from "../../migrate/steps.ts";
+import { backupText, parseBackup } from "../../overlay/leader/backup.ts";
+import { fileStore } from "../../overlay/leader/file-store.ts";
+import { storedNetwork, storedRecord } from "../../overlay/leader/stored.ts";
+import { runCommand } from "../support/command-line.ts";
+import type { JoinCapture } from "./record-wire.ts";
+import { Recording, setCurrentBootId } from "./recording.ts";
+
+const readText = (path: string): string => readFileSync(path, "utf8");
+const readJson = (path: string) => JSON.parse(readText(path));
+
+/** Defines a test for each release that recorded files matching `pattern`, and calls `check` for each file. Readers may
+ *  write, so they get a copy of the recording. */
+function itReads(title: string, pattern: string, check: (path: string, recording: Recording) => unknown): void {
+  for (const recording of Recording.containing(pattern)) {
+    it(`reads ${title} of ${recording.release}`, async () => {
+      const cwd = mkdtempSync(join(tmpdir(), "released-"));
+      try {
+        cpSync(recording.path(""), cwd, { recursive: true });
+        for (const path of [...new Bun.Glob(pattern).scanSync({ cwd, absolute: true })]) await check(path, recording);
+      } finally {
+        rmSync(cwd, { recursive: true });
+      }
+    });
+  }
+}
+
+/** Decodes a snapshot. The decoder ignores unknown fields, so each fact is compared with its stored JSON. */
+function readFacts(path: string): Fact[] {
+  const entries = decodeSnapshot(readFileSync(path), path).logs.flatMap((log) => log.entries);
+  return entries.map(({ key, value = new Uint8Array() }) => {
+    const fact = decodeFact(value);
+    expect(fact).to.deep.equal(JSON.parse(new TextDecoder().decode(value)));
+    expect(factName(fact)).to.equal(key);
+    return fact;
+  });
+}
+
+describe("stored state of earlier releases", () => {
+  itReads("the fact snapshots", "*/state/facts.snapshot", (path, { release }) => {
+    const kinds = ["node", "assignment", "status", "task", "vip"];
+    if (release !== "eb7dac5") kinds.push("drain", "certificate", "pool");
+    expect(readFacts(path).map(({ kind }) => kind)).to.include.members(kinds);
+  });
+
+  itReads("the pool definitions", "pool-list.json", (_, recording) => {
+    const pools = readFacts(recording.path("n1/state/facts.snapshot")).filter((fact) => fact.kind === "pool");
+    expect(pools.map(({ body }) => readDocument(JSON.parse(body.document ?? "")).name)).to.include("edge");
+  });
+
+  itReads("the allocation store", "*/state/overlay.store", async (path) => {
+    const { epoch, network, nodes } = JSON.parse(readText(path).split("\n")[1] ?? "");
+    const term = await fileStore(files, path).lead(new AbortController().signal);
+    await term.resign();
+    expect(term.epoch).to.be.above(epoch);
+    expect(term.stored.network && storedNetwork(term.stored.network)).to.deep.equal(network);
+    expect(term.stored.records.map(storedRecord)).to.deep.equal(nodes);
+  });
+
+  itReads("the allocation backup", "backup.json", (path) => {
+    expect(backupText(parseBackup(readFileSync(path), path))).to.equal(readText(path));
+  });
+
+  itReads("the node IDs", "*/state/node-id", (path) => {
+    expect(savedId(files, dirname(path))).to.equal(readText(path).trim());
+  });
+
+  itReads("the list of data planes", "*/state/l4lb-dataplanes", (path) => {
+    expect(new UsedDataplanes(files, dirname(path)).others(undefined)).to.deep.equal(["nftables"]);
+  });
+
+  itReads("the leases", "*/leases/dcos/{9.,fd01:}*", async (path) => {
+    const dataDir = dirname(dirname(path));
+    setCurrentBootId(dataDir);
+    const { output } = await runCommand(["ipam", "show", "--json", "--data-dir", dataDir, "--cni-dir", dataDir]);
+    const networks: { holders: { id: string }[] }[] = JSON.parse(output);
+    expect(networks.flatMap(({ holders }) => holders.map(({ id }) => id))).to.include(readText(path).split(/\s/)[0]);
+  });
+
+  itReads("the Docker networks and endpoints", "*/docker/*.json", (path) => {
+    const { content } = readJson(path);
+    const store = new DockerStore(
+      files,
+      dirname(path),
+      jsonLog("test", "warn", () => new Date(), expect.fail),
+    );
+    expect([...store.networks(), ...store.endpoints()]).to.deep.include(content);
+  });
+
+  itReads("the join tokens", "*/state/join-tokens.json", (path, recording) => {
+    const stored = readJson(path).tokens;
+    const tokens = new JoinTokens(files, dirname(path), () => Date.parse(stored[0].created));
+    expect(tokens.list()).to.deep.equal(stored);
+    expect(tokens.list().map((token) => tokens.problemOf(token))).to.deep.equal(["revoked", undefined]);
+    const key = keyOfToken(recording.json<JoinCapture>("join.json").token);
+    expect(tokens.find(key.fingerprint)).to.deep.equal(key);
+  });
+
+  itReads("the ACME certificates", "*/state/l7/acme/*/certificates/*.pem", (path) => {
+    const { identities, problems } = identitiesOf(new Map([[path, { text: readText(path) }]]));
+    expect(problems).to.deep.equal([]);
+    expect(identities.flatMap(({ certificate }) => certificate.names)).to.deep.equal(["acme.test"]);
+  });
+
+  itReads("the status file", "*/run/status.json", (path) => {
+    expect(readStatus(files, dirname(path))).to.deep.equal(readJson(path));
+  });
+
+  itReads("the files that init and join wrote", "*/membership.json", (path) => {
+    const file = join(dirname(path), "config.json");
+    const { config } = readConfig({ text: readText(file), file, env: { DCOS_NET_STATE_DIR: dirname(path) } });
+    expect(config).to.include(readJson(file));
+    expect(readMembership(files, config)).to.deep.equal(readJson(path));
+  });
+
+  itReads("the migration journals", "*/migration.json", async (path) => {
+    const stored = readJson(path);
+    const journal = Journal.open(files, dirname(path));
+    expect(journal && isOver(journal)).to.equal(true);
+    // Rewriting the journal reveals any field that was dropped while reading it.
+    await journal?.note(stored.done.at(-1), true);
+    expect(readJson(path)).to.deep.include(stored);
+  });
+});

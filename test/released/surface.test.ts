@@ -1,0 +1,52 @@
+import { expect } from "chai";
+import { isKey, SCHEMA } from "../../host/config.ts";
+import { Recording } from "./recording.ts";
+import { currentSurface, type Surface } from "./surface.ts";
+
+/** Placeholder names such as `<file>` are help text. Whether a value is required or variadic is not. */
+function listUsages({ commands }: Surface): string[] {
+  return Object.entries(commands).flatMap(([command, words]) => [
+    command,
+    ...words.map((word) => `${command} ${word.replace(/([<[])[^>\].]+/g, "$1value")}`),
+  ]);
+}
+
+function expectNoneMissing(current: readonly string[], released: readonly string[]): void {
+  expect(released.filter((entry) => !current.includes(entry))).to.deep.equal([]);
+}
+
+for (const recording of Recording.containing("surface.json")) {
+  describe(`the surface of release ${recording.release}`, () => {
+    const released = recording.json<Surface>("surface.json");
+    let current: Required<Surface>;
+
+    before(() => {
+      current = currentSurface();
+    });
+
+    it("keeps every command, argument, flag and choice", () => {
+      expectNoneMissing(listUsages(current), listUsages(released));
+    });
+
+    it("keeps every setting with its default and its enumerated values", () => {
+      for (const [key, { fallback, words }] of Object.entries(released.settings)) {
+        if (!isKey(key)) throw new Error(`the setting ${key} was removed`);
+        expect(SCHEMA[key].fallback, key).to.equal(fallback);
+        for (const word of words) expect(SCHEMA[key].accept(word), `${key} ${word}`).to.equal(word);
+      }
+    });
+
+    it("keeps every route", () => {
+      for (const mode of ["cluster", "static"] as const) expectNoneMissing(current.routes[mode], released.routes[mode]);
+    });
+
+    for (const [list, title] of [
+      ["metrics", "metric with its type and labels"],
+      ["findings", "finding kind"],
+      ["logEvents", "log event name"],
+    ] as const) {
+      const entries = released[list];
+      if (entries !== undefined) it(`keeps every ${title}`, () => expectNoneMissing(current[list], entries));
+    }
+  });
+}

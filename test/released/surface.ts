@@ -1,0 +1,35 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { METRICS } from "../../api/metrics.ts";
+import { TABLE } from "../../diagnosis/table.ts";
+import { type Offered, offered } from "../golden/offered.ts";
+
+const TREE = join(import.meta.dir, "../..");
+/** The first argument of a logging call: a string literal, or a conditional between two. */
+const LOG_CALL =
+  /(?:(?<!console)\.(?:debug|info|warn|error)|(?<!\.)\blog)\(\s*(?:[^"(),]+\?\s*"([^"]+)"\s*:\s*)?"([^"]+)"/g;
+
+/** The names that other programs depend on. The recording of eb7dac5 lacks the optional lists. */
+export interface Surface extends Offered {
+  /** Name, type and label names. */
+  readonly metrics?: readonly string[];
+  readonly findings?: readonly string[];
+  readonly logEvents?: readonly string[];
+}
+
+/** Reads the surface from this source tree. */
+export function currentSurface(): Required<Surface> {
+  return {
+    ...offered(),
+    metrics: METRICS.map(({ name, type, labels }) => [name, type, ...labels.toSorted()].join(" ")).sort(),
+    findings: [...new Set(TABLE.map(({ kind }) => kind))].sort(),
+    logEvents: findLogEvents(),
+  };
+}
+
+function findLogEvents(): string[] {
+  const list = ["git", "ls-files", "--cached", "--others", "--exclude-standard", "*.ts", ":!test", ":!scripts"];
+  const paths = Bun.spawnSync(list, { cwd: TREE }).stdout.toString().trim().split("\n");
+  const calls = paths.flatMap((path) => [...readFileSync(join(TREE, path), "utf8").matchAll(LOG_CALL)]);
+  return [...new Set(calls.flatMap(([, ...events]) => events.filter((event) => event !== undefined)))].sort();
+}

@@ -1,0 +1,62 @@
+import { expect } from "chai";
+import { parseAnswer, parseQuestion, parseWelcome } from "../../cluster/join/conversation.ts";
+import { keyOfToken } from "../../cluster/join/token.ts";
+import { secretFingerprint } from "../../cluster/join/welcome.ts";
+import { decodePacket } from "../../gossip/codec.ts";
+import { deriveClusterKey, FINGERPRINT_BYTES } from "../../gossip/key.ts";
+import { DatagramOpener, MAGIC } from "../../gossip/seal.ts";
+import { type Role, STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
+import { VISIT } from "../../gossip/transport.ts";
+import { MESSAGES, SENDER } from "../golden/gossip-packets.ts";
+import type { GossipCapture, JoinCapture } from "./record-wire.ts";
+import { Recording } from "./recording.ts";
+
+for (const recording of Recording.containing("gossip.json")) {
+  describe(`gossip packets of release ${recording.release}`, () => {
+    const { version, secret, identity, datagrams, acceptorNonce, stream } =
+      recording.json<GossipCapture>("gossip.json");
+    const ring = { primary: deriveClusterKey(Uint8Array.fromHex(secret), identity), others: [] };
+    const expected = datagrams.map((_, index) => ({ sender: SENDER, messages: [MESSAGES[index]], reads: version }));
+
+    it("decrypts and decodes a datagram of each message type", () => {
+      const opener = new DatagramOpener(ring);
+      const opened = datagrams.map((hex) => opener.open(Uint8Array.fromHex(hex)));
+      expect(opened.map((each) => ("content" in each ? decodePacket(each.content) : each))).to.deep.equal(expected);
+    });
+
+    it("decrypts and decodes a stream", () => {
+      const seal = new StreamSeal("acceptor", ring, Uint8Array.fromHex(acceptorNonce));
+      expect(seal.receive(Uint8Array.fromHex(stream)).map(decodePacket)).to.deep.equal(expected);
+    });
+  });
+}
+
+for (const recording of Recording.containing("join.json")) {
+  describe(`the join handshake of release ${recording.release}`, () => {
+    const capture = recording.json<JoinCapture>("join.json");
+    const key = keyOfToken(capture.token);
+    const preamble = VISIT.toHex() + key.fingerprint.toHex();
+    const client = Uint8Array.fromHex(capture.client.slice(preamble.length));
+    const server = Uint8Array.fromHex(capture.server);
+
+    /** Decrypts the message that one side received, using the nonce that this side sent. */
+    function decrypt(role: Role, sent: Uint8Array, received: Uint8Array): Buffer {
+      const nonce = sent.subarray(MAGIC.length + FINGERPRINT_BYTES).subarray(0, STREAM_NONCE_BYTES);
+      return Buffer.concat(new StreamSeal(role, { primary: key, others: [] }, nonce).receive(received));
+    }
+
+    it("reads every field of the request", () => {
+      expect(capture.client.slice(0, preamble.length)).to.equal(preamble);
+      const request = decrypt("acceptor", server, client);
+      expect(parseQuestion(request)).to.deep.equal(JSON.parse(request.toString()));
+    });
+
+    it("reads every field of the response and derives the same cluster key", () => {
+      const envelope = decrypt("initiator", client, server);
+      expect(parseAnswer(envelope)).to.deep.equal(JSON.parse(envelope.toString()));
+      const response = parseWelcome(JSON.stringify(capture.response));
+      expect(response).to.deep.equal(capture.response);
+      expect(secretFingerprint(Uint8Array.fromBase64(response.secret), "")).to.equal(response.fingerprint);
+    });
+  });
+}
