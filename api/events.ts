@@ -1,3 +1,4 @@
+import { KINDS, type TableName } from "../facts/fact.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import { errorAnswer, HttpError, mistakeAnswer } from "./http-error.ts";
@@ -279,23 +280,11 @@ function readWatched(query: URLSearchParams, routes: readonly Route[]): readonly
   return paths.length === 0 ? [CHANGES] : paths;
 }
 
-const KINDS = {
-  nodes: "node",
-  assignments: "assignment",
-  statuses: "status",
-  tasks: "task",
-  vips: "vip",
-  drains: "drain",
-  certificates: "certificate",
-  pools: "pool",
-} as const;
-type Tables = keyof typeof KINDS;
-
 /** When each kind of facts changed last, as the generation in which that was seen. So who missed some events still
  *  knows from the next what to look at. */
 class ChangedKinds {
   readonly #state: EventsOptions["state"];
-  readonly #tables = new Map<Tables, unknown>();
+  readonly #tables = new Map<TableName, unknown>();
   readonly #seen: Record<string, number> = {};
 
   constructor(state: EventsOptions["state"]) {
@@ -308,11 +297,11 @@ class ChangedKinds {
 
   content(): string {
     const snapshot = this.#state.facts();
-    for (const table of Object.keys(KINDS) as Tables[]) {
+    for (const { kind, table } of KINDS) {
       // A table that has changed is another object.
       if (this.#tables.get(table) === snapshot[table]) continue;
       this.#tables.set(table, snapshot[table]);
-      this.#seen[KINDS[table]] = snapshot.generation;
+      this.#seen[kind] = snapshot.generation;
     }
     return `"status":200,"body":${JSON.stringify({ generation: snapshot.generation, changed: this.#seen })}`;
   }

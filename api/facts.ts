@@ -1,9 +1,8 @@
-import { type Fact, type FactKind, factName } from "../facts/fact.ts";
+import { FACT_KINDS, type Fact, factName, KIND_BY_NAME, KINDS } from "../facts/fact.ts";
 import type { Snapshot } from "../facts/view.ts";
 import { once, pageOf, readPage } from "./page.ts";
 import { readChoice, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
-import { shownTask } from "./tasks.ts";
 
 export interface FactPage {
   readonly generation: number;
@@ -12,29 +11,13 @@ export interface FactPage {
   readonly next?: string;
 }
 
-export const FACT_KINDS: readonly FactKind[] = [
-  "node",
-  "assignment",
-  "status",
-  "task",
-  "vip",
-  "drain",
-  "certificate",
-  "pool",
-];
-
 /** Every fact that counts, by a name that is unique in the view: those of two nodes may have one `factName`. */
 const byName = once((snapshot: Snapshot): ReadonlyMap<string, Fact> => {
-  const { nodes, assignments, statuses, tasks, vips, drains, certificates, pools } = snapshot;
   const facts = new Map<string, Fact>();
-  for (const { fact } of nodes.values()) facts.set(factName(fact), fact);
-  for (const fact of assignments.values()) facts.set(factName(fact), fact);
-  for (const [key, fact] of statuses) facts.set(`status/${key}`, fact);
-  for (const fact of tasks.values()) facts.set(factName(fact), fact);
-  for (const [key, fact] of vips) facts.set(`vip/${key}`, fact);
-  for (const [key, fact] of drains) facts.set(`drain/${key}`, fact);
-  for (const [key, fact] of certificates) facts.set(`certificate/${key}`, fact);
-  for (const [key, fact] of pools) facts.set(`pool/${key}`, fact);
+  for (const { kind, table } of KINDS) {
+    for (const [key, entry] of snapshot[table])
+      facts.set(factName({ kind, key }), "fact" in entry ? entry.fact : entry);
+  }
   return new Map([...facts].sort(([a], [b]) => (a < b ? -1 : 1)));
 });
 const namesOf = once((facts: ReadonlyMap<string, Fact>): readonly string[] => [...facts.keys()]);
@@ -56,5 +39,6 @@ export function factPage(state: ApiState, query: URLSearchParams): FactPage {
 }
 
 function shown(fact: Fact): Fact {
-  return fact.kind === "task" ? { ...fact, body: shownTask(fact.body) } : fact;
+  const { redact } = KIND_BY_NAME[fact.kind];
+  return redact === undefined ? fact : ({ ...fact, body: redact(fact.body) } as Fact);
 }

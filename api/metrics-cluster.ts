@@ -1,3 +1,4 @@
+import { KINDS } from "../facts/fact.ts";
 import { countBy, counter, gauge, labelled, type Metric } from "./metric.ts";
 import type { ApiState, GossipState } from "./state.ts";
 
@@ -59,17 +60,8 @@ export const GOSSIP_METRICS: readonly Metric[] = [
 /** What is known of the cluster. */
 export const FACT_METRICS: readonly Metric[] = [
   labelled("gauge", "dcos_net_facts", "kind", "Facts that count, by kind.", ({ state }) => {
-    const { nodes, assignments, statuses, tasks, vips, drains, certificates, pools } = state.facts();
-    return [
-      ["node", nodes.size],
-      ["assignment", assignments.size],
-      ["status", statuses.size],
-      ["task", tasks.size],
-      ["vip", vips.size],
-      ["drain", drains.size],
-      ["certificate", certificates.size],
-      ["pool", pools.size],
-    ];
+    const snapshot = state.facts();
+    return KINDS.map(({ kind, table }) => [kind, snapshot[table].size]);
   }),
   counter(
     "dcos_net_facts_changes_total",

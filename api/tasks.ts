@@ -1,6 +1,6 @@
 import type { TaskFact } from "../facts/fact.ts";
-import { withoutSecrets } from "../facts/l7-labels.ts";
 import { discoveryName, type Task } from "../facts/task.ts";
+import { redactTask } from "../facts/task-shape.ts";
 import type { Snapshot } from "../facts/view.ts";
 import { once, pageOf, readPage } from "./page.ts";
 import { readQuery } from "./query.ts";
@@ -48,11 +48,6 @@ function isOnNode(owner: string, { agent, observer }: Task, node: string, { node
   return observer === "node" && (owner === node || nodes.get(owner)?.fact.body.name === node);
 }
 
-/** The task as everybody may see it. */
-export function shownTask(task: Task): Task {
-  return task.l7 === undefined ? task : { ...task, l7: withoutSecrets(task.l7) };
-}
-
 function entryOf({ owner, observedAt, body }: TaskFact): TaskEntry {
-  return { ...shownTask(body), owner, observedAt: new Date(observedAt).toISOString() };
+  return { ...redactTask(body), owner, observedAt: new Date(observedAt).toISOString() };
 }

@@ -11,9 +11,7 @@ export class Drains {
   constructor(facts: NodeFacts, now: () => number) {
     this.#facts = facts;
     this.#now = now;
-    for (const { owner, kind, key, body } of facts.view.snapshot().drains.values()) {
-      if (owner === facts.id) facts.publisher.put({ kind, key, body });
-    }
+    for (const { kind, key, body } of facts.view.ownedBy(facts.id, "drain")) facts.publisher.put({ kind, key, body });
     facts.publisher.flush();
   }
 
@@ -22,14 +20,11 @@ export class Drains {
     const since = this.#now();
     const { id: owner, publisher } = this.#facts;
     const fact = { kind: "drain" as const, key: `${target}/${id}`, body: { target, id, since } };
-    publisher.put(fact);
-    publisher.flush();
+    publisher.publish("drain", fact.body);
     return { ...fact, owner, version: 1, observedAt: since };
   }
 
   delete(target: Target, id: string): void {
-    const { publisher } = this.#facts;
-    publisher.take({ kind: "drain", key: `${target}/${id}` });
-    publisher.flush();
+    this.#facts.publisher.withdraw("drain", `${target}/${id}`);
   }
 }

@@ -34,9 +34,7 @@ export class PoolDocuments {
   write(name: string, document: string | undefined): void {
     const before = this.latest().get(name)?.body.at ?? 0;
     const at = Math.max(this.#now(), before + 1);
-    const { publisher } = this.#facts;
-    publisher.put({ kind: "pool", key: name, body: { name, at, ...(document !== undefined && { document }) } });
-    publisher.flush();
+    this.#facts.publisher.publish("pool", { name, at, ...(document !== undefined && { document }) });
   }
 
   /** Says what others say, too, so that it outlives them. */

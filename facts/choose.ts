@@ -1,19 +1,10 @@
-import type { AssignmentFact, TaskFact } from "./fact.ts";
-import type { TaskAgent } from "./task.ts";
-import type { MasterVoice } from "./voices.ts";
+import type { ChoiceContext, FactHead } from "./kind.ts";
+import type { Task } from "./task.ts";
 
-/** Whether the cluster reaches a node: what gossip's failure detector says. */
-export type Liveness = "alive" | "unreachable";
-
-/** What the choice between owners depends on besides their facts. */
-export interface ChoiceContext {
-  livenessOf(owner: string): Liveness;
-  /** True when the cluster knows the node that the agent is on, and doesn't reach it. */
-  isLost(agent: TaskAgent): boolean;
-  /** True when a node that is alive says that it knows all tasks of the agent. */
-  isSpokenFor(agent: string): boolean;
-  readonly master: MasterVoice | undefined;
-  readonly epoch: number;
+/** A task that the owner saw. Key: `keyOfTask`. */
+export interface TaskFact extends FactHead {
+  readonly kind: "task";
+  readonly body: Task;
 }
 
 /**
@@ -68,20 +59,4 @@ function newer(a: TaskFact | undefined, b: TaskFact): TaskFact {
     Number(isEnd(a)) - Number(isEnd(b)) ||
     a.observedAt - b.observedAt;
   return order === 0 ? (a.owner < b.owner ? a : b) : order > 0 ? a : b;
-}
-
-/** The assignment of one node: the one of the highest epoch, unless a later leadership has published all of its own.
- *  Leaders may come and go; what they assigned stays. Of one epoch the one that was observed last counts, and of those
- *  the one whose owner's id sorts first. */
-export function chooseAssignment(candidates: Iterable<AssignmentFact>, epoch: number): AssignmentFact | undefined {
-  let best: AssignmentFact | undefined;
-  for (const fact of candidates) {
-    if (fact.body.epoch >= epoch && (best === undefined || outranks(fact, best))) best = fact;
-  }
-  return best;
-}
-
-function outranks(a: AssignmentFact, b: AssignmentFact): boolean {
-  const order = a.body.epoch - b.body.epoch || a.observedAt - b.observedAt;
-  return order === 0 ? a.owner < b.owner : order > 0;
 }

@@ -17,6 +17,8 @@ export interface Replacement<T> {
   readonly after: T;
 }
 
+export const NO_CHANGES: Changes<never> = { added: [], changed: [], removed: [] };
+
 /** True when nothing became different. */
 export function isQuiet({ added, changed, removed }: Changes<unknown>): boolean {
   return added.length + changed.length + removed.length === 0;

@@ -1,6 +1,6 @@
 import { messageOf, NetError } from "../lib/error.ts";
 import { canonicalFact, type EncodedFact } from "./codec.ts";
-import { type Fact, type FactKind, factName } from "./fact.ts";
+import { type Fact, type FactKind, type FactOf, factName, KIND_BY_NAME } from "./fact.ts";
 import type { GossipedValue } from "./gossiped.ts";
 import { TaskWords } from "./task-words.ts";
 
@@ -8,7 +8,7 @@ import { TaskWords } from "./task-words.ts";
 const BATCH = 4096;
 
 /** What a node has to say, before it is numbered and dated. */
-export type Statement = { [K in FactKind]: Pick<Extract<Fact, { kind: K }>, "kind" | "key" | "body"> }[FactKind];
+export type Statement = { [K in FactKind]: Pick<FactOf<K>, "kind" | "key" | "body"> }[FactKind];
 
 export interface PublisherOptions {
   /** Id of this node. */
@@ -59,6 +59,22 @@ export class Publisher {
       this.take(statement);
       throw error;
     }
+  }
+
+  /** Publishes a fact immediately, under the key that its kind derives from the body. If the body is invalid, throws a
+   *  NetError `invalid` and, unlike `put`, keeps the previous fact. For many facts, use `put` and `flush`. */
+  publish<K extends FactKind>(kind: K, body: FactOf<K>["body"]): void {
+    const { owner, now } = this.#options;
+    const statement = { kind, key: KIND_BY_NAME[kind].keyOf(body, owner), body } as Statement;
+    canonicalFact({ owner, version: this.#version + 1, observedAt: now(), ...statement });
+    this.put(statement);
+    this.flush();
+  }
+
+  /** Withdraws a fact immediately. For facts left by a previous run, see `NodeFacts.forgetUnsaid`. */
+  withdraw(kind: FactKind, key: string): void {
+    this.take({ kind, key });
+    this.flush();
   }
 
   /** Number of statements. */

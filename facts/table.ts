@@ -1,4 +1,4 @@
-import type { Changes, Entry, Replacement } from "./delta.ts";
+import { type Changes, type Entry, NO_CHANGES, type Replacement } from "./delta.ts";
 import { TrieMap } from "./trie.ts";
 
 export interface TableRules<F, V> {
@@ -65,6 +65,7 @@ export class Table<F extends { readonly owner: string }, V> {
   /** Looks at what was noted, and makes the next snapshot. `onLooked` gets each key that was looked at, with what is
    *  shown of it now. */
   settle(onLooked?: (key: string, shown: V | undefined) => void): Changes<V> {
+    if (this.#dirty.size === 0) return NO_CHANGES;
     const added: Entry<V>[] = [];
     const changed: Replacement<V>[] = [];
     const removed: Entry<V>[] = [];

@@ -11,7 +11,7 @@ import {
   text,
   textSet,
 } from "../lib/shape.ts";
-import { l7Labels } from "./l7-labels.ts";
+import { l7Labels, withoutSecrets } from "./l7-labels.ts";
 import { LIMIT } from "./limit.ts";
 import type {
   Discovery,
@@ -84,3 +84,8 @@ export const taskShape: Parser<Task> = object<Task>({
   observer: oneOf("node", "master"),
   at: maybe(integer(0, Number.MAX_SAFE_INTEGER)),
 });
+
+/** Returns the task without the passwords in its labels. */
+export function redactTask(task: Task): Task {
+  return task.l7 === undefined ? task : { ...task, l7: withoutSecrets(task.l7) };
+}

@@ -1,18 +1,17 @@
 import { IndexedKeys } from "../lib/indexed-keys.ts";
-import { type ChoiceContext, chooseAssignment, chooseLostTask, chooseTask, type Liveness } from "./choose.ts";
-import { type Changes, isQuiet } from "./delta.ts";
-import type {
-  AssignmentFact,
-  CertificateFact,
-  DrainFact,
-  Fact,
-  FactKind,
-  NodeFact,
-  PoolFact,
-  StatusFact,
-  TaskFact,
-  VipFact,
+import { chooseLostTask, chooseTask } from "./choose.ts";
+import { type Changes, isQuiet, NO_CHANGES } from "./delta.ts";
+import {
+  type Fact,
+  type FactKind,
+  type FactOf,
+  type FactsByTable,
+  KINDS,
+  type NodeFact,
+  type RegisteredKind,
+  type TaskFact,
 } from "./fact.ts";
+import type { ChoiceContext, Liveness } from "./kind.ts";
 import { Table } from "./table.ts";
 import type { TaskAgent } from "./task.ts";
 import type { TrieMap } from "./trie.ts";
@@ -24,49 +23,25 @@ export interface NodeView {
   readonly liveness: Liveness;
 }
 
-/** All facts of the cluster, merged; never changes. */
-export interface Snapshot {
-  /** Grows by one with each delta. */
-  readonly generation: number;
-  /** By node id. */
-  readonly nodes: TrieMap<NodeView>;
-  /** By id of the node that it is for. */
-  readonly assignments: TrieMap<AssignmentFact>;
-  /** By `<node id>/<overlay>`. */
-  readonly statuses: TrieMap<StatusFact>;
-  /** By `keyOfTask`; each task once, whoever saw it. */
-  readonly tasks: TrieMap<TaskFact>;
-  /** By `keyOfTask`; tasks that aren't shown because their node can't be reached, as it reported them last. */
-  readonly lostTasks: TrieMap<TaskFact>;
-  /** By `<node id>/<family>/<name>`: the claims of all nodes. */
-  readonly vips: TrieMap<VipFact>;
-  /** By `<node id>/<key>`. */
-  readonly drains: TrieMap<DrainFact>;
-  /** By `<node id>/<host name>`. */
-  readonly certificates: TrieMap<CertificateFact>;
-  /** By `<node id>/<pool>`: what every node says of each. */
-  readonly pools: TrieMap<PoolFact>;
+/** The entry type of each table: one table per kind, and one for lost tasks. */
+interface Entries extends Omit<FactsByTable, "nodes"> {
+  readonly nodes: NodeView;
+  /** The last reported state of tasks that are hidden because their node is unreachable. */
+  readonly lostTasks: TaskFact;
 }
 
-/** Kinds of which several owners may speak under one key; the others are shown by `<owner>/<key>`. */
-const SHARED_KEYS: ReadonlySet<string> = new Set<FactKind>(["node", "assignment", "task"]);
+/** The merged facts of the cluster; immutable. Kinds with a merge rule are indexed by the fact's key, all others by
+ *  `<owner>/<key>`. The generation grows by one with each delta. */
+export type Snapshot = { readonly generation: number } & { readonly [T in keyof Entries]: TrieMap<Entries[T]> };
 
-/** A table, to whoever hands it facts of its own kind alone. */
-type AnyTable = Pick<Table<Fact, unknown>, "put" | "drop" | "candidates">;
+/** The changes from the previous snapshot to the snapshot with this generation. */
+export type ViewDelta = { readonly generation: number } & { readonly [T in keyof Entries]: Changes<Entries[T]> };
 
-/** What leads from the snapshot before to the snapshot with this generation. */
-export interface ViewDelta {
-  readonly generation: number;
-  readonly nodes: Changes<NodeView>;
-  readonly assignments: Changes<AssignmentFact>;
-  readonly statuses: Changes<StatusFact>;
-  readonly tasks: Changes<TaskFact>;
-  readonly lostTasks: Changes<TaskFact>;
-  readonly vips: Changes<VipFact>;
-  readonly drains: Changes<DrainFact>;
-  readonly certificates: Changes<CertificateFact>;
-  readonly pools: Changes<PoolFact>;
-}
+/** Kinds with a merge rule. */
+const SHARED_KEYS: ReadonlySet<string> = new Set(KINDS.filter(({ choose }) => choose).map(({ kind }) => kind));
+
+/** A table of any kind. It must only be given facts of that kind. */
+type AnyTable = Pick<Table<Fact, unknown>, "put" | "drop" | "candidates" | "touch" | "touchAll" | "settle" | "shown">;
 
 /** What can happen to the facts of the cluster. Of one fact they come in the order of its owner. */
 export type FactChange =
@@ -96,16 +71,12 @@ export class FactView {
   readonly #lost = new IndexedKeys();
   readonly #readers = new Set<ViewReader>();
   readonly #nodes: Table<NodeFact, NodeView>;
-  readonly #assignments: Table<AssignmentFact, AssignmentFact>;
-  readonly #statuses = tableOf<StatusFact>();
   readonly #tasks: Table<TaskFact, TaskFact>;
   readonly #lostTasks = tableOf<TaskFact>();
-  readonly #vips = tableOf<VipFact>();
-  readonly #drains = tableOf<DrainFact>();
-  readonly #certificates = tableOf<CertificateFact>();
-  readonly #pools = tableOf<PoolFact>();
-  readonly #byKind: ReadonlyMap<string, AnyTable>;
+  readonly #byKind = new Map<string, AnyTable>();
+  readonly #tables: { readonly name: keyof Entries; readonly table: AnyTable }[] = [];
   readonly #context: ChoiceContext;
+  readonly #noChanges: object;
   #snapshot: Snapshot;
   #isNotifying = false;
 
@@ -117,20 +88,17 @@ export class FactView {
       same: (a, b) => a.fact === b.fact && a.liveness === b.liveness,
       factOf: ({ fact }) => fact,
     });
-    this.#assignments = tableOf((facts) => chooseAssignment(facts, context.epoch));
     this.#tasks = tableOf((facts) => chooseTask(facts, context));
-    const byKind: Record<FactKind, AnyTable> = {
-      node: this.#nodes,
-      assignment: this.#assignments,
-      status: this.#statuses,
-      task: this.#tasks,
-      vip: this.#vips,
-      drain: this.#drains,
-      certificate: this.#certificates,
-      pool: this.#pools,
-    };
-    this.#byKind = new Map(Object.entries(byKind));
-    this.#snapshot = this.#shown(0);
+    for (const definition of KINDS) {
+      const table = this.#tableFor(definition);
+      this.#byKind.set(definition.kind, table);
+      this.#tables.push({ name: definition.table, table });
+    }
+    // This comes last because settling the tasks fills it.
+    this.#tables.push({ name: "lostTasks", table: this.#lostTasks });
+    const empty = this.#tables.map(({ name, table }) => [name, table.shown]);
+    this.#snapshot = { generation: 0, ...Object.fromEntries(empty) };
+    this.#noChanges = { generation: 0, ...Object.fromEntries(this.#tables.map(({ name }) => [name, NO_CHANGES])) };
   }
 
   snapshot(): Snapshot {
@@ -156,6 +124,11 @@ export class FactView {
     return slash < 0 ? undefined : this.#find({ owner, kind: name.slice(0, slash), key: name.slice(slash + 1) });
   }
 
+  /** Returns one owner's facts of a kind, including any that lost a merge. Scans all facts of that owner. */
+  ownedBy<K extends FactKind>(owner: string, kind: K): FactOf<K>[] {
+    return [...this.#owned.at(owner)].filter((fact): fact is FactOf<K> => fact.kind === kind);
+  }
+
   /** What each owner says of a task, ends of it included. */
   wordsOf(task: string): Iterable<TaskFact> {
     return this.#tasks.candidates(task);
@@ -175,22 +148,28 @@ export class FactView {
   /** Takes a batch of changes as one: one snapshot, and one delta if anything that is shown became different. */
   apply(batch: Iterable<FactChange>): void {
     this.stage(batch);
-    const delta: ViewDelta = {
-      generation: this.#snapshot.generation + 1,
-      nodes: this.#nodes.settle(),
-      assignments: this.#assignments.settle(),
-      statuses: this.#statuses.settle(),
-      tasks: this.#tasks.settle((key, shown) => this.#noteLost(key, shown)),
-      lostTasks: this.#lostTasks.settle(),
-      vips: this.#vips.settle(),
-      drains: this.#drains.settle(),
-      certificates: this.#certificates.settle(),
-      pools: this.#pools.settle(),
-    };
-    const { generation: _, ...changes } = delta;
-    if (Object.values(changes).every(isQuiet)) return;
-    this.#snapshot = this.#shown(delta.generation);
-    this.#notify(delta);
+    let delta: Record<string, unknown> | undefined;
+    let snapshot: Record<string, unknown> | undefined;
+    for (const { name, table } of this.#tables) {
+      const changes =
+        name === "tasks" ? this.#tasks.settle((key, shown) => this.#noteLost(key, shown)) : table.settle();
+      if (isQuiet(changes)) continue;
+      const generation = this.#snapshot.generation + 1;
+      delta ??= { ...this.#noChanges, generation };
+      snapshot ??= { ...this.#snapshot, generation };
+      delta[name] = changes;
+      snapshot[name] = table.shown;
+    }
+    if (delta === undefined) return;
+    this.#snapshot = snapshot as Snapshot;
+    this.#notify(delta as ViewDelta);
+  }
+
+  /** Nodes and tasks have typed tables, because the view derives liveness and lost tasks from them. */
+  #tableFor({ kind, choose }: RegisteredKind): AnyTable {
+    if (kind === "node") return this.#nodes;
+    if (kind === "task") return this.#tasks;
+    return tableOf<Fact>(choose && ((facts) => choose(facts, this.#context)));
   }
 
   #notify(delta: ViewDelta): void {
@@ -222,21 +201,6 @@ export class FactView {
     };
   }
 
-  #shown(generation: number): Snapshot {
-    return {
-      generation,
-      nodes: this.#nodes.shown,
-      assignments: this.#assignments.shown,
-      statuses: this.#statuses.shown,
-      tasks: this.#tasks.shown,
-      lostTasks: this.#lostTasks.shown,
-      vips: this.#vips.shown,
-      drains: this.#drains.shown,
-      certificates: this.#certificates.shown,
-      pools: this.#pools.shown,
-    };
-  }
-
   #take(change: FactChange): void {
     switch (change.type) {
       case "put":
@@ -261,7 +225,7 @@ export class FactView {
     this.#liveness.set(owner, liveness);
     for (const fact of this.#owned.at(owner)) {
       if (fact.kind === "node") this.#touchNode(fact);
-      else if (fact.kind === "task") this.#tasks.touch(fact.key);
+      else if (SHARED_KEYS.has(fact.kind)) this.#byKind.get(fact.kind)?.touch(fact.key);
     }
   }
 
@@ -305,7 +269,7 @@ export class FactView {
     const { places, master, epoch } = this.#voices.update(owner, before, after);
     for (const place of places) this.#touchPlace(place);
     if (master) for (const place of this.#fromMasters.places()) this.#touchPlace(place);
-    if (epoch) this.#assignments.touchAll();
+    if (epoch) this.#byKind.get("assignment")?.touchAll();
   }
 
   #enter(fact: Fact): void {

@@ -1,12 +1,6 @@
 import { IndexedKeys } from "../lib/indexed-keys.ts";
 import type { NodeFact } from "./fact.ts";
-
-/** Who has the newest complete snapshot of the leading Mesos master. */
-export interface MasterVoice {
-  readonly owner: string;
-  /** Wall clock when the snapshot came, milliseconds since 1970. */
-  readonly since: number;
-}
+import type { MasterVoice } from "./kind.ts";
 
 /** What of the claims in node facts became different. */
 export interface VoiceChange {

@@ -1,6 +1,6 @@
 import type { NodeFacts } from "../../cluster/node-facts.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { vipKey } from "../../facts/fact.ts";
+import { vipKey } from "../../facts/vip-key.ts";
 import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { chooseDataplane } from "../../l4lb/choose-dataplane.ts";

@@ -8,7 +8,7 @@ export type Condition = (typeof CONDITIONS)[number];
 
 /** Where a value comes from: which fact, whose, and when that was observed, milliseconds since 1970. */
 export interface FactSource {
-  readonly kind: "node" | "assignment" | "status" | "task" | "vip" | "drain" | "certificate" | "pool";
+  readonly kind: string;
   readonly key: string;
   /** Id of the node whose word it is, and its name where that is known. */
   readonly owner: string;

@@ -1,6 +1,6 @@
 import { type Command, Option } from "commander";
-import { FACT_KINDS, type FactPage } from "../../api/facts.ts";
-import type { Fact, FactKind } from "../../facts/fact.ts";
+import type { FactPage } from "../../api/facts.ts";
+import { FACT_KINDS, type Fact, type FactKind } from "../../facts/fact.ts";
 import { age, count, show, table } from "../../host/output.ts";
 import type { App } from "../app.ts";
 import { type ApiOptions, askAgentPages, withApi } from "./api-option.ts";

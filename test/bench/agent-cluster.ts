@@ -1,6 +1,7 @@
-import { type NodeBody, vipKey } from "../../facts/fact.ts";
+import type { NodeBody } from "../../facts/fact.ts";
 import { Publisher, type Statement } from "../../facts/publisher.ts";
 import { keyOfTask, type Task } from "../../facts/task.ts";
+import { vipKey } from "../../facts/vip-key.ts";
 import { COMMON_VERSION, NEWEST_VERSION } from "../../gossip/codec.ts";
 import type { KeyRing } from "../../gossip/key.ts";
 import { memberRecord } from "../../gossip/member.ts";

@@ -1,16 +1,16 @@
-import {
-  type AssignmentFact,
-  type CertificateFact,
-  type DrainFact,
-  type Fact,
-  type NodeFact,
-  type NodeVoice,
-  type StatusFact,
-  type TaskFact,
-  type VipFact,
-  vipKey,
+import type {
+  AssignmentFact,
+  CertificateFact,
+  DrainFact,
+  Fact,
+  NodeFact,
+  NodeVoice,
+  StatusFact,
+  TaskFact,
+  VipFact,
 } from "../../facts/fact.ts";
 import { keyOfTask, type Task } from "../../facts/task.ts";
+import { vipKey } from "../../facts/vip-key.ts";
 
 /** A running task of the framework `marathon` on agent `S0`, with what a test says of it. */
 export function sampleTask(said: Partial<Task> = {}): Task {

@@ -1,5 +1,5 @@
-import { vipKey } from "../../facts/fact.ts";
 import { type FactChange, FactView } from "../../facts/view.ts";
+import { vipKey } from "../../facts/vip-key.ts";
 import type { ClaimWord } from "../../l4lb/own-claims.ts";
 import type { VipState } from "../../l4lb/report.ts";
 import type { VipSettings } from "../../l4lb/settings.ts";

@@ -73,6 +73,15 @@ describe("API request bodies", () => {
     });
   }
 
+  it("keeps a pool if its new document cannot be published", async () => {
+    const { state, effects } = setUp();
+    const before = effects();
+    // Within the limit in characters, but too large in bytes.
+    const pool = { ...POOL, note: "é".repeat(20_000) };
+    expect(await rejectionOf(writePool(state, { action: "update", pool }))).to.include({ code: "invalid" });
+    expect(effects()).to.deep.equal(before);
+  });
+
   it("deletes a pool only if dryRun is not true", async () => {
     const { state } = setUp();
     expect(await writePool(state, { action: "delete", name: "web", dryRun: true })).to.include({ did: "nothing" });

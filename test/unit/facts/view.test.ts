@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import type { Changes } from "../../../facts/delta.ts";
-import { type Fact, factName } from "../../../facts/fact.ts";
+import { type Fact, factName, KINDS } from "../../../facts/fact.ts";
 import { keyOfTask, type Task } from "../../../facts/task.ts";
 import type { TrieMap } from "../../../facts/trie.ts";
 import { type FactChange, FactView, type Snapshot, type ViewDelta } from "../../../facts/view.ts";
@@ -307,18 +307,9 @@ function fold<T>(table: TrieMap<T>, { added, changed, removed }: Changes<T>): Tr
 }
 
 function foldDelta(snapshot: Snapshot, delta: ViewDelta): Snapshot {
-  return {
-    generation: delta.generation,
-    nodes: fold(snapshot.nodes, delta.nodes),
-    assignments: fold(snapshot.assignments, delta.assignments),
-    statuses: fold(snapshot.statuses, delta.statuses),
-    tasks: fold(snapshot.tasks, delta.tasks),
-    lostTasks: fold(snapshot.lostTasks, delta.lostTasks),
-    vips: fold(snapshot.vips, delta.vips),
-    drains: fold(snapshot.drains, delta.drains),
-    certificates: fold(snapshot.certificates, delta.certificates),
-    pools: fold(snapshot.pools, delta.pools),
-  };
+  const tables = [...KINDS.map(({ table }) => table), "lostTasks" as const];
+  const folded = tables.map((table) => [table, fold<unknown>(snapshot[table], delta[table])]);
+  return { generation: delta.generation, ...Object.fromEntries(folded) };
 }
 
 describe("the view, whatever happens", () => {

@@ -1,0 +1,127 @@
+import { flag, integer, list, matching, maybe, object, prefixText, ShapeError, text } from "../../lib/shape.ts";
+import { nodeId, overlayName, positive } from "../fields.ts";
+import type { FactHead, KindDefinition } from "../kind.ts";
+import { LIMIT } from "../limit.ts";
+import { portNumber } from "../task-shape.ts";
+
+/** What the overlay leader gave to a node. Key: that node's id. Owner: the leader. */
+export interface AssignmentFact extends FactHead {
+  readonly kind: "assignment";
+  readonly body: AssignmentBody;
+}
+
+export interface AssignmentBody {
+  /** Id of the node that it is for. */
+  readonly node: string;
+  /** Leadership that decided it; whatever a lower one said doesn't count. 1 … 2^53−1. */
+  readonly epoch: number;
+  /** Absent when the node was refused as a whole. */
+  readonly vtep?: VtepAssignment;
+  /** By name; empty when the node was refused as a whole. */
+  readonly overlays: readonly OverlayAssignment[];
+  /** Why the node was refused as a whole, with the remedy. */
+  readonly refusal?: string;
+}
+
+export interface VtepAssignment {
+  /** VXLAN network identifier, 1 … 2^24−1. */
+  readonly vni: number;
+  /** UDP port of the tunnel. */
+  readonly port: number;
+  /** Address with the prefix length of the pool: `44.128.0.1/20`. */
+  readonly ip: string;
+  readonly ip6?: string;
+  /** Six bytes, lower case hexadecimal, joined by colons. */
+  readonly mac: string;
+  /** MTU of the tunnel device, bytes. */
+  readonly mtu?: number;
+}
+
+/** One overlay with the node's part of it. A family is there with all its fields or not at all. */
+export interface OverlayAssignment {
+  readonly name: string;
+  /** The whole overlay: `9.0.0.0/8`, and the prefix length of each node's part. */
+  readonly range?: OverlayRangeText;
+  readonly range6?: OverlayRangeText;
+  /** The node's part: `9.0.1.0/24`. Absent when the node gets none (its wish, or the pool is used up). */
+  readonly subnet?: string;
+  readonly subnet6?: string;
+  readonly isolated: boolean;
+  readonly enabled: boolean;
+  /** Whether the node has the lower half for Mesos and CNI, and the upper half for Docker. */
+  readonly mesosBridge: boolean;
+  readonly dockerBridge: boolean;
+  /** Why the node has no part of it although it asked, with the remedy; absent when all is well. */
+  readonly refusal?: string;
+}
+
+export interface OverlayRangeText {
+  readonly subnet: string;
+  readonly prefix: number;
+}
+
+const mtu = integer(552, 65_535);
+
+const range = (family: 4 | 6) =>
+  object<OverlayRangeText>({ subnet: prefixText(family), prefix: integer(0, family === 4 ? 32 : 128) });
+
+const overlayAssignment = object<OverlayAssignment>({
+  name: overlayName,
+  range: maybe(range(4)),
+  range6: maybe(range(6)),
+  subnet: maybe(prefixText(4)),
+  subnet6: maybe(prefixText(6)),
+  isolated: flag,
+  enabled: flag,
+  mesosBridge: flag,
+  dockerBridge: flag,
+  refusal: maybe(text(LIMIT.sentence)),
+});
+
+const assignmentBody = object<AssignmentBody>({
+  node: nodeId,
+  epoch: positive,
+  vtep: maybe(
+    object<VtepAssignment>({
+      vni: integer(1, 2 ** 24 - 1),
+      port: portNumber,
+      ip: prefixText(4),
+      ip6: maybe(prefixText(6)),
+      mac: matching(/^[0-9a-f]{2}(:[0-9a-f]{2}){5}$/, "six lower case bytes such as 70:b3:d5:80:00:01", 17),
+      mtu: maybe(mtu),
+    }),
+  ),
+  overlays: overlaysByName,
+  refusal: maybe(text(LIMIT.sentence)),
+});
+
+export const assignments: KindDefinition<AssignmentFact> = {
+  kind: "assignment",
+  order: 2,
+  body: assignmentBody,
+  keyOf: ({ node }) => node,
+  choose: (candidates, { epoch }) => chooseAssignment(candidates, epoch),
+};
+
+function overlaysByName(value: unknown, at: string): readonly OverlayAssignment[] {
+  const overlays = list(overlayAssignment, LIMIT.overlays)(value, at);
+  const names = new Set(overlays.map(({ name }) => name));
+  if (names.size < overlays.length) throw new ShapeError(at, "names an overlay twice");
+  return [...overlays].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** The assignment of one node: the one of the highest epoch, unless a later leadership has published all of its own.
+ *  Leaders may come and go; what they assigned stays. Of one epoch the one that was observed last counts, and of those
+ *  the one whose owner's id sorts first. */
+function chooseAssignment(candidates: Iterable<AssignmentFact>, epoch: number): AssignmentFact | undefined {
+  let best: AssignmentFact | undefined;
+  for (const fact of candidates) {
+    if (fact.body.epoch >= epoch && (best === undefined || outranks(fact, best))) best = fact;
+  }
+  return best;
+}
+
+function outranks(a: AssignmentFact, b: AssignmentFact): boolean {
+  const order = a.body.epoch - b.body.epoch || a.observedAt - b.observedAt;
+  return order === 0 ? a.owner < b.owner : order > 0;
+}

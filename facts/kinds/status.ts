@@ -1,0 +1,33 @@
+import { maybe, object, oneOf, text } from "../../lib/shape.ts";
+import { natural, overlayName } from "../fields.ts";
+import type { FactHead, KindDefinition } from "../kind.ts";
+import { LIMIT } from "../limit.ts";
+
+/** How an overlay stands on a node. Key: the overlay's name. Owner: the node. */
+export interface StatusFact extends FactHead {
+  readonly kind: "status";
+  readonly body: StatusBody;
+}
+
+export interface StatusBody {
+  readonly overlay: string;
+  readonly state: "configuring" | "ok" | "failed";
+  /** Why it failed, in a sentence; absent otherwise. */
+  readonly error?: string;
+  /** Containers that are attached to it on the node; absent when that isn't known. */
+  readonly containers?: number;
+}
+
+const statusBody = object<StatusBody>({
+  overlay: overlayName,
+  state: oneOf("configuring", "ok", "failed"),
+  error: maybe(text(LIMIT.sentence)),
+  containers: maybe(natural),
+});
+
+export const statuses: KindDefinition<StatusFact> = {
+  kind: "status",
+  order: 3,
+  body: statusBody,
+  keyOf: ({ overlay }) => overlay,
+};

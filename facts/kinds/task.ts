@@ -1,0 +1,15 @@
+import { chooseTask, type TaskFact } from "../choose.ts";
+import type { KindDefinition } from "../kind.ts";
+import { keyOfTask } from "../task.ts";
+import { redactTask, taskShape } from "../task-shape.ts";
+
+export type { TaskFact };
+
+export const tasks: KindDefinition<TaskFact> = {
+  kind: "task",
+  order: 4,
+  body: taskShape,
+  keyOf: keyOfTask,
+  choose: chooseTask,
+  redact: redactTask,
+};
