@@ -21,7 +21,7 @@ const ipv4 = v.pipe(
   v.string(),
   v.check((text) => tryParseIp(text)?.family === 4, "expected an IPv4 address"),
 );
-const nodeId = v.pipe(v.string(), v.check(isNodeId, "expected a node ID from GET /v1/nodes"));
+const nodeId = v.pipe(v.string(), v.check(isNodeId, "expected a node ID"));
 const deleteRequest = strictObject({ agents: v.pipe(v.array(ipv4), v.maxLength(MAX_AGENTS)) });
 const forgetRequest = strictObject({ nodes: v.pipe(v.array(nodeId), v.nonEmpty(), v.maxLength(MAX_FORGOTTEN)) });
 
@@ -69,7 +69,7 @@ export async function deleteAgents(state: ApiState, body: unknown): Promise<obje
 /** `POST /v1/nodes/forget`: takes nodes out by id. */
 export async function forgetNodes(state: ApiState, body: unknown): Promise<{ readonly forgotten: readonly string[] }> {
   const tried = "forget nodes";
-  const { nodes } = validateBody(forgetRequest, body, tried, '{"nodes": ["<node ID>"]}');
+  const { nodes } = validateBody(forgetRequest, body, tried, '{"nodes": ["ID"]} with ids that GET /v1/nodes gives');
   const ids = [...new Set(nodes)];
   const registry = leadingRegistry(state, tried);
   const unknown = ids.filter((id) => !isKnown(state, registry, id));

@@ -196,7 +196,7 @@ describe("the HTTP API on a loopback port", () => {
     ["no JSON", { body: "{'nodes': [n2]}" }, "names and text in double quotes", { body: '{"nodes": ["n2"]}' }],
     ["another encoding", { type: "application/json; charset=latin1" }, "send it in UTF-8", {}],
     ["nobody's name", { body: "{}" }, 'send {"nodes": ["ID"]} with ids that GET /v1/nodes gives', {}],
-    ["a name that is no id", { body: '{"nodes": [""]}' }, "GET /v1/nodes gives the ids", {}],
+    ["a name that is no id", { body: '{"nodes": [""]}' }, "with ids that GET /v1/nodes gives", {}],
     ["too much", { body: `{"nodes": ["n2"]}${" ".repeat(1 << 20)}` }, "ask for it in several requests", {}],
   ] as const) {
     it(`refuses a body with ${what}, and takes what it says to send instead`, async () => {
