@@ -1,109 +1,91 @@
 import { expect } from "chai";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeDocker } from "../support/docker-engines.ts";
-import { becomes, eventually, SOON_MS } from "../support/lab.ts";
-import { type Step, stepsOf } from "../support/manual.ts";
-import { isElsewhere, START, WALKS, type Walk, WITHOUT_CONTAINERS } from "../support/manual-walks.ts";
+import { matchesOutput, type Step } from "../support/manual.ts";
+import { prepareHost, WORK_DIR } from "../support/manual-hosts.ts";
+import { type StepOptions, WALKS, type Walk, walkSteps } from "../support/manual-walks.ts";
 import { skipBecause } from "../support/needs-root.ts";
-import { imageScript } from "../support/peer-image.ts";
-import { configurePodman, whyNoCni } from "../support/peer-podman.ts";
+import { whyNoCni } from "../support/peer-podman.ts";
+import { retry } from "../support/wait.ts";
+import { zooKeeperProblem } from "../support/zookeeper-server.ts";
 
-/** Output without what differs from cluster to cluster: ids, tokens, times. */
-function shapeOf(output: string): string {
-  const plain = output.replace(/\b[0-9a-f]{12,}\b/g, "…").replace(/\b\d+ (s|min)\b/g, "…");
-  // A delay is there once it was measured.
-  return plain
-    .replace(/ (?:-|[\d.]+ ms) /g, " … ")
-    .replace(/ +/g, " ")
-    .trim();
-}
+/** Queries are retried while the cluster converges. All other commands must succeed on the first attempt. */
+const QUERY = /^(?:curl|dig|\w+ run --rm|dcos-net (?:status|trace|\w+ (?:ls|show|query|peers|explain|endpoints)))\b/;
+const JOIN_TOKEN = /dcosnet-[0-9a-f]+/;
+const STRICT = "set -e -o pipefail";
 
-/** A host as its distribution leaves it: Docker runs, podman is there, both have the images of the manual. */
-async function prepare({ machine }: BareHost): Promise<void> {
-  await configurePodman(machine);
-  const rootfs = imageScript("/run/rootfs", "/run/rootfs.tar").replace("httpd nc", "httpd wget nc");
-  // Control groups are outside of the machine, and removed with their parent.
-  const podman = `#!/bin/sh
-    verb=$1; shift
-    [ "$verb" != run ] || set -- --cgroup-parent=/${machine.cgroup} "$@"
-    exec ${Bun.which("podman")} "$verb" "$@"
-  `;
-  await machine.write("/run/ours/podman", podman);
-  await machine.script(`
-    ${rootfs}
-    sed -i '/^\\[network\\]/,/^\\[engine\\]/{/^\\[engine\\]/!d}' /etc/containers/containers.conf
-    chmod +x /run/ours/podman
-    rm -rf /etc/docker
-    mkdir -p /run/here
-  `);
-  const options = `--data-root=/run/docker-data --storage-driver=vfs --exec-opt native.cgroupdriver=cgroupfs`;
-  const command = `echo starts; exec dockerd ${options} --cgroup-parent=${machine.cgroup} >/run/dockerd.log 2>&1`;
-  await machine.start(["sh", "-c", command]);
-  const isReady = async () => (await machine.run(["docker", "version"])).code === 0;
-  await eventually(SOON_MS, isReady, (ready) => ready);
-  await machine.script(`
-    docker import /run/rootfs.tar busybox; podman import --quiet /run/rootfs.tar docker.io/library/busybox
-    docker import --change 'CMD ["httpd", "-f"]' /run/rootfs.tar httpd`);
-}
-
-describeDocker("the manual, typed on two hosts", ["podman"], function () {
-  this.timeout(600_000);
+describeDocker("the manual's commands on two hosts", ["podman", "haproxy", "openssl", "jq"], function () {
+  // Each step builds on the previous ones, so later failures would only add noise and timeouts.
+  this.bail(true);
   let hosts: BareHosts;
+  let token = "";
+  let probes = 0;
 
   before(async function () {
-    const reason = whyNoCni();
+    const reason = whyNoCni() ?? zooKeeperProblem();
     if (reason !== undefined) skipBecause(this, reason);
     hosts = await bareHosts();
-    await Promise.all([hosts.a, hosts.b].map(prepare));
+    await Promise.all([hosts.a, hosts.b].map(prepareHost));
   });
   after(async () => {
     await hosts?.stop();
   });
 
-  let token = "";
-  const start = ({ host, command, output }: Step) =>
-    it(`${START}: ${host}# ${command.split("\n")[0]}`, async () => {
-      const place = host === "node-a" ? hosts.a : hosts.b;
-      const typed = command.replace(/dcosnet-[0-9a-f]+/, () => token);
-      if (command.startsWith("dcos-net leave")) await place.must(WITHOUT_CONTAINERS);
-      // The others have to hear of a new container first, and a new node has to be probed.
-      if (/wget|node ls/.test(command)) {
-        return becomes(SOON_MS, async () => shapeOf((await place.type(typed)).stdout), shapeOf(output));
-      }
-      const said = await place.must(typed);
-      token = /--token (\S+)/.exec(said)?.[1] ?? token;
-      if (output !== "") expect(shapeOf(said)).to.equal(shapeOf(output));
-    });
+  function selectHosts(walk: Walk, step: Step): BareHost[] {
+    if (step.host === undefined) return walk.on.map((key) => hosts[key]);
+    const named = [hosts.a, hosts.b].filter(({ name }) => name === step.host);
+    expect(named, `hosts named ${step.host}`).to.have.length(1);
+    return named;
+  }
 
-  /** What a page shows for a command begins with a word that is the same everywhere. A command that shows nothing must
-   *  succeed. */
-  const walk = ({ page, on, before = {}, here = {}, folder = "/run/here" }: Walk) => {
-    for (const step of stepsOf(page).filter((each) => !isElsewhere(each))) {
-      it(`${page}:${step.line}: ${step.command.split("\n")[0]}`, async () => {
-        const typed = Object.entries(here).reduce((text, [there, own]) => text.replaceAll(there, own), step.command);
-        const first = Object.entries(before).find(([command]) => step.command.startsWith(command))?.[1] ?? "";
-        delete before[Object.keys(before).find((command) => step.command.startsWith(command)) ?? ""];
-        if (first !== "") await hosts[on].must(first);
-        const line = `cd ${folder}; trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n${typed.replaceAll(/^systemctl .*$/gm, "")}`;
-        if (step.output === "") {
-          await hosts[on].must(`set -e; ${line}`);
-          return;
-        }
-        const [word = ""] = step.output.trim().split(/[\s.:]/);
-        const ask = async () => {
-          const { stdout, stderr } = await hosts[on].type(line);
-          return stdout + stderr;
-        };
-        await eventually(SOON_MS, ask, (said) => said.includes(word));
+  async function runCommand(
+    host: BareHost,
+    walk: Walk,
+    step: Step,
+    { status = 0, prints }: StepOptions,
+  ): Promise<void> {
+    let command = step.command.replace(JOIN_TOKEN, token);
+    for (const [example, value] of Object.entries(walk.replace ?? {})) command = command.replaceAll(example, value);
+    const { code, stdout, stderr } = await host.type(`${STRICT}; cd ${walk.directory ?? WORK_DIR}\n${command}`);
+    const transcript = `${host.name}# ${command}\n${stdout}${stderr}`;
+    expect(code, `exit status of ${transcript}`).to.equal(status);
+    if (prints !== undefined) expect(stdout + stderr, transcript).to.match(prints);
+    else if (step.output !== "") {
+      expect(matchesOutput(step.output, stdout), `${transcript}\nThe manual shows:\n${step.output}`).to.equal(true);
+    }
+    token = JOIN_TOKEN.exec(stdout)?.[0] ?? token;
+  }
+
+  /** Liveness lags behind a split, so this publishes a new task and waits for it on the other node. */
+  async function expectGossipFrom(host: BareHost): Promise<void> {
+    const name = `probe${probes++}`;
+    const peer = host === hosts.a ? hosts.b : hosts.a;
+    await host.machine.write("/etc/dcos-net/tasks/probe.json", JSON.stringify({ tasks: [{ name }] }));
+    const query = `dig +short @198.51.100.1 ${name}.file.agentip.dcos.thisdcos.directory`;
+    await retry(async () => expect(await peer.must(query), query).to.include(host.address));
+  }
+
+  /** Replaces `scp -p`, because the hosts have no SSH server. */
+  async function copyToNodeB(host: BareHost, file: string, directory: string): Promise<void> {
+    await Bun.$`cp -p ${host.machine.path(file)} ${hosts.b.machine.path(directory)}`;
+  }
+
+  async function runStep(host: BareHost, walk: Walk, step: Step): Promise<void> {
+    const [, file, directory] = /^scp -p (\S+) node-b:(\S+)$/.exec(step.command) ?? [];
+    if (file !== undefined && directory !== undefined) return copyToNodeB(host, file, directory);
+    const options = Object.entries(walk.steps ?? {}).find(([prefix]) => step.command.startsWith(prefix))?.[1] ?? {};
+    if (options.before !== undefined) await host.must(`${STRICT}; ${options.before}`);
+    const attempt = () => runCommand(host, walk, step, options);
+    await (QUERY.test(step.command) ? retry(attempt) : attempt());
+    if (options.verify !== undefined) await retry(() => host.must(`${STRICT}; ${options.verify}`));
+    if (walk.staysConnected && step.command.includes("systemctl")) await expectGossipFrom(host);
+  }
+
+  for (const walk of WALKS) {
+    for (const step of walkSteps(walk)) {
+      it(`${step.page}:${step.line}: ${step.command.split("\n")[0]}`, async () => {
+        for (const host of selectHosts(walk, step)) await runStep(host, walk, step);
       });
     }
-  };
-
-  const steps = stepsOf(START).filter((step) => !isElsewhere(step));
-  const leaving = steps.findIndex(({ command }) => command.startsWith("dcos-net leave"));
-  steps.slice(0, leaving).forEach(start);
-  WALKS.filter(({ when }) => when === "together").forEach(walk);
-  steps.slice(leaving).forEach(start);
-  WALKS.filter(({ when }) => when === "after leaving").forEach(walk);
-  WALKS.filter(({ when }) => when === "static").forEach(walk);
+  }
 });

@@ -1,149 +1,278 @@
-import { fileURLToPath } from "node:url";
-import type { Step } from "./manual.ts";
+import { parseSteps, ROOT, type Step } from "./manual.ts";
 
-/** How a page of the manual is typed on the two hosts that have followed "getting started". */
-export interface Walk {
-  readonly page: string;
-  /** While both hosts are in one cluster; after the second has left it; or in a static cluster of both. */
-  readonly when: "together" | "after leaving" | "static";
-  readonly on: "a" | "b";
-  /** What has to have happened before the first command that begins so. */
-  readonly before?: Record<string, string>;
-  /** Words of the page, and what they are here. */
-  readonly here?: Readonly<Record<string, string>>;
-  readonly folder?: string;
+/** Additional setup and assertions for a step. Scripts run on the step's host. */
+export interface StepOptions {
+  /** Creates the situation that the page assumes. */
+  readonly before?: string;
+  /** The expected exit status; 0 by default. */
+  readonly status?: number;
+  /** A pattern for the output, used instead of any output on the page. */
+  readonly prints?: RegExp;
+  /** Checks the step's effect. It is retried until it succeeds. */
+  readonly verify?: string;
 }
 
-/** The page that is typed first, which makes the cluster. */
-export const START = "docs/getting-started.md";
+/** Describes how to run one page of the manual on the two test hosts. */
+export interface Walk {
+  readonly page: string;
+  /** The hosts for steps that do not specify one. */
+  readonly on: readonly ("a" | "b")[];
+  /** Selects a subset of the page's commands. */
+  readonly only?: RegExp;
+  /** Options by command prefix. */
+  readonly steps?: Readonly<Record<string, StepOptions>>;
+  /** Maps example values on the page to values in the test. */
+  readonly replace?: Readonly<Record<string, string>>;
+  readonly directory?: string;
+  /** Checks that gossip still works each time a step restarts or reloads an agent. */
+  readonly staysConnected?: boolean;
+}
 
-const TREE = fileURLToPath(new URL("../..", import.meta.url));
+const API = "http://127.0.0.1:62080";
+const REMOVE_CONTAINERS = `podman rm --force --all --time 0
+docker ps --all --quiet | xargs --no-run-if-empty docker rm --force`;
+const START_ZOOKEEPER = `java -Xmx128m -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false \\
+  -cp /usr/share/java/zookeeper.jar org.apache.zookeeper.server.ZooKeeperServerMain 2181 /run/zookeeper &>/dev/null &
+until (exec 3<>/dev/tcp/127.0.0.1/2181; echo srvr >&3; grep -q Mode <&3) 2>/dev/null; do kill -0 $!; sleep 0.3; done`;
 
-const TASKS = `mkdir -p /run/here/tasks; cat >/run/here/tasks/web.yaml <<END
-framework: web
-tasks:
-  - { name: shop, addresses: [9.0.1.7], ports: [{ name: http, container: 8080 }] }
-END`;
-export const WITHOUT_CONTAINERS = `podman rm --force --all
-docker ps --all --quiet | xargs --no-run-if-empty docker rm --force
-docker network ls --quiet --filter name=inside | xargs --no-run-if-empty docker network rm`;
-const NODES = `rm -rf /etc/dcos-net /var/lib/dcos-net; mkdir -p /etc/dcos-net; cat >/etc/dcos-net/nodes.json <<END
-{"nodes": [{"name": "node-a", "address": "192.168.7.11", "index": 0},
-           {"name": "node-b", "address": "192.168.7.12", "index": 1}]}
-END`;
-const END_AGENT = `agent=$(cat /run/dcos-net/agent.pid) && kill $agent && while [ -e /proc/$agent ]; do sleep 0.1; done`;
-const IN_BACKGROUND = "nodes.json >/run/agent.log 2>&1 </dev/null & disown";
+const checkNodes = (condition: string): string => `curl -s ${API}/v1/nodes | jq -e '., (${condition})'`;
+const CLUSTER_INTACT = checkNodes(
+  'all(.status == "alive") and any(.leader) and map(.subnets.dcos[0]) == ["9.0.0.0/24", "9.0.1.0/24"]',
+);
 
+/** The walks run in this order and share two hosts: first as a gossip cluster, then as a static cluster. */
 export const WALKS: readonly Walk[] = [
-  { page: "docs/docker.md", when: "together", on: "b" },
-  { page: "docs/symptoms/docker-start.md", when: "together", on: "b" },
-  { page: "docs/symptoms/vip-does-not-answer.md", when: "together", on: "b", here: { "web.marathon": "web.shop" } },
-  { page: "docs/symptoms/name-not-found.md", when: "together", on: "b" },
-  { page: "docs/symptoms/names-of-others.md", when: "together", on: "b" },
-  { page: "docs/mesos.md", when: "together", on: "b" },
-  { page: "docs/runtimes.md", when: "together", on: "a" },
   {
-    page: "docs/dns.md",
-    when: "together",
-    on: "a",
-    before: { "dcos-net dns serve": TASKS },
-    here: {
-      "web.lab": "web.shop",
-      "--tasks tasks &": "--tasks tasks & until dig +tries=1 @127.0.0.1 -p 5300 x; do sleep 0.1; done",
+    page: "docs/getting-started.md",
+    on: ["a", "b"],
+    only: /^(?!dcos-net leave)/,
+    steps: {
+      "dcos-net init": { verify: "dcos-net status" },
+      "dcos-net join": { prints: /node-b-\w{12}.*node-a-\w{12}/s, verify: CLUSTER_INTACT },
     },
+  },
+  {
+    page: "docs/installation.md",
+    on: ["b"],
+    steps: {
+      nft: {
+        before: "nft 'add table inet filter; add chain inet filter input { type filter hook input priority 0; }'",
+      },
+    },
+  },
+  { page: "docs/docker.md", on: ["b"] },
+  { page: "docs/symptoms/docker-start.md", on: ["b"], steps: { nft: { prints: /tcp \. 8080/ } } },
+  {
+    page: "docs/symptoms/vip-does-not-answer.md",
+    on: ["b"],
+    steps: { "dcos-net trace": { prints: /9\.0\.0\.\d+:80/ } },
+  },
+  {
+    page: "docs/symptoms/name-not-found.md",
+    on: ["b"],
+    steps: { "dcos-net dns query": { status: 1, prints: /NXDOMAIN/ } },
+  },
+  { page: "docs/symptoms/names-of-others.md", on: ["b"], steps: { dig: { prints: /EDE: 2[02]/ } } },
+  { page: "docs/mesos.md", on: ["b"] },
+  { page: "docs/runtimes.md", on: ["a"] },
+  { page: "docs/task-files.md", on: ["a"] },
+  { page: "docs/page.md", on: ["a"], steps: { "dcos-net ui": { prints: /127\.0\.0\.1:62080\/ui\// } } },
+  {
+    page: "docs/dns-setup.md",
+    on: ["a"],
+    steps: {
+      "dcos-net dns resolvconf": { prints: /nameserver 198\.51\.100\.1/ },
+      "dig +short @127.0.0.1 -p 5300 _http": { prints: /^1 1 8080 shop-/ },
+    },
+  },
+  {
+    page: "docs/vips.md",
+    on: ["a", "b"],
+    steps: { "dcos-net vip show": { prints: /^(?=.*9\.0\.0\.\d+:8080)(?=.*9\.0\.1\.\d+:8080)/s } },
   },
   {
     page: "docs/api.md",
-    when: "together",
-    on: "a",
-    here: { "web.lab": "web.shop", "10.77.0.3": "192.168.7.12", "forget n2": "forget node-b" },
-  },
-  { page: "docs/operations.md", when: "after leaving", on: "a", here: { "web.marathon": "web.shop" } },
-  {
-    page: "docs/upgrade.md",
-    when: "after leaving",
-    on: "a",
-    before: {
-      "dcos-net overlay restore": `${WITHOUT_CONTAINERS}\n${END_AGENT}; rm /var/lib/dcos-net/overlay.store`,
+    on: ["a"],
+    replace: {
+      "web.lab": "web.shop",
+      "_tcp.lab": "_tcp.shop",
+      "name=shop": "name=web",
+      "10.77.0.3": "192.168.7.12",
+      "forget n2": "forget node-b",
     },
-    here: { "/root/": "/run/here/" },
+    // The page shows output from a different cluster.
+    steps: {
+      "curl -s -H 'Host": { prints: /"code":"permission"/ },
+      "curl -s -H 'Content-Type": { prints: /"code":"busy"/ },
+      [`curl -s '${API}/v1/vips`]: { prints: /"vip":"web\.shop\.l4lb\.thisdcos\.directory:80"/ },
+      [`curl -s '${API}/v1/tasks`]: { prints: /"generation".*"name":"web"/s },
+      [`curl -s '${API}/v1/facts`]: { prints: /"generation".*"kind":"status"/s },
+      [`curl -s ${API}/v1/hosts`]: { prints: /"host".*"ip":"9\.0\.0\./ },
+      [`curl -s ${API}/v1/services`]: { prints: /"service":"_web\._tcp\.shop/ },
+      "dcos-net node ls": { prints: /192\.168\.7\.11.*192\.168\.7\.12/s },
+      "dcos-net node forget n2": { status: 1, prints: /node-b/ },
+      "dcos-net task ls": { prints: /web +shop/ },
+    },
   },
+  {
+    page: "docs/l7.md",
+    on: ["a"],
+    // The web server from the tutorial acts as the wiki.
+    replace: { "10.0.0.7": "9.0.0.2" },
+    steps: {
+      "dcos-net l7 ls": { prints: /shop\.example\.com/ },
+      "dcos-net pool endpoints": { prints: /8000 +192\.168\.7\.11/ },
+      "curl --silent --fail": { prints: /^news$/m },
+      "dcos-net pool delete": { verify: "! curl -s http://192.168.7.11:8000/" },
+    },
+  },
+  { page: "docs/l7-tls.md", on: ["a"] },
+  {
+    page: "docs/secret-rotation.md",
+    on: ["a", "b"],
+    staysConnected: true,
+    steps: {
+      "cd /etc": { before: "cp /etc/dcos-net/secret /run/old-secret" },
+      "rm /etc": { verify: "! grep -rFf /run/old-secret /etc/dcos-net" },
+      "dcos-net node ls": { verify: CLUSTER_INTACT },
+    },
+  },
+  { page: "docs/upgrade.md", on: ["b"] },
+  {
+    page: "docs/add-overlay.md",
+    on: ["a"],
+    steps: { "dcos-net overlay show": { prints: /payments +10\.64\.0\.0\/12 +10\.64\.\d\.0\/24/ } },
+  },
+  {
+    page: "docs/backup.md",
+    on: ["a"],
+    replace: { "/root/": "./" },
+    steps: {
+      "dcos-net overlay restore": { before: "rm /var/lib/dcos-net/overlay.store" },
+      "dcos-net node ls": { verify: CLUSTER_INTACT },
+    },
+  },
+  {
+    page: "docs/masters.md",
+    on: ["a"],
+    replace: { "/root/": "./", "10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181": "192.168.7.11:2181" },
+    steps: {
+      "systemctl stop": { before: START_ZOOKEEPER },
+      "systemctl start": { verify: `${CLUSTER_INTACT}; dcos-net status` },
+      "dcos-net node ls": { verify: `${CLUSTER_INTACT}; ${checkNodes('all(.role == "master")')}` },
+    },
+  },
+  {
+    page: "docs/getting-started.md",
+    on: ["b"],
+    only: /^dcos-net leave/,
+    steps: { "dcos-net leave": { before: REMOVE_CONTAINERS, verify: "! ip link show vtep1024" } },
+  },
+  { page: "docs/operations.md", on: ["a"], steps: { "dcos-net node forget": { verify: checkNodes("length == 1") } } },
+  { page: "docs/uninstall.md", on: ["a"], steps: { systemctl: { before: REMOVE_CONTAINERS } } },
   {
     page: "docs/static-cluster.md",
-    when: "static",
-    on: "a",
-    before: { "dcos-net agent": `${NODES}\ndcos-net cni install` },
-    here: { "nodes.json\n": `${IN_BACKGROUND}\n` },
+    on: ["a", "b"],
+    steps: { mkdir: { before: "rm -rf /etc/dcos-net /var/lib/dcos-net; dcos-net cni install" } },
   },
   {
     page: "docs/symptoms/hosts-do-not-reach.md",
-    when: "static",
-    on: "b",
-    before: { "dcos-net overlay explain": `${NODES}\ndcos-net agent --nodes /etc/dcos-net/${IN_BACKGROUND}` },
+    on: ["b"],
+    steps: {
+      "dcos-net overlay peers": { prints: /node-a +192\.168\.7\.11/ },
+      "dcos-net overlay show": { prints: /64000.*1450/s },
+    },
   },
   {
     page: "docs/symptoms/host-port.md",
-    when: "static",
-    on: "a",
-    before: {
-      nft: "podman run --detach --name port --network dcos --publish 8080:80 docker.io/library/busybox httpd -f",
+    on: ["a"],
+    steps: {
+      nft: {
+        before: "podman run --detach --name port --network dcos --publish 8080:80 docker.io/library/busybox httpd -f",
+        prints: /tcp \. 8080 comment "dcos \w+ eth0" : 9\.0\.0\.\d+ \. 80/,
+      },
     },
   },
-  { page: "docs/symptoms/no-address.md", when: "static", on: "a" },
+  {
+    page: "docs/symptoms/no-address.md",
+    on: ["a"],
+    steps: { tail: { prints: /"outcome":"ok"/ }, "dcos-net config show": { prints: /\/etc\/cni\/net\.d/ } },
+  },
   {
     page: "docs/symptoms/pool-exhausted.md",
-    when: "static",
-    on: "a",
-    before: { "dcos-net ipam check": ": >/var/lib/cni/networks/dcos/9.0.0.99" },
+    on: ["a"],
+    steps: {
+      "dcos-net ipam show": { prints: /SIZE.*ORPHANED.*dcos/s },
+      "dcos-net ipam check": { before: ": >/var/lib/cni/networks/dcos/9.0.0.99", status: 1, prints: /9\.0\.0\.99/ },
+      "dcos-net ipam gc --network": { prints: /9\.0\.0\.99/ },
+      "dcos-net ipam gc --valid": { prints: /9\.0\.0\.\d+/, verify: "dcos-net ipam check" },
+    },
   },
   {
     page: "docs/symptoms/removed-by-hand.md",
-    when: "static",
-    on: "b",
-    before: { "dcos-net overlay show": `${END_AGENT}; ip route flush dev vtep1024` },
+    on: ["b"],
+    steps: {
+      "dcos-net status": { before: "ip link delete m-dcos", prints: /m-dcos/, verify: "ip link show m-dcos" },
+      "dcos-net overlay show": {
+        before: "systemctl stop dcos-net-agent; ip route flush dev vtep1024",
+        status: 1,
+        prints: /9\.0\.0\.0\/24 via 44\.128\.0\.1/,
+        verify: "! dcos-net status",
+      },
+    },
+  },
+  {
+    page: "docs/migration.md",
+    on: ["b"],
+    steps: {
+      "dcos-net cni install": { verify: "test -x /opt/cni/bin/bridge" },
+      "dcos-net cni uninstall": { verify: "test ! -e /opt/cni/bin/bridge" },
+    },
   },
   {
     page: "docs/development.md",
-    when: "static",
-    on: "b",
-    folder: TREE,
-    here: {
+    on: ["b"],
+    directory: ROOT,
+    replace: {
       "--mount bash\n": "--mount bash -e <<'WALK'\n",
-      "DEL dist/cni/dcos </run/demo.conf\n": "DEL dist/cni/dcos </run/demo.conf\nWALK\n",
-      // The other host hears of the task a moment later, and nothing serves it.
+      "DEL dist/cni/dcos </run/demo.conf": "DEL dist/cni/dcos </run/demo.conf\nWALK",
+      // The task takes a moment to reach the other node, and no server listens behind it.
       "on2 dcos-net facts":
         "until on2 dcos-net dns query shop.file.containerip.dcos.thisdcos.directory; do sleep 0.1; done\n on2 dcos-net facts",
       "on2 dcos-net trace": "! on2 dcos-net trace",
     },
   },
-  { page: "docs/security.md", when: "static", on: "a" },
+  { page: "docs/security.md", on: ["a"] },
 ];
 
-/** Where commands are run that aren't run with the others, by page, or page and first words; or what they need. */
-export const ELSEWHERE: Readonly<Record<string, string>> = {
-  "README.md": "test/fresh runs the demo; the two hosts are those of getting started",
-  "docs/getting-started.md: apt": "test/install",
-  "docs/getting-started.md: nft": "needs the rules of Debian's nftables.conf",
-  "docs/installation.md": "test/install",
-  "docs/upgrade.md: install": "test/install",
-  "docs/configuration.md": "every lab starts its agents so",
-  "docs/migration-dcos.md": "test/cluster/migrate.test.ts",
-  "docs/demo.md": "the demo shows them when it runs",
-  "docs/docker.md: dcos-net lab": "test/docker/docker-lab.test.ts",
-  "docs/runtimes.md: mkdir -p /usr/local/lib/netavark": "needs podman 5",
-  "docs/runtimes.md: podman network": "needs podman 5",
-  "docs/runtimes.md: podman run --detach --name web --network dcos": "needs podman 5",
-  "docs/runtimes.md: podman run --rm": "needs podman 5",
-  "docs/runtimes.md: ctr": "needs a registry of images; test/peers/containerd.test.ts has one of its own",
-  "docs/api.md: dcos-net node forget n3": "docs/operations.md has it, too",
-  "docs/api.md: curl -sN": "test/unit/api",
-  "docs/api.md: curl -s http://127.0.0.1:62080/v1/services": "test/unit/api",
+/** Commands that these hosts cannot run, as "page: command prefix", with the file that exercises the same operation. */
+export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
+  "README.md: apt-get": "scripts/fresh-root",
+  "README.md: dcos-net init": "test/cluster/manual.test.ts",
+  "docs/demo.md: make demo": "scripts/fresh-root",
+  "docs/demo.md: dcos-net lab": "test/docker/docker-lab.test.ts",
+  "docs/getting-started.md: apt": "test/install/packages.test.ts",
+  "docs/installation.md: systemctl": "test/install/packages.test.ts",
+  "docs/installation.md: install": "test/install/packages.test.ts",
+  "docs/upgrade.md: apt": "test/install/packages.test.ts",
+  "docs/upgrade.md: install": "test/install/packages.test.ts",
+  "docs/configuration.md: (umask": "test/support/lab.ts",
+  "docs/migration-dcos.md: mkdir": "test/cluster/migrate.test.ts",
+  "docs/migration-dcos.md: dcos-net": "test/cluster/migrate.test.ts",
+  "docs/runtimes.md: mkdir -p /usr/local/lib/netavark": "test/peers/podman5.test.ts",
+  "docs/runtimes.md: podman network": "test/peers/podman5.test.ts",
+  "docs/runtimes.md: podman run --detach --name web --network dcos": "test/peers/podman5.test.ts",
+  "docs/runtimes.md: ctr": "test/peers/containerd.test.ts",
+  "docs/api.md: dcos-net node forget n3": "test/cluster/manual.test.ts",
+  "docs/api.md: curl -sN": "test/unit/api/events.test.ts",
   "docs/symptoms/hosts-do-not-reach.md: dcos-net trace --from": "test/cluster/vips.test.ts",
-  "docs/l7.md": "needs HAProxy",
-  "docs/l7-tls.md": "needs a name and a certificate",
-  "docs/testing.md": "needs a terminal; test/support does the same",
+  "docs/testing.md: ": "test/support",
 };
 
-export function isElsewhere({ page, command }: Step): boolean {
-  return Object.keys(ELSEWHERE).some((place) => page === place || `${page}: ${command}`.startsWith(place));
+export function isTestedElsewhere({ page, command }: Step): boolean {
+  return Object.keys(TESTED_ELSEWHERE).some((prefix) => `${page}: ${command}`.startsWith(prefix));
+}
+
+export function walkSteps({ page, only }: Walk): Step[] {
+  return parseSteps(page).filter((step) => !isTestedElsewhere(step) && (only?.test(step.command) ?? true));
 }

@@ -1,19 +1,56 @@
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { expect } from "chai";
-import { manualPages, stepsOf } from "../support/manual.ts";
-import { ELSEWHERE, isElsewhere, START, WALKS } from "../support/manual-walks.ts";
+import { headingAnchors, manualPages, matchesOutput, parseSteps, ROOT, readPage } from "../support/manual.ts";
+import { isTestedElsewhere, TESTED_ELSEWHERE, WALKS, walkSteps } from "../support/manual-walks.ts";
 
 describe("the manual", () => {
-  const steps = manualPages().flatMap(stepsOf);
+  const pages = manualPages();
+  const steps = pages.flatMap((page) => parseSteps(page));
 
-  it("has only commands that a test types, or that test/support/manual-walks.ts gives a reason for", () => {
-    const walked = new Set([START, ...WALKS.map(({ page }) => page)]);
-    const forgotten = steps.filter((step) => !walked.has(step.page) && !isElsewhere(step));
-    expect(forgotten.map(({ page, line, command }) => `${page}:${line} ${command}`)).to.deep.equal([]);
+  it("has every command covered in test/support/manual-walks.ts", () => {
+    const covered = new Set(WALKS.flatMap(walkSteps).map(({ page, line }) => `${page}:${line}`));
+    const missing = steps.filter((step) => !covered.has(`${step.page}:${step.line}`) && !isTestedElsewhere(step));
+    expect(missing.map(({ page, line, command }) => `${page}:${line} ${command}`)).to.deep.equal([]);
   });
 
-  it("still has the pages that reasons are given for", () => {
-    const pages = new Set(steps.map(({ page }) => page));
-    const outdated = Object.keys(ELSEWHERE).filter((place) => !pages.has(place.split(": ")[0] ?? ""));
-    expect(outdated).to.deep.equal([]);
+  it("contains every command that test/support/manual-walks.ts refers to", () => {
+    const prefixes = WALKS.flatMap((walk) => Object.keys(walk.steps ?? {}).map((start) => `${walk.page}: ${start}`));
+    const unused = [...prefixes, ...Object.keys(TESTED_ELSEWHERE)].filter(
+      (prefix) => !steps.some(({ page, command }) => `${page}: ${command}`.startsWith(prefix)),
+    );
+    expect(unused).to.deep.equal([]);
+  });
+
+  it("delegates commands only to tests that exist", () => {
+    expect(Object.values(TESTED_ELSEWHERE).filter((path) => !existsSync(join(ROOT, path)))).to.deep.equal([]);
+  });
+
+  it("links only to headings that exist", () => {
+    const broken = pages.flatMap((page) =>
+      [...readPage(page).matchAll(/\]\(([\w./-]+\.md)?#([^)]+)\)/g)]
+        .filter(([, file, anchor = ""]) => !headingAnchors(file ? join(dirname(page), file) : page).includes(anchor))
+        .map(([, file = "", anchor]) => `${page} -> ${file}#${anchor}`),
+    );
+    expect(broken).to.deep.equal([]);
+  });
+});
+
+describe("the manual's test helpers", () => {
+  it("parse prompts, continuation lines and output in an indented block", () => {
+    const text = "1. Run:\n   ```console\n   node-b# echo \\\n     hi\n   hi\n   # true\n   ```\n";
+    expect(parseSteps("a.md", text)).to.deep.equal([
+      { page: "a.md", line: 3, host: "node-b", command: "echo \\\n  hi", output: "hi\n" },
+      { page: "a.md", line: 6, host: undefined, command: "true", output: "" },
+    ]);
+  });
+
+  it("accept reworded output but reject different data", () => {
+    const table = "NODE SUBNET\nnode-a alive 9.0.0.0/24\n";
+    expect(matchesOutput(table, table.replace("NODE", "NAME"))).to.equal(true);
+    expect(matchesOutput(table, table.replace("/24", "/25"))).to.equal(false);
+    expect(matchesOutput(table, table.replace("alive", "unreachable"))).to.equal(false);
+    expect(matchesOutput("...\nvia 9.0.0.1\n", "via 9.0.0.11")).to.equal(false);
+    expect(matchesOutput("hello\n", "cannot fetch hello\n")).to.equal(false);
   });
 });

@@ -1,0 +1,55 @@
+import type { BareHost } from "./bare-hosts.ts";
+import { imageScript } from "./peer-image.ts";
+import { configurePodman } from "./peer-podman.ts";
+import { retry } from "./wait.ts";
+
+export const WORK_DIR = "/run/here";
+
+/** These hosts have no init system, so this script starts and signals the real agent as the packaged unit does. */
+const SYSTEMCTL = `#!/bin/bash -e
+[ "\${!#}" = dcos-net-agent ]
+stop() {
+  agent=$(cat /run/dcos-net/agent.pid 2>/dev/null) && kill "$agent" 2>/dev/null || return 0
+  while [ -e "/proc/$agent" ]; do sleep 0.1; done
+}
+start() {
+  mkdir -p /var/log/dcos-net
+  setsid dcos-net agent >>/var/log/dcos-net/agent.log 2>&1 </dev/null &
+  until jq -e ".process.pid == $! and .lastSuccess" /run/dcos-net/status.json &>/dev/null; do kill -0 $!; sleep 0.3; done
+}
+case "\${*:1:$#-1}" in
+  start | "enable --now") start ;;
+  stop | "disable --now") stop ;;
+  restart) stop; start ;;
+  reload) kill -HUP "$(cat /run/dcos-net/agent.pid)" ;;
+  *) echo "unsupported: systemctl $*" >&2; exit 2 ;;
+esac
+`;
+
+/** Gives a host the manual's prerequisites: Docker, Podman, the example images and `systemctl`. */
+export async function prepareHost({ machine }: BareHost): Promise<void> {
+  await configurePodman(machine);
+  const rootfs = imageScript("/run/rootfs", "/run/rootfs.tar").replace("httpd nc", "httpd wget nc");
+  // Cgroups outlive the machine's namespaces, so containers must use the parent cgroup that the machine removes.
+  const podman = `#!/bin/sh
+    verb=$1; shift
+    [ "$verb" != run ] || set -- --cgroup-parent=/${machine.cgroup} "$@"
+    exec ${Bun.which("podman")} "$verb" "$@"
+  `;
+  await machine.write("/run/ours/podman", podman);
+  await machine.write("/run/ours/systemctl", SYSTEMCTL);
+  await machine.script(`
+    ${rootfs}
+    sed -i '/^\\[network\\]/,/^\\[engine\\]/{/^\\[engine\\]/!d}' /etc/containers/containers.conf
+    chmod +x /run/ours/podman /run/ours/systemctl
+    rm -rf /etc/docker
+    mkdir -p ${WORK_DIR}
+  `);
+  const options = "--data-root=/run/docker-data --storage-driver=vfs --exec-opt native.cgroupdriver=cgroupfs";
+  const command = `echo starts; exec dockerd ${options} --cgroup-parent=${machine.cgroup} >/run/dockerd.log 2>&1`;
+  await machine.start(["sh", "-c", command]);
+  await retry(() => machine.must(["docker", "version"]));
+  await machine.script(`
+    docker import /run/rootfs.tar busybox; podman import --quiet /run/rootfs.tar docker.io/library/busybox
+    docker import --change 'CMD ["httpd", "-f"]' /run/rootfs.tar httpd`);
+}
