@@ -108,6 +108,10 @@ userspace: npm ## tests of the kernel with the libraries of another Debian: SUIT
 	@$(MAKE) --no-print-directory build
 	@scripts/userspace '$(SUITE)' $(TEST)
 
+.PHONY: docs
+docs: npm ## regenerate the CLI reference and the list of findings
+	@$(BUN) scripts/docs.ts
+
 .PHONY: screenshots
 screenshots: npm ## pictures of the network page for the manual; ALL=1 all views into dist/screenshots
 	@scripts/install-packages test

@@ -1,0 +1,42 @@
+import type { Command } from "commander";
+import { createApp } from "../bin/app.ts";
+import { commandTree } from "../bin/cli.ts";
+
+const HELP_COLUMNS = 100;
+
+const INTRODUCTION = `# Command-line reference
+
+<!-- Generated from the command definitions by "make docs". Do not edit. -->
+
+This page contains the help text of every command. The same text is available from
+\`dcos-net COMMAND --help\` and \`man dcos-net\`.
+`;
+
+/** Renders docs/cli.md: an index of the top-level commands, then the help text of every visible command. */
+export function cliPage(): string {
+  const program = commandTree(createApp({ line: () => {}, note: () => {} }, {}));
+  const index = subcommands(program).map((command) => `[${command.name()}](#dcos-net-${command.name()})`);
+  return [INTRODUCTION, `${index.join(" ·\n")}\n`, ...renderSections(program, [])].join("\n");
+}
+
+function renderSections(command: Command, parents: readonly string[]): string[] {
+  const path = [...parents, command.name()];
+  const heading = `${"#".repeat(Math.max(2, path.length))} ${path.join(" ")}`;
+  return [
+    `${heading}\n\n\`\`\`text\n${helpText(command)}\n\`\`\`\n`,
+    ...subcommands(command).flatMap((child) => renderSections(child, path)),
+  ];
+}
+
+function subcommands(command: Command): Command[] {
+  const visible = command.createHelp().visibleCommands(command);
+  return visible.filter((child) => child.name() !== "help");
+}
+
+/** Captures `outputHelp`, because `helpInformation` omits the examples. The width is independent of the terminal. */
+function helpText(command: Command): string {
+  const chunks: string[] = [];
+  command.configureOutput({ writeOut: (text) => chunks.push(text), getOutHelpWidth: () => HELP_COLUMNS });
+  command.outputHelp();
+  return chunks.join("").trimEnd();
+}

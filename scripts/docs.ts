@@ -1,0 +1,16 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { cliPage } from "./cli-page.ts";
+import { findingsPage } from "./findings-page.ts";
+
+/** The manual pages that `make docs` generates from the source, by path. */
+export const GENERATED_PAGES: Readonly<Record<string, () => string>> = {
+  "docs/cli.md": cliPage,
+  "docs/symptoms/findings.md": findingsPage,
+};
+
+if (import.meta.main) {
+  for (const [path, render] of Object.entries(GENERATED_PAGES)) {
+    writeFileSync(join(import.meta.dir, "..", path), render());
+  }
+}
