@@ -11,7 +11,7 @@ import type { Assignment } from "../../overlay/leader/types.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 import { network, node, quiet } from "../unit/overlay/leader/fixture.ts";
-import { seededRandom } from "./random.ts";
+import { seededRandom } from "../support/random.ts";
 
 // A master loses its power again and again, at any of its file operations. What it told anybody must be true
 // afterwards.

@@ -7,7 +7,7 @@ import { type GossipEvent, GossipNode } from "../../gossip/node.ts";
 import type { ValueChange } from "../../gossip/replica.ts";
 import { DEFAULT_SETTINGS, type GossipSettings, WIRE } from "../../gossip/settings.ts";
 import type { NodeState } from "../../gossip/state.ts";
-import { seededRandom } from "./random.ts";
+import { seededRandom } from "../support/random.ts";
 import { Story } from "./story.ts";
 import { Wheel } from "./wheel.ts";
 
