@@ -4,7 +4,7 @@ import type { Publisher } from "../facts/publisher.ts";
 import type { LocalAgent } from "../facts/sources/agent.ts";
 import type { Source, SourceSink, TaskDelta } from "../facts/sources/source.ts";
 import { keyOfTask, type Task, taskKey } from "../facts/task.ts";
-import { TaskEnds } from "../facts/task-ends.ts";
+import { type Suspects, TaskEnds } from "../facts/task-ends.ts";
 import type { ViewDelta } from "../facts/view.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import type { NetError } from "../lib/error.ts";
@@ -183,6 +183,7 @@ class Running implements SourceSink {
   /** Why one of its tasks can't be published. */
   #refusal: string | undefined;
   #hasBegun = false;
+  #suspects: Suspects = new Map();
 
   constructor(parts: RunningParts) {
     this.#parts = parts;
@@ -278,7 +279,8 @@ class Running implements SourceSink {
   audit(): void {
     const { source } = this;
     if (source.knows === undefined || this.isPublishing) return;
-    this.#parts.ends.audit(
+    this.#suspects = this.#parts.ends.audit(
+      this.#suspects,
       (agent) => source.knows?.(agent) === true,
       (key) => this.#sink.has(key),
     );

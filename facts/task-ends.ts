@@ -15,6 +15,9 @@ export interface TaskEndsOptions {
   readonly clock: Clock;
 }
 
+/** Tasks that the cluster shows but one source lacks: the timestamp of the shown state, by task key. */
+export type Suspects = ReadonlyMap<string, number>;
+
 interface End {
   readonly at: number;
   readonly observer: Observer;
@@ -34,8 +37,6 @@ export class TaskEnds {
   readonly #ended = new Map<string, End>();
   /** Tasks that another node reported since their end. */
   readonly #reported = new Set<string>();
-  /** Tasks that the last audit found strange, with their moments. */
-  #strange = new Map<string, number>();
   readonly #cancels: Cancel[];
   #soon: Cancel | undefined;
 
@@ -82,18 +83,18 @@ export class TaskEnds {
     this.#options.publisher.flush();
   }
 
-  /** Compares with all that others tell. Of a task that a source doesn't have, although it hears of every task of that
-   *  agent (`knows`), the end was missed: unless the news is on its way, which the next call shows. */
-  audit(knows: (agent: string) => boolean, has: (key: string) => boolean): void {
-    const before = this.#strange;
-    this.#strange = new Map();
+  /** Ends tasks that a source lacks in two consecutive audits although it sees every task of their agent (`knows`). One
+   *  audit is not enough, because an update may be in transit. `before` is the same source's previous result. */
+  audit(before: Suspects, knows: (agent: string) => boolean, has: (key: string) => boolean): Suspects {
+    const suspects = new Map<string, number>();
     for (const [key, fact] of this.#options.view.snapshot().tasks) {
       const { agent, at } = fact.body;
       if (at === undefined || has(key) || !knows(agent.id)) continue;
       if (before.get(key) === at) this.#end(key, at + 1, "master");
-      else this.#strange.set(key, at);
+      else suspects.set(key, at);
     }
     this.#options.publisher.flush();
+    return suspects;
   }
 
   #end(key: string, at: number, observer: Observer): void {

@@ -270,19 +270,35 @@ class World {
   }
 }
 
+async function expectConvergence(nodes: readonly Kinds[], steps: readonly Step[]): Promise<void> {
+  const world = new World(nodes);
+  for (const each of steps) await world.take(each);
+  await world.settle();
+  for (const shown of world.shown()) expect(shown).to.deep.equal(world.expected());
+  expect(world.leftovers()).to.deep.equal([]);
+  await world.stop();
+}
+
 describe("the words of all sources of a cluster", () => {
   it("end as the newest true one says, in whatever order they come, and no running task goes missing", async () => {
     const kinds = fc.array(kindsOf, { minLength: 1, maxLength: 4 });
-    await fc.assert(
-      fc.asyncProperty(kinds, fc.array(step, { maxLength: 60, size: "max" }), async (nodes, steps) => {
-        const world = new World(nodes);
-        for (const each of steps) await world.take(each);
-        await world.settle();
-        for (const shown of world.shown()) expect(shown).to.deep.equal(world.expected());
-        expect(world.leftovers()).to.deep.equal([]);
-        await world.stop();
-      }),
-      { numRuns: 150 },
+    await fc.assert(fc.asyncProperty(kinds, fc.array(step, { maxLength: 60, size: "max" }), expectConvergence), {
+      numRuns: 150,
+    });
+  });
+
+  it("drop a stale task by audit on a node with two auditing sources", async () => {
+    await expectConvergence(
+      [[], ["node"], ["node", "master"]],
+      [
+        { do: "change", task: 1, ends: false },
+        { do: "observe", who: 0, age: 0 },
+        { do: "change", task: 1, ends: true },
+        { do: "break", who: 0, isMended: false },
+        { do: "observe", who: 2, age: 0 },
+        // The master's node forgets the end before the stale report arrives, so only the audit can remove the task.
+        { do: "wait", ms: 31_000 },
+      ],
     );
   });
 
