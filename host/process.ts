@@ -86,12 +86,15 @@ export function netnsIdentity(path: string): string | undefined {
   }
 }
 
+/** A killed process needs CPU time to exit, which can take seconds on a busy machine. */
+const MAX_KILL_MS = 30_000;
+
 /** Asks processes to end, and ends those that have not after `graceMs` milliseconds. `find` is asked again each time,
  *  so that children born meanwhile are included. Returns when none is left, or false when some survive even SIGKILL
- *  for two seconds. */
+ *  for {@link MAX_KILL_MS}. */
 export async function endProcesses(find: () => readonly ProcessId[], graceMs: number): Promise<boolean> {
   if (await signalUntilGone(find, "SIGTERM", graceMs)) return true;
-  return signalUntilGone(find, "SIGKILL", 2000);
+  return signalUntilGone(find, "SIGKILL", MAX_KILL_MS);
 }
 
 async function signalUntilGone(

@@ -1,10 +1,11 @@
 import { hasErrno } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { LabLayout } from "./layout.ts";
+import { MAX_STEP_MS } from "./limit.ts";
 
 const ROOT = "/sys/fs/cgroup";
-const TRIES = 100;
 const PAUSE_MS = 20;
+const TRIES = MAX_STEP_MS / PAUSE_MS;
 
 /** Name of the control groups of the Docker containers of a host, which are the only thing of a lab outside its
  *  namespaces and its directory. Two labs of one name, in two directories, have different ones. */

@@ -4,6 +4,7 @@ import { formatIp, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { listFile } from "../overlay/cni-config.ts";
+import { waitForDrain } from "./drain.ts";
 import { inNamespace, type Lab, type LabContext, locked } from "./lab.ts";
 import { type ContainerLayout, containerLayout, type LabLayout, type NodeLayout, nodeLayout } from "./layout.ts";
 import { type Attachment, attach, detach, type PortMapping, pluginConfigs } from "./runtime.ts";
@@ -11,8 +12,8 @@ import { endTaskFile, removeTaskFile, writeTaskFile } from "./task-file.ts";
 
 const IFNAME = "eth0";
 const GRACE_MS = 2000;
-/** Time for all hosts to hear that a container is about to end. */
-const NOTICE_MS = 1500;
+/** Time for requests in progress to finish after all hosts have drained a container. */
+const FINISH_MS = 1500;
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /** What a lab knows of a container, as JSON beside its namespace. Written before the container is made, so that
@@ -159,7 +160,10 @@ export async function stopContainer(context: LabContext, lab: Lab, name: string)
   await locked(context, lab.layout, async () => {
     const record = containerOf(context.files, lab, name);
     const { tasks } = nodeLayout(lab.layout, record.node);
-    if (record.vips.length > 0 && endTaskFile(context.files, tasks, name)) await Bun.sleep(NOTICE_MS);
+    if (record.vips.length > 0 && endTaskFile(context.files, tasks, name)) {
+      await waitForDrain(context, lab, record.addresses ?? []);
+      await Bun.sleep(FINISH_MS);
+    }
     await remove(context, lab.layout, record);
   });
 }

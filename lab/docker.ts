@@ -7,9 +7,9 @@ import { readLastLines } from "../lib/text-file.ts";
 import { cgroupOf } from "./cgroup.ts";
 import { inNamespace, type LabContext } from "./lab.ts";
 import { type LabLayout, type NodeLayout, nodeLayout } from "./layout.ts";
+import { MAX_STEP_MS } from "./limit.ts";
 import type { LabNode, LabOverlay } from "./topology.ts";
 
-const READY_LIMIT_MS = 60_000;
 const ANSWER_LIMIT_MS = 5000;
 const MAX_ANSWER = 16 << 20;
 const POLL_MS = 100;
@@ -139,7 +139,7 @@ async function untilReady(
   signal: AbortSignal,
 ): Promise<void> {
   const start = performance.now();
-  while (engine !== undefined && isAlive(engine) && performance.now() - start < READY_LIMIT_MS) {
+  while (engine !== undefined && isAlive(engine) && performance.now() - start < MAX_STEP_MS) {
     signal.throwIfAborted();
     const present = await networksOf(engineSocket(place.docker));
     if (present !== undefined && networks.every((name) => present.includes(name))) return;

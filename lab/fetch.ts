@@ -19,7 +19,7 @@ const RESOLVE_MS = 2000;
  *  IPv6. Throws a NetError `not-found` when it has none. */
 export async function resolvedBy(server: string, url: URL): Promise<URL> {
   if (tryParseIp(url.hostname.replace(/^\[|\]$/g, "")) !== undefined) return url;
-  const resolver = new Resolver({ timeout: RESOLVE_MS, tries: 2 });
+  const resolver = new Resolver({ timeout: RESOLVE_MS, tries: 4 });
   resolver.setServers([server]);
   const said: string[] = [];
   for (const ask of [() => resolver.resolve4(url.hostname), () => resolver.resolve6(url.hostname)]) {

@@ -5,6 +5,7 @@ import { NetError } from "../lib/error.ts";
 import type { FileLock, Files } from "../lib/files.ts";
 import { readText } from "../lib/text-file.ts";
 import { type LabLayout, labLayout, type NodeLayout, nodeLayout } from "./layout.ts";
+import { MAX_STEP_MS } from "./limit.ts";
 import type { LabNode } from "./topology.ts";
 
 /** What the functions of a lab are handed. */
@@ -30,9 +31,6 @@ export interface Lab {
   readonly record: LabRecord;
   readonly nodes: readonly NodeLayout[];
 }
-
-/** How long to wait for another command that changes the same lab, milliseconds. */
-const LOCK_WAIT_MS = 20_000;
 
 /** Names of the labs that are up or half up, sorted. */
 export function labNames(root: string): string[] {
@@ -112,7 +110,7 @@ export async function inNamespace<T>(
 
 /** Runs `action` while no other command changes the lab. */
 export async function locked<T>({ files }: LabContext, layout: LabLayout, action: () => Promise<T>): Promise<T> {
-  const lock: FileLock = files.lock(layout.lock, LOCK_WAIT_MS);
+  const lock: FileLock = files.lock(layout.lock, MAX_STEP_MS);
   try {
     return await action();
   } finally {

@@ -1,6 +1,7 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { readStart } from "../lib/stream.ts";
+import { MAX_STEP_MS } from "./limit.ts";
 
 /** One container's link to one network, as a container runtime knows it. */
 export interface Attachment {
@@ -35,7 +36,6 @@ export interface PluginHost {
   readonly bin: string;
 }
 
-const CALL_LIMIT_MS = 60_000;
 const PATH = "/usr/sbin:/usr/bin:/sbin:/bin";
 
 /** Prepares what a network configuration list (CNI spec 1.0.0, section 1) has each plugin be given: name and version
@@ -99,7 +99,7 @@ async function call(host: PluginHost, verb: string, attachment: Attachment, conf
         PATH,
       },
       stdio: [new Blob([JSON.stringify(config)]), "pipe", "pipe"],
-      timeout: CALL_LIMIT_MS,
+      timeout: MAX_STEP_MS,
       killSignal: "SIGKILL",
     }),
   );

@@ -10,6 +10,7 @@ import { dockerSettings, requireDocker, startEngines } from "./docker.ts";
 import { labDown } from "./down.ts";
 import { inNamespace, type LabContext, type LabRecord, locked } from "./lab.ts";
 import { type LabLayout, labLayout, type NodeLayout, nodeLayout } from "./layout.ts";
+import { MAX_STEP_MS } from "./limit.ts";
 import {
   checkMasters,
   type LabCluster,
@@ -27,7 +28,6 @@ import { requireZooKeeper, startZooKeeper, ZOOKEEPER_URL } from "./zookeeper.ts"
 
 /** Names that the executable gets in a lab: its own, for commands in containers, and those of the plugins. */
 const NAMES = ["dcos-net", "dcos", "dcos-ipam", "dcos-portmap", "loopback"];
-const CONVERGE_LIMIT_MS = 30_000;
 const POLL_MS = 50;
 const LOG_LINES_SHOWN = 3;
 
@@ -239,8 +239,8 @@ async function converged(
     }
     signal.throwIfAborted();
     if (agent === undefined || !isAlive(agent)) throw agentFailure(place, "its agent has ended");
-    if (performance.now() - start > CONVERGE_LIMIT_MS) {
-      const limit = `not healthy within ${CONVERGE_LIMIT_MS / 1000} s`;
+    if (performance.now() - start > MAX_STEP_MS) {
+      const limit = `not healthy within ${MAX_STEP_MS / 1000} s`;
       const [news] = status === undefined ? [] : healthOf(status, place.runDir).news;
       if (news === undefined) throw agentFailure(place, limit);
       throw new NetError("unavailable", { tried: `start host ${place.name}`, said: `${limit}: ${news}` });

@@ -6,13 +6,13 @@ import { NetError } from "../lib/error.ts";
 import { readLastLines } from "../lib/text-file.ts";
 import { inNamespace, type LabContext } from "./lab.ts";
 import type { LabLayout } from "./layout.ts";
+import { MAX_STEP_MS } from "./limit.ts";
 
 /** On the bridge of the underlay, where all hosts reach it. */
 const ADDRESS = "10.77.0.254";
 const PORT = 2181;
 /** Debian's package `zookeeper` puts its class path here. */
 const JAR = "/usr/share/java/zookeeper.jar";
-const READY_LIMIT_MS = 30_000;
 const POLL_MS = 50;
 /** State of a listening socket in /proc/net/tcp (include/net/tcp_states.h). */
 const LISTENING = "0A";
@@ -77,7 +77,7 @@ export async function startZooKeeper(context: LabContext, layout: LabLayout, bri
 
 async function untilListening(started: ProcessId | undefined, dir: string): Promise<void> {
   const start = performance.now();
-  while (started !== undefined && isAlive(started) && performance.now() - start < READY_LIMIT_MS) {
+  while (started !== undefined && isAlive(started) && performance.now() - start < MAX_STEP_MS) {
     if (listens(started)) return;
     await Bun.sleep(POLL_MS);
   }

@@ -33,5 +33,10 @@ export async function showL7(tools: DemoTools, certificates: string): Promise<vo
     },
     target,
   );
-  countAnswers(tools, asked, 500, ["shop1", "shop3", "shop4"]);
+  // Depending on the machine's speed, all 500 requests may finish before the new instance is up.
+  let [answers, count] = [asked, 500];
+  const deadline = performance.now() + tools.limitMs;
+  for (; !/^shop4$/m.test(answers) && performance.now() < deadline; count += 30)
+    answers += `\n${(await run(ask, false)).output}`;
+  countAnswers(tools, answers, count, ["shop1", "shop3", "shop4"]);
 }

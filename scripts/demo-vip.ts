@@ -20,7 +20,6 @@ export interface DemoTools {
 const URL_OF_VIP = "http://web.lab.l4lb.thisdcos.directory/";
 /** What balancers of layer 7 are to lead to them. */
 export const LABELS = ["HAPROXY_GROUP=external", "HAPROXY_0_VHOST=*"].flatMap((label) => ["--label", label]);
-const CHANGE_LIMIT_MS = 10_000;
 
 /** Three instances behind one virtual IP, of which one ends while requests come. */
 export async function showVip(tools: DemoTools): Promise<void> {
@@ -30,6 +29,7 @@ export async function showVip(tools: DemoTools): Promise<void> {
     const named = ["--node", number, "--name", `shop${number}`, "--task", "shop", "--vip", "web:80", ...LABELS];
     const serve = ["dcos-net", "lab", "serve", "--port", "80", "--text", `shop${number}`];
     await step(lab("run", ...named, "--", ...serve), /runs on/);
+    await run(inside(`shop${number}`, ...fetch("--wait", "60", "http://127.0.0.1/")), false);
   }
   const onHost2 = (...command: string[]) => lab("exec", "--node", "2", "--", "dcos-net", ...command);
   await until(tools, onHost2("vip", "ls"), /web\.lab\.l4lb\.thisdcos\.directory:80 +tcp .* 6\/6 .*ok$/m);
@@ -90,10 +90,10 @@ export function countAnswers({ fail }: DemoTools, output: string, count: number,
 }
 
 /** Repeats a step until its output has `wanted`. */
-async function until({ run, step }: DemoTools, args: readonly string[], wanted: RegExp): Promise<void> {
+async function until({ run, step, limitMs }: DemoTools, args: readonly string[], wanted: RegExp): Promise<void> {
   const start = performance.now();
   while (!wanted.test((await run(args, false)).output)) {
-    if (performance.now() - start > CHANGE_LIMIT_MS) break;
+    if (performance.now() - start > limitMs) break;
     await Bun.sleep(50);
   }
   await step(args, wanted);

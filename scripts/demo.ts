@@ -14,7 +14,9 @@ const EXECUTABLE = join(import.meta.dir, "../dist/dcos-net");
 // Process numbers come again in other namespaces, but the directory is one.
 const LAB = `demo-${randomInt(1e6)}`;
 const LAB_DIR = "/run/dcos-net/lab";
-const STEP_LIMIT_MS = 30_000;
+const STEP_LIMIT_MS = 180_000;
+/** For a server that has only just started. */
+const WAIT = ["--wait", "60"];
 const TRANSFER_BYTES = 10_000_000;
 const ENVIRONMENT = { PATH: process.env["PATH"] ?? "", DCOS_NET_LAB_DIR: LAB_DIR };
 /** Names that the lab gives to links in its own namespaces; none may turn up in the machine's. */
@@ -145,14 +147,12 @@ async function show(): Promise<Status> {
 
   say("It speaks HTTP with it; the server sees the client's own address");
   const [client4, client6] = [addressOf(made, "client", 4), addressOf(made, "client", 6)];
-  await step(
-    inside("client", ...fetch("--wait", "5", `http://${web4}/`)),
-    new RegExp(`^200 [\\s\\S]*client ${client4}$`),
-  );
+  await step(inside("client", ...fetch(...WAIT, `http://${web4}/`)), new RegExp(`^200 [\\s\\S]*client ${client4}$`));
   await step(inside("client", ...fetch(`http://[${web6}]/`)), new RegExp(`^200 [\\s\\S]*client ${client6}$`));
 
   say("It finds the web container by name: the DNS server of its own host answers, and says why");
   const byName = inside("client", ...fetch("--resolver", "198.51.100.1", `http://${WEB_NAME}/`));
+  await until(byName);
   await step(byName, new RegExp(`^200 [\\s\\S]*client ${client4}$`));
   await step(onHost2("dns", "query", WEB_NAME), new RegExp(`${web4}[\\s\\S]*task web of lab.*fact of n1`));
 
@@ -227,7 +227,7 @@ async function showDocker(web4: string, web6: string): Promise<void> {
   const [shop4 = "", shop6 = ""] = addresses.split(" ");
 
   say("CNI's client on host 2 asks it, and it asks CNI's web container on host 1, over IPv4 and IPv6");
-  await step(inside("client", ...fetch("--wait", "5", `http://${shop4}/`)), /^200 [\s\S]*\nshop$/);
+  await step(inside("client", ...fetch(...WAIT, `http://${shop4}/`)), /^200 [\s\S]*\nshop$/);
   await step(inside("client", ...fetch(`http://[${shop6}]/`)), /^200 [\s\S]*\nshop$/);
   await step(docker("exec", "shop", "wget", "-qO-", `http://${web4}/`), new RegExp(`^client ${shop4}$`, "m"));
   await step(docker("exec", "shop", "wget", "-qO-", `http://[${web6}]/`), new RegExp(`^client ${shop6}$`, "m"));
