@@ -2,11 +2,11 @@ import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node
 import { join } from "node:path";
 import { expect } from "chai";
 import { parse } from "yaml";
-import { firing, type Play, RULES, type Scrape } from "../support/alert-rules.ts";
+import { firing, type Play, RULES, type Scrape, withScrapeTime } from "../support/alert-rules.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, SOON_MS, TEST_LIMIT_MS } from "../support/lab.ts";
-import { REPLY_SECONDS } from "../support/wait.ts";
+import { REPLY_SECONDS, retry } from "../support/wait.ts";
 
 const HOSTS = [1, 2, 3];
 /** How long an agent is stopped at a time: more than an alert lets it be late, milliseconds. */
@@ -14,6 +14,7 @@ const STOPPED_MS = 800;
 /** Hosts of a lab have no way out, and no HAProxy. */
 const FROM_THE_START = new Set(["DcosNetUpstreamDown"]);
 const NOT_HERE = new Set(["DcosNetCertificateEnds"]);
+const VIP_DELAY = "dcos_net_l4lb_last_delay_seconds";
 const NOBODY = "10.77.0.99";
 
 const value = (page: string | undefined, series: string): number =>
@@ -51,7 +52,7 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
     ];
     const curl = Bun.spawn(command, { stdio: ["ignore", "pipe", "ignore"] });
     const page = await curl.stdout.text();
-    return (await curl.exited) === 0 ? page : undefined;
+    return (await curl.exited) === 0 ? withScrapeTime(page, Date.now() / 1000) : undefined;
   };
   const scrape = async (): Promise<Scrape> =>
     Object.fromEntries(await Promise.all(HOSTS.map(async (host) => [`n${host}`, await scrapeOne(host)] as const)));
@@ -90,7 +91,20 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
       (vips) => vips > 0,
     );
     await lab.agree(HOSTS, 3);
-    well = await scrape();
+    // On a busy machine, a change can really be slow enough for an alert. Repeat it until one is not.
+    let weight = 0;
+    well = await retry(async () => {
+      const previous = await scrape();
+      write(3, "tasks/gone.json", { tasks: [{ ...gone, ports: [{ ...gone.ports[0], weight: 2 + (weight++ % 2) }] }] });
+      const pages = await eventually(SOON_MS, scrape, (now) =>
+        Object.keys(now).every((host) => value(now[host], VIP_DELAY) !== value(previous[host], VIP_DELAY)),
+      );
+      for (const page of Object.values(pages)) {
+        expect(value(page, VIP_DELAY)).to.be.above(0).and.at.most(1);
+        expect(value(page, "dcos_net_gossip_slowness")).to.be.at.most(2);
+      }
+      return pages;
+    });
   });
   printsLogsOfFailures(() => lab.labs.logs());
   after(() => lab.labs.clear());
@@ -127,13 +141,10 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
       stall(pid);
       return late(page) - late(well["n2"]) > 4;
     });
-    // An agent can't be stopped at will between hearing of a change and carrying it out: the series is its own, but the
-    // value isn't.
-    const series = "dcos_net_l4lb_last_delay_seconds";
-    const fault = await scrape();
-    expect(value(fault["n2"], series)).to.be.at.least(0);
-    const slow = fault["n2"]?.replace(new RegExp(`^${series} .*$`, "m"), `${series} 1.5`);
-    plays.push({ alert: "DcosNetVipsSlow", well, fault: { ...fault, n2: slow } });
+    // A signal cannot be timed to land between an update and its application, so only this value is substituted.
+    // test/unit/l4lb/vips.test.ts checks the measurement of a slow change on the fake clock.
+    const slow = well["n2"]?.replace(new RegExp(`^${VIP_DELAY} .*$`, "m"), `${VIP_DELAY} 1.5`);
+    plays.push({ alert: "DcosNetVipsSlow", well, fault: { ...well, n2: slow } });
   });
 
   it("see names that nobody answers", async () => {

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { closeSync, existsSync, openSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
 import type { PeerView } from "../../bin/overlay-view.ts";
@@ -412,7 +412,8 @@ describeLab("labs", function () {
 
   it("leave nothing behind when they go down, whatever runs in them", async () => {
     await labs.ok("lab", "up", "--lab", "gone", "--nodes", "2");
-    const stubborn = ["sh", "-c", "trap '' TERM; while :; do sleep 1; done"];
+    // Keeps forking during the grace period of `lab down`.
+    const stubborn = ["sh", "-c", "trap '' TERM; while :; do sleep 600 & sleep 0.5; done"];
     await labs.ok("lab", "run", "--lab", "gone", "--node", "1", "--name", "stubborn", "--", ...stubborn);
     const { nodes, containers } = await labs.json<LabStatus>("lab", "status", "--lab", "gone");
     const pids = [...nodes.map(({ agent }) => agent.pid), ...containers.map(({ pid }) => pid)];
@@ -420,7 +421,14 @@ describeLab("labs", function () {
     expect(namespaces.size).to.equal(3);
     const processes = [...pids.flatMap((pid = 0) => processOf(pid) ?? []), ...processesIn(namespaces)];
     expect(mountsWith(labs.root)).to.have.lengthOf(4);
-    expect(await labs.ok("lab", "down", "--lab", "gone")).to.include("4 namespaces removed");
+    // Open descriptors keep the kernel from reusing these inode numbers for another test's namespaces.
+    const pinned = mountsWith(labs.root).map((path) => openSync(path, "r"));
+    try {
+      expect(await labs.ok("lab", "down", "--lab", "gone")).to.include("4 namespaces removed");
+      expect(processesIn(namespaces)).to.deep.equal([]);
+    } finally {
+      for (const descriptor of pinned) closeSync(descriptor);
+    }
     expect(mountsWith(labs.root)).to.deep.equal([]);
     expect(existsSync(join(labs.root, "gone"))).to.equal(false);
     expect(processes.filter(isAlive)).to.deep.equal([]);

@@ -3,7 +3,7 @@ import { createRequire } from "node:module";
 import { expect } from "chai";
 import type { BrowserContext, Page } from "playwright-core";
 import { AdminRouter } from "../support/admin-router.ts";
-import { BROKEN_TASKS } from "../support/broken-tasks.ts";
+import { BROKEN_TASKS, type BrokenTask, TRIAL } from "../support/broken-tasks.ts";
 import { browserPath, openBrowser, type TestBrowser } from "../support/browser.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually, SOON_MS, TEST_LIMIT_MS } from "../support/lab.ts";
@@ -101,7 +101,14 @@ describeLab("the network page in a browser", function () {
     expect(await shows("task web of lab")).to.match(/n2/);
   });
 
-  for (const [fault, said, named, asked = "trial.lab"] of BROKEN_TASKS) {
+  // Unlike the CLI, the web UI always traces one protocol.
+  const otherPort: BrokenTask = [
+    "another port",
+    TRIAL,
+    /^label: trial.lab has tcp port 80, but not tcp port 81/,
+    "trial.lab:81",
+  ];
+  for (const [fault, said, named, asked = "trial.lab"] of [...BROKEN_TASKS, otherPort]) {
     it(`names the broken hop of ${fault}`, async () => {
       const vip = asked.includes("::") ? `[${asked}]:80` : asked.replace(/^[^:]*$/, "$&:80");
       lab.tell(1, "trial", said);

@@ -26,11 +26,15 @@ describeLab("virtual IPs of three hosts", function () {
   printsLogsOfFailures(() => lab.labs.logs());
   after(() => lab.labs.clear());
 
-  const serve = (number: number, name: string, vip = "web:80", port = "80", task = "web") =>
-    lab.labs.ok(
+  const listens = (name: string, port = "80") =>
+    lab.inContainer(name, "dcos-net", "lab", "fetch", "--wait", String(REPLY_SECONDS), `http://127.0.0.1:${port}/`);
+  const serve = async (number: number, name: string, vip = "web:80", port = "80", task = "web") => {
+    await lab.labs.ok(
       ...["lab", "run", "--node", String(number), "--name", name, "--task", task, "--vip", vip],
       ...["--", "dcos-net", "lab", "serve", "--port", port, "--text", name],
     );
+    await listens(name, port);
+  };
   const stop = (name: string) => lab.labs.ok("lab", "stop", "--name", name);
   const vips = async (number: number, name = "web.lab:80") =>
     JSON.parse(
@@ -100,10 +104,29 @@ describeLab("virtual IPs of three hosts", function () {
   });
 
   it("lose no request while an instance ends and another begins", async () => {
-    const running = fetch("client", 400);
-    await stop("web2");
+    // `lab run --vip` would publish the new instance before its server listens.
+    await lab.labs.ok("lab", "run", "--node", "2", "--name", "spare", "--", "dcos-net", "lab", "serve");
+    await listens("spare");
+    const spare = { addresses: [await lab.addressOf("spare")], ports: [{ container: 80, vips: ["/web:80"] }] };
+    let isChanging = true;
+    const change = async () => {
+      await stop("web2");
+      lab.tell(2, "joining", spare);
+      await isBackedBy(3);
+    };
+    const load = async () => {
+      while (isChanging) expect((await fetch("client", 400)).match(/^200 /gm)).to.have.length(400);
+    };
+    await Promise.all([
+      load(),
+      change().finally(() => {
+        isChanging = false;
+      }),
+    ]);
+    lab.tell(2, "joining");
+    await isBackedBy(2);
+    await stop("spare");
     await serve(2, "web2");
-    expect((await running).match(/^200 /gm)).to.have.length(400);
     await isBackedBy(3);
   });
 
@@ -177,6 +200,7 @@ describeLab("virtual IPs of three hosts", function () {
 
     const TASKS: readonly BrokenTask[] = [
       ...BROKEN_TASKS,
+      ["another port", TRIAL, /^label: trial.lab has tcp port 80, but not port 81/, "trial.lab:81"],
       [
         "a backend that nothing routes to",
         { ...TRIAL, addresses: ["203.0.113.9"] },

@@ -2,12 +2,15 @@ import { expect } from "chai";
 import { HAPROXIES, L7Balancer, until } from "../support/l7-balancer.ts";
 import { byFacts, Deploys } from "../support/l7-deploys.ts";
 import { describePeer } from "../support/peer-needs.ts";
+import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 const RELOADS = Number(process.env["RELOADS"] ?? "20");
+/** The agent rate-limits reloads after this many. Restarting it resets the limit and leaves HAProxy running. */
+const BURST = 4;
 
 for (const program of HAPROXIES) {
   describePeer(`layer 7: reloads under load (${program})`, { programs: ["haproxy"] }, function () {
-    this.timeout(120_000 + RELOADS * 1000);
+    this.timeout(TEST_LIMIT_MS + RELOADS * 10_000);
     const balancer = new L7Balancer();
     const deploys = new Deploys(byFacts(balancer));
     after(async () => {
@@ -26,20 +29,32 @@ for (const program of HAPROXIES) {
           ?.balancer()
           ?.workers()
           .catch(() => [])) ?? [];
+      const reloads = () => balancer.log.filter((line) => line.includes("balancer reloaded")).length;
       let former: number | undefined;
       for (let round = 0; round <= RELOADS; round++) {
-        if (round > 0) process.kill(master, "SIGUSR2");
+        // A new application needs a new backend section, which requires a reload.
+        if (round > 0) deploys.start(`app${round}`, 1);
+        await until(
+          () => reloads() >= round,
+          () => balancer.log.join(""),
+        );
         const asked = deploys.requests;
         await until(
           async () => {
-            const present = (await workers()).find(({ reloads }) => reloads === 0)?.pid;
+            const present = (await workers()).find((worker) => worker.reloads === 0)?.pid;
             if (present === undefined || present === former || deploys.requests < asked + 20) return false;
             former = present;
             return true;
           },
           () => `reload ${round}`,
         );
+        if (round > 0 && round % BURST === 0) {
+          await balancer.leave();
+          await balancer.start({ l7_haproxy: program });
+        }
       }
+      expect(reloads()).to.equal(RELOADS);
+      expect(balancer.masters, "HAProxy was not restarted").to.deep.equal([master]);
       await deploys.end();
       expect(deploys.failures, `of ${deploys.requests} requests`).to.deep.equal([]);
     });

@@ -12,6 +12,8 @@ export type Scrape = Readonly<Record<string, string | undefined>>;
 interface Series {
   readonly labels: string;
   readonly value: number;
+  /** Unix time in seconds. */
+  readonly scrapedAt: number;
 }
 
 /** Minutes that the hosts are well, and then that the fault lasts. */
@@ -25,6 +27,11 @@ export interface Play {
   readonly fault: Scrape;
   /** The same as `fault` after a while: a time that is equal in both stands still. */
   readonly later?: Scrape;
+}
+
+/** Records when a metrics page was scraped, so that its timestamps do not age while the test continues. */
+export function withScrapeTime(page: string, unixSeconds: number): string {
+  return `# scraped at ${unixSeconds}\n${page}`;
 }
 
 /** Which alerts fire when Prometheus sees `well`, and then `fault` for 5 minutes. `promtool` plays that time in no time,
@@ -75,22 +82,24 @@ function seriesOf(well: Scrape, fault: Scrape, later: Scrape = {}): { series: st
 function run(series: string, found: Series | undefined, samples: number, minute: number, stands: boolean): string {
   // What a host doesn't tell any more is over at once.
   if (found === undefined) return minute === 0 ? `_x${samples - 1}` : `stale _x${samples - 2}`;
-  const { value } = found;
+  const { value, scrapedAt } = found;
   // Played time begins at 0.
-  if (series.includes("_end_timestamp_seconds")) return `${value - Date.now() / 1000}x${samples - 1}`;
+  if (series.includes("_end_timestamp_seconds")) return `${value - scrapedAt}x${samples - 1}`;
   if (!series.includes("last_success_timestamp_seconds") || value === 0) return `${value}x${samples - 1}`;
-  const age = Date.now() / 1000 - value;
+  const age = scrapedAt - value;
   return `${minute * 60 - age}+${age < 60 && !stands ? 60 : 0}x${samples - 1}`;
 }
 
 function read(host: string, page: string | undefined): [string, Series][] {
+  const scrapedAt = Number(/^# scraped at (\S+)$/m.exec(page ?? "")?.[1]);
+  if (page !== undefined && Number.isNaN(scrapedAt)) throw new Error(`the page of ${host} has no scrape time`);
   const up = `up{instance="${host}",job="dcos-net"}`;
-  const series: [string, Series][] = [[up, { labels: "", value: page === undefined ? 0 : 1 }]];
+  const series: [string, Series][] = [[up, { labels: "", value: page === undefined ? 0 : 1, scrapedAt }]];
   for (const line of (page ?? "").split("\n")) {
     const [, name, labels = "", value] = /^([a-z_][a-z0-9_]*)(?:\{(.*)\})? (\S+)$/.exec(line) ?? [];
     if (name === undefined) continue;
     const all = [`instance="${host}"`, ...(labels === "" ? [] : [labels])].join(",");
-    series.push([`${name}{${all}}`, { labels, value: Number(value) }]);
+    series.push([`${name}{${all}}`, { labels, value: Number(value), scrapedAt }]);
   }
   return series;
 }

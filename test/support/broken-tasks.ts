@@ -29,6 +29,5 @@ export const BROKEN_TASKS: readonly BrokenTask[] = [
     "fd01:c::9",
   ],
   ["a task without address", { ...TRIAL, addresses: [], mode: "container" }, /^task: .*it has no address of a family/],
-  ["another port", TRIAL, /^label: trial.lab has tcp port 80, but not (tcp )?port 81/, "trial.lab:81"],
   ["a misspelt name", TRIAL, /^label: .*did you mean trial\.lab\?|^label: .*did you mean trial/, "trail.lab"],
 ];

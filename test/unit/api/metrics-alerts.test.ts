@@ -1,14 +1,17 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { parse } from "yaml";
-import { firing, RULES } from "../../support/alert-rules.ts";
+import { firing, RULES, withScrapeTime } from "../../support/alert-rules.ts";
+
+/** Scrape time, Unix time in seconds. */
+const NOW = 1_800_000_000;
 
 /** For each alert, a series that is well, and what it is when the alert is due. Undefined: the agent doesn't answer. */
 const CASES: Readonly<Record<string, readonly [series: string, well: number, fault: number | undefined]>> = {
   DcosNetAgentDown: ["dcos_net_overlay_peers", 2, undefined],
   DcosNetClientsSuffer: ['dcos_net_findings{severity="failing"}', 0, 1],
   DcosNetOverlayFailing: ["dcos_net_overlay_failures_in_a_row", 0, 3],
-  DcosNetOverlayStale: ["dcos_net_overlay_last_success_timestamp_seconds", Date.now() / 1000, Date.now() / 1000 - 90],
+  DcosNetOverlayStale: ["dcos_net_overlay_last_success_timestamp_seconds", NOW, NOW - 90],
   DcosNetForeignChanges: ["dcos_net_overlay_repairs_total", 4, 5],
   DcosNetNodeUnreachable: ['dcos_net_gossip_members{status="unreachable"}', 0, 1],
   DcosNetNodeAlone: ["dcos_net_gossip_settled", 1, 0],
@@ -25,8 +28,8 @@ const CASES: Readonly<Record<string, readonly [series: string, well: number, fau
   DcosNetVipsSlow: ["dcos_net_l4lb_last_delay_seconds", 0.02, 1.5],
   DcosNetCertificateEnds: [
     'dcos_net_l7_certificate_end_timestamp_seconds{file="a.pem"}',
-    Date.now() / 1000 + 30 * 86_400,
-    Date.now() / 1000 + 86_400,
+    NOW + 30 * 86_400,
+    NOW + 86_400,
   ],
   DcosNetDnsAddressMissing: ["dcos_net_dns_waiting", 0, 1],
   DcosNetUpstreamDown: ['dcos_net_dns_worker_up{upstream_address="10.0.0.53:53"}', 1, 0],
@@ -57,7 +60,7 @@ if (Bun.which("promtool") === null) {
 
     it("fire when they are due, and only then", async () => {
       const plays = Object.entries(CASES).map(([alert, [series, well, fault]]) => {
-        const page = (value: number) => ({ n1: `${ALWAYS}${series} ${value}\n` });
+        const page = (value: number) => ({ n1: withScrapeTime(`${ALWAYS}${series} ${value}\n`, NOW) });
         return { alert, well: page(well), fault: fault === undefined ? { n1: undefined } : page(fault) };
       });
       expect(await firing(plays.map((play) => ({ ...play, fault: play.well })))).to.deep.equal([]);

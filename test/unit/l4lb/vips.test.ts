@@ -41,6 +41,19 @@ describe("the virtual IPs of a node", () => {
     expect(node.story.slice(2)).to.deep.equal(["name app.marathon gone", `delete ${APP}`]);
   });
 
+  it("report the delay from an update until the kernel has it", async () => {
+    const node = new VipNode();
+    await node.clock.advance(1000);
+    node.dataplane.onChange = () => node.clock.spend(1500);
+    node.say(put(task("n2", 1)));
+    await node.clock.advance(20);
+    expect(node.vips.metrics).to.include({ lastDelayMs: 1505, longestDelayMs: 1505 });
+    node.dataplane.onChange = () => {};
+    node.say(put(task("n2", 2)));
+    await node.clock.advance(20);
+    expect(node.vips.metrics).to.include({ lastDelayMs: 5, longestDelayMs: 1505 });
+  });
+
   it("read the kernel for no news", async () => {
     const node = new VipNode();
     await node.clock.advance(1000);
