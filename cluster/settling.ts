@@ -15,7 +15,7 @@ export interface MembershipSigns {
 /** A node without any other known is the first of its cluster: others would have come to it by then. */
 const FIRST_MS = 3000;
 /** Others are expected and none answers: this node is cut off, or the first to come back. */
-const CUT_OFF_MS = 15_000;
+export const CUT_OFF_MS = 15_000;
 /** Others were heard, but contents never were equal, because they change all the time. */
 const BUSY_MS = 30_000;
 

@@ -4,6 +4,8 @@ import type { MigrationPlan } from "../../migrate/plan.ts";
 import { containerOf, DcosCluster, HOST_PORT, type Host, moduleConfig } from "../support/dcos-host.ts";
 import { eventually } from "../support/lab.ts";
 import { describePeer, REFERENCE } from "../support/peer-needs.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 import { zooKeeperProblem } from "../support/zookeeper-server.ts";
 
@@ -16,7 +18,6 @@ const CNI_DIR = "/opt/mesosphere/etc/dcos/network/cni";
 const PLUGINS = "/opt/mesosphere/active/cni";
 /** How often a change-over, there or back, is killed at some moment and made again. */
 const KILLS = Number(process.env["MIGRATE_KILLS"] ?? 2);
-const SEED = Number(process.env["SEED"] ?? 20_261);
 /** In which a change-over is killed, seconds: longer than most take. */
 const KILLED_WITHIN = 7;
 
@@ -192,11 +193,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
   });
 
   it(`can be killed at any moment and made again, there and back (seed ${SEED})`, async () => {
-    let random = SEED;
-    const next = () => {
-      random = (random * 48_271) % 2_147_483_647;
-      return random / 2_147_483_647;
-    };
+    const next = seededRandom(SEED);
     for (let kill = 0; kill < KILLS; kill++) {
       const host = cluster.hosts[Math.floor(next() * cluster.hosts.length)] as Host;
       const verb = (await run(host, "test -e /var/lib/dcos-net/migration.json && echo undo || echo apply")).trim();

@@ -1,10 +1,12 @@
 import { expect } from "chai";
+import { CUT_OFF_MS } from "../../cluster/settling.ts";
 import { firstAddress } from "../../l4lb/address.ts";
 import { parseIp } from "../../lib/address.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { becomes, describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
 import { VIP_SUFFIX, type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-judge.ts";
+import { REPLY_MS } from "../support/wait.ts";
 
 /** Few addresses for names, so that they meet. */
 const POOL = { min: parseIp("11.8.0.0"), max: parseIp("11.8.0.7") };
@@ -70,12 +72,15 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     cluster.forgetView(2);
     await cluster.plug(2, false);
     lab.withdraw(a);
+    // An isolated agent stops waiting for its peers at some point, which a very slow run may reach.
+    const waitsUntil = performance.now() + CUT_OFF_MS;
     await cluster.start(2);
     for (const start = performance.now(); performance.now() - start < HIDE_MS; await Bun.sleep(50)) {
-      expect(lab.inKernel(2)).to.deep.equal(before);
+      const services = lab.inKernel(2);
+      if (performance.now() < waitsUntil) expect(services).to.deep.equal(before);
     }
     const { vips, cluster: known } = await lab.status(2);
-    expect(known?.isSettled, "it knows that it doesn't know all").to.equal(false);
+    if (performance.now() < waitsUntil) expect(known?.isSettled, "it knows that it doesn't know all").to.equal(false);
     expect(vips?.dataplane?.kind).to.equal("nftables");
     await cluster.plug(2, true);
     await has([2], TCP_SERVICE, [b, c]);
@@ -87,7 +92,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     for (const each of [a, b]) lab.declare(each, { vips: VIPS });
     lab.declare(c, { vips: { ...VIPS, tcp: [...VIPS.tcp, "11.9.0.3:80"] } });
     await has(lab.hosts, TCP_SERVICE, [a, b, c]);
-    const load = lab.load(client.kernel, { tcp: TCP, udp: UDP, everyMs: EVERY_MS, timeoutMs: 3000 });
+    const load = lab.load(client.kernel, { tcp: TCP, udp: UDP, everyMs: EVERY_MS, timeoutMs: REPLY_MS });
     await Bun.sleep(500);
     const killedAt = Date.now();
     await Promise.all([cluster.plug(3, false), cluster.signal(3, "SIGKILL")]);
@@ -158,9 +163,20 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     const order = { server: "198.51.100.1", name: `shop.${VIP_SUFFIX}`, port: 80 };
     const lookUps = lab.lookUps(client.kernel, order);
     for (let toggle = 0; toggle < TOGGLES; toggle++) {
+      const [before] = await lab.countsOf(c);
       lab.declare(c, { vips: { tcp: ["shop:80"] } });
+      await eventually(
+        SOON_MS,
+        () => lab.countsOf(c),
+        ([connections]) => connections > before + 1,
+      );
       await Bun.sleep(TOGGLE_MS + 10 * toggle);
       lab.withdraw(c);
+      await eventually(
+        SOON_MS,
+        () => lab.addressOf(client.node, "shop"),
+        (address) => address === undefined,
+      );
       await Bun.sleep(TOGGLE_MS);
     }
     const { absent, served, lies } = await lookUps.end();

@@ -7,6 +7,7 @@ import { openSocketPlace, type SocketPlace, socketPlaceUnavailable } from "../su
 import { type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { type Death, expectServed } from "../support/vip-load-judge.ts";
 import type { PeerConnection } from "../support/vip-peers.ts";
+import { REPLY_MS } from "../support/wait.ts";
 
 const PLANES = ["nftables", "socket"] as const;
 type Plane = (typeof PLANES)[number];
@@ -114,7 +115,7 @@ describeLab("virtual IPs under load", function () {
   });
 
   function start({ kernel }: VipContainer) {
-    return lab.load(kernel, { tcp: TCP, udp: UDP, everyMs: EVERY_MS, timeoutMs: 3000 }, place.cgroup);
+    return lab.load(kernel, { tcp: TCP, udp: UDP, everyMs: EVERY_MS, timeoutMs: REPLY_MS }, place.cgroup);
   }
 
   /** Lets the host balance with this data plane. */

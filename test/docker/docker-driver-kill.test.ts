@@ -2,7 +2,8 @@ import { expect } from "chai";
 import { type LifeCall, lifeOf, RECORDED, type Release } from "../support/docker-life.ts";
 import { DockerNode, lines } from "../support/docker-node.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { randomNumbers } from "../support/peer-random.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { REPLY_SECONDS } from "../support/wait.ts";
 
 /** Node n1's half of the overlay. */
@@ -32,7 +33,7 @@ const MOVE_OUT = `
 type Disturb = (index: number, call: () => Promise<string>) => Promise<string>;
 
 describePeer("the agent killed while Docker calls it", { programs: ["curl", "ping"] }, () => {
-  const random = randomNumbers();
+  const random = seededRandom(SEED);
   let node: DockerNode;
   let undisturbed: string;
 
@@ -111,16 +112,16 @@ describePeer("the agent killed while Docker calls it", { programs: ["curl", "pin
     for (let kills = 0; kills < KILLS_WITHIN; ) {
       const seen = await live(28, async (index, call) => {
         // An address that nobody heard of is found by its age only.
-        if (methods[index] === "IpamDriver.RequestAddress" || random.next() < 0.5) return call();
+        if (methods[index] === "IpamDriver.RequestAddress" || random() < 0.5) return call();
         kills++;
         const pending = call();
-        await Bun.sleep(random.next() * CALL_SECONDS * 1000);
+        await Bun.sleep(random() * CALL_SECONDS * 1000);
         await restart();
         if ((await pending) === "") within++;
         return call();
       });
-      expect(seen, `seed ${random.seed}`).to.equal(undisturbed);
-      await expectNothing(`seed ${random.seed}`);
+      expect(seen, `seed ${SEED}`).to.equal(undisturbed);
+      await expectNothing(`seed ${SEED}`);
     }
     expect(within, "calls that were not answered").to.be.greaterThan(0);
   });

@@ -2,8 +2,9 @@ import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { DOCKER, describeDockers } from "../support/docker-engines.ts";
 import { DockerNode, IMAGE, lines, PLUGIN_SOCKET } from "../support/docker-node.ts";
-import { randomNumbers } from "../support/peer-random.ts";
 import { expectNoLossTillSignal } from "../support/ping.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const RECORDER = fileURLToPath(new URL("../support/docker-recorder.ts", import.meta.url));
@@ -13,7 +14,7 @@ const HOST_PORT = ["curl", "--silent", "--max-time", String(REPLY_SECONDS), "htt
 const HOST_PORT_SOON = [...HOST_PORT, "--retry", String(REPLY_SECONDS), "--retry-delay", "1", "--retry-connrefused"];
 
 describeDockers("Docker containers that outlive engine and agent", PROGRAMS, (engine) => {
-  const random = randomNumbers();
+  const random = seededRandom(SEED);
   let node: DockerNode;
 
   before(async () => {
@@ -61,17 +62,26 @@ describeDockers("Docker containers that outlive engine and agent", PROGRAMS, (en
     },
   };
 
+  async function moreReplies(): Promise<void> {
+    const count = async () => (await node.machine.read("/run/ping.log"))?.match(/ttl=/g)?.length ?? 0;
+    const before = await count();
+    await node.until("ping receives replies", async () => (await count()) >= before + 2);
+  }
+
   for (const [what, restart] of Object.entries(RESTARTS)) {
     it(`go on talking while ${what}, and can be stopped, started and removed afterwards`, async () => {
       await node.run("web", "--network", "dcos", "-p", "8080:80");
       const web = await node.address("web");
       const traffic = node.machine.run(
-        ["sh", "-c", `ip netns exec netns-near ping -i 0.1 ${web} & echo $! >/run/ping.pid; wait`],
+        ["sh", "-c", `ip netns exec netns-near ping -i 0.1 ${web} >/run/ping.log & echo $! >/run/ping.pid; wait`],
         { timeoutMs: TEST_LIMIT_MS },
       );
+      await moreReplies();
       await restart();
-      await node.machine.script("sleep 0.3; kill -INT $(cat /run/ping.pid)");
-      expectNoLossTillSignal((await traffic).stdout);
+      await moreReplies();
+      await node.machine.script("kill -INT $(cat /run/ping.pid)");
+      await traffic;
+      expectNoLossTillSignal(await node.machine.script("cat /run/ping.log; rm /run/ping.log"));
       expect(await node.machine.must(HOST_PORT)).to.equal("web\n");
       await node.run("second", "--network", "dcos");
       expect(await node.address("second")).not.to.equal(web);
@@ -115,9 +125,9 @@ describeDockers("Docker containers that outlive engine and agent", PROGRAMS, (en
     while (!finished) {
       await node.killAgent();
       await node.startAgent();
-      await Bun.sleep(random.next() * 1500);
+      await Bun.sleep(random() * 1500);
     }
-    expect(lines((await starts).stdout).length, `started, seed ${random.seed}`).to.be.greaterThan(0);
+    expect(lines((await starts).stdout).length, `started, seed ${SEED}`).to.be.greaterThan(0);
 
     await node.run("stopped", "--network", "dcos", "-p", "8080:80", "--stop-signal", "KILL");
     await node.run("removed", "--network", "dcos");

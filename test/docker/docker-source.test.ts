@@ -7,7 +7,11 @@ import { systemClock } from "../../lib/clock.ts";
 import { describeDocker } from "../support/docker-engines.ts";
 import { DockerMachine } from "../support/docker-machine.ts";
 import { RecordingSink } from "../support/facts-sink.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { REPLY_MS, retry } from "../support/wait.ts";
+
+const random = seededRandom(SEED);
 
 const AGENT = { id: "node-a", addresses: ["198.51.100.1", "2001:db8:51::1"] };
 
@@ -34,7 +38,7 @@ describeDocker("the docker source beside a real engine", [], () => {
   function start(): void {
     const engine = dockerEngine(machine.socket, REPLY_MS);
     // The list is so far off that what is seen is seen through events.
-    const options = { engine, agent: AGENT, clock: systemClock, random: Math.random, listEveryMs: 3_600_000 };
+    const options = { engine, agent: AGENT, clock: systemClock, random, listEveryMs: 3_600_000 };
     source = dockerSource({ ...options, maxRetryMs: 500 });
     source.start(sink);
   }

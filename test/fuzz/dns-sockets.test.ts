@@ -4,13 +4,14 @@ import { rcodeText } from "../../dns/codes.ts";
 import { queryBytes } from "../support/dns.ts";
 import { faultOf, rcodeOf, type Verdict, verdictOf, type World } from "../support/dns-oracle.ts";
 import { DnsProcess } from "../support/dns-process.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 const IS_LONG = Number(process.env["FUZZ_SECONDS"] ?? 2) >= 60;
 /** `make fuzz`: a million, and five more that show whether memory stays; `make test`: what takes a few seconds. */
 const ROUNDS = IS_LONG ? 6 : 1;
 const ROUND = IS_LONG ? 1_000_000 : 20_000;
-const SEED = Number(process.env["SEED"] ?? (IS_LONG ? Math.floor(Math.random() * 2 ** 31) : 1));
 /** Packets on their way at a time. */
 const BATCH = 200;
 /** Of so many packets one goes over TCP. */
@@ -87,15 +88,10 @@ function inAuthority(query: Uint8Array): Uint8Array {
   return query.with(9, 1).with(11, 0);
 }
 
-/** Numbers that a seed repeats (mulberry32). */
+/** Returns a seeded generator of integers from 0 to `below` - 1. */
 function numbers(seed: number): (below: number) => number {
-  let state = seed;
-  return (below) => {
-    state = (state + 0x6d2b79f5) | 0;
-    let mixed = Math.imul(state ^ (state >>> 15), 1 | state);
-    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed;
-    return ((mixed ^ (mixed >>> 14)) >>> 0) % below;
-  };
+  const random = seededRandom(seed);
+  return (below) => Math.floor(random() * below);
 }
 
 function mutated(good: Uint8Array, random: (below: number) => number): Uint8Array {

@@ -7,7 +7,9 @@ import { respond } from "../../dns/respond.ts";
 import { decoded, localZones, queryBytes, taskWith } from "../support/dns.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
-const SECONDS = Number(process.env["FUZZ_SECONDS"] ?? 2);
+const SECONDS = Number(process.env["FUZZ_SECONDS"] ?? 0);
+/** A fixed count by default, so that every machine runs the same cases. */
+const LIMITS = SECONDS > 0 ? { numRuns: 1e9, interruptAfterTimeLimit: SECONDS * 1000 } : { numRuns: 20_000 };
 const DCOS = "dcos.thisdcos.directory";
 
 /** A good query with some bytes changed, cut or added. */
@@ -50,6 +52,6 @@ describe("the DNS server, given garbage,", () => {
       const length = responder.respond(message, 0, message.length, output, 0);
       if (length > 0) expect(output.slice(0, length)).to.deep.equal(Uint8Array.from(reply ?? []));
     });
-    fc.assert(property, { numRuns: 1e9, interruptAfterTimeLimit: SECONDS * 1000 });
+    fc.assert(property, LIMITS);
   });
 });

@@ -10,7 +10,11 @@ import { decodeSnapshot, encodeSnapshot } from "../../gossip/snapshot.ts";
 import { StreamSeal } from "../../gossip/stream-seal.ts";
 import { NetError } from "../../lib/error.ts";
 import { chaos } from "../sim/chaos.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
+
+const random = seededRandom(SEED);
 
 const SECONDS = Number(process.env["FUZZ_SECONDS"] ?? "0");
 const LIMITS =
@@ -23,7 +27,7 @@ const RING = { primary: deriveClusterKey(Buffer.from("a secret of sixteen"), "fu
 /** Real packets, as a small cluster sends them in bad times. */
 const PACKETS: Uint8Array[] = (() => {
   const found: Uint8Array[] = [];
-  const { world } = chaos({ seed: 1, nodes: 6, seconds: 15, loss: 0.05 });
+  const { world } = chaos({ seed: SEED, nodes: 6, seconds: 15, loss: 0.05 });
   world.taps.push((_, packet) => {
     for (const version of [COMMON_VERSION, NEWEST_VERSION]) found.push(encodePacket(packet, version).slice());
   });
@@ -94,7 +98,7 @@ describe("fuzz of gossip", function () {
       address: "10.0.0.1:62501",
       seeds: ["10.0.0.9:62501"],
       clock,
-      random: Math.random,
+      random,
       emit: () => {},
     });
     fc.assert(

@@ -2,15 +2,19 @@ import { release } from "node:os";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
 import { MAX_SCHEDULER } from "../../l4lb/dataplanes/ipvs-service.ts";
 import { forgetsAtOnce } from "../support/forgets-at-once.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { masqueradeByIptables, runIn as run } from "../support/uml-masquerade.ts";
 import { vipBehaviour } from "../support/vip-behaviour.ts";
+
+const random = seededRandom(SEED);
 
 vipBehaviour({
   name: "IPVS",
   unavailable: () => undefined,
   open(node) {
     masqueradeByIptables(node);
-    return openIpvsDataplane(forgetsAtOnce(node), { release: release(), random: Math.random });
+    return openIpvsDataplane(forgetsAtOnce(node), { release: release(), random });
   },
   balances: MAX_SCHEDULER,
   connections: 2000,

@@ -2,10 +2,14 @@ import { release } from "node:os";
 import { expect } from "chai";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { deviceAndRoutes, keeps } from "../support/vip-damages.ts";
 import type { VipDamage } from "../support/vip-harness.ts";
 import { openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
 import { HANG_MS } from "../support/wait.ts";
+
+const random = seededRandom(SEED);
 
 describe("every object of IPVS, deleted by somebody else", () => {
   let network: VipNetwork;
@@ -16,7 +20,7 @@ describe("every object of IPVS, deleted by somebody else", () => {
 
   it("is put back and named, one by one", () => {
     const { node } = network;
-    const open = () => openIpvsDataplane(node, { release: release(), random: Math.random });
+    const open = () => openIpvsDataplane(node, { release: release(), random });
     const local = () => node.routes({ table: 255, dev: "minuteman", local: true });
     const damages = keeps(open, node, () => [...servicesAndBackends(node), ...deviceAndRoutes(local())]);
     expect(damages.filter((what) => what.startsWith("service "))).to.have.length(5);

@@ -4,9 +4,13 @@ import type { Dataplane } from "../../l4lb/dataplane.ts";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { ADDRESS, BACKEND_PORT, openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
 import { type Peer, startPeer } from "../support/vip-peers.ts";
 import { service } from "../support/vip-services.ts";
+
+const random = seededRandom(SEED);
 
 const ROUNDS = 12;
 /** Milliseconds between two changes. */
@@ -41,7 +45,7 @@ describe("clients of IPVS that never stop, while everything changes", () => {
   /** Backends of the UDP service, now and before, the latest last. */
   const present: (readonly string[])[] = [];
 
-  const open = () => openIpvsDataplane(network.node, { release: release(), random: Math.random });
+  const open = () => openIpvsDataplane(network.node, { release: release(), random });
   const want = (...services: Service[]) => {
     const changes = planServices(plane.read(), services);
     expect(plane.apply(changes)).to.deep.equal(changes.map(() => undefined));

@@ -6,7 +6,11 @@ import { delayPackets } from "../../kernel/qdisc.ts";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
 import { openRealFixture } from "../kernel/fixture.ts";
 import { BridgeBench } from "../kernel/suite-bridge.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { REPLY_SECONDS } from "../support/wait.ts";
+
+const random = seededRandom(SEED);
 
 describe("what needs modules that small kernels lack", () => {
   it("containers of two VLANs on one bridge each reach their gateway, and have left the default VLAN", () => {
@@ -44,8 +48,6 @@ describe("what needs modules that small kernels lack", () => {
   it("preflight's connection passes through IPVS", () => {
     using scratch = new Scratch(openLinux());
     const network = new TrialNetwork(scratch);
-    expect(() =>
-      network.balance((kernel) => openIpvsDataplane(kernel, { release: release(), random: Math.random })),
-    ).to.not.throw();
+    expect(() => network.balance((kernel) => openIpvsDataplane(kernel, { release: release(), random }))).to.not.throw();
   });
 });

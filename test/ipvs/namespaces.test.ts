@@ -9,10 +9,14 @@ import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
 import { callPlugin } from "../support/cni-host.ts";
 import { Namespaces } from "../support/namespaces.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { ADDRESS, BACKEND_PORT, openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
 import { type Peer, startPeer } from "../support/vip-peers.ts";
 import { service } from "../support/vip-services.ts";
 import { HANG_MS, PROBE_MS } from "../support/wait.ts";
+
+const random = seededRandom(SEED);
 
 const DIRECTORY = "/run/dcos-l4lb";
 
@@ -61,7 +65,7 @@ describe("a container that carries virtual IPs itself", () => {
     const { kernel } = openElsewhere();
     plane = openIpvsDataplane(kernel, {
       release: release(),
-      random: Math.random,
+      random,
       namespaces: { files: linuxFiles, directory: DIRECTORY },
     });
     undo.push(() => plane.close());

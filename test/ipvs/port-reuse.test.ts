@@ -3,11 +3,15 @@ import { expect } from "chai";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { Dataplane } from "../../l4lb/dataplane.ts";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { synRetransmits } from "../support/syn-retransmits.ts";
 import { masqueradeByIptables } from "../support/uml-masquerade.ts";
 import { ADDRESS, BACKEND_PORT, openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
 import { type Peer, startPeer } from "../support/vip-peers.ts";
 import { service } from "../support/vip-services.ts";
+
+const random = seededRandom(SEED);
 
 /** Of each of two clients: enough for all of their ports. A backend remembers for a minute what it has closed. */
 const SHARED_CONNECTIONS = 50;
@@ -26,7 +30,7 @@ describe("clients of IPVS that open connections without pause", () => {
   before(async () => {
     network = openVipNetwork();
     undo.push(network.close);
-    plane = openIpvsDataplane(network.node, { release: release(), random: Math.random });
+    plane = openIpvsDataplane(network.node, { release: release(), random });
     undo.push(() => plane.close());
     plane.prepare();
     masqueradeByIptables(network.node);

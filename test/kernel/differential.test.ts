@@ -208,7 +208,7 @@ describe("the kernel in memory, beside the kernel of this machine", function () 
         }),
         // The same sequences every time: a difference that chance would find now and then must not make a test
         // unsteady.
-        { numRuns: RUNS, seed: 7, endOnFailure: false },
+        { numRuns: RUNS, endOnFailure: false },
       );
     } finally {
       linux.close();

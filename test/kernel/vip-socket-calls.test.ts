@@ -18,6 +18,7 @@ import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
 import { parseIp } from "../../lib/address.ts";
 import { becomes } from "../support/lab.ts";
+import { SEED } from "../support/seed.ts";
 import {
   openSocketPlace,
   programsOf,
@@ -542,7 +543,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     const first = version();
     // The last slots are those that move.
     const change = fc.tuple(fc.integer({ min: 240, max: 270 }), fc.constantFrom(0, 1, undefined));
-    for (const changes of fc.sample(fc.array(change, { maxLength: 6 }), { numRuns: 100, seed: 1 })) {
+    for (const changes of fc.sample(fc.array(change, { maxLength: 6 }), { numRuns: 100, seed: SEED })) {
       for (let call = 0; call < 5; call++) expect(await greetingOf("11.0.0.1")).to.equal("any");
       const before = totals();
       for (const [index, weight] of changes) {

@@ -4,7 +4,8 @@ import { attachment, invoke } from "../support/peer-cni.ts";
 import { leftovers, ruleset } from "../support/peer-leftovers.ts";
 import { Machine, PLUGIN_PATH } from "../support/peer-machine.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { randomNumbers } from "../support/peer-random.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 
 const KILLS = 200;
 const PLUGIN = "dcos";
@@ -36,7 +37,7 @@ const NEEDS = { beyondReference: "keep what a kill leaves" };
 
 for (const { way, plugins } of WAYS) {
   describePeer(`a plugin killed at a random moment (${way})`, NEEDS, () => {
-    const random = randomNumbers();
+    const random = seededRandom(SEED);
     let machine: Machine;
     let empty: string;
 
@@ -100,12 +101,12 @@ for (const { way, plugins } of WAYS) {
       let whole = await duration("ADD", undefined, "DEL");
       let kills = 0;
       for (let round = 0; round < KILLS; round++) {
-        const [id, seconds] = [`add${round}`, random.next() * whole];
+        const [id, seconds] = [`add${round}`, random() * whole];
         const isKilled = await killed("ADD", id, seconds);
         if (isKilled) kills++;
         if (round % 2 === 0) await call("DEL", id);
         else await call("GC", id, { "cni.dev/valid-attachments": [] });
-        await expectNothing(`seed ${random.seed}, ADD ${round} killed after ${seconds} s of ${whole}`);
+        await expectNothing(`seed ${SEED}, ADD ${round} killed after ${seconds} s of ${whole}`);
         whole = nextWhole(whole, seconds, isKilled);
       }
       expect(kills, "calls that were really killed").to.be.greaterThan(KILLS / 4);
@@ -115,12 +116,12 @@ for (const { way, plugins } of WAYS) {
       let whole = await duration("DEL", "ADD", undefined);
       let kills = 0;
       for (let round = 0; round < KILLS; round++) {
-        const [id, seconds] = [`del${round}`, random.next() * whole];
+        const [id, seconds] = [`del${round}`, random() * whole];
         await call("ADD", id);
         const isKilled = await killed("DEL", id, seconds);
         if (isKilled) kills++;
         await call("DEL", id);
-        await expectNothing(`seed ${random.seed}, DEL ${round} killed after ${seconds} s of ${whole}`);
+        await expectNothing(`seed ${SEED}, DEL ${round} killed after ${seconds} s of ${whole}`);
         whole = nextWhole(whole, seconds, isKilled);
       }
       expect(kills, "calls that were really killed").to.be.greaterThan(KILLS / 4);

@@ -16,6 +16,10 @@ import { freePort } from "../support/free-port.ts";
 import { endPrograms, until } from "../support/l7-balancer.ts";
 import { shownCertificate } from "../support/l7-clients.ts";
 import { Pebble } from "../support/pebble.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
+
+const random = seededRandom(SEED);
 
 const KEY = deriveClusterKey(new Uint8Array(32).fill(3), undefined);
 const NAME = "dcos.example";
@@ -49,7 +53,7 @@ class Node {
       keys: { primary: KEY, others: [] },
       ...common,
       state: undefined,
-      random: Math.random,
+      random,
       onChange: () => {},
       visit: (from, wire) => whispers.visit(from, wire),
     });

@@ -128,7 +128,7 @@ describePeer("layer 7: text of users", { programs: ["haproxy"] }, () => {
         const own = text.replace(/'[^']*'/g, "");
         expect(own).not.to.match(/(?:^|\s)(?:server|backend|listen|use_backend|bind) +(?:evil|:1\b)/m);
       }),
-      { numRuns: 15, ...(process.env["CI"] === "true" && { seed: 7 }) },
+      { numRuns: 15 },
     );
   });
 });

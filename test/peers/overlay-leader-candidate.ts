@@ -8,6 +8,8 @@ import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../overlay/leader/netwo
 import { defaultWish, type NodeRequest } from "../../overlay/leader/types.ts";
 import { zooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 
 const [url = "", name = "", sessionMs = "2000"] = process.argv.slice(2);
 const nodes = new Map<string, NodeRequest>();
@@ -30,7 +32,7 @@ const campaign = startCampaign({
   },
   log: { debug: note, info: note, warn: note, error: note },
   clock: systemClock,
-  random: Math.random,
+  random: seededRandom(SEED),
 });
 
 createInterface({ input: process.stdin }).on("line", (line) => {

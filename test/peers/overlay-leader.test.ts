@@ -16,11 +16,17 @@ import { defaultWish, type NodeRequest } from "../../overlay/leader/types.ts";
 import { zooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
 import { Cable } from "../support/cable.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { REPLY_MS, until } from "../support/wait.ts";
 import { ZooKeeperServer, zooKeeperProblem } from "../support/zookeeper-server.ts";
 
+const random = seededRandom(SEED);
+
 /** Long enough that a busy machine expires no session. */
 const SESSION_MS = REPLY_MS;
+/** For a session whose expiry a test waits for. */
+const EXPIRING_SESSION_MS = 10_000;
 /** For candidates that stand again by themselves. */
 const SHORT_SESSION_MS = 2000;
 const NETWORK = parseOverlayNetwork(DEFAULT_NETWORK);
@@ -76,8 +82,8 @@ describe("leadership in a real ZooKeeper", () => {
     for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
   });
 
-  async function lead(name: string, at = url, signal = never): Promise<Term> {
-    const store = zooKeeperStore({ url: at, clock: systemClock, sessionMs: SESSION_MS, name });
+  async function lead(name: string, at = url, signal = never, sessionMs = SESSION_MS): Promise<Term> {
+    const store = zooKeeperStore({ url: at, clock: systemClock, sessionMs, name });
     const term = await store.lead(signal);
     cleanups.push(() => term.resign());
     return term;
@@ -116,7 +122,7 @@ describe("leadership in a real ZooKeeper", () => {
       publish: (publication) => publications.push(publication),
       log: quiet,
       clock: systemClock,
-      random: Math.random,
+      random,
     });
     cleanups.push(() => running.stop());
     return { running, publications };
@@ -192,7 +198,7 @@ describe("leadership in a real ZooKeeper", () => {
     const cable = await Cable.to(server.port);
     cleanups.push(() => cable.remove());
     const far = parseZooKeeperUrl(`zk://127.0.0.1:${cable.port}${url.path}`);
-    const first = await lead("first", far);
+    const first = await lead("first", far, never, EXPIRING_SESSION_MS);
     const waiting = lead("second");
     // The server took this one's candidacy before the way to it is cut.
     const admin = await session();

@@ -9,8 +9,12 @@ import { Candidate } from "../fake-mesos/candidate.ts";
 import { Collector } from "../fake-mesos/collector.ts";
 import { containerStatus } from "../fake-mesos/json.ts";
 import { FakeMaster } from "../fake-mesos/master.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { until } from "../support/wait.ts";
 import { ZooKeeperServer, zooKeeperProblem } from "../support/zookeeper-server.ts";
+
+const random = seededRandom(SEED);
 
 const FIRST = "http://10.0.0.1:5050";
 const SECOND = "http://10.0.0.2:5050";
@@ -156,7 +160,7 @@ describeWithZooKeeper("the leading master in a real ZooKeeper (skipped without D
       caller: { http: networkHttp(), clock: systemClock },
       leader: finderFor(url()),
       resolve: async () => [],
-      random: Math.random,
+      random,
     });
     opened.push(source, first, second);
     source.start(sink);

@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import { DEFAULT_SETTINGS } from "../../gossip/settings.ts";
+import { SEED } from "../support/seed.ts";
 import { chaos, HEAL_LIMIT_MS } from "./chaos.ts";
 import { Invariants } from "./invariants.ts";
 import { type Host, World, type WorldOptions } from "./world.ts";
@@ -33,7 +34,7 @@ function agree({ world, invariants }: { world: World; invariants: Invariants }, 
 
 describe("a simulated cluster", () => {
   it("keeps every invariant through random mishaps, and agrees within 10 s of the last", () => {
-    for (let seed = 1; seed <= 25; seed++) {
+    for (let seed = SEED; seed < SEED + 25; seed++) {
       const { invariants, healedMs } = chaos({ seed, nodes: 24, seconds: 40, loss: 0.03, doubled: 0.02 });
       invariants.assertKept();
       expect(healedMs, `seed ${seed}`).to.be.at.most(HEAL_LIMIT_MS);
@@ -41,7 +42,7 @@ describe("a simulated cluster", () => {
   });
 
   it("does the same with every packet encoded and decoded", () => {
-    for (let seed = 100; seed < 105; seed++) {
+    for (let seed = SEED + 100; seed < SEED + 105; seed++) {
       const { invariants, healedMs } = chaos({ seed, nodes: 16, seconds: 30, loss: 0.03, codec: true });
       invariants.assertKept();
       expect(healedMs, `seed ${seed}`).to.be.at.most(HEAL_LIMIT_MS);

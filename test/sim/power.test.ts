@@ -9,15 +9,15 @@ import { OverlayLeader, type Publication } from "../../overlay/leader/leader.ts"
 import { nodeId } from "../../overlay/leader/node-id.ts";
 import type { Assignment } from "../../overlay/leader/types.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 import { network, node, quiet } from "../unit/overlay/leader/fixture.ts";
-import { seededRandom } from "../support/random.ts";
 
 // A master loses its power again and again, at any of its file operations. What it told anybody must be true
 // afterwards.
 
 const CUTS = Number(process.env["POWER_CUTS"] ?? "300");
-const SEED = Number(process.env["SEED"] ?? "1");
 /** After so many a new host begins, because the first lives are the ones that make folders. */
 const CUTS_OF_A_HOST = 20;
 /** File operations that a life has at most. */

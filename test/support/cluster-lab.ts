@@ -4,7 +4,7 @@ import { expect } from "chai";
 import type { LabNodeStatus, LabStatus } from "../../lab/status.ts";
 import { type Agreement, agreementOf } from "./agreement.ts";
 import { eventually, Labs, SOON_MS } from "./lab.ts";
-import { REPLY_SECONDS } from "./wait.ts";
+import { REPLY_SECONDS, until } from "./wait.ts";
 
 /** Debian's libfaketime: gives a program another clock. */
 const FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
@@ -70,13 +70,18 @@ export class ClusterLab {
     const ping = Bun.spawn(["nsenter", `--net=${netns}`, "ping", "-i", "0.02", "-W", String(REPLY_SECONDS), address], {
       stdio: ["ignore", "pipe", "inherit"],
     });
-    const output = ping.stdout.text();
+    let output = "";
+    const reading = (async () => {
+      for await (const chunk of ping.stdout) output += Buffer.from(chunk).toString();
+    })();
     try {
+      await until(() => (output.match(/ttl=/g)?.length ?? 0) >= 2, `ping replies from ${to}`);
       await action();
     } finally {
       // Only with this signal ping tells what was lost.
       ping.kill("SIGINT");
     }
+    await reading;
     return output;
   }
 

@@ -17,6 +17,8 @@ import { jsonLog } from "../../lib/log.ts";
 import { sampleState } from "./api-state.ts";
 import { REPORT } from "./dns-state.ts";
 import { statusFact, taskFact, vipFact } from "./facts.ts";
+import { seededRandom } from "./random.ts";
+import { SEED } from "./seed.ts";
 import { MemoryDataplane } from "./vip-dataplane.ts";
 
 /** Services of a made-up shop, with the port that each listens on. */
@@ -78,7 +80,7 @@ export class PageCluster {
       addresses: ["10.4.0.1"],
       view,
       clock: systemClock,
-      random: Math.random,
+      random: seededRandom(SEED),
       isComplete: () => true,
       publish: () => {},
       name: () => {},

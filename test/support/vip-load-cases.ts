@@ -5,13 +5,14 @@ import { connectAlways, type Load, sendAlways } from "./vip-always.ts";
 import type { VipWorld } from "./vip-behaviour.ts";
 import { ADDRESS, BACKEND_PORT } from "./vip-network.ts";
 import { service } from "./vip-services.ts";
+import { until } from "./wait.ts";
 
 const [FIRST, SECOND, THIRD] = ADDRESS[4].far;
 const ROUNDS = 3;
 /** Backends that go in a round. */
 const REMOVALS = 2;
-/** Milliseconds for which each state lasts. */
-const STATE_MS = 250;
+/** Requests that every load completes in each state. */
+const REQUESTS_PER_STATE = 20;
 
 const TCP = "tcp 11.0.0.1:80";
 const UDP = "udp 11.0.0.1:53";
@@ -34,7 +35,7 @@ export function loadCases(current: () => VipWorld): void {
       await sendAlways(peers.node, { address: "11.0.0.1", port: 53, localPort: 5398 }),
     ];
     try {
-      for (let round = 0; round < ROUNDS; round++) await oneRound(world);
+      for (let round = 0; round < ROUNDS; round++) await oneRound(world, loads);
     } finally {
       await Promise.all(loads.map((load) => load.stop()));
     }
@@ -57,22 +58,35 @@ function summary(loads: readonly Load[]): string {
   return JSON.stringify(loads.map(({ heard }) => heard));
 }
 
-async function oneRound(world: VipWorld): Promise<void> {
+async function waitForRequests(loads: readonly Load[]): Promise<void> {
+  const count = ({ heard }: Load): number => Object.values(heard).reduce((sum, each) => sum + each, 0);
+  await Promise.all(
+    loads.map((load) => {
+      const target = count(load) + REQUESTS_PER_STATE;
+      return until(
+        () => count(load) >= target,
+        () => summary(loads),
+      );
+    }),
+  );
+}
+
+async function oneRound(world: VipWorld, loads: readonly Load[]): Promise<void> {
   const { peers, want } = world;
   const old = await peers.client.open("tcp", { address: "11.0.0.1", port: 80 });
   const [own = ""] = old.greeting.split(" ");
   const state = async (...services: readonly Service[]) => {
     want(...services);
-    await Bun.sleep(STATE_MS);
+    await waitForRequests(loads);
   };
   await state(...both([FIRST, SECOND, THIRD]));
   await state(...both([[FIRST, 0], SECOND, THIRD]));
   expect(await old.say("drained")).to.equal(`${own} drained`);
   await state(...both([SECOND, THIRD]));
-  await endFirst(peers);
+  await endFirst(peers, loads);
   await state(...both([SECOND, THIRD]), ...crowd);
   takeOver(world, both([SECOND, THIRD]));
-  await Bun.sleep(STATE_MS);
+  await waitForRequests(loads);
   for (const protocol of ["tcp", "udp"] as const) {
     await peers.far.serve({ protocol, address: FIRST, port: BACKEND_PORT });
   }
@@ -82,11 +96,11 @@ async function oneRound(world: VipWorld): Promise<void> {
 }
 
 /** Ends the servers of the first backend, which has left by now and gets nothing any more. */
-async function endFirst({ far }: VipWorld["peers"]): Promise<void> {
+async function endFirst({ far }: VipWorld["peers"], loads: readonly Load[]): Promise<void> {
   for (const protocol of ["tcp", "udp"] as const) {
     const port = { protocol, address: FIRST, port: BACKEND_PORT };
     const before = await far.count(port);
-    await Bun.sleep(STATE_MS);
+    await waitForRequests(loads);
     expect(await far.count(port), `${protocol} to a removed backend`).to.equal(before);
     await far.end(port);
   }

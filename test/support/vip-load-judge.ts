@@ -8,17 +8,17 @@ export interface Death {
   readonly until: number;
 }
 
-/** For which a datagram may have been under way on a busy machine, milliseconds. */
-const UNDER_WAY_MS = 1000;
-
 /** Expects that every connection and every datagram was answered, but for those that a death excuses. */
 export function expectServed({ connects, datagrams }: LoadReport, deaths: readonly Death[]): void {
   const isExcused = ({ at, over }: { readonly at: number; readonly over: number }) =>
     deaths.some((death) => over >= death.at && at <= death.until);
   const failed = connects.filter((each) => each.failure !== undefined && !isExcused(each));
   expect(failed, `failed, of ${connects.length} connections`).to.deep.equal([]);
+  // An unanswered datagram counts as in flight until a later one is answered.
+  const overtakenAt = (index: number): number =>
+    datagrams.slice(index).find(({ server }) => server !== undefined)?.answeredAt ?? Number.POSITIVE_INFINITY;
   const lost = datagrams.filter(
-    (each) => each.server === undefined && !isExcused({ at: each.at, over: each.at + UNDER_WAY_MS }),
+    (each, index) => each.server === undefined && !isExcused({ at: each.at, over: overtakenAt(index) }),
   );
   expect(lost, `not answered, of ${datagrams.length} datagrams`).to.deep.equal([]);
   expect(connects.length, "connections").to.be.at.least(MIN_LOAD);

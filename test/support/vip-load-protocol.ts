@@ -28,6 +28,8 @@ export interface Sent {
   readonly at: number;
   /** Address of the server that answered; undefined when none has. */
   readonly server: string | undefined;
+  /** Wall clock when the answer arrived. */
+  readonly answeredAt?: number;
 }
 
 /** What the load program prints when its input ends. */

@@ -4,12 +4,9 @@ import { createSocket } from "node:dgram";
 import { connect } from "node:net";
 import { type Connect, type LoadOrder, type LoadReport, MIN_LOAD, type Sent } from "./vip-load-protocol.ts";
 
-/** Time for the last answers. */
-const LAST_MS = 500;
-
 const order = JSON.parse(process.argv[2] ?? "") as LoadOrder;
 const connects: Connect[] = [];
-const sent: { at: number; server: string | undefined }[] = [];
+const sent: { at: number; server: string | undefined; answeredAt?: number }[] = [];
 let open = 0;
 
 /** Connects, hears the greeting, and lets the server close first, so that the port is free again at once. */
@@ -45,7 +42,9 @@ datagrams.on("message", (text) => {
   // `<server's address> <our text> <client> <port>`
   const [server = "", number = ""] = text.toString().split(" ");
   const entry = sent[Number(number)];
-  if (entry !== undefined) entry.server = server;
+  if (entry === undefined) return;
+  entry.server = server;
+  entry.answeredAt = Date.now();
 });
 // What is refused has no answer, which is what is counted.
 datagrams.on("error", () => undefined);
@@ -59,8 +58,9 @@ async function end(): Promise<void> {
   while (connects.length < MIN_LOAD || sent.length < MIN_LOAD) await Bun.sleep(10);
   for (const timer of timers) clearInterval(timer);
   const start = Date.now();
-  while (open > 0 && Date.now() - start < order.timeoutMs + LAST_MS) await Bun.sleep(10);
-  await Bun.sleep(LAST_MS);
+  // Datagrams of one flow are answered in order, so no answer follows the last one.
+  const awaitsDatagram = (): boolean => sent.at(-1)?.server === undefined && Date.now() - start < order.timeoutMs;
+  while (open > 0 || awaitsDatagram()) await Bun.sleep(10);
   const report: LoadReport = { connects, datagrams: sent satisfies Sent[] };
   process.stdout.write(`${JSON.stringify(report)}\n`, () => process.exit());
 }

@@ -114,9 +114,19 @@ const CASES: readonly Case[] = [
     good: { "test/a.test.ts": `it("x", () => {});\n` },
   },
   {
-    rule: "no test is given less than a minute, which a busy machine may take",
-    bad: { "test/a.test.ts": `this.${"timeout"}(20_000);\n` },
-    good: { "test/a.test.ts": "this.timeout(60_000);\nthis.timeout(LIMIT_MS);\n" },
+    rule: "tests take their time limits from test/support/wait.ts",
+    bad: { "test/a.test.ts": "this.timeout(20_000);\n" },
+    good: { "test/a.test.ts": "this.timeout(2 * TEST_LIMIT_MS);\n", "test/bench/a.ts": 'run("ping -W 1");\n' },
+  },
+  {
+    rule: "tests take random numbers from seededRandom(SEED)",
+    bad: { "test/a.test.ts": "const random = Math.random;\n" },
+    good: { "test/a.test.ts": "const random = seededRandom(SEED);\n" },
+  },
+  {
+    rule: "tests read no clock at import",
+    bad: { "test/a.test.ts": "const NOW = Date.now();\n" },
+    good: { "test/a.test.ts": "const now = () => Date.now();\n" },
   },
   {
     rule: "no path of a developer's machine",

@@ -1,3 +1,4 @@
+import { mustBeRepeatable, UNREPEATABLE } from "./repeatable.ts";
 import { type Import, importsOf, resolve, roomOf, type SourceFile, withoutComments } from "./source.ts";
 
 /** A rule of the tree: what it forbids, and the function that names each place where it is broken. */
@@ -145,7 +146,6 @@ const COLUMNS_MAX = 120;
 const LEFTOVERS = /\b(TO[D]O|FIX[M]E|X[X]X|HAC[K])\b/;
 const MACHINE_PATHS = /(?<![\w.-])\/(?:work|farm)\/|shared\/(?:DESIGN|reference)|\/tmp\/brie[f]|\bissue [2]\b/;
 const REGISTRIES = /registry\.npm[j]s\.org|deb\.debia[n]\.org/;
-const HURRIED = /this\.timeout\((?:\d{1,4}|[0-5]\d{4}|[0-5]?\d_\d{3})\)/;
 const ONLY = /\b(?:describe|it|context)\.onl[y]\(/;
 
 const isTypeScript = ({ path }: SourceFile): boolean => /\.tsx?$/.test(path);
@@ -185,7 +185,12 @@ export const RULES: readonly Rule[] = [
   { name: "no default exports", check: inTypeScript(/^export default\b/m) },
   { name: "no leftovers", check: inLines(LEFTOVERS) },
   { name: "no test runs alone", check: inLines(ONLY) },
-  { name: "no test is given less than a minute, which a busy machine may take", check: inLines(HURRIED) },
+  ...Object.entries(UNREPEATABLE).map(
+    ([name, pattern]): Rule => ({
+      name,
+      check: (files) => inLines(pattern)(files.filter(({ path }) => mustBeRepeatable(path))),
+    }),
+  ),
   { name: "no path of a developer's machine", check: inLines(MACHINE_PATHS) },
   { name: "no registry's host name", check: inLines(REGISTRIES) },
   { name: `no file over ${LINES_MAX} lines`, check: longFiles },

@@ -12,7 +12,11 @@ import { linuxFiles } from "../../../kernel/file.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { freePort } from "../../support/free-port.ts";
 import { eventually, SOON_MS } from "../../support/lab.ts";
+import { seededRandom } from "../../support/random.ts";
+import { SEED } from "../../support/seed.ts";
 import { quiet } from "../overlay/leader/fixture.ts";
+
+const random = seededRandom(SEED);
 
 const keys = { primary: deriveClusterKey(Buffer.from("a secret of sixteen"), undefined), others: [] };
 
@@ -48,7 +52,7 @@ describe("the id of a node", () => {
   /** A running node of the cluster, on loopback, that knows its seeds. */
   async function member(name: string, seeds: readonly string[] = []): Promise<string> {
     const address = `127.0.0.1:${await freePort()}`;
-    const node = new GossipNode({ name, address, seeds, clock: systemClock, random: Math.random, emit: () => {} });
+    const node = new GossipNode({ name, address, seeds, clock: systemClock, random, emit: () => {} });
     running.push(await startTransport({ node, listen: address, keys, clock: systemClock, log: quiet, randomBytes }));
     if (seeds.length > 0) await eventually(SOON_MS, async () => node.hasCaughtUp, Boolean);
     return address;

@@ -5,6 +5,10 @@ import type { NodeState } from "../../../gossip/state.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { jsonLog } from "../../../lib/log.ts";
 import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
+import { seededRandom } from "../../support/random.ts";
+import { SEED } from "../../support/seed.ts";
+
+const random = seededRandom(SEED);
 
 const SECRET = new Uint8Array(32).fill(7);
 
@@ -22,7 +26,7 @@ describe("a member of the cluster", () => {
       keys: { primary: key, others: [] },
       state,
       clock: systemClock,
-      random: Math.random,
+      random,
       onChange: () => {},
       log: jsonLog(
         "test",

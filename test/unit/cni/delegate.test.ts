@@ -15,6 +15,7 @@ import { type DelegateOptions, delegate, delegateAdd, findPlugin } from "../../.
 import type { Plugin } from "../../../cni/protocol.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { callPlugin, cniErrorOf, errorOf, type Outcome, recordingPlugin } from "../../support/cni-host.ts";
+import { HANG_MS, retrySync } from "../../support/wait.ts";
 
 const CONFIG = '{"cniVersion":"1.0.0", "name":"net", "ipam":{"type":"ours"}, "unknown":[1]}';
 const RESULT = '{"cniVersion":"1.0.0","ips":[{"address":"10.1.0.5/16"}]}';
@@ -126,7 +127,7 @@ describe("a delegated plugin", () => {
   }
 
   it("that prints without end is killed together with its children", () => {
-    install("sleep 20 & echo $! > child; exec yes");
+    install("sleep 600 & echo $! > child; exec yes");
     const error = errorOf(run("DEL"));
     expect(error.code).to.equal(5);
     expect(error.msg).to.contain("it printed more than 1048576 bytes and was killed");
@@ -134,10 +135,17 @@ describe("a delegated plugin", () => {
   });
 
   it("that does not end is killed together with its children", () => {
-    install("sleep 20 & echo $! > child; sleep 20");
-    const error = errorOf(run("DEL", { timeLimitMs: 300 }));
+    install("sleep 600 & echo $! > child; sleep 600");
+    // On a busy machine, the limit can expire before the plugin has forked.
+    let timeLimitMs = 0;
+    const error = retrySync(() => {
+      timeLimitMs += 300;
+      const outcome = run("DEL", { timeLimitMs });
+      expect(content("child")).to.match(/^\d+\n$/);
+      return errorOf(outcome);
+    });
     expect(error.code).to.equal(11);
-    expect(error.msg).to.contain("it did not end within 0.3 s and was killed");
+    expect(error.msg).to.contain(`it did not end within ${timeLimitMs / 1000} s and was killed`);
     expect(isRunning(content("child"))).to.equal(false);
   });
 
@@ -173,7 +181,7 @@ describe("a delegated plugin", () => {
 /** True for a process that still runs after all the time that the kernel may need to carry out a SIGKILL. */
 function isRunning(pid: string): boolean {
   const path = `/proc/${pid.trim()}/stat`;
-  for (let tries = 0; tries < 200; tries++) {
+  for (let tries = 0; tries < HANG_MS / 10; tries++) {
     // Z and X: dead, but its parent hasn't taken note yet.
     if (!existsSync(path) || / [ZX] /.test(readFileSync(path, "utf8"))) return false;
     Bun.sleepSync(10);

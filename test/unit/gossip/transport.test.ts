@@ -5,7 +5,11 @@ import { GossipNode } from "../../../gossip/node.ts";
 import { startTransport, type Transport } from "../../../gossip/transport.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { type Fields, jsonLog } from "../../../lib/log.ts";
+import { seededRandom } from "../../support/random.ts";
+import { SEED } from "../../support/seed.ts";
 import { until } from "../../support/wait.ts";
+
+const random = seededRandom(SEED);
 
 interface Running {
   readonly node: GossipNode;
@@ -26,7 +30,7 @@ function freeAddress(): string {
 
 async function start(name: string, seeds: readonly string[], keys: KeyRing, address = freeAddress()): Promise<Running> {
   const logged: Fields[] = [];
-  const options = { name, address, seeds, clock: systemClock, random: Math.random, emit: () => {} };
+  const options = { name, address, seeds, clock: systemClock, random, emit: () => {} };
   const node = new GossipNode(options);
   const log = jsonLog(
     "gossip",

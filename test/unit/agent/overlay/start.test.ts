@@ -11,6 +11,10 @@ import { parseIp, parsePrefix } from "../../../../lib/address.ts";
 import { Retries } from "../../../../lib/retries.ts";
 import { type FakeKernel, openFake } from "../../../fake-kernel/kernel.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
+import { seededRandom } from "../../../support/random.ts";
+import { SEED } from "../../../support/seed.ts";
+
+const random = seededRandom(SEED);
 
 const QUIET = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 const NODES = [1, 2].map((number) => ({ name: `n${number}`, address: `10.0.0.${number}` }));
@@ -44,7 +48,7 @@ describe("the agent", () => {
     const config = configIn(folder);
     const parts = { config, files: linuxFiles, log: QUIET, clock };
     const retries = new Retries(clock, QUIET);
-    const source = new StaticCluster({ ...parts, retries, name: "n1", linux: "6.1", random: Math.random });
+    const source = new StaticCluster({ ...parts, retries, name: "n1", linux: "6.1", random });
     try {
       return startAgent({ ...parts, source, kernel });
     } catch (error) {

@@ -16,7 +16,11 @@ import { systemClock } from "../../../../lib/clock.ts";
 import { NetError } from "../../../../lib/error.ts";
 import { jsonLog } from "../../../../lib/log.ts";
 import { freePort } from "../../../support/free-port.ts";
+import { seededRandom } from "../../../support/random.ts";
+import { SEED } from "../../../support/seed.ts";
 import { REPLY_MS } from "../../../support/wait.ts";
+
+const random = seededRandom(SEED);
 
 const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
 const WELCOME: Welcome = {
@@ -47,7 +51,7 @@ describe("the door for hosts that want to join", () => {
       address: endpoint,
       seeds: [],
       clock: systemClock,
-      random: Math.random,
+      random,
       emit: () => {},
     };
     const log = jsonLog(

@@ -9,11 +9,15 @@ import { decodeQuery } from "../../../../dns/message.ts";
 import { limitOf } from "../../../../dns/respond.ts";
 import { decoded, queryBytes } from "../../../support/dns.ts";
 import { a, answerTo, soa } from "../../../support/dns-upstream.ts";
+import { seededRandom } from "../../../support/random.ts";
+import { SEED } from "../../../support/seed.ts";
+
+const random = seededRandom(SEED);
 
 const BORN = 1000;
 
 function answerFor(question: Question, options: Parameters<typeof answerTo>[1]): Answer {
-  const sent = writeQuestion(question, { edns: true, mixedCase: true }, Math.random);
+  const sent = writeQuestion(question, { edns: true, mixedCase: true }, random);
   const judged = judge(answerTo(sent.message, options), sent, false);
   if (judged.verdict !== "answer") throw new Error(judged.verdict);
   return judged.answer;

@@ -4,9 +4,13 @@ import fc from "fast-check";
 import { writeQuestion } from "../../../../dns/forward/question.ts";
 import { judge } from "../../../../dns/forward/validate.ts";
 import { a, answerTo, soa } from "../../../support/dns-upstream.ts";
+import { seededRandom } from "../../../support/random.ts";
+import { SEED } from "../../../support/seed.ts";
+
+const random = seededRandom(SEED);
 
 const QUESTION = { name: "www.example.org", type: 1, dnssecOk: false, checkingDisabled: false };
-const sent = writeQuestion(QUESTION, { edns: true, mixedCase: true }, Math.random);
+const sent = writeQuestion(QUESTION, { edns: true, mixedCase: true }, random);
 const verdict = (bytes: Uint8Array, overUdp = true) => judge(bytes, sent, overUdp).verdict;
 const good = answerTo(sent.message, { answers: [a("www.example.org", "192.0.2.7")] });
 
@@ -92,7 +96,7 @@ describe("a question to an upstream", () => {
     const seen = new Set<string>();
     for (let index = 0; index < 50; index++) {
       const message = packet.decode(
-        Buffer.from(writeQuestion(QUESTION, { edns: true, mixedCase: true }, Math.random).message),
+        Buffer.from(writeQuestion(QUESTION, { edns: true, mixedCase: true }, random).message),
       );
       const name = message.questions?.[0]?.name ?? "";
       expect(name.toLowerCase()).to.equal(QUESTION.name);
@@ -105,7 +109,7 @@ describe("a question to an upstream", () => {
     const of = (dnssecOk: boolean, checkingDisabled: boolean, edns: boolean) =>
       packet.decode(
         Buffer.from(
-          writeQuestion({ ...QUESTION, dnssecOk, checkingDisabled }, { edns, mixedCase: true }, Math.random).message,
+          writeQuestion({ ...QUESTION, dnssecOk, checkingDisabled }, { edns, mixedCase: true }, random).message,
         ),
       );
     expect(of(true, true, true)).to.deep.include({ flag_cd: true, flag_rd: true });

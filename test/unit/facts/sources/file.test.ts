@@ -8,7 +8,11 @@ import type { Source } from "../../../../facts/sources/source.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { systemClock } from "../../../../lib/clock.ts";
 import { RecordingSink } from "../../../support/facts-sink.ts";
+import { seededRandom } from "../../../support/random.ts";
+import { SEED } from "../../../support/seed.ts";
 import { retry } from "../../../support/wait.ts";
+
+const random = seededRandom(SEED);
 
 const AGENT = { id: "node-a", addresses: ["10.0.0.1"] };
 /** Far longer than any test: what is found is found because the kernel told. */
@@ -32,7 +36,7 @@ describe("the file source", () => {
   function start(lookEveryMs = NEVER): void {
     const clock = systemClock;
     const options = { directory, agent: AGENT, files: linuxFiles, watch: watchDirectory, clock, lookEveryMs };
-    source = fileSource({ ...options, random: Math.random });
+    source = fileSource({ ...options, random });
     source.start(sink);
   }
 

@@ -4,8 +4,9 @@ import { type FileContent, identitiesOf } from "../../../../l7lb/tls/identities.
 import { selfSigned } from "../../../../l7lb/tls/make.ts";
 import { partsOf } from "../../../../l7lb/tls/pem.ts";
 
-const GOOD = selfSigned("good.example", Date.now());
-const OTHER = selfSigned("other.example", Date.now());
+const ISSUED_AT = Date.UTC(2026, 0, 1);
+const GOOD = selfSigned("good.example", ISSUED_AT);
+const OTHER = selfSigned("other.example", ISSUED_AT);
 const { chain, key } = partsOf(GOOD);
 
 /** Files that people might leave there: cut off, mixed up, or something else altogether. */
