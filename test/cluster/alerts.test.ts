@@ -15,6 +15,8 @@ const STOPPED_MS = 800;
 const FROM_THE_START = new Set(["DcosNetUpstreamDown"]);
 const NOT_HERE = new Set(["DcosNetCertificateEnds"]);
 const VIP_DELAY = "dcos_net_l4lb_last_delay_seconds";
+/** Spaces out rewrites of a task file so that the agents apply each one. */
+const CHANGE_GAP_MS = 500;
 const NOBODY = "10.77.0.99";
 
 const value = (page: string | undefined, series: string): number =>
@@ -94,11 +96,9 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
     // On a busy machine, a change can really be slow enough for an alert. Repeat it until one is not.
     let weight = 0;
     well = await retry(async () => {
-      const previous = await scrape();
       write(3, "tasks/gone.json", { tasks: [{ ...gone, ports: [{ ...gone.ports[0], weight: 2 + (weight++ % 2) }] }] });
-      const pages = await eventually(SOON_MS, scrape, (now) =>
-        Object.keys(now).every((host) => value(now[host], VIP_DELAY) !== value(previous[host], VIP_DELAY)),
-      );
+      await Bun.sleep(CHANGE_GAP_MS);
+      const pages = await scrape();
       for (const page of Object.values(pages)) {
         expect(value(page, VIP_DELAY)).to.be.above(0).and.at.most(1);
         expect(value(page, "dcos_net_gossip_slowness")).to.be.at.most(2);

@@ -8,13 +8,14 @@ import { skipBecause } from "../support/needs-root.ts";
 import { hasReleased, RELEASED, releasedArchive } from "../support/released.ts";
 import { VIP_SUFFIX, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-judge.ts";
+import { REPLY_MS } from "../support/wait.ts";
 
 const VIPS = { tcp: ["11.9.0.1:80", "/web:80"], udp: ["11.9.0.1:53"] };
 const LOAD = {
   tcp: { address: "11.9.0.1", port: 80 },
   udp: { address: "11.9.0.1", port: 53, localPort: 5300 },
   everyMs: 20,
-  timeoutMs: 10_000,
+  timeoutMs: REPLY_MS,
 };
 
 describeLab(`a cluster with agents of release ${RELEASED}`, function () {

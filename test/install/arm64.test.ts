@@ -9,8 +9,7 @@ const PACKAGES = join(import.meta.dir, "../../packaging/packages.ts");
 /** Debian's cross compiler brings them. */
 const LIBRARIES = "/usr/aarch64-linux-gnu";
 
-describePeer("the package for ARM64", { files: [LIBRARIES], unavailable: QEMU.unavailable }, function () {
-  this.timeout(600_000);
+describePeer("the package for ARM64", { files: [LIBRARIES], unavailable: QEMU.unavailable }, () => {
   let folder: string;
 
   before(async () => {

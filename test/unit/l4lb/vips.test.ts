@@ -49,6 +49,7 @@ describe("the virtual IPs of a node", () => {
     await node.clock.advance(20);
     expect(node.vips.metrics).to.include({ lastDelayMs: 1505, longestDelayMs: 1505 });
     node.dataplane.onChange = () => {};
+    await node.clock.advance(100);
     node.say(put(task("n2", 2)));
     await node.clock.advance(20);
     expect(node.vips.metrics).to.include({ lastDelayMs: 5, longestDelayMs: 1505 });
