@@ -1,13 +1,13 @@
 import { inTurns } from "../lib/turns.ts";
 import type { Metric, MetricSources, Sample } from "./metric.ts";
-import { FACT_METRICS, GOSSIP_METRICS } from "./metrics-cluster.ts";
-import { DIAGNOSIS_METRICS } from "./metrics-diagnosis.ts";
-import { DNS_METRICS } from "./metrics-dns.ts";
-import { L7_METRICS } from "./metrics-l7.ts";
-import { LEADER_METRICS, OVERLAY_METRICS } from "./metrics-overlay.ts";
-import { PROCESS_METRICS } from "./metrics-process.ts";
-import { TLS_METRICS } from "./metrics-tls.ts";
-import { VIP_METRICS } from "./metrics-vips.ts";
+import { FACT_METRICS, GOSSIP_METRICS } from "../agent/cluster/metrics.ts";
+import { DIAGNOSIS_METRICS } from "../agent/diagnosis/metrics.ts";
+import { DNS_METRICS } from "../agent/dns/metrics.ts";
+import { L7_METRICS } from "../agent/l7lb/metrics.ts";
+import { LEADER_METRICS, OVERLAY_METRICS } from "../agent/overlay/metrics.ts";
+import { PROCESS_METRICS } from "../agent/api/metrics.ts";
+import { TLS_METRICS } from "../agent/l7lb/tls-metrics.ts";
+import { VIP_METRICS } from "../agent/l4lb/metrics.ts";
 
 /** Every metric there is. */
 export const METRICS: readonly Metric[] = [

@@ -4,7 +4,7 @@ import type { Snapshot } from "../facts/view.ts";
 import { parseEndpoint } from "../gossip/endpoint.ts";
 import type { MemberStatus } from "../gossip/membership.ts";
 import { formatIp, tryParseIp } from "../lib/address.ts";
-import { lossOf } from "./metrics-diagnosis.ts";
+import { lossOf } from "../agent/diagnosis/metrics.ts";
 import type { ApiState, MemberState } from "./state.ts";
 
 /** A node as `GET /v1/nodes` shows it. The keys with underscores, `hostname` and `updated` are those of DC/OS. */

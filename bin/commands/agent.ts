@@ -1,13 +1,13 @@
 import { hostname, release } from "node:os";
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
-import { apiAccess } from "../../agent/api-access.ts";
+import { apiAccess } from "../../agent/api/access.ts";
 import { apiStateOf } from "../../agent/api-state.ts";
 import { CniServer, wantsCniServer } from "../../agent/cni-server/start.ts";
 import { RunningDiagnosis } from "../../agent/diagnosis/start.ts";
 import type { RunningDns } from "../../agent/dns/start.ts";
 import type { DockerService } from "../../agent/docker/start.ts";
-import { RunningHistory } from "../../agent/history.ts";
+import { RunningHistory } from "../../agent/diagnosis/history.ts";
 import { mappedBridges } from "../../agent/host-firewall/mapped-bridges.ts";
 import type { HostFirewall } from "../../agent/host-firewall/start.ts";
 import type { RunningVips } from "../../agent/l4lb/start.ts";

@@ -1,5 +1,5 @@
 import { observe } from "../../agent/diagnosis/observe.ts";
-import { RunningHistory } from "../../agent/history.ts";
+import { RunningHistory } from "../../agent/diagnosis/history.ts";
 import type { ApiState } from "../../api/state.ts";
 import { Journal } from "../../diagnosis/journal.ts";
 import { recordsAt } from "../../dns/answer.ts";

@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { apiAccess, ownersIn } from "../../../agent/api-access.ts";
-import { parseIp } from "../../../lib/address.ts";
-import { jsonLog } from "../../../lib/log.ts";
-import { FakeDisk } from "../../fake-kernel/files.ts";
+import { apiAccess, ownersIn } from "../../../../agent/api/access.ts";
+import { parseIp } from "../../../../lib/address.ts";
+import { jsonLog } from "../../../../lib/log.ts";
+import { FakeDisk } from "../../../fake-kernel/files.ts";
 
 describe("the settings of who may ask the HTTP API", () => {
   it("take names and numbers of users, and host names; what is none is told of and opens nothing", () => {

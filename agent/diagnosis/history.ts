@@ -1,8 +1,8 @@
-import { History } from "../api/history.ts";
-import type { ClusterSource } from "../cluster/source.ts";
-import type { Finding } from "../diagnosis/finding.ts";
-import { type Cancel, systemClock } from "../lib/clock.ts";
-import { every } from "../lib/every.ts";
+import { History } from "../../api/history.ts";
+import type { ClusterSource } from "../../cluster/source.ts";
+import type { Finding } from "../../diagnosis/finding.ts";
+import { type Cancel, systemClock } from "../../lib/clock.ts";
+import { every } from "../../lib/every.ts";
 
 /** Time between two looks at what is wrong: that changes without a word. */
 const POLL_INTERVAL_MS = 5000;

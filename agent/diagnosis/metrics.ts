@@ -1,6 +1,6 @@
-import { SEVERITIES } from "../diagnosis/finding.ts";
-import type { PathSeen } from "../diagnosis/observations.ts";
-import { countBy, gauge, labelled, type Metric } from "./metric.ts";
+import { SEVERITIES } from "../../diagnosis/finding.ts";
+import type { PathSeen } from "../../diagnosis/observations.ts";
+import { countBy, gauge, labelled, type Metric } from "../../api/metric.ts";
 
 const STATES = ["good", "lossy", "narrow", "silent"] as const;
 /** Share of probes lost from which a way counts as lossy. */

@@ -1,4 +1,4 @@
-import { gauge, labelled, type Metric } from "./metric.ts";
+import { gauge, labelled, type Metric } from "../../api/metric.ts";
 
 /** Certificates that are told, those that end first, to bound the number of series. */
 const CERTIFICATES_TOLD = 100;
