@@ -10,12 +10,7 @@ import {
 } from "../host/cleanup/resource.ts";
 import { tableResources } from "../host/cleanup/tables.ts";
 import type { Log } from "../lib/log.ts";
-import { dnsResources } from "./dns/resources.ts";
-import { dockerResources } from "./docker/resources.ts";
-import { firewallResources } from "./host-firewall/resources.ts";
-import { vipResources } from "./l4lb/resources.ts";
-import { balancerResources } from "./l7lb/resources.ts";
-import { overlayResources } from "./overlay/resources.ts";
+import { FEATURES } from "./features.ts";
 
 export interface HostCleanup extends CleanupOptions {
   /** What the node remembers goes, too. */
@@ -28,17 +23,10 @@ export interface HostCleanup extends CleanupOptions {
 /** Takes everything of ours off the host. What the node remembers goes last and only when nothing else is left: a later
  *  call needs it to find the rest. */
 export async function cleanHost(host: Host, { state, plugins, log, ...options }: HostCleanup): Promise<CleanupStep[]> {
-  const resources: ManagedResource[] = [
-    ...overlayResources(host),
-    ...containerResources(host),
-    ...(await dockerResources(host, log)),
-    ...vipResources(host),
-    ...balancerResources(host),
-    ...dnsResources(host),
-    ...tableResources(host),
-    ...firewallResources(host),
-    ...pluginResources(host, plugins),
-  ];
+  const resources: ManagedResource[] = [];
+  for (const feature of FEATURES.toReversed()) resources.push(...((await feature.resources?.(host, log)) ?? []));
+  // The CNI plugins work without an agent, so their resources belong to no feature.
+  resources.push(...containerResources(host), ...tableResources(host), ...pluginResources(host, plugins));
   const steps = await cleanUp(resources, options);
   if (!state || !(options.dryRun || isClean(steps))) return steps;
   return [...steps, ...(await cleanUp(stateResources(host.config), options))];

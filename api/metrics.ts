@@ -1,27 +1,5 @@
 import { inTurns } from "../lib/turns.ts";
 import type { Metric, MetricSources, Sample } from "./metric.ts";
-import { FACT_METRICS, GOSSIP_METRICS } from "../agent/cluster/metrics.ts";
-import { DIAGNOSIS_METRICS } from "../agent/diagnosis/metrics.ts";
-import { DNS_METRICS } from "../agent/dns/metrics.ts";
-import { L7_METRICS } from "../agent/l7lb/metrics.ts";
-import { LEADER_METRICS, OVERLAY_METRICS } from "../agent/overlay/metrics.ts";
-import { PROCESS_METRICS } from "../agent/api/metrics.ts";
-import { TLS_METRICS } from "../agent/l7lb/tls-metrics.ts";
-import { VIP_METRICS } from "../agent/l4lb/metrics.ts";
-
-/** Every metric there is. */
-export const METRICS: readonly Metric[] = [
-  ...DIAGNOSIS_METRICS,
-  ...GOSSIP_METRICS,
-  ...FACT_METRICS,
-  ...OVERLAY_METRICS,
-  ...LEADER_METRICS,
-  ...VIP_METRICS,
-  ...TLS_METRICS,
-  ...L7_METRICS,
-  ...DNS_METRICS,
-  ...PROCESS_METRICS,
-];
 
 /** Prometheus' text format, which {@link MetricsPage} has. */
 export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
@@ -32,11 +10,11 @@ export interface MetricsPage {
   readonly render: () => Promise<string>;
 }
 
-export function metricsPage(sources: MetricSources): MetricsPage {
+export function metricsPage(metrics: readonly Metric[], sources: MetricSources): MetricsPage {
   return {
     async render() {
       const sections: string[] = [];
-      await inTurns(METRICS, (metric) => sections.push(section(metric, sources)));
+      await inTurns(metrics, (metric) => sections.push(section(metric, sources)));
       return sections.join("\n");
     },
   };

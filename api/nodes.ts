@@ -1,10 +1,10 @@
 import type { PathSeen } from "../diagnosis/observations.ts";
+import { lossOf } from "../diagnosis/paths/loss.ts";
 import type { AssignmentFact, NodeFact } from "../facts/fact.ts";
 import type { Snapshot } from "../facts/view.ts";
 import { parseEndpoint } from "../gossip/endpoint.ts";
 import type { MemberStatus } from "../gossip/membership.ts";
 import { formatIp, tryParseIp } from "../lib/address.ts";
-import { lossOf } from "../agent/diagnosis/metrics.ts";
 import type { ApiState, MemberState } from "./state.ts";
 
 /** A node as `GET /v1/nodes` shows it. The keys with underscores, `hostname` and `updated` are those of DC/OS. */

@@ -3,10 +3,12 @@ import { messageOf, NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import type { Access } from "./access.ts";
 import type { Application } from "./application.ts";
+import type { ApiExtension } from "./routes.ts";
 import type { ApiState } from "./state.ts";
 
 export interface ApiOptions {
   readonly state: ApiState;
+  readonly extensions: readonly ApiExtension[];
   /** IP address to listen on, and on no other: whoever reaches it may read everything. */
   readonly address: string;
   /** 0 for any free one. */
@@ -31,7 +33,7 @@ const NO_BOUND = Number.MAX_SAFE_INTEGER;
 
 /** Starts the HTTP API of a node. Throws a NetError `io` when the port is taken. What it needs is loaded only now:
  *  other commands don't pay for it. */
-export async function startApi({ state, address, port, access, clock, log }: ApiOptions): Promise<Api> {
+export async function startApi({ state, extensions, address, port, access, clock, log }: ApiOptions): Promise<Api> {
   const [
     { application },
     { Events },
@@ -52,7 +54,8 @@ export async function startApi({ state, address, port, access, clock, log }: Api
   const traffic = new Traffic();
   const delays = loopDelays();
   const events = new Events({ state, clock, onIdle: () => forgetTaskBoard(state) });
-  const all = routes(state, metricsPage({ state, traffic, loopDelays: delays }), events);
+  const metrics = extensions.flatMap((extension) => extension.metrics ?? []);
+  const all = routes(extensions, state, metricsPage(metrics, { state, traffic, loopDelays: delays }), events);
   const server = listen(address, port, application({ routes: all, traffic, access, clock, log }));
   const { port: bound = port } = server;
   const unwatch = watchLoop(systemClock, delays);

@@ -20,13 +20,11 @@ import type { History } from "./history.ts";
  * What the HTTP API is handed of a running agent: what it knows, as plain data, and what it may be asked to do. Every
  * function answers at once from memory, with the state at that moment.
  */
-export interface ApiState {
+export interface ApiState extends FeatureState {
   /** Wall clock, milliseconds since 1970: what ages are counted from. */
   readonly now: () => number;
   /** The merged facts of the cluster. */
   readonly facts: () => Snapshot;
-  /** The DNS server of this node; undefined when it is switched off. */
-  readonly dns: () => DnsState | undefined;
   readonly self: SelfState;
   /** True once it is known who is there: until then no node counts as gone. Stays true. */
   readonly isSettled: () => boolean;
@@ -36,29 +34,16 @@ export interface ApiState {
   readonly master: () => MasterState | undefined;
   /** How an overlay stands on a node, by the node's status fact. */
   readonly statusOf: StatusOf;
-  readonly overlay: () => OwnOverlayState;
   /** Undefined in a static cluster, whose nodes hear nothing of each other. */
   readonly gossip: () => GossipState | undefined;
-  /** Certificates of the balancers of layer 7; undefined where there are none. */
-  readonly tls: () => TlsReport | undefined;
-  /** Undefined where virtual IPs are off. */
-  readonly vips: () => VipState | undefined;
   /** The latest word on each pool document, deleted ones included, by name. */
   readonly pools: () => ReadonlyMap<string, PoolFact>;
   /** Writes a pool document (JSON), or deletes the pool. Throws a NetError. */
   readonly writePool: (name: string, document: string | undefined) => void;
-  /** Undefined where layer 7 is off. */
-  readonly l7: () => L7State | undefined;
   /** Drains a node or a task (`DrainBody`), from now on; gives the fact that says so. Throws a NetError `invalid`. */
   readonly drain: (target: DrainFact["body"]["target"], id: string) => DrainFact;
   /** Calls off what this node was asked to drain. */
   readonly undrain: (target: DrainFact["body"]["target"], id: string) => void;
-  /** How probes through the tunnel go, by node. */
-  readonly paths: () => readonly PathSeen[];
-  /** What is wrong here now, worst first, each with its cause and remedy. */
-  readonly findings: () => readonly Finding[];
-  /** What became different in the last hour. */
-  readonly history: () => History;
   /** What failed and is tried again. */
   readonly unfinished: () => readonly Unfinished[];
   /** The task sources that this node runs. */
@@ -70,6 +55,41 @@ export interface ApiState {
    * when the store fails.
    */
   readonly forget: (ids: readonly string[]) => Promise<void>;
+}
+
+/** The part of the state that running features provide. */
+export interface FeatureState {
+  readonly overlay: () => OwnOverlayState;
+  /** The DNS server of this node; undefined when it is switched off. */
+  readonly dns: () => DnsState | undefined;
+  /** Undefined where virtual IPs are off. */
+  readonly vips: () => VipState | undefined;
+  /** Undefined where layer 7 is off. */
+  readonly l7: () => L7State | undefined;
+  /** Certificates of the balancers of layer 7; undefined where there are none. */
+  readonly tls: () => TlsReport | undefined;
+  /** How probes through the tunnel go, by node. */
+  readonly paths: () => readonly PathSeen[];
+  /** What is wrong here now, worst first, each with its cause and remedy. */
+  readonly findings: () => readonly Finding[];
+  /** What became different in the last hour. */
+  readonly history: () => History;
+}
+
+/** The state of features that are disabled or have not started. */
+export const INITIAL_FEATURE_STATE: FeatureState = {
+  overlay: () => notStarted("overlay"),
+  dns: () => undefined,
+  vips: () => undefined,
+  l7: () => undefined,
+  tls: () => undefined,
+  paths: () => [],
+  findings: () => [],
+  history: () => notStarted("diagnosis"),
+};
+
+function notStarted(feature: string): never {
+  throw new Error(`feature ${feature} has not started`);
 }
 
 /** This node. */

@@ -1,22 +1,20 @@
 import { type Finding, worstFirst } from "./finding.ts";
-import type { Observations } from "./observations.ts";
 import type { Found, Row } from "./row.ts";
-import { TABLE } from "./table.ts";
 
 /** Findings of one kind that are told at most: a thousand nodes without a way are one trouble. */
 const EACH_KIND = 20;
 
 interface Match {
-  readonly row: Row;
+  readonly row: Row<object>;
   readonly found: Found;
 }
 
 /** All that is wrong by what was seen, worst first; a cause without its consequences. `sinceOf` knows when something was
  *  first found: milliseconds since 1970. */
 export function diagnose(
-  seen: Observations,
+  seen: object,
   sinceOf: (kind: string, object: string) => number,
-  rows: readonly Row[] = TABLE,
+  rows: readonly Row<object>[],
 ): Finding[] {
   const matches = rows.flatMap((row) =>
     Array.from(row.find(seen), (found): Match => ({ row, found })).slice(0, EACH_KIND),

@@ -2,6 +2,7 @@ import type { Clock } from "../lib/clock.ts";
 import { diagnose } from "./diagnose.ts";
 import type { Finding } from "./finding.ts";
 import type { Observations } from "./observations.ts";
+import type { Row } from "./row.ts";
 
 /** Findings are made at most so often, however many ask, milliseconds. */
 const FRESH_MS = 500;
@@ -9,12 +10,14 @@ const FRESH_MS = 500;
 /** The findings of a node through time: remembers since when each holds. */
 export class Journal {
   readonly #observe: () => Observations;
+  readonly #rows: readonly Row<object>[];
   readonly #clock: Clock;
   #since = new Map<string, number>();
   #findings: readonly Finding[] = [];
   #madeAt = Number.NEGATIVE_INFINITY;
 
-  constructor(observe: () => Observations, clock: Clock) {
+  constructor(observe: () => Observations, clock: Clock, rows: readonly Row<object>[]) {
+    this.#rows = rows;
     this.#observe = observe;
     this.#clock = clock;
   }
@@ -30,12 +33,16 @@ export class Journal {
     if (now - this.#madeAt < FRESH_MS) return this.#findings;
     this.#madeAt = now;
     const since = new Map<string, number>();
-    this.#findings = diagnose(this.#observe(), (kind, object) => {
-      const key = `${kind} ${object}`;
-      const first = this.#since.get(key) ?? this.#clock.now();
-      since.set(key, first);
-      return first;
-    });
+    this.#findings = diagnose(
+      this.#observe(),
+      (kind, object) => {
+        const key = `${kind} ${object}`;
+        const first = this.#since.get(key) ?? this.#clock.now();
+        since.set(key, first);
+        return first;
+      },
+      this.#rows,
+    );
     this.#since = since;
     return this.#findings;
   }

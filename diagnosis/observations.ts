@@ -25,28 +25,8 @@ export interface Observations {
   /** What failed and is tried again; `since` in milliseconds since 1970. */
   readonly unfinished?: readonly { readonly what: string; readonly problem: string; readonly since: number }[];
   readonly sources?: readonly SourceSeen[];
-  readonly dns?: DnsSeen;
-  readonly vips?: VipsSeen;
-  readonly tls?: TlsSeen;
-  /** Balancers of layer 7. */
-  readonly balancers?: readonly BalancerSeen[];
   /** What other nodes say is wrong with them, and is noticed elsewhere. */
   readonly told?: readonly ToldSeen[];
-}
-
-/** What is wrong with the certificates of balancers of layer 7. */
-export interface TlsSeen {
-  /** `names`: host names whose clients are turned away by it. */
-  readonly problems: readonly {
-    readonly file: string;
-    readonly problem: string;
-    readonly remedy: string;
-    readonly names?: readonly string[];
-  }[];
-  /** Host names for which an ACME server gave none. */
-  readonly refusals: readonly { readonly name: string; readonly said: string }[];
-  /** Why the masters can't be reached through the pool `admin-router`. */
-  readonly adminRouter?: string;
 }
 
 /** The agent, as another process sees it. */
@@ -186,60 +166,12 @@ export interface SourceSeen {
   readonly problem?: string;
 }
 
-export interface DnsSeen {
-  /** Addresses at which the server should listen, and doesn't, each with the program that has the port. */
-  readonly waiting: readonly { readonly address: string; readonly holder?: HolderSeen }[];
-  readonly problems: readonly string[];
-  /** This host has a default route: there is an outside whose names are of use. */
-  readonly hasOutside: boolean;
-  readonly zones: readonly { readonly zone: string; readonly upstreams: readonly UpstreamSeen[] }[];
-}
-
 /** Who has a port. */
 export interface HolderSeen {
   readonly pid: number;
   readonly program: string;
   /** Of systemd: `dnsmasq.service`. */
   readonly unit?: string;
-}
-
-export interface UpstreamSeen {
-  readonly upstream: string;
-  readonly health: "good" | "down" | "loop" | "unknown";
-  readonly latencyMs?: number;
-  readonly lastFailure?: string;
-  /** It gives addresses for names that nobody has. */
-  readonly invents?: boolean;
-  /** It never answered, and this host has no way to it: neither has anybody here a way to what it would name. */
-  readonly isOutside?: boolean;
-}
-
-export interface VipsSeen {
-  /** Why the kernel doesn't balance as it should. */
-  readonly problem?: string;
-  /** Labels that can't be used, and contradictions, in sentences; the first of them. */
-  readonly labels: readonly string[];
-  /** Virtual IPs that send connections nowhere. */
-  readonly idle: readonly IdleSeen[];
-}
-
-export interface BalancerSeen {
-  readonly pool: string;
-  /** Why its HAProxy isn't as it should be. */
-  readonly problem?: string;
-  /** What labels or documents ask for and isn't served so; the first of them. */
-  readonly refused: readonly { readonly object: string; readonly cause: string; readonly remedy: string }[];
-}
-
-export interface IdleSeen {
-  /** `web.marathon:80`. */
-  readonly vip: string;
-  readonly tasks: number;
-  readonly unhealthy: number;
-  /** Operators drain them. */
-  readonly drained: number;
-  /** On nodes that can't be reached. */
-  readonly lost: number;
 }
 
 export interface ToldSeen {

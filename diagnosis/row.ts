@@ -12,11 +12,11 @@ export interface Found extends Pick<Finding, "object" | "cause" | "remedy" | "ow
 }
 
 /** One kind of trouble: the whole of what the project knows about it. */
-export interface Row {
+export interface Row<Seen = Observations> {
   readonly kind: string;
   readonly severity: Severity;
   /** Kinds that are only consequences of this one, and aren't told beside it: those of the same scope, or all of them
    *  where this one has none. */
   readonly hides?: readonly string[];
-  readonly find: (seen: Observations) => Iterable<Found>;
+  find(seen: Seen): Iterable<Found>;
 }

@@ -3,7 +3,8 @@ import type { ClusterSummary } from "../cluster/source.ts";
 import { diagnose } from "../diagnosis/diagnose.ts";
 import { type Finding, findingText, worstFirst } from "../diagnosis/finding.ts";
 import type { AgentSeen, Observations } from "../diagnosis/observations.ts";
-import { TAKING_PART } from "../diagnosis/table.ts";
+import { VIP_ROWS, type VipObservations } from "../diagnosis/rows/vips.ts";
+import { CORE_ROWS, TAKING_PART } from "../diagnosis/table.ts";
 import type { Files } from "../lib/files.ts";
 import { type ProcessId, stateOf } from "./process.ts";
 
@@ -108,7 +109,7 @@ export function healthOf(
   seen: Observations = {},
 ): AgentHealth {
   const observed = { ...seen, ...(status && seenIn(status)), agent: agentSeen(status, runDir, now) };
-  const findings = diagnose(observed, () => now);
+  const findings = diagnose(observed, () => now, [...CORE_ROWS, ...VIP_ROWS]);
   const known = new Set(findings.map(({ kind, object }) => `${kind} ${object}`));
   const told = (status?.findings ?? []).filter(({ kind, object }) => !known.has(`${kind} ${object}`));
   const all = [...findings, ...told].sort(worstFirst);
@@ -155,5 +156,5 @@ function seenIn({ findings, failure, failuresInARow, lastSuccess, warnings, clus
       ...(clusterProblem !== undefined && { problem: clusterProblem }),
     },
     ...(vips && { vips: { ...(vips.failure && { problem: vips.failure }), labels: vips.problems, idle: [] } }),
-  } satisfies Observations;
+  } satisfies Observations & VipObservations;
 }

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { diagnose } from "../diagnosis/diagnose.ts";
 import type { Finding, Severity } from "../diagnosis/finding.ts";
 import { EXAMPLES, SEEN_AT, WELL } from "../test/support/diagnosis-examples.ts";
+import { ROWS } from "../test/support/features.ts";
 
 // Writes docs/symptoms/findings.md from the table of findings: `bun scripts/findings-page.ts`.
 
@@ -21,7 +22,7 @@ const PARTS: readonly (readonly [severity: Severity, title: string])[] = [
 /** The page, made of the examples of each row. */
 export function findingsPage(): string {
   const findings = Object.values(EXAMPLES).flatMap((examples) =>
-    examples.flatMap((seen) => diagnose({ ...WELL, ...seen }, () => SEEN_AT)),
+    examples.flatMap((seen) => diagnose({ ...WELL, ...seen }, () => SEEN_AT, ROWS)),
   );
   const parts = PARTS.map(([severity, title]) => {
     const rows = findings.filter((finding) => finding.severity === severity).map(rowOf);

@@ -1,5 +1,6 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { FEATURES } from "../agent/features.ts";
 import { startApi } from "../api/server.ts";
 import { systemClock } from "../lib/clock.ts";
 import { jsonLog } from "../lib/log.ts";
@@ -75,7 +76,15 @@ const log = jsonLog(
   (line) => void process.stderr.write(line),
 );
 const { state } = cluster;
-const api = await startApi({ state, access: ANYONE, address: "127.0.0.1", port: 0, clock: systemClock, log });
+const api = await startApi({
+  extensions: FEATURES,
+  state,
+  access: ANYONE,
+  address: "127.0.0.1",
+  port: 0,
+  clock: systemClock,
+  log,
+});
 const browser = await openBrowser();
 try {
   await live(cluster);

@@ -1,5 +1,5 @@
-import { VERSION } from "../../lib/version.ts";
 import { counter, gauge, type Metric, samplesOf } from "../../api/metric.ts";
+import { VERSION } from "../../lib/version.ts";
 
 /** The program itself, and what is asked of it. The names that begin with `process` are those of Prometheus' own client
  *  libraries. */

@@ -1,6 +1,7 @@
+import { countBy, gauge, labelled, type Metric } from "../../api/metric.ts";
 import { SEVERITIES } from "../../diagnosis/finding.ts";
 import type { PathSeen } from "../../diagnosis/observations.ts";
-import { countBy, gauge, labelled, type Metric } from "../../api/metric.ts";
+import { lossOf } from "../../diagnosis/paths/loss.ts";
 
 const STATES = ["good", "lossy", "narrow", "silent"] as const;
 /** Share of probes lost from which a way counts as lossy. */
@@ -43,11 +44,6 @@ function stateOf(path: PathSeen): (typeof STATES)[number] {
   if (path.silentMs !== undefined) return "silent";
   if (lossOf(path) >= LOSSY) return "lossy";
   return path.full?.passes === false ? "narrow" : "good";
-}
-
-/** Share of the last probes that were lost. */
-export function lossOf({ sent, lost, hidesPings }: PathSeen): number {
-  return sent === 0 || hidesPings === true ? 0 : lost / sent;
 }
 
 function worst(values: readonly number[]): number {

@@ -1,34 +1,34 @@
 import type { ApiState, MemberState } from "../../api/state.ts";
-import type {
-  BalancerSeen,
-  ClusterSeen,
-  DnsSeen,
-  IdleSeen,
-  Observations,
-  OverlaySeen,
-  ToldSeen,
-  VipsSeen,
-} from "../../diagnosis/observations.ts";
-import type { DnsReport } from "../../dns/report.ts";
+import type { ClusterSeen, Observations, OverlaySeen, ToldSeen } from "../../diagnosis/observations.ts";
+import type { Row } from "../../diagnosis/row.ts";
+import { CORE_ROWS } from "../../diagnosis/table.ts";
 import type { Snapshot } from "../../facts/view.ts";
-import type { VipRow } from "../../l4lb/row.ts";
-import type { PoolReport } from "../../l7lb/report.ts";
 import { memoLast } from "../../lib/memo.ts";
+import type { Feature, HostObservations } from "../feature.ts";
 
 /** A running agent without what is found of it. */
 export type Observed = Omit<ApiState, "findings" | "paths">;
 
 /** Repairs that are counted together, milliseconds. */
 const REPAIRS_MS = 120_000;
-const LABELS_TOLD = 5;
-const IDLE_TOLD = 20;
 
-/** What the agent knows without looking anywhere. `problem`: of the cluster, as its source says it. `hasOutside`: there
- *  is a default route. */
-export function observe(state: Observed, problem: string | undefined, hasOutside = true): Observations {
-  const dns = state.dns()?.report();
+/** Returns the core diagnosis rules, followed by the rules of each feature. */
+export function diagnosisRows(features: readonly Feature[]): Row<object>[] {
+  return [...CORE_ROWS, ...features.flatMap(({ findings }) => findings?.rows ?? [])];
+}
+
+/** Collects the input of the diagnosis rules from memory. `problem` is the cluster source's current problem. */
+export function observe(
+  features: readonly Feature[],
+  state: ApiState,
+  host: HostObservations,
+  problem: string | undefined,
+): Observations {
+  return Object.assign(observeCore(state, problem), ...features.map(({ findings }) => findings?.observe(state, host)));
+}
+
+function observeCore(state: Observed, problem: string | undefined): Observations {
   const told = troublesOfOthers(state.facts().nodes, state.self.id);
-  const tls = state.tls();
   return {
     overlay: overlaySeen(state),
     cluster: clusterSeen(state, problem),
@@ -37,10 +37,6 @@ export function observe(state: Observed, problem: string | undefined, hasOutside
       name,
       ...(said !== undefined && { problem: said }),
     })),
-    ...(dns && { dns: dnsSeen(dns, hasOutside) }),
-    ...(state.vips() && { vips: vipsSeen(state) }),
-    ...(tls && { tls }),
-    balancers: [...(state.l7()?.pools() ?? [])].map(balancerSeen),
     ...(told.length > 0 && { told }),
   };
 }
@@ -86,61 +82,6 @@ function clusterSeen(
 /** Neither gone on purpose nor forgotten. */
 export function isThere(status: MemberState["status"]): boolean {
   return status !== "left" && status !== "forgotten";
-}
-
-function dnsSeen({ waiting, problems, forwarding }: DnsReport, hasOutside: boolean): DnsSeen {
-  return {
-    hasOutside,
-    waiting: waiting.map((address) => ({ address })),
-    problems,
-    zones: forwarding.zones.map(({ zone, upstreams }) => ({
-      zone,
-      upstreams: upstreams.map(({ upstream, health, latencyMs, lastFailure, invents, answered }) => ({
-        upstream,
-        health,
-        invents,
-        isOutside: !hasOutside && answered === 0 && lastFailure?.startsWith("ENETUNREACH") === true,
-        ...(latencyMs !== undefined && { latencyMs }),
-        ...(lastFailure !== undefined && { lastFailure }),
-      })),
-    })),
-  };
-}
-
-function vipsSeen({ vips }: Observed): VipsSeen {
-  const problem = vips()?.problem();
-  const report = vips()?.current();
-  return {
-    ...(problem !== undefined && { problem }),
-    labels: report === undefined ? [] : [...report.problems().take(LABELS_TOLD)],
-    idle: report?.isSettled === true ? [...idleIn(report.rows())].slice(0, IDLE_TOLD) : [],
-  };
-}
-
-function balancerSeen({ name, balancer, problems }: PoolReport): BalancerSeen {
-  const problem = balancer()?.failure;
-  return {
-    pool: name,
-    ...(problem !== undefined && { problem }),
-    refused: [...problems()].slice(0, LABELS_TOLD).map(({ object, at, problem: said, remedy }) => {
-      return { object, cause: at === undefined ? said : `${at} ${said}`, remedy };
-    }),
-  };
-}
-
-function* idleIn(rows: Iterable<VipRow>): Generator<IdleSeen> {
-  for (const { vip, service, members, lost } of rows) {
-    if (!lost && service.backends.some(({ weight }) => weight > 0)) continue;
-    const { place, port } = vip;
-    const count = (is: (member: VipRow["members"][number]) => boolean): number => members.filter(is).length;
-    yield {
-      vip: `${place.kind === "name" ? place.name : place.ip}:${port}`,
-      tasks: members.length,
-      unhealthy: count(({ drain }) => drain?.cause === "unhealthy"),
-      drained: count(({ drain }) => drain?.cause === "drained"),
-      lost: count((member) => member.lost),
-    };
-  }
 }
 
 const troublesOfOthers = memoLast((nodes: Snapshot["nodes"], self: string): readonly ToldSeen[] =>

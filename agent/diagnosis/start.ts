@@ -1,4 +1,4 @@
-import type { MemberState } from "../../api/state.ts";
+import type { ApiState, MemberState } from "../../api/state.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { Journal } from "../../diagnosis/journal.ts";
@@ -17,12 +17,13 @@ import { every } from "../../lib/every.ts";
 import type { Log } from "../../lib/log.ts";
 import { memoLast } from "../../lib/memo.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
+import type { Feature, HostObservations } from "../feature.ts";
 import { troublesOfContainers } from "./container-troubles.ts";
 import { detoursIn } from "./detours.ts";
 import { ForeignRules } from "./foreign-rules.ts";
 import { descriptors, folderTroubles, uplink } from "./host.ts";
 import { NarrowPaths } from "./narrow-paths.ts";
-import { isThere, type Observed, observe } from "./observe.ts";
+import { diagnosisRows, isThere, type Observed, observe } from "./observe.ts";
 import { holderOf } from "./port-holder.ts";
 import { Connections, judged, Probes } from "./tunnel-probes.ts";
 
@@ -47,6 +48,8 @@ export interface DiagnosisParts {
   readonly kernel: Kernel;
   readonly source: ClusterSource;
   readonly log: Log;
+  readonly features: readonly Feature[];
+  readonly state: ApiState;
 }
 
 /** Looks after the health of a running agent. */
@@ -62,8 +65,10 @@ export class RunningDiagnosis {
   readonly #problems = new Set<string>();
   #holders = new Map<string, HolderSeen | undefined>();
   #seen: Observations = {};
-  #journal: Journal | undefined;
-  #stop: (() => void) | undefined;
+  /** Endpoints whose owning process the next host check looks up. */
+  readonly #contested = new Set<string>();
+  readonly #journal: Journal;
+  readonly #stop: () => void;
   #looks = 0;
   /** How often in a row packets for a node were seen to go astray. */
   #detours = new Map<string, number>();
@@ -71,40 +76,31 @@ export class RunningDiagnosis {
   #hasOutside = false;
 
   constructor(parts: DiagnosisParts) {
-    const { kernel, config } = parts;
+    const { kernel, config, features, state } = parts;
     this.#parts = parts;
     this.#tunnel = new Probes(kernel);
     this.#underlay = new Probes(kernel);
     this.#throughTunnel = new Connections(kernel, config.gossip_port);
     this.#toHosts = new Connections(kernel, config.gossip_port);
     this.#rules = new ForeignRules(kernel);
-  }
-
-  /** Has something to say from now on. */
-  begin(state: Observed): void {
-    this.#journal = new Journal(() => this.#observations(state), systemClock);
+    this.#journal = new Journal(() => this.#observations(state), systemClock, diagnosisRows(features));
     this.#stop = every(systemClock, POLL_INTERVAL_MS, () => this.#look(state));
   }
 
   stop(): void {
-    this.#stop?.();
+    this.#stop();
     this.#tunnel.stop();
     this.#underlay.stop();
   }
 
-  /** False while nothing was looked at: no findings mean nothing then. */
-  get hasBegun(): boolean {
-    return this.#journal !== undefined;
-  }
-
   /** What is wrong now, worst first. */
   findings(): readonly Finding[] {
-    return this.#journal?.findings() ?? [];
+    return this.#journal.findings();
   }
 
   /** What was found before a pass of the overlay may be over after it. */
   expire(): void {
-    this.#journal?.expire();
+    this.#journal.expire();
   }
 
   /** How probes through the tunnel go, by node. */
@@ -117,21 +113,23 @@ export class RunningDiagnosis {
     return this.#narrow.most;
   }
 
-  #observations(state: Observed): Observations {
-    const { source } = this.#parts;
+  #observations(state: ApiState): Observations {
+    const { source, features } = this.#parts;
     // Nothing would be found in a report on a thousand good paths.
     const isCalm = this.#tunnel.isCalm && this.#narrow.most.size === 0;
     const paths = judged(isCalm ? [] : this.#tunnel.report(), this.#throughTunnel);
     this.#narrow.follow(paths);
-    const known = observe(state, source.problem(), this.#hasOutside);
-    const waiting = known.dns?.waiting.map(({ address }) => {
-      const holder = this.#holders.get(address);
-      return { address, ...(holder && { holder }) };
-    });
+    const host: HostObservations = {
+      hasDefaultRoute: this.#hasOutside,
+      portHolder: (endpoint) => {
+        this.#contested.add(endpoint);
+        return this.#holders.get(endpoint);
+      },
+    };
+    this.#contested.clear();
     return {
-      ...known,
+      ...observe(features, state, host, source.problem()),
       ...this.#seen,
-      ...(known.dns && waiting && { dns: { ...known.dns, waiting } }),
       missing: this.#missing(state),
       paths,
     };
@@ -147,7 +145,7 @@ export class RunningDiagnosis {
       if (link !== undefined) this.#see({ uplink: link });
       this.#hasOutside = kernel.enter(() => lookUpRoutes([{ to: OUTSIDE }]))[0] !== undefined;
     });
-    if (isRare) this.#attempt("host", () => this.#lookAtHost(state));
+    if (isRare) this.#attempt("host", () => this.#lookAtHost());
     if (cluster !== undefined) {
       if (isRare) void this.#lookAtContainers(cluster, state);
       const isGossiping = state.gossip() !== undefined;
@@ -176,15 +174,14 @@ export class RunningDiagnosis {
     this.#seen = { ...this.#seen, ...news };
   }
 
-  #lookAtHost(state: Observed): void {
+  #lookAtHost(): void {
     const { state_dir, run_dir, data_dir } = this.#parts.config;
     const open = descriptors(process.pid);
     this.#see({
       host: { folders: folderTroubles([state_dir, run_dir, data_dir]), ...(open && { descriptors: open }) },
     });
-    const waiting = state.dns()?.report().waiting ?? [];
     this.#holders = new Map(
-      waiting.map((address) => {
+      [...this.#contested].map((address) => {
         const { host, port } = parseEndpoint(address);
         return [address, holderOf(host, port)];
       }),

@@ -1,7 +1,7 @@
+import { counter, gauge, histogram, labelled, type Metric, type MetricSources } from "../../api/metric.ts";
 import type { UpstreamStatus } from "../../dns/forward/upstream.ts";
 import type { Name } from "../../dns/name.ts";
 import type { DnsReport } from "../../dns/report.ts";
-import { counter, gauge, histogram, labelled, type Metric, type MetricSources } from "../../api/metric.ts";
 
 /** The DNS server of this node; none of them has a value where it is switched off. The names are those of DC/OS after
  *  `dcos_net_dns_`, where there is the like. */

@@ -1,3 +1,4 @@
+import type { FeatureState } from "../../api/state.ts";
 import { mesosCaller } from "../../cluster/mesos-sources.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { AgentDns } from "../../dns/agent-dns.ts";
@@ -13,7 +14,7 @@ import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
-import type { Cluster } from "../../overlay/cluster.ts";
+import type { AppliedOverlay, RunningFeature, StopReason } from "../feature.ts";
 import { agentMesosDns } from "./agent-mesos-dns.ts";
 import { startStandby } from "./handover.ts";
 import { MesosDns } from "./mesos-dns.ts";
@@ -32,11 +33,13 @@ const NAMED_MS = 5000;
 const POLL_INTERVAL_MS = 5;
 
 /** The DNS server of an agent, and the process that answers in its place while there is no agent: the standby. */
-export class RunningDns {
+export class RunningDns implements RunningFeature {
   readonly dns: AgentDns;
+  readonly state: Pick<FeatureState, "dns">;
   readonly #parts: DnsParts;
   readonly #mesosDns: MesosDns | undefined;
   readonly #mesosNamed = Promise.withResolvers<void>();
+  readonly #expectedNames: Promise<unknown>[] = [this.#mesosNamed.promise];
   readonly #unsubscribe: () => void;
   readonly #ending = Promise.withResolvers<void>();
   #hasEnded = false;
@@ -62,8 +65,10 @@ export class RunningDns {
       ...(mesosDns &&
         mesosConfig && { mesos: { zone: mesosDns.zone, listen: mesosConfig.DnsOn ? listenOf(mesosConfig) : [] } }),
     });
+    const state = this.dns.state();
+    this.state = { dns: () => state };
     const known = source.current()?.cluster;
-    if (known !== undefined) this.update(known);
+    if (known !== undefined) this.overlayApplied({ cluster: known });
     mesosDns?.start();
     if (mesosDns === undefined) this.#mesosNamed.resolve();
     // Masters are asked from time to time, and where this node hears sooner of a task, soon after that.
@@ -74,7 +79,7 @@ export class RunningDns {
   }
 
   /** Takes the ranges of the cluster's overlays. */
-  update({ overlays }: Cluster): void {
+  overlayApplied({ cluster: { overlays } }: Pick<AppliedOverlay, "cluster">): void {
     const ranges = overlays.flatMap(({ v4, v6 }) => [v4, v6].flatMap((range) => range?.subnet ?? []));
     const text = ranges.map(formatPrefix).join();
     if (text === this.#overlays) return;
@@ -82,12 +87,20 @@ export class RunningDns {
     this.dns.takeOverlays(ranges);
   }
 
-  /** Begins to answer. A standby goes on until `named` has resolved, for some seconds at most, and ends when this one
-   *  answers: then no query is without an answer, nor is a name missing that only comes a moment later. */
-  async begin(named: Promise<unknown>): Promise<void> {
+  /** Delays the takeover from the standby until another feature has published its names. Call before `ready`. */
+  expectNames(published: Promise<unknown>): void {
+    this.#expectedNames.push(published);
+  }
+
+  ready(): void {
+    void this.#takeOver();
+  }
+
+  /** Starts listening. A standby keeps serving until this server has all names, so that no query fails in between. */
+  async #takeOver(): Promise<void> {
     const { files, config } = this.#parts;
     const hasStandby = findStandby(files, config.run_dir) !== undefined;
-    const all = Promise.all([named, this.#mesosNamed.promise]);
+    const all = Promise.all(this.#expectedNames);
     if (hasStandby) await waitAtMost(NAMED_MS, Promise.race([all, this.#ending.promise]));
     if (this.#hasEnded) return;
     this.dns.listen();
@@ -98,8 +111,8 @@ export class RunningDns {
     if (!this.#hasEnded) endStandby(files, config.run_dir);
   }
 
-  /** Ends answering. Unless `leaving`, a standby answers until the next agent does. */
-  async stop(leaving: boolean): Promise<void> {
+  /** On a restart, starts a standby that serves until the next agent does. */
+  async stop(reason: StopReason): Promise<void> {
     const { config, files, log } = this.#parts;
     const { run_dir: runDir } = config;
     this.#hasEnded = true;
@@ -109,8 +122,9 @@ export class RunningDns {
     // An agent that ends before it has begun to answer leaves that to the standby that is there already.
     const isAnswering = findStandby(files, runDir) === undefined || this.dns.isListening();
     const { zones } = this.dns.names;
-    if (leaving || isAnswering) endStandby(files, runDir);
-    if (!leaving && isAnswering) await startStandby({ handover: this.dns.handover(), zones, runDir, files, log });
+    if (reason === "leave" || isAnswering) endStandby(files, runDir);
+    if (reason === "restart" && isAnswering)
+      await startStandby({ handover: this.dns.handover(), zones, runDir, files, log });
     await this.dns.stop();
   }
 

@@ -1,5 +1,5 @@
 import { DockerDriver } from "../../cnm-driver/driver.ts";
-import { DRIVER, dockerEngine, type Engine, type EngineNetwork } from "../../cnm-driver/engine.ts";
+import { DRIVER, dockerEngine, type Engine, type EngineNetwork, MANAGED } from "../../cnm-driver/engine.ts";
 import { openPluginSocket } from "../../cnm-driver/socket.ts";
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
@@ -8,8 +8,14 @@ import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 
+const USER_NETWORK = 'a user created this network; set "docker" to "on" and run `docker network rm` first';
+
 /** The networks that Docker has from us, and what we keep for them. None where the agent has never served Docker. */
-export async function dockerResources(host: Host, log: Log): Promise<ManagedResource[]> {
+export async function dockerResources(
+  host: Host,
+  log: Log,
+  { keepUserNetworks = false } = {},
+): Promise<ManagedResource[]> {
   const { config, kernel, files } = host;
   const { docker_dir: stateDir, data_dir: dataDir, docker_socket: socket } = config;
   if (files.stat(stateDir) === undefined) return [];
@@ -19,7 +25,10 @@ export async function dockerResources(host: Host, log: Log): Promise<ManagedReso
   const known = typeof asked === "string" ? [] : asked.filter((network) => network.driver === DRIVER);
   const records = driver.store.networks().filter(({ id }) => known.every((network) => network.id !== id));
   return [
-    ...known.map((network) => networkResource(network, engine, driver, config.docker_plugin_socket)),
+    ...known.map((network) => ({
+      ...networkResource(network, engine, driver, config.docker_plugin_socket),
+      ...(keepUserNetworks && network.labels[MANAGED] === undefined && { inUse: USER_NETWORK }),
+    })),
     ...records.map(
       ({ id, overlay }): ManagedResource => ({
         what: `record of Docker network ${id.slice(0, 12)} of overlay ${overlay}`,

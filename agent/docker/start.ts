@@ -11,10 +11,9 @@ import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import type { Retries } from "../../lib/retries.ts";
-import type { Cluster } from "../../overlay/cluster.ts";
-import type { LocalNetwork } from "../../overlay/cni-config.ts";
 import { waitingSockets } from "../diagnosis/containers.ts";
 import { holderOf } from "../diagnosis/port-holder.ts";
+import type { AppliedOverlay, RunningFeature } from "../feature.ts";
 import { dockerOverlays } from "./overlays.ts";
 
 const MIN_GAP_MS = 500;
@@ -33,13 +32,9 @@ export interface DockerParts {
 }
 
 /** The agent's part for Docker. */
-export interface DockerService {
-  /** Takes the overlays as they now stand on node `self`. */
-  readonly update: (cluster: Cluster, self: string, networks: readonly LocalNetwork[]) => void;
+export interface DockerService extends RunningFeature {
   /** The bridges of all networks that Docker has from us. */
   readonly bridges: () => readonly string[];
-  /** Closes the socket. Leaves the kernel as it is, so that containers go on talking. */
-  stop(): Promise<void>;
 }
 
 /** Opens the plugin socket, before anything else is known, and starts to keep Docker's networks. Docker may ask while
@@ -100,14 +95,14 @@ class Service implements DockerService {
     ];
   }
 
-  readonly update: DockerService["update"] = (cluster, self, networks) => {
-    const overlays = dockerOverlays(cluster, self, networks);
+  overlayApplied({ cluster, node, networks }: AppliedOverlay): void {
+    const overlays = dockerOverlays(cluster, node, networks);
     const key = JSON.stringify(overlays, (_key, value) => (typeof value === "bigint" ? String(value) : value));
     if (key === this.#key) return;
     this.#key = key;
     this.#driver.overlays.set(overlays);
     for (const loop of this.#loops) loop.request();
-  };
+  }
 
   readonly bridges: DockerService["bridges"] = () => this.#driver.store.networks().map(({ bridge }) => bridge);
 

@@ -1,8 +1,8 @@
+import { countBy, counter, gauge, labelled, type Metric, type MetricSources } from "../../api/metric.ts";
 import type { VipMetrics } from "../../l4lb/metric.ts";
 import type { VipReport } from "../../l4lb/report.ts";
 import { backendsOf, type VipRow } from "../../l4lb/row.ts";
 import { serviceName } from "../../l4lb/service.ts";
-import { countBy, counter, gauge, labelled, type Metric, type MetricSources } from "../../api/metric.ts";
 
 const DATAPLANES = ["nftables", "socket", "ipvs"] as const;
 const CAUSES = ["killing", "unhealthy", "drained"] as const;

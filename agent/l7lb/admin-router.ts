@@ -28,6 +28,8 @@ export interface AdminRouterParts {
   readonly log: Log;
   readonly source: ClusterSource;
   readonly shelf: Shelf;
+  /** True once the cluster view is complete and obsolete load balancers have released their ports. */
+  readonly canStart: () => boolean;
 }
 
 /** The pool `admin-router` of this node: the masters behind the operator's own certificate. */
@@ -48,7 +50,7 @@ export class RunningAdminRouter {
       throw new NetError("invalid", { tried: "use the setting l7_admin_router_address", said });
     }
     this.#waiting = every(systemClock, WAIT_MS, () => {
-      if (!parts.source.isSettled || parts.shelf.lines.length === 0) return;
+      if (!parts.canStart() || parts.shelf.lines.length === 0) return;
       this.#problem = this.#missing();
       if (this.#problem !== undefined) return;
       this.#waiting();

@@ -151,8 +151,8 @@ export class RunningDocuments {
   /** Takes the process of a pool that is deleted away. */
   async #end(name: string): Promise<void> {
     const { config, log } = this.#parts;
-    for (const { what, remove } of balancerResources({ config })) {
-      if (what !== `balancer of pool ${name}`) continue;
+    for (const { pool, remove } of balancerResources({ config })) {
+      if (pool !== name) continue;
       try {
         await remove();
       } catch (error) {

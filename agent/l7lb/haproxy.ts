@@ -21,7 +21,7 @@ export function haproxyOf(program: string, unit: string | undefined, places: Pla
     check: (file) => refusalOf(program, file),
     async start() {
       mkdirSync(dirname(places.masterSocket), { recursive: true, mode: 0o700 });
-      if (unit !== undefined && existsSync(SYSTEMD) && (await run(["systemctl", "cat", unit])).status === 0) {
+      if (unit !== undefined && (await hasUnit(unit))) {
         // At the next start of this machine it serves before the agent does.
         await run(["systemctl", "enable", unit]);
         const { status, said } = await run(["systemctl", "restart", unit]);
@@ -44,6 +44,18 @@ export function haproxyOf(program: string, unit: string | undefined, places: Pla
       }
     },
   };
+}
+
+/** Stops a unit and prevents it from starting at boot. Does nothing if the unit is not installed. */
+export async function disableUnit(unit: string): Promise<void> {
+  if (!(await hasUnit(unit))) return;
+  const { status, said } = await run(["systemctl", "disable", "--now", unit]);
+  if (status === 0) return;
+  throw new NetError("unavailable", { tried: `disable ${unit}`, said, remedy: `run \`systemctl status ${unit}\`` });
+}
+
+async function hasUnit(unit: string): Promise<boolean> {
+  return existsSync(SYSTEMD) && (await run(["systemctl", "cat", unit])).status === 0;
 }
 
 /** What HAProxy has against a configuration file; undefined when it would take it. */

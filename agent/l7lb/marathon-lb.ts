@@ -12,7 +12,8 @@ import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import { RunningL7 } from "./start.ts";
+import { lockStandalone } from "./standalone.ts";
+import { labelPoolName, RunningL7 } from "./start.ts";
 
 const ID = "marathon-lb";
 
@@ -58,6 +59,8 @@ export function startMarathonLb({ config: settings, files, log, options }: Marat
     // Marathon asks there whether we live.
     ...(settings.l7_statistics === "127.0.0.1:9090" && { l7_statistics: "0.0.0.0:9090" }),
   };
+  // The lock is released when the process exits.
+  lockStandalone({ config, files }, labelPoolName(config));
   const facts = new LocalFacts({ id: ID, clock: systemClock, log });
   const sink = publishingSink(facts.publisher, (error) => log.warn("task left out", { problem: error.message }));
   const addresses = new Map<string, string>();

@@ -1,5 +1,5 @@
-import type { BalancerMetrics } from "../../l7lb/metric.ts";
 import { counter, gauge, type Metric, type MetricSources } from "../../api/metric.ts";
+import type { BalancerMetrics } from "../../l7lb/metric.ts";
 
 /** The balancers of layer 7 of this node; all zero where they are off. HAProxy has metrics of its own (setting
  *  l7_statistics). */

@@ -1,51 +1,60 @@
-import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import type { Host } from "../../host/cleanup/host.ts";
-import type { ManagedResource } from "../../host/cleanup/resource.ts";
-import { endProcesses, processOf } from "../../host/process.ts";
+import { type ManagedResource, removeUnused } from "../../host/cleanup/resource.ts";
+import { type Config, SCHEMA } from "../../host/config.ts";
+import { endProcesses, type ProcessId, processOf } from "../../host/process.ts";
 import { NetError } from "../../lib/error.ts";
-import { readTextFile } from "../../lib/text-file.ts";
+import type { Log } from "../../lib/log.ts";
+import { readText } from "../../lib/text-file.ts";
+import { disableUnit } from "./haproxy.ts";
+import { isStandalone } from "./standalone.ts";
 
-/** How long a HAProxy may take to end its connections, milliseconds. */
+/** Time that HAProxy has to exit before it is killed. */
 const GRACE_MS = 2000;
+/** Listed individually because a pool named `acme` or `certificates` shares its directory with private keys. */
+const GENERATED_FILES = ["haproxy.cfg", "maps", "error-pages"];
 
-/** The processes of the balancers of layer 7, which outlive the agent, with their sockets. */
-export function balancerResources({ config }: Pick<Host, "config">): ManagedResource[] {
-  const folder = `${config.run_dir}/l7`;
-  return foldersIn(folder).map((pool) => ({
+export interface BalancerResource extends ManagedResource {
+  readonly pool: string;
+}
+
+/** Lists each pool's HAProxy, including any that is not running yet but that systemd would start from its file. */
+export function balancerResources({ config }: Pick<Host, "config">): BalancerResource[] {
+  const state = `${config.state_dir}/l7`;
+  const configured = subdirectories(state).filter((pool) => existsSync(`${state}/${pool}/haproxy.cfg`));
+  return [...new Set([...subdirectories(`${config.run_dir}/l7`), ...configured])].map((pool) => ({
+    pool,
     what: `balancer of pool ${pool}`,
-    async remove() {
-      const unit = `dcos-net-l7@${pool}`;
-      if (config.run_dir === "/run/dcos-net" && existsSync("/run/systemd/system")) {
-        spawnSync("systemctl", ["disable", "--now", unit], { stdio: "ignore" });
-      }
-      const master = masterOf(`${folder}/${pool}/haproxy.pid`);
-      if (!(await endProcesses(() => master() ?? [], GRACE_MS))) {
-        throw new NetError("busy", { tried: `end the balancer of pool ${pool}`, said: "its process doesn't end" });
-      }
-      rmSync(`${folder}/${pool}`, { recursive: true, force: true });
-      if (foldersIn(folder).length === 0) rmSync(folder, { recursive: true, force: true });
-    },
+    remove: () => removeBalancer(config, pool),
   }));
 }
 
-/** Finds the process that a file names, as long as it is a HAProxy. */
-function masterOf(file: string) {
-  return () => {
-    const pid = Number(textIn(file));
-    const found = textIn(`/proc/${pid}/comm`) === "haproxy" ? processOf(pid) : undefined;
-    return found && [found];
-  };
+/** Stops every HAProxy that the agent no longer manages, except those of a running `dcos-net l7 marathon-lb`. */
+export function removeObsoleteBalancers(host: Host, log: Log, isDesired: (pool: string) => boolean): Promise<void> {
+  const obsolete = balancerResources(host).filter(({ pool }) => !isDesired(pool) && !isStandalone(host, pool));
+  return removeUnused(obsolete, log);
 }
 
-function textIn(file: string): string {
-  return new TextDecoder().decode(readTextFile(file, 64)).trim();
-}
-
-function foldersIn(folder: string): string[] {
-  try {
-    return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => (entry.isDirectory() ? [entry.name] : []));
-  } catch {
-    return [];
+async function removeBalancer(config: Config, pool: string): Promise<void> {
+  const run = `${config.run_dir}/l7`;
+  if (config.run_dir === SCHEMA.run_dir.fallback) await disableUnit(`dcos-net-l7@${pool}`);
+  if (!(await endProcesses(() => findMaster(`${run}/${pool}/haproxy.pid`), GRACE_MS))) {
+    throw new NetError("busy", { tried: `stop the HAProxy of pool ${pool}`, said: "the process did not exit" });
   }
+  for (const name of GENERATED_FILES)
+    rmSync(`${config.state_dir}/l7/${pool}/${name}`, { recursive: true, force: true });
+  rmSync(`${run}/${pool}`, { recursive: true, force: true });
+  if (subdirectories(run).length === 0) rmSync(run, { recursive: true, force: true });
+}
+
+/** Checks the process name, because the PID in a stale file can belong to another program. */
+function findMaster(pidFile: string): ProcessId[] {
+  const pid = Number(readText(pidFile, 64));
+  const master = readText(`/proc/${pid}/comm`, 64)?.trim() === "haproxy" ? processOf(pid) : undefined;
+  return master === undefined ? [] : [master];
+}
+
+function subdirectories(directory: string): string[] {
+  if (!existsSync(directory)) return [];
+  return readdirSync(directory, { withFileTypes: true }).flatMap((entry) => (entry.isDirectory() ? entry.name : []));
 }

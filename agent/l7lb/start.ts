@@ -40,6 +40,8 @@ export interface L7Parts {
   readonly source: ClusterSource;
   /** Where tasks are known from Marathon alone. */
   readonly onApps?: (apps: readonly unknown[]) => Promise<void>;
+  /** Stops the HAProxy processes that earlier settings left behind. Must not reject. */
+  readonly removeObsolete?: (isDesired: (pool: string) => boolean) => Promise<void>;
 }
 
 /** The balancers of layer 7 of an agent: for labels, and in front of the masters. */
@@ -55,6 +57,8 @@ export class RunningL7 implements L7State {
   readonly #adminRouter: RunningAdminRouter | undefined;
   #unsubscribe = (): void => {};
   readonly #waiting: Cancel;
+  #removing: Promise<void> | undefined;
+  #arePortsReleased = false;
   #hasBegun = false;
 
   /** Throws a NetError `invalid` for a setting that can't be used. */
@@ -88,20 +92,22 @@ export class RunningL7 implements L7State {
       definitionOf: (application) => this.#marathon?.definitionOf(application),
     });
     const { shelf } = this.#certificates;
-    if (config.l7_admin_router === "on") this.#adminRouter = new RunningAdminRouter({ ...parts, shelf });
+    if (config.l7_admin_router === "on")
+      this.#adminRouter = new RunningAdminRouter({ ...parts, shelf, canStart: () => this.#arePortsReleased });
     this.#marathon = marathonOf({ ...parts, onChange: () => this.#take(this.#table.refresh()) });
     const startedAt = systemClock.monotonic();
     // What runs is better than what is known before all have told what they know.
     this.#waiting = every(systemClock, WAIT_MS, () => {
       const isLate = systemClock.monotonic() - startedAt > MARATHON_MS;
       const knowsApps = this.#marathon === undefined || this.#marathon.isKnown || isLate;
-      if (!source.isSettled || !this.#certificates.isReady || !knowsApps) return;
+      if (source.isSettled) this.#removing ??= this.#removeObsolete();
+      if (!this.#arePortsReleased || !this.#certificates.isReady || !knowsApps) return;
       this.#waiting();
       this.#hasBegun = true;
       if (config.l7 === "on") {
         this.#begin(statistics);
         const { shelf } = this.#certificates;
-        const taken = [nameOf(config), ADMIN_ROUTER];
+        const taken = [labelPoolName(config), ADMIN_ROUTER];
         this.#documents = new RunningDocuments({ ...parts, shelf, taken, onChange: () => this.#publish() });
       }
       this.#wantCertificates();
@@ -112,7 +118,7 @@ export class RunningL7 implements L7State {
     yield* this.#documents?.reports() ?? [];
     if (this.#parts.config.l7 === "off") return;
     yield {
-      name: nameOf(this.#parts.config),
+      name: labelPoolName(this.#parts.config),
       pool: () => this.#table.assembled().pool,
       balancer: () => this.#balancer,
       problems: () => this.#problems(),
@@ -143,12 +149,25 @@ export class RunningL7 implements L7State {
   async stop(): Promise<void> {
     this.#waiting();
     this.#unsubscribe();
+    await this.#removing;
     await this.#marathon?.stop();
     await this.#acme?.stop();
     await this.#certificates.stop();
     await this.#adminRouter?.stop();
     await this.#documents?.stop();
     await this.#balancer?.stop();
+  }
+
+  /** Runs before any HAProxy starts, because an obsolete one can hold the same ports. */
+  async #removeObsolete(): Promise<void> {
+    const { config, source, removeObsolete } = this.#parts;
+    await removeObsolete?.((pool) => {
+      if (pool === ADMIN_ROUTER && config.l7_admin_router === "on") return true;
+      if (config.l7 === "off") return false;
+      if (pool === labelPoolName(config)) return true;
+      return pool !== ADMIN_ROUTER && source.pools.latest().get(pool)?.body.document !== undefined;
+    });
+    this.#arePortsReleased = true;
   }
 
   /** Makes each balancer a task, so that its pool has a virtual IP and a name over all nodes that serve it. */
@@ -176,7 +195,7 @@ export class RunningL7 implements L7State {
 
   #begin(statistics: Places["statistics"]): void {
     const { config, files, log, source } = this.#parts;
-    const name = nameOf(config);
+    const name = labelPoolName(config);
     const { view } = source.facts;
     this.#table.begin(view.snapshot());
     this.#balancer = keepPool({
@@ -206,7 +225,7 @@ export class RunningL7 implements L7State {
 }
 
 /** The pool of labels has the name of its first group. */
-function nameOf({ l7_groups: groups }: Config): string {
+export function labelPoolName({ l7_groups: groups }: Config): string {
   const [first = ""] = groupsOf(groups);
   return /^[a-z0-9][a-z0-9-]{0,62}$/.test(first) ? first : "all";
 }

@@ -1,5 +1,5 @@
-import { poolUsage } from "../../overlay/leader/state-json.ts";
 import { countBy, counter, gauge, labelled, type Metric, type MetricSources } from "../../api/metric.ts";
+import { poolUsage } from "../../overlay/leader/state-json.ts";
 
 const STATES = ["configuring", "ok", "failed"] as const;
 

@@ -77,8 +77,8 @@ async function balance(app: App, options: RunOptions): Promise<void> {
   await new Promise((end) => process.once("SIGTERM", end).once("SIGINT", end));
   await running.stop();
   // An agent may have balancers here, too.
-  const own = new Set([...running.pools()].map(({ name }) => `balancer of pool ${name}`));
-  for (const { what, remove } of balancerResources({ config })) if (own.has(what)) await remove();
+  const own = new Set([...running.pools()].map(({ name }) => name));
+  for (const { pool, remove } of balancerResources({ config })) if (own.has(pool)) await remove();
 }
 
 async function list(app: App, options: ApiOptions): Promise<void> {

@@ -1,7 +1,19 @@
 import type { Row } from "../row.ts";
 
+export interface BalancerObservations {
+  readonly balancers?: readonly BalancerSeen[];
+}
+
+export interface BalancerSeen {
+  readonly pool: string;
+  /** Why its HAProxy isn't as it should be. */
+  readonly problem?: string;
+  /** What labels or documents ask for and isn't served so; the first of them. */
+  readonly refused: readonly { readonly object: string; readonly cause: string; readonly remedy: string }[];
+}
+
 /** Balancers of layer 7. */
-export const BALANCER_ROWS: readonly Row[] = [
+export const BALANCER_ROWS: readonly Row<BalancerObservations>[] = [
   {
     kind: "l7-failing",
     severity: "failing",

@@ -1,7 +1,26 @@
 import type { Row } from "../row.ts";
 
+export interface TlsObservations {
+  readonly tls?: TlsSeen;
+}
+
+/** What is wrong with the certificates of balancers of layer 7. */
+export interface TlsSeen {
+  /** `names`: host names whose clients are turned away by it. */
+  readonly problems: readonly {
+    readonly file: string;
+    readonly problem: string;
+    readonly remedy: string;
+    readonly names?: readonly string[];
+  }[];
+  /** Host names for which an ACME server gave none. */
+  readonly refusals: readonly { readonly name: string; readonly said: string }[];
+  /** Why the masters can't be reached through the pool `admin-router`. */
+  readonly adminRouter?: string;
+}
+
 /** Certificates that balancers of layer 7 show to clients. */
-export const CERTIFICATE_ROWS: readonly Row[] = [
+export const CERTIFICATE_ROWS: readonly Row<TlsObservations>[] = [
   {
     kind: "certificate",
     severity: "degraded",

@@ -1,4 +1,5 @@
 import { messageOf } from "../../lib/error.ts";
+import type { Log } from "../../lib/log.ts";
 
 /** Something of ours that is on this host. Finding it has changed nothing. */
 export interface ManagedResource {
@@ -30,6 +31,16 @@ export async function cleanUp(resources: readonly ManagedResource[], options: Cl
   const steps: CleanupStep[] = [];
   for (const resource of resources) steps.push(await stepFor(resource, options));
   return steps;
+}
+
+/** Removes and logs the resources that are not in use. Throws an error that lists the remaining ones. */
+export async function removeUnused(resources: readonly ManagedResource[], log: Log): Promise<void> {
+  const remaining: string[] = [];
+  for (const { what, did, reason } of await cleanUp(resources, { dryRun: false, force: false })) {
+    if (did === "removed") log.info("resource removed", { resource: what });
+    else remaining.push(`${what} still exists (${reason})`);
+  }
+  if (remaining.length > 0) throw new Error(remaining.join("; "));
 }
 
 async function stepFor(

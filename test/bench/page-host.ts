@@ -1,3 +1,4 @@
+import { FEATURES } from "../../agent/features.ts";
 import { startApi } from "../../api/server.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
@@ -27,7 +28,15 @@ const log = jsonLog(
   (line) => void process.stderr.write(line),
 );
 const { state } = cluster;
-const api = await startApi({ state, access: ANYONE, address: "127.0.0.1", port: 0, clock: systemClock, log });
+const api = await startApi({
+  extensions: FEATURES,
+  state,
+  access: ANYONE,
+  address: "127.0.0.1",
+  port: 0,
+  clock: systemClock,
+  log,
+});
 let changes = 0;
 every(systemClock, GAP_MS, () => {
   for (let index = 0; index < CHANGES_PER_GAP; index++) {

@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { FEATURES } from "../../agent/features.ts";
 import type { Events } from "../../api/events.ts";
 import type { MetricsPage } from "../../api/metrics.ts";
 import { routes } from "../../api/routes.ts";
@@ -29,7 +30,7 @@ export function offered(): Offered {
   // Nothing is asked of them: the list of routes doesn't depend on what they know.
   const [state, metrics, events] = [{} as ApiState, {} as MetricsPage, {} as Events];
   // What the page asks for is between it and the agent that it comes from.
-  const all = routes(state, metrics, events)
+  const all = routes(FEATURES, state, metrics, events)
     .map(pathOf)
     .filter((route) => !route.startsWith("GET /ui/data/"));
   return {

@@ -1,7 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { METRICS } from "../../api/metrics.ts";
-import { TABLE } from "../../diagnosis/table.ts";
+import { METRICS, ROWS } from "../support/features.ts";
 import { type Offered, offered } from "../golden/offered.ts";
 
 const TREE = join(import.meta.dir, "../..");
@@ -22,7 +21,7 @@ export function currentSurface(): Required<Surface> {
   return {
     ...offered(),
     metrics: METRICS.map(({ name, type, labels }) => [name, type, ...labels.toSorted()].join(" ")).sort(),
-    findings: [...new Set(TABLE.map(({ kind }) => kind))].sort(),
+    findings: [...new Set(ROWS.map(({ kind }) => kind))].sort(),
     logEvents: findLogEvents(),
   };
 }

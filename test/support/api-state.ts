@@ -1,4 +1,3 @@
-import { observe } from "../../agent/diagnosis/observe.ts";
 import type { Access } from "../../api/access.ts";
 import { History } from "../../api/history.ts";
 import type { ApiState, MasterState, MemberState, SourceState } from "../../api/state.ts";
@@ -12,6 +11,7 @@ import type { LoopStatus } from "../../lib/loop.ts";
 import type { Unfinished } from "../../lib/retries.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import { drainFact, nodeFact } from "./facts.ts";
+import { observeState, ROWS } from "./features.ts";
 
 /** 2027-01-15T08:00:00Z. */
 export const NOW = 1_800_000_000_000;
@@ -123,7 +123,7 @@ export function sampleState(): SampleState {
       unfinished: () => sample.unfinished,
       sources: () => sample.sources,
       paths: () => [],
-      findings: () => diagnose(observe(sample.state, undefined), () => NOW),
+      findings: () => diagnose(observeState(sample.state), () => NOW, ROWS),
       async forget(ids) {
         sample.forgotten.push([...ids]);
         await sample.forget(ids);

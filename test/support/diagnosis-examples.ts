@@ -1,4 +1,10 @@
 import type { DropperSeen, MissingSeen, Observations, PathSeen } from "../../diagnosis/observations.ts";
+import type { BalancerObservations } from "../../diagnosis/rows/balancers.ts";
+import type { TlsObservations } from "../../diagnosis/rows/certificates.ts";
+import type { DnsObservations } from "../../diagnosis/rows/dns.ts";
+import type { VipObservations } from "../../diagnosis/rows/vips.ts";
+
+type Example = Observations & DnsObservations & VipObservations & TlsObservations & BalancerObservations;
 
 /** Wall clock of the examples. */
 export const SEEN_AT = Date.parse("2026-01-01T12:00:00Z");
@@ -52,7 +58,7 @@ const EXPIRED = {
 };
 
 /** A node on which all is well. */
-export const WELL: Observations = {
+export const WELL: Example = {
   agent: { pid: 4711, isAlive: true, state: "S", silentMs: 900, runDir: "/run/dcos-net" },
   overlay: OVERLAY,
   cluster: CLUSTER,
@@ -69,7 +75,7 @@ export const WELL: Observations = {
 };
 
 /** Each kind of finding with what was seen of it; several where a row has several causes. */
-export const EXAMPLES: Readonly<Record<string, readonly Observations[]>> = {
+export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "agent-absent": [{ agent: { isAlive: false, runDir: "/run/dcos-net" } }],
   "agent-ended": [{ agent: { pid: 4711, isAlive: false, runDir: "/run/dcos-net" } }],
   "agent-hung": [

@@ -1,4 +1,3 @@
-import { observe } from "../../agent/diagnosis/observe.ts";
 import { RunningHistory } from "../../agent/diagnosis/history.ts";
 import type { ApiState } from "../../api/state.ts";
 import { Journal } from "../../diagnosis/journal.ts";
@@ -19,6 +18,7 @@ import { REPORT } from "./dns-state.ts";
 import { statusFact, taskFact, vipFact } from "./facts.ts";
 import { seededRandom } from "./random.ts";
 import { SEED } from "./seed.ts";
+import { observeState, ROWS } from "./features.ts";
 import { MemoryDataplane } from "./vip-dataplane.ts";
 
 /** Services of a made-up shop, with the port that each listens on. */
@@ -127,7 +127,7 @@ export class PageCluster {
             return liveness === "alive" ? seen : { ...seen, lost: 20, silentMs: 40_000 };
           }),
     };
-    const journal = new Journal(() => observe(this.state, undefined), systemClock);
+    const journal = new Journal(() => observeState(this.state), systemClock, ROWS);
   }
 
   stop(): Promise<void> {

@@ -1,3 +1,4 @@
+import { FEATURES } from "../../agent/features.ts";
 import { type Api, startApi } from "../../api/server.ts";
 import type { ApiState } from "../../api/state.ts";
 import { quiet } from "../unit/overlay/leader/fixture.ts";
@@ -6,5 +7,13 @@ import { fakeClock } from "./fake-clock.ts";
 
 /** The API of such a node, at a free port of this machine, for commands to ask. */
 export function sampleApi(state: ApiState): Promise<Api> {
-  return startApi({ state, address: "127.0.0.1", access: ANYONE, port: 0, clock: fakeClock(), log: quiet });
+  return startApi({
+    extensions: FEATURES,
+    state,
+    address: "127.0.0.1",
+    access: ANYONE,
+    port: 0,
+    clock: fakeClock(),
+    log: quiet,
+  });
 }

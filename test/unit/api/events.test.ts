@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { FEATURES } from "../../../agent/features.ts";
 import { Events } from "../../../api/events.ts";
 import { HttpError } from "../../../api/http-error.ts";
 import { loopDelays } from "../../../api/loop-delay.ts";
@@ -13,6 +14,7 @@ import { jsonLog } from "../../../lib/log.ts";
 import { ANYONE, NOW, type SampleState, sampleState } from "../../support/api-state.ts";
 import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
 import { type FakeClock, fakeClock } from "../../support/fake-clock.ts";
+import { METRICS } from "../../support/features.ts";
 
 interface Event {
   readonly watch: string;
@@ -44,8 +46,9 @@ describe("the streams of events", () => {
     clock = fakeClock();
     events = new Events({ state: sample.state, clock, onIdle: () => {} });
     all = routes(
+      FEATURES,
       sample.state,
-      metricsPage({ state: sample.state, traffic: new Traffic(), loopDelays: loopDelays() }),
+      metricsPage(METRICS, { state: sample.state, traffic: new Traffic(), loopDelays: loopDelays() }),
       events,
     );
   });
@@ -152,6 +155,7 @@ describe("the streams of events", () => {
       () => {},
     );
     const api = await startApi({
+      extensions: FEATURES,
       state: sample.state,
       address: "127.0.0.1",
       access: ANYONE,

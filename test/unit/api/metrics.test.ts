@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { Counter, Gauge, Histogram as PrometheusHistogram, Registry } from "prom-client";
 import { loopDelays } from "../../../api/loop-delay.ts";
-import { METRICS, METRICS_TYPE, metricsPage } from "../../../api/metrics.ts";
+import { METRICS_TYPE, metricsPage } from "../../../api/metrics.ts";
 import { Traffic } from "../../../api/traffic.ts";
 import { Histogram } from "../../../lib/histogram.ts";
 import { register } from "../../../overlay/leader/register.ts";
@@ -10,11 +10,12 @@ import { draftOf, registryOf } from "../../../overlay/leader/registry.ts";
 import { member, type SampleState, sampleState } from "../../support/api-state.ts";
 import { dnsState } from "../../support/dns-state.ts";
 import { sampleTask, statusFact, taskFact } from "../../support/facts.ts";
+import { METRICS } from "../../support/features.ts";
 import { network, node } from "../overlay/leader/fixture.ts";
 
 /** Lines of the page without the comments, as name with labels to value. */
 async function render(sample: SampleState, traffic = new Traffic()): Promise<Map<string, number>> {
-  const text = await metricsPage({ state: sample.state, traffic, loopDelays: loopDelays() }).render();
+  const text = await metricsPage(METRICS, { state: sample.state, traffic, loopDelays: loopDelays() }).render();
   const lines = text.split("\n").filter((line) => line !== "" && !line.startsWith("#"));
   return new Map(
     lines.map((line) => {
@@ -83,7 +84,7 @@ describe("the metrics page", () => {
   it("reads everything anew each time, and forgets what isn't there any more", async () => {
     const sample = sampleState();
     const traffic = new Traffic();
-    const page = metricsPage({ state: sample.state, traffic, loopDelays: loopDelays() });
+    const page = metricsPage(METRICS, { state: sample.state, traffic, loopDelays: loopDelays() });
     sample.sources.push({ name: "file", tasks: 1, problem: undefined });
     traffic.count("/health", 200);
     expect(await page.render()).to.include('dcos_net_http_requests_total{route="/health",status="200"} 1');
@@ -119,7 +120,7 @@ describe("the metrics page", () => {
           line !== "" && !/^process_(?:cpu|resident)/.test(line) && !histograms.some((name) => line.includes(name))
         );
       });
-    const ours = lines(await metricsPage(sources).render());
+    const ours = lines(await metricsPage(METRICS, sources).render());
     expect(ours).to.have.members(lines(await registry.metrics()));
     expect(ours).to.have.lengthOf.above(100);
     expect(METRICS_TYPE).to.equal(registry.contentType);
@@ -143,7 +144,11 @@ describe("the metrics page", () => {
       real.observe({ zone: "." }, seconds);
     }
     sample.dns = { ...dnsState().dns, times: () => new Map([["", { durations, failures: 1 }]]) };
-    const text = await metricsPage({ state: sample.state, traffic: new Traffic(), loopDelays: loopDelays() }).render();
+    const text = await metricsPage(METRICS, {
+      state: sample.state,
+      traffic: new Traffic(),
+      loopDelays: loopDelays(),
+    }).render();
     const ours = text.split("\n").filter((line) => line.includes(name));
     expect(ours).to.deep.equal((await registry.metrics()).split("\n").filter((line) => line !== ""));
     expect(text).to.include('dcos_net_dns_forwarder_failures_total{zone="."} 1');

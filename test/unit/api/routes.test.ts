@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
+import { FEATURES } from "../../../agent/features.ts";
 import { Events } from "../../../api/events.ts";
 import { loopDelays } from "../../../api/loop-delay.ts";
 import { metricsPage } from "../../../api/metrics.ts";
@@ -7,12 +8,18 @@ import { routes } from "../../../api/routes.ts";
 import { Traffic } from "../../../api/traffic.ts";
 import { sampleState } from "../../support/api-state.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
+import { METRICS } from "../../support/features.ts";
 import { OpenApi } from "../../support/open-api.ts";
 
 describe("the routes", () => {
   const { state } = sampleState();
   const events = new Events({ state, clock: fakeClock(), onIdle: () => {} });
-  const all = routes(state, metricsPage({ state, traffic: new Traffic(), loopDelays: loopDelays() }), events);
+  const all = routes(
+    FEATURES,
+    state,
+    metricsPage(METRICS, { state, traffic: new Traffic(), loopDelays: loopDelays() }),
+    events,
+  );
   const names = all.map(({ method, path }) => `${method} ${path}`);
 
   it("are those that docs/api.md explains, each in a section and in the table", () => {
@@ -20,13 +27,13 @@ describe("the routes", () => {
     const sections = [...text.matchAll(/^## ((?:GET|POST) .+)$/gm)].map(([, name]) => name);
     const rows = [...text.matchAll(/^\| \[`([^`]+)`\]/gm)].map(([, name]) => name);
     const others = names.filter((name) => name !== "GET /" && !/^GET \/ui(?:$|\/.)/.test(name));
-    expect(sections).to.deep.equal(others);
-    expect(rows).to.deep.equal(others);
+    expect(sections).to.have.members(others);
+    expect(rows).to.deep.equal(sections);
   });
 
   it("are those that docs/openapi.yaml describes", () => {
     const others = names.filter((name) => name !== "GET /" && !/^GET \/ui(?:$|\/.)/.test(name));
-    expect(new OpenApi().routes()).to.deep.equal(others);
+    expect(new OpenApi().routes()).to.have.members(others);
   });
 
   it("take only the parameters that they know", async () => {

@@ -1,6 +1,7 @@
 import { request } from "node:http";
 import { connect } from "node:net";
 import { expect } from "chai";
+import { FEATURES } from "../../../agent/features.ts";
 import { askApi, askPages } from "../../../api/client.ts";
 import { type Api, startApi } from "../../../api/server.ts";
 import type { TaskPage } from "../../../api/tasks.ts";
@@ -58,7 +59,15 @@ describe("the HTTP API on a loopback port", () => {
       () => new Date(0),
       (line) => void logged.push(line),
     );
-    api = await startApi({ state: sample.state, address: "127.0.0.1", access: ANYONE, port: 0, clock, log });
+    api = await startApi({
+      extensions: FEATURES,
+      state: sample.state,
+      address: "127.0.0.1",
+      access: ANYONE,
+      port: 0,
+      clock,
+      log,
+    });
   });
 
   afterEach(() => api.stop());
@@ -330,6 +339,7 @@ describe("the HTTP API on a loopback port", () => {
       code: "unavailable",
     });
     api = await startApi({
+      extensions: FEATURES,
       state: sample.state,
       address: "127.0.0.1",
       access: ANYONE,
@@ -352,7 +362,15 @@ describe("the HTTP API on a loopback port", () => {
       () => new Date(0),
       () => {},
     );
-    const again = startApi({ state: sample.state, address: "127.0.0.1", access: ANYONE, port: api.port, clock, log });
+    const again = startApi({
+      extensions: FEATURES,
+      state: sample.state,
+      address: "127.0.0.1",
+      access: ANYONE,
+      port: api.port,
+      clock,
+      log,
+    });
     expect(await rejectionOf(again)).to.include({ code: "io", remedy: "see who has the port with: ss -lntp" });
   });
 
@@ -406,6 +424,7 @@ it("the API keeps real time without being told", async () => {
     () => {},
   );
   const api = await startApi({
+    extensions: FEATURES,
     state: sampleState().state,
     address: "127.0.0.1",
     access: ANYONE,

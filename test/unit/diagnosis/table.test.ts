@@ -1,24 +1,24 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { diagnose } from "../../../diagnosis/diagnose.ts";
-import { TABLE } from "../../../diagnosis/table.ts";
 import { findingsPage } from "../../../scripts/findings-page.ts";
 import { EXAMPLES, SEEN_AT, WELL } from "../../support/diagnosis-examples.ts";
+import { ROWS } from "../../support/features.ts";
 
 describe("the table of findings", () => {
   it("finds nothing on a node on which all is well, and nothing where nothing was seen", () => {
-    expect(diagnose(WELL, () => SEEN_AT)).to.deep.equal([]);
-    expect(diagnose({}, () => SEEN_AT)).to.deep.equal([]);
+    expect(diagnose(WELL, () => SEEN_AT, ROWS)).to.deep.equal([]);
+    expect(diagnose({}, () => SEEN_AT, ROWS)).to.deep.equal([]);
   });
 
   it("has an example of each row", () => {
-    expect(Object.keys(EXAMPLES)).to.deep.equal(TABLE.map(({ kind }) => kind));
+    expect(Object.keys(EXAMPLES)).to.have.members(ROWS.map(({ kind }) => kind));
   });
 
   for (const [kind, examples] of Object.entries(EXAMPLES)) {
     it(`finds ${kind}, alone, with a cause and a remedy, and says what clients notice when they suffer`, () => {
       for (const seen of examples) {
-        const findings = diagnose({ ...WELL, ...seen }, () => SEEN_AT);
+        const findings = diagnose({ ...WELL, ...seen }, () => SEEN_AT, ROWS);
         expect(findings.map((finding) => finding.kind)).to.deep.equal([kind]);
         const [finding] = findings;
         for (const text of [finding?.object, finding?.cause, finding?.remedy]) {

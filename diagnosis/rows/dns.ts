@@ -1,74 +1,36 @@
-import type { DnsSeen, HolderSeen, IdleSeen, UpstreamSeen } from "../observations.ts";
+import type { HolderSeen } from "../observations.ts";
 import type { Row } from "../row.ts";
+
+export interface DnsObservations {
+  readonly dns?: DnsSeen;
+}
+
+export interface DnsSeen {
+  /** Addresses at which the server should listen, and doesn't, each with the program that has the port. */
+  readonly waiting: readonly { readonly address: string; readonly holder?: HolderSeen }[];
+  readonly problems: readonly string[];
+  /** This host has a default route: there is an outside whose names are of use. */
+  readonly hasOutside: boolean;
+  readonly zones: readonly { readonly zone: string; readonly upstreams: readonly UpstreamSeen[] }[];
+}
+
+export interface UpstreamSeen {
+  readonly upstream: string;
+  readonly health: "good" | "down" | "loop" | "unknown";
+  readonly latencyMs?: number;
+  readonly lastFailure?: string;
+  /** It gives addresses for names that nobody has. */
+  readonly invents?: boolean;
+  /** It never answered, and this host has no way to it: neither has anybody here a way to what it would name. */
+  readonly isOutside?: boolean;
+}
 
 /** An answer that takes longer is waited for by people, milliseconds. */
 const SLOW_MS = 500;
 const OUTSIDE = "names outside the cluster";
 const NAME_ANOTHER = "name one that answers with the setting `dns_upstreams`, and `systemctl restart dcos-net-agent`";
 
-/** How each kind of source is brought back. */
-const SOURCE_REMEDIES: Readonly<Record<string, string>> = {
-  docker: "see whether the engine answers: `timeout 5 docker version`; if it doesn't: `systemctl restart docker`",
-  file: "correct the file; what it said before holds on until then",
-};
-
-/** Names, virtual IPs, and the tasks that both come from. */
-export const SERVICE_ROWS: readonly Row[] = [
-  {
-    kind: "vips-failing",
-    severity: "failing",
-    *find({ vips }) {
-      if (vips?.problem === undefined) return;
-      yield {
-        object: "virtual IPs",
-        cause: vips.problem,
-        remedy: "see what this kernel can: `dcos-net preflight`",
-        impact: "virtual IPs may not answer, or lead to tasks that have ended",
-      };
-    },
-  },
-  {
-    kind: "vip-idle",
-    severity: "failing",
-    *find({ vips }) {
-      for (const idle of vips?.idle ?? []) {
-        yield {
-          object: idle.vip,
-          ...whyIdle(idle),
-          impact: `connections to ${idle.vip} are refused, or time out`,
-          scope: idle.vip,
-        };
-      }
-    },
-  },
-  {
-    kind: "vip-label",
-    severity: "notice",
-    *find({ vips }) {
-      for (const label of vips?.labels ?? []) {
-        yield {
-          object: "virtual IPs",
-          cause: label,
-          remedy: "correct the label; `dcos-net vip ls` shows what came of it",
-        };
-      }
-    },
-  },
-  {
-    kind: "source-failing",
-    severity: "degraded",
-    *find({ sources = [] }) {
-      for (const { name, problem } of sources) {
-        if (problem === undefined) continue;
-        yield {
-          object: `source ${name}`,
-          cause: `${problem}; until it answers, names and virtual IPs of its tasks stay as they were`,
-          remedy: SOURCE_REMEDIES[name] ?? "see whether that program runs, and what it logs",
-          scope: name,
-        };
-      }
-    },
-  },
+export const DNS_ROWS: readonly Row<DnsObservations>[] = [
   {
     kind: "dns-address",
     severity: "failing",
@@ -137,25 +99,6 @@ export const SERVICE_ROWS: readonly Row[] = [
     },
   },
 ];
-
-function whyIdle({ tasks, unhealthy, drained, lost }: IdleSeen): { readonly cause: string; readonly remedy: string } {
-  const all = tasks === 1 ? "its only task is" : `all ${tasks} tasks are`;
-  if (unhealthy === tasks) {
-    return {
-      cause: `${all} unhealthy by their own health check`,
-      remedy: "see what the check says, and mend the task: `dcos-net task ls` tells where it runs",
-    };
-  }
-  if (drained === tasks)
-    return { cause: `${all} drained by an operator`, remedy: "see who, and call it off: `dcos-net drain ls`" };
-  if (lost === tasks)
-    return { cause: `${all} on nodes that can't be reached`, remedy: "see which: `dcos-net node ls`" };
-  const parts = [`${unhealthy} unhealthy`, `${drained} drained`, `${lost} on nodes that can't be reached`];
-  return {
-    cause: `none of its ${tasks} tasks gets connections: ${parts.filter((part) => !part.startsWith("0")).join(", ")}`,
-    remedy: "see each: `dcos-net vip ls`",
-  };
-}
 
 function holderText({ program, pid }: HolderSeen): string {
   return `${program} (process ${pid})`;

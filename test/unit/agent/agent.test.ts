@@ -2,19 +2,19 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { type Agent, startAgent } from "../../../../agent/overlay/start.ts";
-import { StaticCluster } from "../../../../cluster/static-cluster.ts";
-import { readConfig } from "../../../../host/config.ts";
-import { type AgentStatus, readStatus } from "../../../../host/status-file.ts";
-import { linuxFiles } from "../../../../kernel/file.ts";
-import { parseIp, parsePrefix } from "../../../../lib/address.ts";
-import { Retries } from "../../../../lib/retries.ts";
-import { type FakeKernel, openFake } from "../../../fake-kernel/kernel.ts";
-import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
-import { seededRandom } from "../../../support/random.ts";
-import { SEED } from "../../../support/seed.ts";
-
-const random = seededRandom(SEED);
+import { type Agent, startAgent } from "../../../agent/agent.ts";
+import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import { overlayFeature } from "../../../agent/overlay/feature.ts";
+import { statusFeature } from "../../../agent/status/feature.ts";
+import { readConfig } from "../../../host/config.ts";
+import { type AgentStatus, readStatus } from "../../../host/status-file.ts";
+import { linuxFiles } from "../../../kernel/file.ts";
+import { parseIp, parsePrefix } from "../../../lib/address.ts";
+import { Retries } from "../../../lib/retries.ts";
+import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
+import { type FakeClock, fakeClock } from "../../support/fake-clock.ts";
+import { seededRandom } from "../../support/random.ts";
+import { SEED } from "../../support/seed.ts";
 
 const QUIET = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 const NODES = [1, 2].map((number) => ({ name: `n${number}`, address: `10.0.0.${number}` }));
@@ -36,25 +36,19 @@ describe("the agent", () => {
       { do: "address.add", address: { dev: "eth0", address: parsePrefix("10.0.0.1/24") } },
     ]);
     clock = fakeClock();
-    agent = start();
+    agent = await start();
     await clock.advance(0);
   });
   afterEach(async () => {
-    await agent.stop();
+    await agent.stop("restart");
     rmSync(folder, { recursive: true });
   });
 
-  function start(): Agent {
-    const config = configIn(folder);
-    const parts = { config, files: linuxFiles, log: QUIET, clock };
+  function start(): Promise<Agent> {
+    const config = { ...configIn(folder), node: "n1" };
     const retries = new Retries(clock, QUIET);
-    const source = new StaticCluster({ ...parts, retries, name: "n1", linux: "6.1", random });
-    try {
-      return startAgent({ ...parts, source, kernel });
-    } catch (error) {
-      void source.stop();
-      throw error;
-    }
+    const environment = { config, kernel, files: linuxFiles, log: QUIET, clock, random: seededRandom(SEED), retries, isStatic: true };
+    return startAgent(environment, [clusterFeature, overlayFeature, statusFeature]);
   }
 
   const writeNodes = (nodes: readonly object[]) =>
@@ -112,21 +106,21 @@ describe("the agent", () => {
     expect(status().counts.peers).to.equal(2);
   });
 
-  it("refuses to start twice in one run directory, naming the first", () => {
-    expect(start).to.throw(`process ${process.pid} is the agent there`);
+  it("refuses to start twice in one run directory, naming the first", async () => {
+    expect(await start().catch(String)).to.include(`process ${process.pid} is the agent there`);
   });
 
   it("leaves no sign of itself when the nodes file can't be used at its start", async () => {
-    await agent.stop();
+    await agent.stop("restart");
     writeFileSync(join(folder, "nodes.json"), "{");
-    expect(start).to.throw("nodes.json");
+    expect(await start().catch(String)).to.include("nodes.json");
     expect(existsSync(join(folder, "run", "agent.pid"))).to.equal(false);
     writeNodes(NODES);
-    agent = start();
+    agent = await start();
   });
 
   it("leaves the kernel as it is when it stops, and no timer", async () => {
-    await agent.stop();
+    await agent.stop("restart");
     expect(clock.pending()).to.equal(0);
     expect(kernel.link("vtep1024")).to.include({ up: true });
   });

@@ -1,0 +1,56 @@
+import type { AgentEnvironment, Feature, StopReason } from "./feature.ts";
+import { FEATURES } from "./features.ts";
+import { Lifecycle } from "./lifecycle.ts";
+import { holdRunDir } from "./run-dir.ts";
+
+export interface Agent {
+  reload(): void;
+  stop(reason: StopReason): Promise<void>;
+}
+
+/** Starts the agent. Throws a NetError if a setting is invalid or another agent uses the run directory. */
+export async function startAgent(
+  environment: AgentEnvironment,
+  features: readonly Feature[] = FEATURES,
+): Promise<Agent> {
+  const { config, files, log } = environment;
+  // Lock first: a second agent must not touch the sockets and resources of the first.
+  const lock = holdRunDir(files, config.run_dir, process.pid, {
+    tried: `start an agent in ${config.run_dir}`,
+    remedy: "stop that one first, or give this one a run directory of its own with --run-dir",
+  });
+  const lifecycle = new Lifecycle(features, environment);
+  try {
+    await lifecycle.start();
+  } catch (error) {
+    lock.release();
+    throw error;
+  }
+  return {
+    reload() {
+      log.info("told to reload");
+      lifecycle.reload();
+    },
+    async stop(reason) {
+      await lifecycle.stop(reason);
+      lock.release();
+      log.info("agent stopped");
+    },
+  };
+}
+
+/** Runs the agent until it receives SIGTERM, SIGINT or SIGUSR1. */
+export async function runAgent(environment: AgentEnvironment): Promise<void> {
+  const started = Promise.withResolvers<Agent>();
+  // Without a handler, a reload during start-up would kill the process. The stop signals keep that default until
+  // start-up completes, because start-up can wait a long time for the network.
+  process.on("SIGHUP", () => void started.promise.then((agent) => agent.reload()));
+  const agent = await startAgent(environment);
+  started.resolve(agent);
+  const reason = await new Promise<StopReason>((resolve) => {
+    process.once("SIGTERM", () => resolve("restart"));
+    process.once("SIGINT", () => resolve("restart"));
+    process.once("SIGUSR1", () => resolve("leave"));
+  });
+  await agent.stop(reason);
+}

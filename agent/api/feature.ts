@@ -1,0 +1,20 @@
+import { type Api, startApi } from "../../api/server.ts";
+import type { Feature } from "../feature.ts";
+import { apiAccess } from "./access.ts";
+import { PROCESS_METRICS } from "./metrics.ts";
+
+/** The HTTP server for the web UI and for the routes and metrics of all features. */
+export const apiFeature: Feature = {
+  name: "api",
+  isEnabled: (config) => config.api_address !== "",
+  async start(context) {
+    const { config, state, features, retries, clock, log } = context;
+    const { api_address: address, api_port: port } = config;
+    let api: Api | undefined;
+    await retries.attempt("open the HTTP API", async () => {
+      api = await startApi({ state, extensions: features, address, port, access: apiAccess(context), clock, log });
+    });
+    return { stop: () => api?.stop() };
+  },
+  metrics: PROCESS_METRICS,
+};

@@ -1,0 +1,34 @@
+import { hostname, release } from "node:os";
+import type { ClusterSource } from "../../cluster/source.ts";
+import type { Feature, FeatureContext, RunningFeature } from "../feature.ts";
+import { FACT_METRICS, GOSSIP_METRICS } from "./metrics.ts";
+import { clusterRoutes } from "./routes.ts";
+
+interface RunningCluster extends RunningFeature {
+  readonly source: ClusterSource;
+}
+
+/** Membership, facts and task sources, from gossip or from a nodes file. */
+export const clusterFeature: Feature<RunningCluster> = {
+  name: "cluster",
+  async start(context) {
+    const source = await openSource(context);
+    source.watch(context.notifyStateChanged);
+    context.log.info("agent started", { node: source.self.id, cluster: source.origin, pid: process.pid });
+    return { source, reload: () => source.reload(), stop: (reason) => source.stop(reason === "leave") };
+  },
+  routes: clusterRoutes,
+  metrics: [...GOSSIP_METRICS, ...FACT_METRICS],
+};
+
+async function openSource(context: FeatureContext): Promise<ClusterSource> {
+  const { config, kernel, files, log, retries, clock, random, isStatic } = context;
+  const name = config.node === "" ? hostname() : config.node;
+  const options = { config, name, linux: release(), files, log, retries };
+  if (isStatic) {
+    const { StaticCluster } = await import("../../cluster/static-cluster.ts");
+    return new StaticCluster({ ...options, clock, random });
+  }
+  const { startClusterMode } = await import("../../cluster/cluster-mode.ts");
+  return startClusterMode({ ...options, kernel });
+}

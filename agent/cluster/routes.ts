@@ -1,0 +1,27 @@
+import { changeDrain, drainEntries } from "../../api/drains.ts";
+import { factPage } from "../../api/facts.ts";
+import { nodeEntries } from "../../api/nodes.ts";
+import { forgetNodes } from "../../api/overlay.ts";
+import { readQuery } from "../../api/query.ts";
+import type { Route } from "../../api/route.ts";
+import { ok, plain, post, watchable } from "../../api/route-builders.ts";
+import type { ApiState } from "../../api/state.ts";
+import { taskPage } from "../../api/tasks.ts";
+
+export function clusterRoutes(state: ApiState): Route[] {
+  return [
+    watchable("/v1/nodes", ({ query }) => {
+      // DC/OS takes `force` for asking the nodes again; here they tell of changes by themselves.
+      readQuery(query, ["force"]);
+      return ok(nodeEntries(state));
+    }),
+    post("/v1/nodes/forget", (body) => forgetNodes(state, body)),
+    watchable(
+      "/v1/drains",
+      plain(() => drainEntries(state)),
+    ),
+    post("/v1/drains", (body) => changeDrain(state, body)),
+    watchable("/v1/tasks", ({ query }) => ok(taskPage(state, query))),
+    watchable("/v1/facts", ({ query }) => ok(factPage(state, query))),
+  ];
+}

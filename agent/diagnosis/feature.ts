@@ -1,0 +1,41 @@
+import { healthBody } from "../../api/health.ts";
+import { readQuery } from "../../api/query.ts";
+import { plain, watchable } from "../../api/route-builders.ts";
+import { clusterFeature } from "../cluster/feature.ts";
+import type { Feature } from "../feature.ts";
+import { overlayFeature } from "../overlay/feature.ts";
+import { RunningHistory } from "./history.ts";
+import { DIAGNOSIS_METRICS } from "./metrics.ts";
+import { RunningDiagnosis } from "./start.ts";
+
+/** Probes, findings and the history of recent changes. */
+export const diagnosisFeature: Feature = {
+  name: "diagnosis",
+  async start(context) {
+    const { source } = context.get(clusterFeature);
+    const diagnosis = new RunningDiagnosis({ ...context, source });
+    context.get(overlayFeature).usePathMtus(() => diagnosis.narrow());
+    const changes = new RunningHistory(source, () => diagnosis.findings());
+    return {
+      state: { findings: () => diagnosis.findings(), paths: () => diagnosis.paths(), history: () => changes.history },
+      ready: () => diagnosis.expire(),
+      overlayApplied: () => diagnosis.expire(),
+      stop() {
+        changes.stop();
+        diagnosis.stop();
+      },
+    };
+  },
+  routes: (state) => [
+    watchable(
+      "/v1/findings",
+      plain(() => state.findings()),
+    ),
+    watchable("/health", ({ query }) => {
+      readQuery(query, []);
+      const body = healthBody(state);
+      return { status: body.healthy ? 200 : 503, body };
+    }),
+  ],
+  metrics: DIAGNOSIS_METRICS,
+};

@@ -1,0 +1,20 @@
+import { clusterFeature } from "../cluster/feature.ts";
+import type { Feature } from "../feature.ts";
+import { DNS_FINDINGS } from "./findings.ts";
+import { DNS_METRICS } from "./metrics.ts";
+import { dnsRoutes } from "./routes.ts";
+import type { RunningDns } from "./start.ts";
+
+/** The DNS server. */
+export const dnsFeature: Feature<RunningDns> = {
+  name: "dns",
+  isEnabled: (config) => config.dns === "on",
+  async start(context) {
+    const { RunningDns } = await import("./start.ts");
+    return new RunningDns({ ...context, source: context.get(clusterFeature).source });
+  },
+  resources: async (host) => (await import("./resources.ts")).dnsResources(host),
+  routes: dnsRoutes,
+  metrics: DNS_METRICS,
+  findings: DNS_FINDINGS,
+};

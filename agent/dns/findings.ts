@@ -1,0 +1,34 @@
+import { DNS_ROWS, type DnsObservations, type DnsSeen } from "../../diagnosis/rows/dns.ts";
+import type { DnsReport } from "../../dns/report.ts";
+import type { FeatureFindings, HostObservations } from "../feature.ts";
+
+export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
+  rows: DNS_ROWS,
+  observe(state, host) {
+    const report = state.dns()?.report();
+    return report === undefined ? {} : { dns: dnsSeen(report, host) };
+  },
+};
+
+function dnsSeen({ waiting, problems, forwarding }: DnsReport, host: HostObservations): DnsSeen {
+  const hasOutside = host.hasDefaultRoute;
+  return {
+    hasOutside,
+    waiting: waiting.map((address) => {
+      const holder = host.portHolder(address);
+      return { address, ...(holder && { holder }) };
+    }),
+    problems,
+    zones: forwarding.zones.map(({ zone, upstreams }) => ({
+      zone,
+      upstreams: upstreams.map(({ upstream, health, latencyMs, lastFailure, invents, answered }) => ({
+        upstream,
+        health,
+        invents,
+        isOutside: !hasOutside && answered === 0 && lastFailure?.startsWith("ENETUNREACH") === true,
+        ...(latencyMs !== undefined && { latencyMs }),
+        ...(lastFailure !== undefined && { lastFailure }),
+      })),
+    })),
+  };
+}

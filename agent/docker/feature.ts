@@ -1,0 +1,22 @@
+import { removeUnused } from "../../host/cleanup/resource.ts";
+import { bootId } from "../../host/process.ts";
+import type { Feature } from "../feature.ts";
+import type { DockerService } from "./start.ts";
+
+/** The Docker network and IPAM driver. */
+export const dockerFeature: Feature<DockerService> = {
+  name: "docker",
+  isEnabled: (config) => config.docker === "on",
+  async start(context) {
+    const { startDocker } = await import("./start.ts");
+    return startDocker({ ...context, bootId: bootId() });
+  },
+  async disable(context) {
+    const { config, files, log } = context;
+    if (files.stat(config.docker_dir) === undefined) return;
+    const { dockerResources } = await import("./resources.ts");
+    // The agent recreates its own networks when the driver is enabled again, but cannot recreate a user's.
+    await removeUnused(await dockerResources(context, log, { keepUserNetworks: true }), log);
+  },
+  resources: async (host, log) => (await import("./resources.ts")).dockerResources(host, log),
+};

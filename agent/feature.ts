@@ -1,0 +1,97 @@
+import type { ApiExtension } from "../api/routes.ts";
+import type { ApiState, FeatureState } from "../api/state.ts";
+import type { HolderSeen } from "../diagnosis/observations.ts";
+import type { Row } from "../diagnosis/row.ts";
+import type { Host } from "../host/cleanup/host.ts";
+import type { ManagedResource } from "../host/cleanup/resource.ts";
+import type { Config } from "../host/config.ts";
+import type { Clock } from "../lib/clock.ts";
+import type { Log } from "../lib/log.ts";
+import type { Retries } from "../lib/retries.ts";
+import type { Cluster } from "../overlay/cluster.ts";
+import type { LocalNetwork } from "../overlay/cni-config.ts";
+
+/**
+ * One part of the agent, such as DNS or the overlay. Definitions are always loaded, so they import their implementation
+ * dynamically: a disabled feature then uses almost no memory. Routes, metrics and findings stay registered while a
+ * feature is disabled, so that every node has the same API.
+ */
+export interface Feature<Running extends RunningFeature = RunningFeature> extends ApiExtension {
+  /** The name in logs and findings. */
+  readonly name: string;
+  /** If omitted, the feature is always enabled. */
+  isEnabled?(config: Config): boolean;
+  /** Throws only if the agent must not run, for example on an invalid setting. Transient failures are retried. */
+  start(context: FeatureContext): Promise<Running>;
+  /**
+   * Runs instead of `start` if the feature is disabled, and must be idempotent. The default removes `resources`.
+   * If it throws, `status` reports the error and the agent calls it again.
+   */
+  disable?(context: FeatureContext): Promise<void>;
+  /** Lists the feature's objects that outlive the agent, in removal order. Must not change the host. */
+  resources?(host: Host, log: Log): Promise<readonly ManagedResource[]>;
+  readonly findings?: FeatureFindings;
+}
+
+/** A started feature. `stop` is called in reverse start order, and all other hooks in start order. */
+export interface RunningFeature {
+  /** The state that the feature exposes to routes, metrics, findings and the web UI. */
+  readonly state?: Partial<FeatureState>;
+  /** Called once, after all features have started. */
+  ready?(): void;
+  /** Called on SIGHUP. */
+  reload?(): void;
+  /** Called after each successful overlay reconciliation. */
+  overlayApplied?(overlay: AppliedOverlay): void;
+  /** Called when any feature reports a change of its state. */
+  stateChanged?(): void;
+  /** Releases timers and sockets. Managed resources stay in place, so that traffic continues. */
+  stop(reason: StopReason): void | Promise<void>;
+}
+
+/** `restart`: the agent is expected back. `leave`: the node leaves the cluster. `failed`: start-up did not complete. */
+export type StopReason = "restart" | "leave" | "failed";
+
+export interface AppliedOverlay {
+  readonly cluster: Cluster;
+  /** The ID of this node. */
+  readonly node: string;
+  readonly networks: readonly LocalNetwork[];
+}
+
+/** The dependencies that the agent receives from its caller. */
+export interface AgentEnvironment extends Host {
+  readonly log: Log;
+  readonly clock: Clock;
+  readonly random: () => number;
+  readonly retries: Retries;
+  /** True if the nodes file defines the cluster, false if gossip does. */
+  readonly isStatic: boolean;
+}
+
+export interface FeatureContext extends AgentEnvironment {
+  /** All features, including disabled ones. */
+  readonly features: readonly Feature[];
+  /** The combined state of the features that have started. */
+  readonly state: ApiState;
+  /** Returns undefined if the feature is disabled or has not started yet. */
+  find<Running extends RunningFeature>(feature: Feature<Running>): Running | undefined;
+  /** Returns a feature that is always enabled and starts before the caller. */
+  get<Running extends RunningFeature>(feature: Feature<Running>): Running;
+  notifyOverlayApplied(overlay: AppliedOverlay): void;
+  notifyStateChanged(): void;
+}
+
+/** A feature's diagnosis rules and their input. The keys of `Seen` must be unique across features. */
+export interface FeatureFindings<Seen extends object = object> {
+  readonly rows: readonly Row<Seen>[];
+  /** Runs up to twice per second, so it must read from memory only. */
+  observe(state: ApiState, host: HostObservations): Seen;
+}
+
+/** Results of the periodic host checks. */
+export interface HostObservations {
+  readonly hasDefaultRoute: boolean;
+  /** Returns the process bound to `address:port`. The first call schedules the lookup and returns undefined. */
+  portHolder(endpoint: string): HolderSeen | undefined;
+}

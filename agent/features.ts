@@ -1,0 +1,29 @@
+import { apiFeature } from "./api/feature.ts";
+import { clusterFeature } from "./cluster/feature.ts";
+import { cniServerFeature } from "./cni-server/feature.ts";
+import { diagnosisFeature } from "./diagnosis/feature.ts";
+import { dnsFeature } from "./dns/feature.ts";
+import { dockerFeature } from "./docker/feature.ts";
+import type { Feature } from "./feature.ts";
+import { hostFirewallFeature } from "./host-firewall/feature.ts";
+import { l4lbFeature } from "./l4lb/feature.ts";
+import { l7lbFeature } from "./l7lb/feature.ts";
+import { overlayFeature } from "./overlay/feature.ts";
+import { statusFeature } from "./status/feature.ts";
+
+/** All features in start order. Shutdown and `cleanup` use the reverse order. */
+export const FEATURES: readonly Feature[] = [
+  // First, because a starting Docker engine blocks until its network plugins respond.
+  dockerFeature,
+  clusterFeature,
+  hostFirewallFeature,
+  dnsFeature,
+  l4lbFeature,
+  l7lbFeature,
+  overlayFeature,
+  cniServerFeature,
+  // These three report on the features above.
+  diagnosisFeature,
+  apiFeature,
+  statusFeature,
+];

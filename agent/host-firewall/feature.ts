@@ -1,0 +1,25 @@
+import { clusterFeature } from "../cluster/feature.ts";
+import { dockerFeature } from "../docker/feature.ts";
+import type { Feature } from "../feature.ts";
+import { mappedBridges } from "./mapped-bridges.ts";
+
+/** Allows cluster and container traffic through firewalld, ufw and iptables. */
+export const hostFirewallFeature: Feature = {
+  name: "host_firewall",
+  isEnabled: (config) => config.host_firewall === "on",
+  async start(context) {
+    const { config, files } = context;
+    const { source } = context.get(clusterFeature);
+    const docker = context.find(dockerFeature);
+    const { keepHostFirewallOpen } = await import("./start.ts");
+    const firewall = keepHostFirewallOpen({
+      ...context,
+      otherBridges: () => [...(docker?.bridges() ?? []), ...mappedBridges(files, config.cni_dir)],
+    });
+    return {
+      overlayApplied: ({ cluster, networks }) => firewall.update(cluster, networks, source.self.addresses),
+      stop: () => firewall.stop(),
+    };
+  },
+  resources: async (host) => (await import("./resources.ts")).firewallResources(host),
+};

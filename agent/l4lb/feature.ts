@@ -1,0 +1,31 @@
+import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
+import { clusterFeature } from "../cluster/feature.ts";
+import { dnsFeature } from "../dns/feature.ts";
+import type { Feature } from "../feature.ts";
+import { VIP_FINDINGS } from "./findings.ts";
+import { VIP_METRICS } from "./metrics.ts";
+import { vipRoutes } from "./routes.ts";
+
+/** The layer 4 load balancer (virtual IPs). */
+export const l4lbFeature: Feature = {
+  name: "l4lb",
+  isEnabled: (config) => config.l4lb !== "off",
+  async start(context) {
+    const dns = context.find(dnsFeature);
+    const { RunningVips } = await import("./start.ts");
+    const vips = new RunningVips({ ...context, source: context.get(clusterFeature).source, dns });
+    vips.watch(context.notifyStateChanged);
+    dns?.expectNames(vips.named);
+    return { state: { vips: () => vips }, stop: () => vips.stop() };
+  },
+  // Unlike `resources`, this removes only the data planes that this node recorded. Pinned eBPF objects are not
+  // confined to a network namespace, so unrecorded ones can belong to another agent on the machine.
+  async disable(context) {
+    if (new UsedDataplanes(context.files, context.config.state_dir).others(undefined).length === 0) return;
+    (await import("./start.ts")).removeVips(context);
+  },
+  resources: async (host) => (await import("./resources.ts")).vipResources(host),
+  routes: vipRoutes,
+  metrics: VIP_METRICS,
+  findings: VIP_FINDINGS,
+};

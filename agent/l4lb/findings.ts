@@ -1,0 +1,40 @@
+import { type IdleSeen, VIP_ROWS, type VipObservations, type VipsSeen } from "../../diagnosis/rows/vips.ts";
+import type { VipState } from "../../l4lb/report.ts";
+import type { VipRow } from "../../l4lb/row.ts";
+import type { FeatureFindings } from "../feature.ts";
+
+const MAX_LABEL_PROBLEMS = 5;
+const MAX_IDLE_VIPS = 20;
+
+export const VIP_FINDINGS: FeatureFindings<VipObservations> = {
+  rows: VIP_ROWS,
+  observe(state) {
+    const vips = state.vips();
+    return vips === undefined ? {} : { vips: vipsSeen(vips) };
+  },
+};
+
+function vipsSeen(vips: VipState): VipsSeen {
+  const problem = vips.problem();
+  const report = vips.current();
+  return {
+    ...(problem !== undefined && { problem }),
+    labels: report === undefined ? [] : [...report.problems().take(MAX_LABEL_PROBLEMS)],
+    idle: report?.isSettled === true ? [...idleIn(report.rows())].slice(0, MAX_IDLE_VIPS) : [],
+  };
+}
+
+function* idleIn(rows: Iterable<VipRow>): Generator<IdleSeen> {
+  for (const { vip, service, members, lost } of rows) {
+    if (!lost && service.backends.some(({ weight }) => weight > 0)) continue;
+    const { place, port } = vip;
+    const count = (is: (member: VipRow["members"][number]) => boolean): number => members.filter(is).length;
+    yield {
+      vip: `${place.kind === "name" ? place.name : place.ip}:${port}`,
+      tasks: members.length,
+      unhealthy: count(({ drain }) => drain?.cause === "unhealthy"),
+      drained: count(({ drain }) => drain?.cause === "drained"),
+      lost: count((member) => member.lost),
+    };
+  }
+}

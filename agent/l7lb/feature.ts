@@ -1,0 +1,34 @@
+import { clusterFeature } from "../cluster/feature.ts";
+import type { Feature } from "../feature.ts";
+import { L7_FINDINGS } from "./findings.ts";
+import { L7_METRICS } from "./metrics.ts";
+import { balancerResources, removeObsoleteBalancers } from "./resources.ts";
+import { l7Routes } from "./routes.ts";
+import { TLS_METRICS } from "./tls-metrics.ts";
+
+/** The layer 7 load balancers: one HAProxy for task labels, one per pool definition, and one for the Admin Router. */
+export const l7lbFeature: Feature = {
+  name: "l7",
+  isEnabled: (config) => config.l7 === "on" || config.l7_admin_router === "on",
+  async start(context) {
+    const { config, retries, log } = context;
+    const { source } = context.get(clusterFeature);
+    if (config.l7_acme === "") source.facts.forgetUnsaid(["certificate"]);
+    const { RunningL7 } = await import("./start.ts");
+    const l7 = new RunningL7({
+      ...context,
+      source,
+      removeObsolete: (isDesired) =>
+        retries.attempt("stop obsolete load balancers", () => removeObsoleteBalancers(context, log, isDesired)),
+    });
+    return { state: { l7: () => l7, tls: () => l7.tls() }, stop: () => l7.stop() };
+  },
+  async disable(context) {
+    context.get(clusterFeature).source.facts.forgetUnsaid(["certificate"]);
+    await removeObsoleteBalancers(context, context.log, () => false);
+  },
+  resources: async (host) => balancerResources(host),
+  routes: l7Routes,
+  metrics: [...TLS_METRICS, ...L7_METRICS],
+  findings: L7_FINDINGS,
+};

@@ -1,0 +1,25 @@
+import { BALANCER_ROWS, type BalancerObservations, type BalancerSeen } from "../../diagnosis/rows/balancers.ts";
+import { CERTIFICATE_ROWS, type TlsObservations } from "../../diagnosis/rows/certificates.ts";
+import type { PoolReport } from "../../l7lb/report.ts";
+import type { FeatureFindings } from "../feature.ts";
+
+const MAX_PROBLEMS_PER_POOL = 5;
+
+export const L7_FINDINGS: FeatureFindings<TlsObservations & BalancerObservations> = {
+  rows: [...CERTIFICATE_ROWS, ...BALANCER_ROWS],
+  observe(state) {
+    const tls = state.tls();
+    return { ...(tls && { tls }), balancers: [...(state.l7()?.pools() ?? [])].map(balancerSeen) };
+  },
+};
+
+function balancerSeen({ name, balancer, problems }: PoolReport): BalancerSeen {
+  const problem = balancer()?.failure;
+  return {
+    pool: name,
+    ...(problem !== undefined && { problem }),
+    refused: [...problems()].slice(0, MAX_PROBLEMS_PER_POOL).map(({ object, at, problem: said, remedy }) => {
+      return { object, cause: at === undefined ? said : `${at} ${said}`, remedy };
+    }),
+  };
+}

@@ -1,0 +1,33 @@
+import type { Host } from "../../host/cleanup/host.ts";
+import { NetError } from "../../lib/error.ts";
+import type { FileLock } from "../../lib/files.ts";
+
+// `dcos-net l7 marathon-lb` can share its directories with an agent. It locks its pool so that the agent does not stop
+// the pool's HAProxy as obsolete.
+
+type Directories = Pick<Host, "config" | "files">;
+
+/** Long enough for an agent that is testing the lock. */
+const LOCK_WAIT_MS = 2000;
+
+/** Throws a NetError `busy` if another standalone load balancer serves the pool. */
+export function lockStandalone(host: Directories, pool: string): FileLock {
+  host.files.makeDirectory(host.config.run_dir);
+  return host.files.lock(lockPath(host, pool), LOCK_WAIT_MS);
+}
+
+export function isStandalone(host: Directories, pool: string): boolean {
+  const path = lockPath(host, pool);
+  if (host.files.stat(path) === undefined) return false;
+  try {
+    host.files.lock(path, 0).release();
+    return false;
+  } catch (error) {
+    if (error instanceof NetError && error.code === "busy") return true;
+    throw error;
+  }
+}
+
+function lockPath({ config }: Directories, pool: string): string {
+  return `${config.run_dir}/marathon-lb-${pool}.lock`;
+}

@@ -1,0 +1,108 @@
+import { removeUnused } from "../host/cleanup/resource.ts";
+import { messageOf } from "../lib/error.ts";
+import { createApiState } from "./api-state.ts";
+import { clusterFeature } from "./cluster/feature.ts";
+import type {
+  AgentEnvironment,
+  AppliedOverlay,
+  Feature,
+  FeatureContext,
+  RunningFeature,
+  StopReason,
+} from "./feature.ts";
+
+/** Starts, disables, reloads and stops an ordered list of features. */
+export class Lifecycle {
+  readonly #context: FeatureContext;
+  readonly #running = new Map<Feature, RunningFeature>();
+  /** The latest attempt to disable each disabled feature. */
+  readonly #disabling = new Map<Feature, Promise<void>>();
+  #overlay: AppliedOverlay | undefined;
+
+  constructor(features: readonly Feature[], environment: AgentEnvironment) {
+    this.#context = {
+      ...environment,
+      features,
+      state: createApiState(() => this.#get(clusterFeature).source, environment.retries),
+      find: (feature) => this.#find(feature),
+      get: (feature) => this.#get(feature),
+      notifyOverlayApplied: (overlay) => {
+        this.#overlay = overlay;
+        for (const running of this.#running.values()) running.overlayApplied?.(overlay);
+      },
+      notifyStateChanged: () => {
+        for (const running of this.#running.values()) running.stateChanged?.();
+      },
+    };
+  }
+
+  /** If a feature fails to start, stops the features before it and rethrows the error. */
+  async start(): Promise<void> {
+    const { features, config } = this.#context;
+    const enabled = features.filter((feature) => feature.isEnabled?.(config) ?? true);
+    try {
+      for (const feature of enabled) await this.#start(feature);
+      for (const running of this.#running.values()) running.ready?.();
+    } catch (error) {
+      await this.stop("failed");
+      throw error;
+    }
+    // Last, so that settings that the agent rejects do not disable anything.
+    for (const feature of features) if (!enabled.includes(feature)) this.#disable(feature);
+  }
+
+  /** A failed reload is reported and retried. It does not affect the other features. */
+  reload(): void {
+    for (const [{ name }, running] of this.#running) {
+      void this.#context.retries.attempt(`reload ${name}`, () => running.reload?.());
+    }
+  }
+
+  /** Stops every feature, even if some fail to stop. */
+  async stop(reason: StopReason): Promise<void> {
+    const { retries, log } = this.#context;
+    retries.stop();
+    for (const [feature, running] of [...this.#running].reverse()) {
+      // A feature must not receive notifications once it begins to stop.
+      this.#running.delete(feature);
+      try {
+        await running.stop(reason);
+      } catch (error) {
+        log.error("feature failed to stop", { feature: feature.name, problem: messageOf(error) });
+      }
+    }
+    // An unfinished removal could delete objects that the next agent creates.
+    await Promise.allSettled(this.#disabling.values());
+  }
+
+  async #start(feature: Feature): Promise<void> {
+    const running = await feature.start(this.#context);
+    this.#running.set(feature, running);
+    Object.assign(this.#context.state, running.state);
+    if (this.#overlay !== undefined) running.overlayApplied?.(this.#overlay);
+  }
+
+  /** Runs in the background, because removal can wait for another program, such as Docker. */
+  #disable(feature: Feature): void {
+    const context = this.#context;
+    void context.retries.attempt(`disable ${feature.name}`, () => {
+      const attempt = feature.disable?.(context) ?? removeResources(feature, context);
+      this.#disabling.set(feature, attempt);
+      return attempt;
+    });
+  }
+
+  #find<Running extends RunningFeature>(feature: Feature<Running>): Running | undefined {
+    return this.#running.get(feature) as Running | undefined;
+  }
+
+  #get<Running extends RunningFeature>(feature: Feature<Running>): Running {
+    const running = this.#find(feature);
+    if (running === undefined) throw new Error(`feature ${feature.name} is not running`);
+    return running;
+  }
+}
+
+async function removeResources(feature: Feature, context: FeatureContext): Promise<void> {
+  await removeUnused((await feature.resources?.(context, context.log)) ?? [], context.log);
+}

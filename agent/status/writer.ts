@@ -1,0 +1,99 @@
+import type { ClusterSource } from "../../cluster/source.ts";
+import { type ProcessId, processOf } from "../../host/process.ts";
+import { type AgentStatus, writeStatus } from "../../host/status-file.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import type { FeatureContext, RunningFeature } from "../feature.ts";
+import { vipStatusOf } from "../l4lb/status.ts";
+import type { RunningOverlay } from "../overlay/start.ts";
+
+/** Readers detect a hung agent by the age of the file. */
+const HEARTBEAT_MS = 2000;
+/** Changes within this interval share one write. */
+const DEBOUNCE_MS = 250;
+
+export interface StatusOptions extends Pick<FeatureContext, "config" | "files" | "log" | "clock" | "state"> {
+  readonly source: ClusterSource;
+  readonly overlay: RunningOverlay;
+}
+
+/** Keeps the status file up to date. The first write happens after all features have started. */
+export class StatusWriter implements RunningFeature {
+  readonly #options: StatusOptions;
+  readonly #process: ProcessId;
+  readonly #startedAt: string;
+  #heartbeat: Cancel | undefined;
+  #pending: Cancel | undefined;
+
+  constructor(options: StatusOptions) {
+    const own = processOf(process.pid);
+    if (own === undefined) throw new Error("the agent process has no entry in /proc");
+    this.#options = options;
+    this.#process = own;
+    this.#startedAt = this.#now();
+  }
+
+  ready(): void {
+    this.#heartbeat = every(this.#options.clock, HEARTBEAT_MS, () => this.#write());
+    this.#write();
+  }
+
+  overlayApplied(): void {
+    this.#write();
+  }
+
+  stateChanged(): void {
+    this.#pending ??= this.#options.clock.schedule(DEBOUNCE_MS, () => {
+      this.#pending = undefined;
+      this.#write();
+    });
+  }
+
+  stop(): void {
+    this.#heartbeat?.();
+    this.#pending?.();
+  }
+
+  #write(): void {
+    if (this.#heartbeat === undefined) return;
+    const { config, files, log } = this.#options;
+    try {
+      writeStatus(files, config.run_dir, this.#status());
+    } catch (error) {
+      // A full disk must not stop the network.
+      log.warn("can't write the status", { problem: messageOf(error) });
+    }
+  }
+
+  #status(): Omit<AgentStatus, "version"> {
+    const { source, state } = this.#options;
+    const overlay = this.#options.overlay.status();
+    const clusterProblem = source.problem();
+    const cluster = source.summary();
+    const vips = state.vips();
+    return {
+      process: this.#process,
+      node: source.self.id,
+      origin: source.origin,
+      startedAt: this.#startedAt,
+      writtenAt: this.#now(),
+      ...overlay,
+      ...(clusterProblem !== undefined && { clusterProblem }),
+      ...(cluster && { cluster }),
+      ...(vips && { vips: vipStatusOf(vips) }),
+      findings: state.findings(),
+      warnings: [...overlay.warnings, ...sourceProblems(source)],
+    };
+  }
+
+  #now(): string {
+    return new Date(this.#options.clock.now()).toISOString();
+  }
+}
+
+function sourceProblems(source: ClusterSource): string[] {
+  return source
+    .taskSources()
+    .flatMap(({ name, problem }) => (problem === undefined ? [] : `task source ${name}: ${problem}`));
+}

@@ -1,0 +1,46 @@
+import { readQuery } from "./query.ts";
+import type { Answer, Route } from "./route.ts";
+
+export function get(path: string, answer: Route["answer"]): Route {
+  return { method: "GET", path, answer };
+}
+
+export function watchable(path: string, answer: Route["answer"]): Route {
+  return { ...get(path, answer), isWatchable: true };
+}
+
+export function post(path: string, answer: (body: unknown) => Promise<object>): Route {
+  return {
+    method: "POST",
+    path,
+    answer: async ({ query, body }) => {
+      readQuery(query, []);
+      return ok(await answer(body));
+    },
+  };
+}
+
+/** Lets concurrent requests with the same query share one expensive response. */
+export function shared(answer: (query: URLSearchParams) => Promise<Answer>): Route["answer"] {
+  const running = new Map<string, Promise<Answer>>();
+  return ({ query }) => {
+    const key = query.toString();
+    const found = running.get(key);
+    if (found !== undefined) return found;
+    const made = answer(query).finally(() => running.delete(key));
+    running.set(key, made);
+    return made;
+  };
+}
+
+/** Creates a handler that accepts no query parameters. */
+export function plain(body: () => object): Route["answer"] {
+  return ({ query }) => {
+    readQuery(query, []);
+    return ok(body());
+  };
+}
+
+export function ok(body: object): Answer {
+  return { status: 200, body };
+}

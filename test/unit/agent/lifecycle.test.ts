@@ -1,0 +1,113 @@
+import { expect } from "chai";
+import type { AppliedOverlay, Feature, FeatureContext } from "../../../agent/feature.ts";
+import { Lifecycle } from "../../../agent/lifecycle.ts";
+import { readConfig } from "../../../host/config.ts";
+import { linuxFiles } from "../../../kernel/file.ts";
+import { Retries } from "../../../lib/retries.ts";
+import { openFake } from "../../fake-kernel/kernel.ts";
+import { fakeClock } from "../../support/fake-clock.ts";
+import { seededRandom } from "../../support/random.ts";
+import { SEED } from "../../support/seed.ts";
+
+const log = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
+
+describe("the feature lifecycle", () => {
+  let calls: string[];
+  beforeEach(() => {
+    calls = [];
+  });
+
+  /** A feature that records its calls, and throws in the hook named by `failing`. */
+  function feature(name: string, failing = ""): Feature {
+    const record = (hook: string, detail = "") => {
+      calls.push(`${hook} ${name} ${detail}`.trim());
+      if (hook === failing) throw new Error(`${name} is broken`);
+    };
+    return {
+      name,
+      async start() {
+        record("start");
+        return {
+          ready: () => record("ready"),
+          reload: () => record("reload"),
+          overlayApplied: ({ node }) => record("overlay", node),
+          stateChanged: () => record("changed"),
+          stop: (reason) => record("stop", reason),
+        };
+      },
+      resources: async () => [{ what: `link ${name}`, remove: () => record("remove") }],
+    };
+  }
+
+  const disabled = (name: string): Feature => ({ ...feature(name), isEnabled: () => false });
+
+  function setUp(...features: Feature[]) {
+    const clock = fakeClock();
+    const retries = new Retries(clock, log);
+    const { config } = readConfig({ text: "{}", file: "config.json", env: {} });
+    const environment = { config, kernel: openFake(), files: linuxFiles, log, clock, random: seededRandom(SEED), retries, isStatic: true };
+    const problems = () => retries.list().map(({ what, problem }) => `${what}: ${problem}`);
+    return { lifecycle: new Lifecycle(features, environment), clock, problems };
+  }
+
+  it("starts in order, stops in reverse order, and keeps the resources of enabled features", async () => {
+    const { lifecycle } = setUp(feature("a"), feature("b"));
+    await lifecycle.start();
+    await lifecycle.stop("leave");
+    expect(calls).to.deep.equal(["start a", "start b", "ready a", "ready b", "stop b leave", "stop a leave"]);
+  });
+
+  it("rolls back a failed start and disables nothing", async () => {
+    const { lifecycle } = setUp(disabled("off"), feature("a"), feature("b", "start"), feature("c"));
+    expect(await lifecycle.start().catch(String)).to.include("b is broken");
+    expect(calls).to.deep.equal(["start a", "start b", "stop a failed"]);
+  });
+
+  it("stops the remaining features if one fails to stop", async () => {
+    const { lifecycle } = setUp(feature("a"), feature("b", "stop"));
+    await lifecycle.start();
+    await lifecycle.stop("restart");
+    expect(calls.slice(-2)).to.deep.equal(["stop b restart", "stop a restart"]);
+  });
+
+  it("reports a failed reload and reloads the remaining features", async () => {
+    const { lifecycle, problems } = setUp(feature("a", "reload"), feature("b"));
+    await lifecycle.start();
+    lifecycle.reload();
+    expect(calls.slice(-2)).to.deep.equal(["reload a", "reload b"]);
+    expect(problems()).to.deep.equal(["reload a: a is broken"]);
+  });
+
+  it("removes the resources of a disabled feature before the agent exits", async () => {
+    const { lifecycle } = setUp(disabled("a"));
+    await lifecycle.start();
+    await lifecycle.stop("restart");
+    expect(calls).to.deep.equal(["remove a"]);
+  });
+
+  it("reports a resource that is in use, and removes it once it is unused", async () => {
+    let usage: { inUse?: string } = { inUse: "1 container" };
+    const resources = async () => [{ what: "link a", ...usage, remove: () => void calls.push("remove a") }];
+    const { lifecycle, clock, problems } = setUp({ ...disabled("a"), resources });
+    await lifecycle.start();
+    await clock.advance(5000);
+    expect(problems()).to.deep.equal(["disable a: link a still exists (1 container)"]);
+    expect(calls).to.deep.equal([]);
+    usage = {};
+    await clock.advance(60_000);
+    expect(problems()).to.deep.equal([]);
+    expect(calls).to.deep.equal(["remove a"]);
+  });
+
+  it("replays the overlay to features that start later, and does not notify stopped features", async () => {
+    const start = async (context: FeatureContext) => {
+      context.notifyOverlayApplied({ node: "n1" } as AppliedOverlay);
+      return { stop: context.notifyStateChanged };
+    };
+    const { lifecycle } = setUp(feature("a"), { name: "overlay", start }, feature("b"));
+    await lifecycle.start();
+    await lifecycle.stop("restart");
+    const notifications = calls.filter((call) => /^(overlay|changed)/.test(call));
+    expect(notifications).to.deep.equal(["overlay a n1", "overlay b n1", "changed a"]);
+  });
+});
