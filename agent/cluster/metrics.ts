@@ -1,6 +1,6 @@
-import { KINDS } from "../../facts/fact.ts";
 import { countBy, counter, gauge, labelled, type Metric } from "../../api/metric.ts";
 import type { ApiState, GossipState } from "../../api/state.ts";
+import { KINDS } from "../../facts/fact.ts";
 
 const STATUSES = ["alive", "remembered", "unreachable", "left"] as const;
 const TASK_STATES = ["preparing", "running", "killing", "terminal"] as const;

@@ -1,6 +1,7 @@
 import { removeUnused } from "../../host/cleanup/resource.ts";
 import { bootId } from "../../host/process.ts";
 import type { Feature } from "../feature.ts";
+import { isOwner, recordOwnership, releaseOwnership } from "./ownership.ts";
 import type { DockerService } from "./start.ts";
 
 /** The Docker network and IPAM driver. */
@@ -9,14 +10,16 @@ export const dockerFeature: Feature<DockerService> = {
   isEnabled: (config) => config.docker === "on",
   async start(context) {
     const { startDocker } = await import("./start.ts");
+    await context.retries.attempt("record that the Docker driver is enabled", () => recordOwnership(context));
     return startDocker({ ...context, bootId: bootId() });
   },
   async disable(context) {
-    const { config, files, log } = context;
-    if (files.stat(config.docker_dir) === undefined) return;
+    const { log } = context;
+    if (!isOwner(context)) return;
     const { dockerResources } = await import("./resources.ts");
     // The agent recreates its own networks when the driver is enabled again, but cannot recreate a user's.
     await removeUnused(await dockerResources(context, log, { keepUserNetworks: true }), log);
+    releaseOwnership(context);
   },
   resources: async (host, log) => (await import("./resources.ts")).dockerResources(host, log),
 };

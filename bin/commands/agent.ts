@@ -55,7 +55,16 @@ async function run(app: App, options: Options): Promise<void> {
   const { kernel, files } = app;
   const isStatic = options.nodes !== undefined || config.cluster_secret_file === "";
   const { runAgent } = await import("../../agent/agent.ts");
-  await runAgent({ config, kernel, files, log, clock: systemClock, random: Math.random, retries: new Retries(systemClock, log), isStatic });
+  await runAgent({
+    config,
+    kernel,
+    files,
+    log,
+    clock: systemClock,
+    random: Math.random,
+    retries: new Retries(systemClock, log),
+    isStatic,
+  });
 }
 
 function withOptions(config: Config, options: Options): Config {

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { becomes, describeLab, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { becomes, describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
 
 const LABELS = ["--label", "HAPROXY_GROUP=external", "--label", "HAPROXY_0_VHOST=*"];
 const POOL = "external.dcos-net.l4lb.thisdcos.directory";
@@ -44,39 +44,37 @@ describeLab("balancers of layer 7 on three hosts", function () {
     await becomes(SOON_MS, () => servers("10.77.0.3"), "shop1");
   });
 
-  describe("after a change of settings", () => {
-    const restartWith = async (settings: object) => {
-      lab.configure(3, { ...lab.config(3), ...settings });
-      await lab.signal(3, "SIGTERM");
-      await lab.start(3);
-    };
-    const pools = async () => (existsSync(lab.path(3, "run/l7")) ? readdirSync(lab.path(3, "run/l7")).join() : "");
-    const haproxyListeners = async () => {
-      const { stdout } = await lab.labs.run("lab", "exec", "--node", "3", "--", "ss", "-Hltnp");
-      return stdout.split("\n").filter((line) => line.includes("haproxy"));
-    };
+  const restartWith = async (settings: object) => {
+    lab.configure(3, { ...lab.config(3), ...settings });
+    await lab.signal(3, "SIGTERM");
+    await lab.start(3);
+  };
+  const pools = async () => (existsSync(lab.path(3, "run/l7")) ? readdirSync(lab.path(3, "run/l7")).join() : "");
+  const haproxyListeners = async () => {
+    const { stdout } = await lab.labs.run("lab", "exec", "--node", "3", "--", "ss", "-Hltnp");
+    return stdout.split("\n").filter((line) => line.includes("haproxy"));
+  };
 
-    it("keep the same HAProxy if the pool is still configured", async () => {
-      const pid = () => readFileSync(lab.path(3, "run/l7/external/haproxy.pid"), "utf8");
-      const before = pid();
-      await restartWith({ l7_application_port: 9092 });
-      await becomes(SOON_MS, async () => (await haproxyListeners()).join().includes(":9092"), true);
-      expect(pid()).to.equal(before);
-    });
+  it("keep the same HAProxy across a restart if the pool is still configured", async () => {
+    const pid = () => readFileSync(lab.path(3, "run/l7/external/haproxy.pid"), "utf8");
+    const before = pid();
+    await restartWith({ l7_application_port: 9092 });
+    await eventually(SOON_MS, haproxyListeners, (lines) => lines.join().includes(":9092"));
+    expect(pid()).to.equal(before);
+  });
 
-    it("release the ports of a renamed pool to its successor", async () => {
-      await restartWith({ l7_groups: "edge,external" });
-      await becomes(SOON_MS, pools, "edge");
-      await becomes(SOON_MS, () => servers("10.77.0.3"), "shop1");
-    });
+  it("release the ports of a renamed pool to its successor", async () => {
+    await restartWith({ l7_groups: "edge,external" });
+    await becomes(SOON_MS, pools, "edge");
+    await becomes(SOON_MS, () => servers("10.77.0.3"), "shop1");
+  });
 
-    it("stop when disabled, and serve again when enabled", async () => {
-      await restartWith({ l7: "off" });
-      await becomes(SOON_MS, pools, "");
-      expect(await haproxyListeners()).to.deep.equal([]);
-      await restartWith({ l7: "on", l7_groups: "external" });
-      await becomes(SOON_MS, () => servers("10.77.0.3"), "shop1");
-    });
+  it("stop when disabled, and serve again when enabled", async () => {
+    await restartWith({ l7: "off" });
+    await becomes(SOON_MS, pools, "");
+    expect(await haproxyListeners()).to.deep.equal([]);
+    await restartWith({ l7: "on", l7_groups: "external" });
+    await becomes(SOON_MS, () => servers("10.77.0.3"), "shop1");
   });
 
   it("follow a deployment when the only master is gone, and its balancer with it", async () => {

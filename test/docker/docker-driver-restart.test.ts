@@ -152,6 +152,36 @@ describeDockers("Docker containers that end with their engine", PROGRAMS, (engin
   });
   after(() => node.stop());
 
+  it("keep their networks when the driver is disabled, which removes only the agent's unused ones", async () => {
+    await node.docker(
+      "network",
+      "create",
+      "--driver",
+      "dcos",
+      "--ipam-driver",
+      "dcos",
+      "--subnet",
+      "10.65.0.128/25",
+      "own",
+    );
+    await node.run("web", "--network", "dcos");
+    await node.stopAgent();
+    await node.startAgentWithoutDriver();
+    await node.until("status reports the remaining networks", async () => {
+      const status = await node.machine.must(["cat", "/run/dcos-net/n1/status.json"]);
+      return ["dcos", "own"].every((name) => status.includes(`Docker network ${name} still exists`));
+    });
+    expect(await node.networks())
+      .to.include.members(["dcos", "own"])
+      .and.not.include("closed");
+    expect(await node.pings("web", "9.0.1.1")).to.equal(true);
+    await node.stopAgent();
+    await node.startAgent();
+    await node.until("the network is recreated", async () => (await node.networks()).includes("closed"));
+    await node.clear();
+    await node.docker("network", "rm", "own");
+  });
+
   const ENDS: Readonly<Record<string, () => Promise<void>>> = {
     stopped: () => node.stopEngine(),
     killed: () => node.killEngine(),

@@ -90,8 +90,8 @@ describePeer("cleaning a host up", NEEDS, () => {
     expect(status).to.equal(1);
     expect(done.filter(({ did }) => did !== "removed").map(({ what, did }) => `${did} ${what}`)).to.deep.equal([
       "left link m-dcos",
-      "left 1 container link",
       "left Docker network dcos",
+      "left 1 container link",
       "left table ip dcos_masquerade",
       "left table ip6 dcos_masquerade",
       "left table ip dcos_host_ports",

@@ -90,8 +90,10 @@ describePeer("a host with a firewall of its own", NEEDS, function () {
     return (await machine.run(["pgrep", "--full", "--", AGENT])).code === 0;
   }
 
-  const startAgent = () =>
-    machine.script(`setsid ${onHost(1, ...CONFIGURED).join(" ")} agent >>${HOST}/agent.log 2>&1 </dev/null &`);
+  const startAgent = (environment = "") =>
+    machine.script(
+      `${environment} setsid ${onHost(1, ...CONFIGURED).join(" ")} agent >>${HOST}/agent.log 2>&1 </dev/null &`,
+    );
 
   async function stopAgent(): Promise<void> {
     await machine.must(["pkill", "--full", "--", AGENT]);
@@ -160,6 +162,17 @@ describePeer("a host with a firewall of its own", NEEDS, function () {
     await stopFirewalld();
     await startFirewalld();
     expect(await open(OPEN), "after a restart").to.equal(OPEN);
+  });
+
+  it("is closed again when host_firewall is disabled, and reopened when it is enabled", async () => {
+    const zones = () => machine.must(["firewall-cmd", "--permanent", "--list-all-zones"]);
+    await startAgent("DCOS_NET_HOST_FIREWALL=off");
+    await eventually(SOON_MS, zones, (listed) => !/vtep1024|m-dcos|64000|62501/.test(listed));
+    expect(await machine.must(onHost(1, "iptables-save"))).not.to.contain("DCOS-NET");
+    await stopAgent();
+    await startAgent();
+    await becomes(SOON_MS, open, OPEN);
+    await stopAgent();
   });
 
   it("has nothing of ours in its firewalls after a cleanup", async () => {

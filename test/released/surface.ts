@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { METRICS, ROWS } from "../support/features.ts";
 import { type Offered, offered } from "../golden/offered.ts";
+import { METRICS, ROWS } from "../support/features.ts";
 
 const TREE = join(import.meta.dir, "../..");
 /** The first argument of a logging call: a string literal, or a conditional between two. */

@@ -119,6 +119,10 @@ export class DockerNode {
     });
   }
 
+  async startAgentWithoutDriver(): Promise<void> {
+    this.#agent = await this.machine.start(agentCommand("n1", "off", ""));
+  }
+
   async stopAgent(): Promise<void> {
     await this.#end(this.#agent, "TERM");
     this.#agent = undefined;

@@ -16,9 +16,9 @@ import { jsonLog } from "../../lib/log.ts";
 import { sampleState } from "./api-state.ts";
 import { REPORT } from "./dns-state.ts";
 import { statusFact, taskFact, vipFact } from "./facts.ts";
+import { observeState, ROWS } from "./features.ts";
 import { seededRandom } from "./random.ts";
 import { SEED } from "./seed.ts";
-import { observeState, ROWS } from "./features.ts";
 import { MemoryDataplane } from "./vip-dataplane.ts";
 
 /** Services of a made-up shop, with the port that each listens on. */

@@ -47,7 +47,16 @@ describe("the agent", () => {
   function start(): Promise<Agent> {
     const config = { ...configIn(folder), node: "n1" };
     const retries = new Retries(clock, QUIET);
-    const environment = { config, kernel, files: linuxFiles, log: QUIET, clock, random: seededRandom(SEED), retries, isStatic: true };
+    const environment = {
+      config,
+      kernel,
+      files: linuxFiles,
+      log: QUIET,
+      clock,
+      random: seededRandom(SEED),
+      retries,
+      isStatic: true,
+    };
     return startAgent(environment, [clusterFeature, overlayFeature, statusFeature]);
   }
 

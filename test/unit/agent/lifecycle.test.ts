@@ -45,7 +45,16 @@ describe("the feature lifecycle", () => {
     const clock = fakeClock();
     const retries = new Retries(clock, log);
     const { config } = readConfig({ text: "{}", file: "config.json", env: {} });
-    const environment = { config, kernel: openFake(), files: linuxFiles, log, clock, random: seededRandom(SEED), retries, isStatic: true };
+    const environment = {
+      config,
+      kernel: openFake(),
+      files: linuxFiles,
+      log,
+      clock,
+      random: seededRandom(SEED),
+      retries,
+      isStatic: true,
+    };
     const problems = () => retries.list().map(({ what, problem }) => `${what}: ${problem}`);
     return { lifecycle: new Lifecycle(features, environment), clock, problems };
   }
