@@ -66,7 +66,7 @@ RUN_TESTS = $(BUN) test/runner/test.ts $(if $(TIER),--tier '$(TIER)') $(if $(TES
 .PHONY: test-setup
 test-setup: npm
 	@$(call install,test)
-	@scripts/install-beside || [ $$? -eq 3 ]
+	@for name in podman firewalls; do scripts/install-beside $$name || [ $$? -eq 3 ] || exit 1; done
 	@$(MAKE) --no-print-directory build
 
 .PHONY: test-quick
@@ -80,6 +80,7 @@ test: test-setup ## test every feature against its real peers (as root); select 
 .PHONY: test-full
 test-full: test-setup ## also run version matrices, long repetitions, all faults, QEMU and a fresh Debian (as root)
 	@$(call install,fresh)
+	@scripts/install-beside || [ $$? -eq 3 ]
 	@TEST_LEVEL=full $(RUN_TESTS)
 
 .PHONY: fuzz

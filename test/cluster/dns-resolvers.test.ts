@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
@@ -9,6 +9,8 @@ import { REPLY_SECONDS } from "../support/wait.ts";
 
 const ZONE = "lab.containerip.dcos.thisdcos.directory";
 /** Instances of one name in the test of large answers. */
+/** Compiling the standard library takes much longer than the test, so the result is kept. */
+const GO_CACHE = join(import.meta.dir, "../../.cache/go");
 const INSTANCES = 5000;
 
 /** Runs "$@" with files of its own in the place of /etc/resolv.conf and /etc/nsswitch.conf. */
@@ -220,9 +222,8 @@ describeLab("resolvers of others in a container", function () {
   it("Go's own resolver finds addresses and services", async function () {
     needs(this, "go");
     const program = join(directory, "lookup");
-    mkdirSync(join(directory, "go"));
     writeFileSync(`${program}.go`, GO_PROGRAM);
-    const environment = { HOME: directory, GOCACHE: join(directory, "go"), GOFLAGS: "-mod=mod", CGO_ENABLED: "0" };
+    const environment = { HOME: directory, GOCACHE: GO_CACHE, GOFLAGS: "-mod=mod", CGO_ENABLED: "0" };
     const built = Bun.spawnSync(["go", "build", "-o", program, `${program}.go`], {
       cwd: directory,
       env: { ...environment, PATH: process.env["PATH"] ?? "" },

@@ -1,3 +1,4 @@
+import { IS_FULL } from "../support/level.ts";
 import { expect } from "chai";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
@@ -53,7 +54,7 @@ describeLab("what is wrong in a cluster", () => {
 
   it("is nothing at first", isWell);
 
-  for (const fault of FAULTS.filter(({ isQuick }) => isQuick === true || process.env["FAULTS"] === "all")) {
+  for (const fault of FAULTS.filter(({ isQuick }) => isQuick === true || IS_FULL)) {
     const { name, on, seenOn = on, breaks, cause, mend, after } = fault;
     it(`is named with its cause, and mended as it says: ${name}`, async () => {
       if (typeof breaks === "string") await lab.onHost(on, "bash", "-c", breaks);

@@ -1,3 +1,4 @@
+import { byLevel } from "../support/level.ts";
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import type { MigrationPlan } from "../../migrate/plan.ts";
@@ -17,7 +18,7 @@ const NEEDS = {
 const CNI_DIR = "/opt/mesosphere/etc/dcos/network/cni";
 const PLUGINS = "/opt/mesosphere/active/cni";
 /** How often a change-over, there or back, is killed at some moment and made again. */
-const KILLS = Number(process.env["MIGRATE_KILLS"] ?? 2);
+const KILLS = Number(process.env["MIGRATE_KILLS"] ?? byLevel(2, 10));
 /** In which a change-over is killed, seconds: longer than most take. */
 const KILLED_WITHIN = 7;
 

@@ -1,3 +1,4 @@
+import { byLevel } from "../support/level.ts";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { expect } from "chai";
@@ -12,7 +13,7 @@ import { OpenApi } from "../support/open-api.ts";
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 /** Every view, by what stands after the `#` of its address. */
 const VIEWS = ["now", "nodes", "tasks", "networks", "networks/dcos", "vips", "names", "history", "search?search=web"];
-const OPEN_MS = 1000 * Number(process.env["PAGE_SECONDS"] ?? "0");
+const OPEN_MS = 1000 * Number(process.env["PAGE_SECONDS"] ?? byLevel(0, 60));
 const CLUSTER = "dcos.example.com";
 /** Names that could do harm, or break a page. */
 const NAMES = [

@@ -1,3 +1,4 @@
+import { byLevel } from "../support/level.ts";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { describeDockers } from "../support/docker-engines.ts";
@@ -300,7 +301,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
 
   it("starts and removes many containers, eight at a time, and leaves nothing", async () => {
     await node.machine.script(
-      `seq 40 | xargs -P 8 -I N docker -H unix:///run/docker.sock run --rm --network dcos ${IMAGE} busybox true`,
+      `seq ${byLevel(16, 40)} | xargs -P 8 -I N docker -H unix:///run/docker.sock run --rm --network dcos ${IMAGE} busybox true`,
       { timeoutMs: TEST_LIMIT_MS },
     );
   });

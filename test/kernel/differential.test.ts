@@ -1,3 +1,4 @@
+import { byLevel } from "../support/level.ts";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -26,7 +27,7 @@ import {
   vxlan,
 } from "./operations.ts";
 
-const RUNS = Number(process.env["DIFFERENTIAL_RUNS"] ?? "60");
+const RUNS = Number(process.env["DIFFERENTIAL_RUNS"] ?? byLevel(60, 600));
 const OPERATIONS_MAX = 40;
 /** Random addresses differ from machine to machine; these are ours. */
 const OURS = "0a:00:00:00:00:";

@@ -1,3 +1,4 @@
+import { byLevel } from "../support/level.ts";
 import { expect } from "chai";
 import { WAYS } from "../support/cni-server.ts";
 import { leftovers } from "../support/peer-leftovers.ts";
@@ -5,7 +6,7 @@ import { Machine, PLUGIN_PATH } from "../support/peer-machine.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
-const CONTAINERS = 500;
+const CONTAINERS = byLevel(64, 500);
 const AT_ONCE = 32;
 
 const CONFIG = {

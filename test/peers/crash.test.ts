@@ -1,3 +1,4 @@
+import { byLevel } from "../support/level.ts";
 import { expect } from "chai";
 import { WAYS } from "../support/cni-server.ts";
 import { attachment, invoke } from "../support/peer-cni.ts";
@@ -7,7 +8,7 @@ import { describePeer } from "../support/peer-needs.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 
-const KILLS = 200;
+const KILLS = byLevel(32, 200);
 const PLUGIN = "dcos";
 
 const CONFIG = {

@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { expect } from "chai";
-import { WAYS } from "../support/cni-server.ts";
+import { waysForCase } from "../support/cni-server.ts";
 import { type Difference, INTENDED } from "../support/peer-intended.ts";
 import { describePeer, PLUGINS, REFERENCE, TESTING_REFERENCE } from "../support/peer-needs.ts";
 import { CONTAINERS, type Observation, play, type Scenario } from "../support/peer-scenario.ts";
@@ -49,11 +49,11 @@ describePeer("the same calls to the reference plugins and to ours", needs, () =>
   const used = new Set<string>();
   let calls = 0;
 
-  for (const scenario of scenarios()) {
+  for (const [index, scenario] of scenarios().entries()) {
     it(`have the same effect: ${scenario.name}`, async () => {
       const [reference, ...ways] = await Promise.all([
         play(scenario, REFERENCE),
-        ...WAYS.map(({ plugins }) => play(scenario, plugins())),
+        ...waysForCase(index).map(({ plugins }) => play(scenario, plugins())),
       ]);
       calls += scenario.steps.length;
       const differences = ways.flatMap((ours) => compare(scenario, reference, ours));

@@ -1,10 +1,11 @@
+import { byLevel } from "../support/level.ts";
 import { expect } from "chai";
 import { HAPROXIES, L7Balancer, until } from "../support/l7-balancer.ts";
 import { byFacts, Deploys } from "../support/l7-deploys.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
-const RELOADS = Number(process.env["RELOADS"] ?? "20");
+const RELOADS = Number(process.env["RELOADS"] ?? byLevel(20, 200));
 /** The agent rate-limits reloads after this many. Restarting it resets the limit and leaves HAProxy running. */
 const BURST = 4;
 

@@ -1,3 +1,4 @@
+import { byLevel } from "../support/level.ts";
 import { expect } from "chai";
 import { DockerStore } from "../../cnm-driver/store.ts";
 import { loadSnapshot, saveSnapshot, savingSnapshot } from "../../gossip/snapshot.ts";
@@ -17,7 +18,7 @@ import { network, node, quiet } from "../unit/overlay/leader/fixture.ts";
 // A master loses its power again and again, at any of its file operations. What it told anybody must be true
 // afterwards.
 
-const CUTS = Number(process.env["POWER_CUTS"] ?? "300");
+const CUTS = Number(process.env["POWER_CUTS"] ?? byLevel(300, 10_000));
 /** After so many a new host begins, because the first lives are the ones that make folders. */
 const CUTS_OF_A_HOST = 20;
 /** File operations that a life has at most. */

@@ -1,3 +1,4 @@
+import { IS_FULL } from "./level.ts";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -23,3 +24,8 @@ export const WAYS = [
   { way: "each call a process", plugins: () => PLUGINS },
   ...(TESTING_REFERENCE ? [] : [{ way: "through the CNI server", plugins: relayedPlugins }]),
 ];
+
+/** Consecutive cases alternate between the {@link WAYS}. At full level, every case uses both. */
+export function waysForCase(index: number): typeof WAYS {
+  return WAYS.filter((_, position) => IS_FULL || position === index % WAYS.length);
+}

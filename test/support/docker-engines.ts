@@ -1,3 +1,4 @@
+import { IS_FULL } from "./level.ts";
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -48,13 +49,14 @@ export function describeDocker(
   });
 }
 
-/** The same suite twice: for the Docker on PATH, and for {@link NEWER_DOCKER}, without which it is skipped. */
+/** Runs a suite with the Docker on PATH and, at full level, again with {@link NEWER_DOCKER}. */
 export function describeDockers(
   title: string,
   programs: readonly string[],
   body: (this: Mocha.Suite, engine: DockerEngine) => void,
 ): void {
   describeDocker(title, programs, body);
+  if (!IS_FULL) return;
   const needs = { programs: [...BESIDE, ...programs], unavailable: newerDockerMissing() };
   describePeer(`${title} (newer: ${NEWER_DOCKER.name})`, needs, function () {
     body.call(this, NEWER_DOCKER);

@@ -15,7 +15,7 @@ export interface Fault {
   readonly mend?: (lab: ClusterLab, remedy: string) => Promise<unknown>;
   /** Shell commands that take away what the remedy leaves. */
   readonly after?: string;
-  /** Also part of the usual run of tests; the others take `FAULTS=all`. */
+  /** Runs in `make test`. The other faults run only in `make test-full`. */
   readonly isQuick?: true;
 }
 

@@ -1,3 +1,4 @@
+import { byLevel } from "./level.ts";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -16,10 +17,10 @@ import { until } from "./wait.ts";
 
 export { until };
 
-/** The program of this machine, and a newer one that `scripts/install-beside haproxy` has fetched. */
+/** The installed HAProxy and, at full level, the newer one from `scripts/install-beside haproxy`. */
 export const HAPROXIES: readonly string[] = [
   SCHEMA.l7_haproxy.fallback,
-  fileURLToPath(new URL("../../.cache/haproxy/usr/sbin/haproxy", import.meta.url)),
+  ...byLevel([], [fileURLToPath(new URL("../../.cache/haproxy/usr/sbin/haproxy", import.meta.url))]),
 ].filter((program) => existsSync(program));
 
 const NODE = "balancer";

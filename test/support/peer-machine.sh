@@ -21,8 +21,10 @@ mkdir -p /opt/cni/bin
 for plugin in "$1"/* "$1"/.dcos-net-program; do
   [ -f "$plugin" ] || continue
   : >"/opt/cni/bin/${plugin##*/}"
-  mount --bind "$(realpath "$plugin")" "/opt/cni/bin/${plugin##*/}"
-done
+  echo "${plugin// /\\040} /opt/cni/bin/${plugin##*/} none bind"
+done >/run/layers/plugins.fstab
+# The suites start hundreds of machines, so one process mounts all plugins.
+mount --all --fstab /run/layers/plugins.fstab
 
 # Relays get the server that an agent would start; it ends with our standard input, too.
 if [ -e /opt/cni/bin/.dcos-net-program ]; then

@@ -1,3 +1,4 @@
+import { byLevel } from "../../support/level.ts";
 import { expect } from "chai";
 import fc from "fast-check";
 import type { VipPool } from "../../../l4lb/address.ts";
@@ -204,7 +205,7 @@ describe("the addresses of names in a cluster", () => {
         let agreed = world.agreed();
         for (const { events, parts: split } of stages) agreed = regroup(world, play(world, events, agreed), split);
       }),
-      { numRuns: 400 },
+      { numRuns: byLevel(100, 400) },
     );
   });
 });

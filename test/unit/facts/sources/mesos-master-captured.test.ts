@@ -1,3 +1,4 @@
+import { byLevel } from "../../../support/level.ts";
 import { expect } from "chai";
 import { MesosMasterSource } from "../../../../facts/sources/mesos-master.ts";
 import type { Task, TaskPort } from "../../../../facts/task.ts";
@@ -138,7 +139,7 @@ describeWithFixtures("mesos-master on captured operator streams", () => {
       const bytes = recordedStream(fixture(name), format);
       const whole = follow([{ bytes, hangs: true }]);
       await settled();
-      for (const cut of process.env["CI"] === "true" ? cutsOf(bytes) : [...bytes.keys(), bytes.length]) {
+      for (const cut of byLevel(cutsOf(bytes), [...bytes.keys(), bytes.length])) {
         const replays: Replay[] = [
           { bytes: bytes.subarray(0, cut), hangs: false },
           { bytes, hangs: true },

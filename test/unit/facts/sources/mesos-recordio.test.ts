@@ -1,3 +1,4 @@
+import { byLevel } from "../../../support/level.ts";
 import { expect } from "chai";
 import { RecordDecoder } from "../../../../facts/sources/mesos-recordio.ts";
 import { NetError } from "../../../../lib/error.ts";
@@ -101,7 +102,7 @@ describeWithFixtures("RecordDecoder on recorded vectors", () => {
         .trim()
         .split("\n");
       expect(whole).to.have.length(lines.length);
-      for (let cut = 1; cut < bytes.length; cut++) {
+      for (let cut = 1; cut < bytes.length; cut += byLevel(7, 1)) {
         const decoder = new RecordDecoder(1e6);
         const records = [...decoder.push(bytes.subarray(0, cut)), ...decoder.push(bytes.subarray(cut))];
         if (!records.every((record, index) => record.length === whole[index]) || records.length !== whole.length) {

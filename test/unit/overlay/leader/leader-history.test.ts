@@ -1,3 +1,4 @@
+import { byLevel } from "../../../support/level.ts";
 import { expect } from "chai";
 import fc from "fast-check";
 import { currentAssignments } from "../../../../overlay/leader/assignment.ts";
@@ -201,7 +202,7 @@ describe("the leader's history", () => {
           expectKept(before, world.store.state, each.do === "forget" ? `n${each.id}` : undefined);
         }
       }),
-      { numRuns: 400 },
+      { numRuns: byLevel(100, 400) },
     );
   });
 
