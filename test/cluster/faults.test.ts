@@ -1,10 +1,10 @@
-import { IS_FULL } from "../support/level.ts";
 import { expect } from "chai";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { FAULTS, type Fault } from "../support/faults.ts";
 import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
 
 interface Said {
   /** `object: cause`, or the text of the broken hop. */

@@ -3,6 +3,7 @@ import { requireZooKeeper } from "../../lab/zookeeper.ts";
 import { ClusterLab, LabZooKeeper } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { skipBecause } from "../support/needs-root.ts";
 import { expectNoLossTillSignal } from "../support/ping.ts";
 
 const ALL = [1, 2, 3, 4, 5] as const;
@@ -18,7 +19,7 @@ describeLab("a cluster of five hosts with three masters and a ZooKeeper", functi
       requireZooKeeper();
     } catch {
       if (process.env["CI"] === "true") throw new Error("the Debian package zookeeper, or Java, is not installed");
-      this.skip();
+      skipBecause(this, "ZooKeeper or Java is not installed");
     }
     await sweepLabs();
     lab = new ClusterLab();

@@ -1,9 +1,9 @@
-import { byLevel } from "../support/level.ts";
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import type { MigrationPlan } from "../../migrate/plan.ts";
 import { containerOf, DcosCluster, HOST_PORT, type Host, moduleConfig } from "../support/dcos-host.ts";
 import { eventually } from "../support/lab.ts";
+import { byLevel } from "../support/level.ts";
 import { describePeer, REFERENCE } from "../support/peer-needs.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";

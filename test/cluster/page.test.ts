@@ -1,4 +1,3 @@
-import { byLevel } from "../support/level.ts";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { expect } from "chai";
@@ -8,6 +7,8 @@ import { BROKEN_TASKS, type BrokenTask, TRIAL } from "../support/broken-tasks.ts
 import { browserPath, openBrowser, type TestBrowser } from "../support/browser.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually, SOON_MS, TEST_LIMIT_MS } from "../support/lab.ts";
+import { byLevel } from "../support/level.ts";
+import { skipBecause } from "../support/needs-root.ts";
 import { OpenApi } from "../support/open-api.ts";
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
@@ -39,10 +40,7 @@ describeLab("the network page in a browser", function () {
 
   before(async function () {
     const isThere = browserPath() !== undefined && Bun.which("nginx") !== null;
-    if (!isThere && process.env["CI"] !== "true") {
-      console.log("      skipped: chromium or nginx is not installed");
-      this.skip();
-    }
+    if (!isThere && process.env["CI"] !== "true") skipBecause(this, "chromium or nginx is not installed");
     await lab.up("--nodes", "3");
     const config = lab.config(1);
     await lab.signal(1, "SIGTERM");

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { skipBecause } from "../support/needs-root.ts";
 import { openSocketPlace, type SocketPlace, socketPlaceUnavailable } from "../support/socket-place.ts";
 import { type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { type Death, expectServed } from "../support/vip-load-judge.ts";
@@ -34,10 +35,7 @@ describeLab("virtual IPs under load", function () {
 
   before(async function () {
     const reason = socketPlaceUnavailable();
-    if (reason !== undefined) {
-      console.log(`      skipped: ${reason}`);
-      this.skip();
-    }
+    if (reason !== undefined) skipBecause(this, reason);
     await sweepLabs();
     place = openSocketPlace();
     await lab.up(3, { l4lb_drain_ms: DRAIN_MS });

@@ -12,7 +12,7 @@ const DRIVER = "recorded";
 describeDockers("the recording of what Docker says", ["curl"], (engine) => {
   const release = RECORDED.find((each) => each === engine.release);
   if (release === undefined) {
-    it.skip(`is of other releases than ${engine.name}`);
+    it.skip(`matches the engine (skipped: no recording of ${engine.name})`);
     return;
   }
 

@@ -1,8 +1,8 @@
-import { byLevel } from "../support/level.ts";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { describeDockers } from "../support/docker-engines.ts";
 import { CLUSTER, DockerNode, IMAGE, lines } from "../support/docker-node.ts";
+import { byLevel } from "../support/level.ts";
 import { NODE } from "../support/peer-machine.ts";
 import { PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 

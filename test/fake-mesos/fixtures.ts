@@ -24,6 +24,6 @@ export function fixtureNames(folder: string, ending: string): string[] {
 
 /** `describe` for what needs captures: without them its tests are skipped, and its name says why. */
 export function describeWithFixtures(name: string, body: () => void): void {
-  if (FIXTURES === undefined) describe.skip(`${name} (skipped: DCOS_NET_FIXTURES isn't set)`, body);
+  if (FIXTURES === undefined) describe.skip(`${name} (skipped: DCOS_NET_FIXTURES is not set)`, body);
   else describe(name, body);
 }

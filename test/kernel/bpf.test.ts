@@ -10,6 +10,7 @@ import { linuxFiles } from "../../kernel/file.ts";
 import { closeFolder, openFolder } from "../../kernel/folder.ts";
 import { cgroupRoot, mountBpfFilesystem, mounts } from "../../kernel/mounts.ts";
 import { NetError } from "../../lib/error.ts";
+import { skipBecause } from "../support/needs-root.ts";
 import {
   openSocketPlace,
   programsOf,
@@ -61,8 +62,7 @@ describe("eBPF of the kernel", () => {
   before(function () {
     const reason = socketPlaceUnavailable();
     if (reason === undefined) return;
-    console.log(`      skipped: ${reason}`);
-    this.skip();
+    skipBecause(this, reason);
   });
   beforeEach(() => {
     place = openSocketPlace();

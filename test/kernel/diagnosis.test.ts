@@ -12,6 +12,7 @@ import { SocketDiag } from "../../kernel/socket-diag.ts";
 import { formatIp, parseIp, parsePrefix } from "../../lib/address.ts";
 import { eventually, SOON_MS } from "../support/lab.ts";
 import { Namespaces } from "../support/namespaces.ts";
+import { skipBecause } from "../support/needs-root.ts";
 
 const [HERE, THERE] = [parseIp("10.9.0.1"), parseIp("10.9.0.2")];
 
@@ -21,10 +22,7 @@ describe("what a diagnosis asks the kernel", () => {
   let kernel: Kernel;
 
   before(function () {
-    if (process.getuid?.() !== 0) {
-      console.log("      skipped: needs root");
-      this.skip();
-    }
+    if (process.getuid?.() !== 0) skipBecause(this, "needs root");
     folder = mkdtempSync(join(tmpdir(), "dcos-net-diagnosis-"));
     const machine = openLinux();
     namespaces = new Namespaces(machine, folder);

@@ -1,4 +1,3 @@
-import { byLevel } from "../support/level.ts";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -8,6 +7,7 @@ import type { Kernel, Operation } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { NetError } from "../../lib/error.ts";
 import { openFake } from "../fake-kernel/kernel.ts";
+import { byLevel } from "../support/level.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 import { openFixture, snapshot, textOf } from "./fixture.ts";

@@ -9,6 +9,7 @@ import { everyNetns, netnsCookie } from "../../kernel/netns-list.ts";
 import { type Destination, SocketDiag } from "../../kernel/socket-diag.ts";
 import { parseIp } from "../../lib/address.ts";
 import { eventually, SOON_MS } from "../support/lab.ts";
+import { skipBecause } from "../support/needs-root.ts";
 
 const LOOPBACK = parseIp("127.0.0.1");
 
@@ -18,8 +19,7 @@ describe("sockets of a namespace", () => {
 
   before(function () {
     if (process.getuid?.() === 0) return;
-    console.log("      skipped: ending other people's connections needs root");
-    this.skip();
+    skipBecause(this, "needs root");
   });
   beforeEach(() => {
     diag = SocketDiag.open();

@@ -8,7 +8,7 @@ import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";
 import { MAPS, type MapName } from "../../l4lb/dataplanes/socket-layout.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { needsRoot } from "../support/needs-root.ts";
+import { needsRoot, skipBecause } from "../support/needs-root.ts";
 import { openSocketPlace, type SocketPlace, socketPlaceUnavailable } from "../support/socket-place.ts";
 import { deviceAndRoutes, keeps } from "../support/vip-damages.ts";
 import type { VipDamage } from "../support/vip-harness.ts";
@@ -33,7 +33,7 @@ describe("every object of a data plane, deleted by somebody else", () => {
 
   it("socket: is put back and named, one by one", function () {
     const reason = socketPlaceUnavailable();
-    if (reason !== undefined) this.skip();
+    if (reason !== undefined) skipBecause(this, reason);
     const place = openSocketPlace();
     try {
       const damages = keeps(

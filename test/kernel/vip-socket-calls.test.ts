@@ -18,6 +18,7 @@ import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
 import { parseIp } from "../../lib/address.ts";
 import { becomes } from "../support/lab.ts";
+import { skipBecause } from "../support/needs-root.ts";
 import { SEED } from "../support/seed.ts";
 import {
   openSocketPlace,
@@ -210,8 +211,7 @@ describe("virtual IPs at the system calls of sockets", () => {
   before(function () {
     const reason = socketPlaceUnavailable();
     if (reason === undefined) return;
-    console.log(`      skipped: ${reason}`);
-    this.skip();
+    skipBecause(this, reason);
   });
   beforeEach(() => {
     const home = ownCgroup();

@@ -1,6 +1,6 @@
-import { byLevel } from "../support/level.ts";
 import { expect } from "chai";
 import { WAYS } from "../support/cni-server.ts";
+import { byLevel } from "../support/level.ts";
 import { leftovers } from "../support/peer-leftovers.ts";
 import { Machine, PLUGIN_PATH } from "../support/peer-machine.ts";
 import { describePeer } from "../support/peer-needs.ts";

@@ -1,6 +1,6 @@
-import { byLevel } from "../support/level.ts";
 import { expect } from "chai";
 import { WAYS } from "../support/cni-server.ts";
+import { byLevel } from "../support/level.ts";
 import { attachment, invoke } from "../support/peer-cni.ts";
 import { leftovers, ruleset } from "../support/peer-leftovers.ts";
 import { Machine, PLUGIN_PATH } from "../support/peer-machine.ts";

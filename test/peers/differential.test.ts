@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { expect } from "chai";
 import { waysForCase } from "../support/cni-server.ts";
+import { skipBecause } from "../support/needs-root.ts";
 import { type Difference, INTENDED } from "../support/peer-intended.ts";
 import { describePeer, PLUGINS, REFERENCE, TESTING_REFERENCE } from "../support/peer-needs.ts";
 import { CONTAINERS, type Observation, play, type Scenario } from "../support/peer-scenario.ts";
@@ -68,7 +69,8 @@ describePeer("the same calls to the reference plugins and to ours", needs, () =>
 
   it("are some hundreds, and every intended difference still shows", function () {
     expect(calls).to.be.greaterThan(300);
-    if (TESTING_REFERENCE || !existsSync(PLUGINS) || process.env["REFERENCE_DIR"] !== undefined) return this.skip();
+    if (TESTING_REFERENCE || !existsSync(PLUGINS) || process.env["REFERENCE_DIR"] !== undefined)
+      skipBecause(this, "the intended differences apply only to Debian's reference plugins");
     expect(INTENDED.map(({ reason }) => reason).filter((reason) => !used.has(reason))).to.deep.equal([]);
   });
 });

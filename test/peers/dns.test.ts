@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
+import { skipBecause } from "../support/needs-root.ts";
 import { HANG_MS, REPLY_SECONDS, until } from "../support/wait.ts";
 
 const ROOT = join(import.meta.dir, "../..");
@@ -71,7 +72,7 @@ describe("dcos-net dns serve, asked by others,", () => {
   const missing = ["dig", "kdig"].filter((program) => Bun.which(program) === null);
 
   before(async function () {
-    if (missing.length > 0) this.skip();
+    if (missing.length > 0) skipBecause(this, `not installed: ${missing.join(", ")}`);
     await served.start();
   });
 

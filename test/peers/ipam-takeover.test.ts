@@ -5,6 +5,7 @@ import { expect } from "chai";
 import { allocate, held, release } from "../../ipam/allocate.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import { addresses, makeScratch, NETWORK, netErrorOf, rangeSets, type Scratch } from "../support/ipam-scratch.ts";
+import { skipBecause } from "../support/needs-root.ts";
 import { HANG_MS } from "../support/wait.ts";
 
 const REFERENCE = "/usr/lib/cni/host-local";
@@ -19,8 +20,7 @@ describe("Debian's host-local and our leases in one directory", () => {
   let scratch: Scratch;
   before(function () {
     if (!existsSync(REFERENCE)) {
-      console.log(`      skipped: ${REFERENCE} is missing (Debian package containernetworking-plugins)`);
-      this.skip();
+      skipBecause(this, `${REFERENCE} is missing (Debian package containernetworking-plugins)`);
     }
   });
   beforeEach(() => {

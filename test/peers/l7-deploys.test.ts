@@ -1,11 +1,10 @@
-import { byLevel } from "../support/level.ts";
 import { expect } from "chai";
 import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
 import { byFacts, Deploys } from "../support/l7-deploys.ts";
 import { describePeer } from "../support/peer-needs.ts";
 
 const APPS = ["shop", "news", "mail"] as const;
-const ROUNDS = byLevel(2, 4);
+const ROUNDS = 4;
 
 for (const program of HAPROXIES) {
   describePeer(`layer 7: deployments under load (${program})`, { programs: ["haproxy"] }, () => {

@@ -1,7 +1,7 @@
-import { byLevel } from "../support/level.ts";
 import { expect } from "chai";
 import { HAPROXIES, L7Balancer, until } from "../support/l7-balancer.ts";
 import { byFacts, Deploys } from "../support/l7-deploys.ts";
+import { byLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 

@@ -5,6 +5,7 @@ import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { formatIp, offsetIp, parsePrefix } from "../../lib/address.ts";
 import { WAYS } from "../support/cni-server.ts";
+import { skipBecause } from "../support/needs-root.ts";
 import { leftovers, present } from "../support/peer-leftovers.ts";
 import { INTERNET, Machine, NODE, PLUGIN_PATH, type Ran } from "../support/peer-machine.ts";
 import { callsOfMesos, parseAsMesos, type Recorded } from "../support/peer-mesos.ts";
@@ -216,7 +217,7 @@ for (const { way, plugins } of WAYS) {
     });
 
     it("make the port mapper's host ports reach the container from outside", async function () {
-      if (TESTING_REFERENCE) return this.skip();
+      if (TESTING_REFERENCE) skipBecause(this, "the reference plugins behave differently");
       const add = recorded("10-normal-tasks.json", (call) => call.stdin.includes("31300") && call.command === "ADD");
       machine = await agentMachine(plugins(), [add]);
       const { ip4 = "none" } = parseAsMesos((await replay(machine, add)).stdout);

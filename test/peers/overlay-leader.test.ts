@@ -16,6 +16,7 @@ import { defaultWish, type NodeRequest } from "../../overlay/leader/types.ts";
 import { zooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
 import { Cable } from "../support/cable.ts";
+import { skipBecause } from "../support/needs-root.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { REPLY_MS, until } from "../support/wait.ts";
@@ -67,10 +68,7 @@ describe("leadership in a real ZooKeeper", () => {
 
   before(async function () {
     const problem = zooKeeperProblem();
-    if (problem !== undefined) {
-      console.log(`      skipped: ${problem}`);
-      this.skip();
-    }
+    if (problem !== undefined) skipBecause(this, problem);
     server = await ZooKeeperServer.create(250, SESSION_MS);
   });
   after(async () => await server?.remove());

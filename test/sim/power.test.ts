@@ -1,4 +1,3 @@
-import { byLevel } from "../support/level.ts";
 import { expect } from "chai";
 import { DockerStore } from "../../cnm-driver/store.ts";
 import { loadSnapshot, saveSnapshot, savingSnapshot } from "../../gossip/snapshot.ts";
@@ -10,6 +9,7 @@ import { OverlayLeader, type Publication } from "../../overlay/leader/leader.ts"
 import { nodeId } from "../../overlay/leader/node-id.ts";
 import type { Assignment } from "../../overlay/leader/types.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
+import { byLevel } from "../support/level.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";

@@ -1,8 +1,8 @@
-import { IS_FULL } from "./level.ts";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { EXECUTABLE } from "./lab.ts";
+import { IS_FULL } from "./level.ts";
 import { PLUGINS, TESTING_REFERENCE } from "./peer-needs.ts";
 
 let installed: string | undefined;

@@ -1,7 +1,7 @@
-import { IS_FULL } from "./level.ts";
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { IS_FULL } from "./level.ts";
 import { describePeer } from "./peer-needs.ts";
 
 /** Where scripts/install-beside puts a newer Docker, and the reason why it couldn't. */

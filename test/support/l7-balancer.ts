@@ -1,4 +1,3 @@
-import { byLevel } from "./level.ts";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -13,6 +12,7 @@ import { jsonLog } from "../../lib/log.ts";
 import { nodeFact, sampleTask, taskFact } from "./facts.ts";
 import { freePort } from "./free-port.ts";
 import { localFacts, sourceOf } from "./l7-source.ts";
+import { byLevel } from "./level.ts";
 import { until } from "./wait.ts";
 
 export { until };

@@ -11,6 +11,5 @@ export function skipBecause(context: Mocha.Context, reason: string): never {
 /** For `before` of suites that make network namespaces: leaves them out for ordinary users. */
 export function needsRoot(this: Mocha.Context): void {
   if (process.getuid?.() === 0) return;
-  console.log("      skipped: making network namespaces needs root");
-  this.skip();
+  skipBecause(this, "needs root");
 }

@@ -64,7 +64,8 @@ function hasRecordings({ recordings }: Needs): boolean {
 function whyNot(needs: Needs): string | undefined {
   const { programs = [], files = [], beyondReference, unavailable } = needs;
   if (unavailable !== undefined) return unavailable;
-  if (!hasRecordings(needs)) return "DCOS_NET_FIXTURES names no directory with the recordings";
+  if (!hasRecordings(needs))
+    return `DCOS_NET_FIXTURES ${DCOS_NET_FIXTURES === undefined ? "is not set" : "lacks the recordings"}`;
   if (process.getuid?.() !== 0) return "needs root";
   for (const program of ["unshare", "nsenter", "ip", "nft", "conntrack", ...programs]) {
     if (Bun.which(program) === null) return `${program} is not installed`;

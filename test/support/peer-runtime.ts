@@ -1,5 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
+import { skipBecause } from "./needs-root.ts";
 import { leftovers, ruleset } from "./peer-leftovers.ts";
 import { INTERNET, type Machine, NODE, type Running } from "./peer-machine.ts";
 import { TESTING_REFERENCE } from "./peer-needs.ts";
@@ -135,13 +136,13 @@ export function runtimeCases(traits: RuntimeTraits, open: () => Promise<Runtime>
   });
 
   it("answers on its host port from the node itself, by the node's address and by 127.0.0.1", async function () {
-    if (traits.ownPorts) return this.skip();
+    if (traits.ownPorts) skipBecause(this, "the runtime publishes ports itself");
     expect(await curl(machine, undefined, `http://${NODE.v4}:${PORTS.tcp}/`)).to.equal("web");
     expect(await curl(machine, undefined, `http://127.0.0.1:${PORTS.tcp}/`)).to.equal("web");
   });
 
   it("answers on its host port from another container and from itself", async function () {
-    if (traits.ownPorts) return this.skip();
+    if (traits.ownPorts) skipBecause(this, "the runtime publishes ports itself");
     expect(await ask(runtime, other, NODE.v4, PORTS.tcp)).to.equal("web");
     expect(await ask(runtime, web, NODE.v4, PORTS.tcp)).to.equal("web");
   });
@@ -168,19 +169,20 @@ export function runtimeCases(traits: RuntimeTraits, open: () => Promise<Runtime>
     await udp.stop();
     await runtime.remove(web);
     await runtime.remove(other);
-    if (leaks()) return this.skip();
+    if (leaks()) skipBecause(this, "the reference plugins behave differently");
     expect(await leftovers(machine, [...marks, `dport ${PORTS.tcp}`, `dport ${PORTS.udp}`])).to.deep.equal([]);
   });
 
   it("leaves no connection tracking entry that sends a UDP client to a removed container", async function () {
     // The reference forgets them when the next container takes the port, not when the old one goes.
-    if (TESTING_REFERENCE || traits.ownPorts) return this.skip();
+    if (TESTING_REFERENCE) skipBecause(this, "the reference plugins behave differently");
+    if (traits.ownPorts) skipBecause(this, "the runtime publishes ports itself");
     const entries = await machine.must(["conntrack", "-L", "-p", "udp"]);
     expect(entries.split("\n").filter((line) => line.includes(`dport=${PORTS.udp}`))).to.deep.equal([]);
   });
 
   it("doesn't let the rule set grow from one container to the next", async function () {
-    if (leaks()) return this.skip();
+    if (leaks()) skipBecause(this, "the reference plugins behave differently");
     const before = await ruleset(machine);
     await runtime.remove(await runtime.run("next", true));
     expect(await ruleset(machine)).to.equal(before);

@@ -2,6 +2,7 @@ import { expect } from "chai";
 import type { Dataplane } from "../../l4lb/dataplane.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
+import { skipBecause } from "./needs-root.ts";
 import { balanceCases } from "./vip-balance.ts";
 import { drainCases } from "./vip-drain.ts";
 import type { VipHarness } from "./vip-harness.ts";
@@ -38,10 +39,7 @@ export function vipBehaviour(harness: VipHarness): void {
 
     before(async function () {
       const reason = harness.unavailable();
-      if (reason !== undefined) {
-        console.log(`      skipped: ${reason}`);
-        this.skip();
-      }
+      if (reason !== undefined) skipBecause(this, reason);
       const undo: (() => void | Promise<void>)[] = [];
       close = async () => {
         for (const step of undo.splice(0).reverse()) await step();

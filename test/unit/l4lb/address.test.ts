@@ -3,6 +3,7 @@ import { expect } from "chai";
 import { firstAddress, nextAddress, poolHas, poolSize, type VipPool } from "../../../l4lb/address.ts";
 import { lookup2 } from "../../../l4lb/hash.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
+import { skipBecause } from "../../support/needs-root.ts";
 
 const pool = (min: string, max: string): VipPool => ({ min: parseIp(min), max: parseIp(max) });
 const POOL = pool("11.0.0.0", "11.0.0.254");
@@ -28,8 +29,8 @@ describe("the first address of a name", () => {
     expect(formatIp(firstAddress("qux.ipv6", v6))).to.equal("fd01:c::6d6d:9c64:fd19:f251");
   });
 
-  it(`is that of the recorded vectors${FIXTURES === undefined ? " (DCOS_NET_FIXTURES is not set)" : ""}`, function () {
-    if (FIXTURES === undefined) return this.skip();
+  it("is that of the recorded vectors", function () {
+    if (FIXTURES === undefined) skipBecause(this, "DCOS_NET_FIXTURES is not set");
     const vectors = JSON.parse(readFileSync(`${FIXTURES}/l4lb/vip-hash-vectors.json`, "utf8")) as Vector[];
     expect(vectors).not.to.deep.equal([]);
     for (const vector of vectors) {

@@ -1,9 +1,9 @@
-import { byLevel } from "../../support/level.ts";
 import { expect } from "chai";
 import fc from "fast-check";
 import type { VipPool } from "../../../l4lb/address.ts";
 import { AddressBook, type SaidClaim } from "../../../l4lb/address-book.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
+import { byLevel } from "../../support/level.ts";
 
 /** So small that hashes collide all the time. */
 const POOL: VipPool = { min: parseIp("11.0.0.0"), max: parseIp("11.0.0.11") };

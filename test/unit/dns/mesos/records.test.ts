@@ -9,6 +9,7 @@ import { readState } from "../../../../dns/mesos/state.ts";
 import { mesosZone, servedRecord } from "../../../../dns/mesos/zone.ts";
 import { Zones } from "../../../../dns/zones.ts";
 import { tryParseIp } from "../../../../lib/address.ts";
+import { skipBecause } from "../../../support/needs-root.ts";
 
 const FIXTURES = process.env["DCOS_NET_FIXTURES"];
 const CONFIG = '{"masters":["127.0.0.1:5050"],"listener":"127.0.0.1"}';
@@ -48,7 +49,7 @@ function lines({ Records }: Transfer): string[] {
 describe("the records of Mesos-DNS", () => {
   it("are those of the real one for its own example", async function () {
     // Set to a folder of data that was recorded from the real program.
-    if (FIXTURES === undefined) this.skip();
+    if (FIXTURES === undefined) skipBecause(this, "DCOS_NET_FIXTURES is not set");
     const read = (name: string): string => readFileSync(join(FIXTURES, "mesos-dns", name), "utf8");
     // The answer was recorded with this leader in the state.
     const state = { ...(JSON.parse(read("fake.json")) as object), leader: "master@127.0.0.1:5050" };

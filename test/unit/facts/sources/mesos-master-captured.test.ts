@@ -1,4 +1,3 @@
-import { byLevel } from "../../../support/level.ts";
 import { expect } from "chai";
 import { MesosMasterSource } from "../../../../facts/sources/mesos-master.ts";
 import type { Task, TaskPort } from "../../../../facts/task.ts";
@@ -7,6 +6,7 @@ import { describeWithFixtures, fixture, fixtureNames, fixtureText } from "../../
 import { listedMasters } from "../../../fake-mesos/listed-masters.ts";
 import { type Replay, recordedStream, replayingMaster, settled } from "../../../fake-mesos/replay.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
+import { byLevel } from "../../../support/level.ts";
 
 /** A source whose master replays these streams, and what it told. */
 function follow(replays: readonly Replay[]): { source: MesosMasterSource; sink: Collector; clock: FakeClock } {

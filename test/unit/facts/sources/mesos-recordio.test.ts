@@ -1,9 +1,9 @@
-import { byLevel } from "../../../support/level.ts";
 import { expect } from "chai";
 import { RecordDecoder } from "../../../../facts/sources/mesos-recordio.ts";
 import { NetError } from "../../../../lib/error.ts";
 import { describeWithFixtures, fixture, fixtureNames, fixtureText } from "../../../fake-mesos/fixtures.ts";
 import { encodeRecord } from "../../../fake-mesos/record.ts";
+import { byLevel } from "../../../support/level.ts";
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 const decode = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);

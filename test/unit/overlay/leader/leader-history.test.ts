@@ -1,4 +1,3 @@
-import { byLevel } from "../../../support/level.ts";
 import { expect } from "chai";
 import fc from "fast-check";
 import { currentAssignments } from "../../../../overlay/leader/assignment.ts";
@@ -7,6 +6,7 @@ import type { OverlayNetwork } from "../../../../overlay/leader/network.ts";
 import { registryOf } from "../../../../overlay/leader/registry.ts";
 import type { StoredState } from "../../../../overlay/leader/stored.ts";
 import type { Assignment, NodeRequest } from "../../../../overlay/leader/types.ts";
+import { byLevel } from "../../../support/level.ts";
 import { type Fate, failure, MemoryStore, type MemoryTerm, network, node, piecesOf, quiet } from "./fixture.ts";
 
 /** Small ranges, so that they run out, and configurations that widen, narrow, add, disable and take out. */
