@@ -7,8 +7,9 @@ import { LEVELS } from "./tiers.ts";
 
 /** Jobs also share memory and global kernel limits, such as the neighbor table and inotify instances. */
 const MAX_DEFAULT_CORES = 4;
-const STALL_SECONDS = 1800;
-const FULL_STALL_SECONDS = 7200;
+/** Well above the test timeouts, which catch most hangs and name the test. */
+const STALL_SECONDS = 3600;
+const FULL_STALL_SECONDS = 4 * STALL_SECONDS;
 
 export interface Options {
   readonly selection: Selection;
