@@ -10,9 +10,10 @@ MAKEFLAGS += --no-builtin-rules
 BUN := node_modules/.bin/bun
 # What is built from: every TypeScript file but tests and scripts.
 SOURCES := $(shell find * \( -path node_modules -o -path dist -o -path test -o -path scripts -o -path packaging \) -prune -o -name '*.ts' -print -o -path 'web/*' -type f -print)
+BUILD_SCRIPTS := $(addprefix scripts/,build.ts build-options.ts compile.ts page.ts relay.ts) packaging/notices.ts
 
-# A build without a C compiler lacks the CNI relay, and is made again when there is one.
-COMPILER := dist/.built-$(if $(shell command -v cc),with,without)-cc
+# The name changes, and forces a rebuild, if the commit changes or a C compiler for the CNI relay becomes available.
+BUILD_STAMP := dist/.built-$(if $(shell command -v cc),with,without)-cc-$(shell scripts/source-commit)
 
 # Test selection: TIER=unit,sim by tier, FILE='test/unit/dns test/e2e/cli.bats' by path, TEST=lease by title.
 TIER ?=
@@ -46,10 +47,10 @@ npm:
 .PHONY: build
 build: npm dist/dcos-net ## build dist/dcos-net and the CNI links to it in dist/cni
 
-dist/dcos-net: $(SOURCES) cni/relay/relay.c scripts/build.ts package-lock.json tsconfig.json $(COMPILER) | npm
+dist/dcos-net: $(SOURCES) cni/relay/relay.c $(BUILD_SCRIPTS) package.json package-lock.json tsconfig.json $(BUILD_STAMP) | npm
 	@$(BUN) scripts/build.ts
 
-$(COMPILER):
+$(BUILD_STAMP):
 	@mkdir -p dist && rm -f dist/.built-* && touch $@
 
 .PHONY: check

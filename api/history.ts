@@ -141,7 +141,7 @@ function* nodeNews(before: NodeView, after: NodeView): Generator<readonly [strin
   if (was.name !== is.name) yield [`renamed, before ${was.name}`, "ok"];
   if (was.addresses[0] !== is.addresses[0]) yield [`moved from ${was.addresses[0]} to ${is.addresses[0]}`, "ok"];
   const [old, now] = [was.versions["dcos-net"], is.versions["dcos-net"]];
-  if (old !== now) yield [`upgraded from ${old} to ${now}`, "ok"];
+  if (old !== now) yield [`version changed from ${old} to ${now}`, "ok"];
   if ((is.speaks.overlayEpoch ?? 0) > (was.speaks.overlayEpoch ?? 0)) yield ["leads the overlay", "ok"];
 }
 

@@ -1,27 +1,32 @@
-import { chmodSync, renameSync, rmSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { chmodSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { OPTIONS } from "./build-options.ts";
 import { compileRelay } from "./relay.ts";
 
 const ROOT = join(import.meta.dir, "..");
+const ENTRIES = ["bin/dcos-net.ts", "dns/fast/worker.ts"];
 
-/** Compiles the program into the executable `path`. Other `options` of `bun build` follow ours. It compiles into a
- *  temporary file and renames it, so that a program running from the old file isn't disturbed. */
-export function compile(path: string, arch: string = process.arch, options: readonly string[] = []): void {
+/** Compiles the executable at `path` and returns the absolute paths of the bundled files. `options` are additional
+ *  arguments for `bun build`. The file is replaced atomically, so a process running the old one is not disturbed. */
+export function compile(path: string, arch: string = process.arch, options: readonly string[] = []): string[] {
   const temporary = `${path}.${process.pid}.tmp`;
-  const entries = ["bin/dcos-net.ts", "dns/fast/worker.ts"];
+  const metafile = `${path}.${process.pid}.meta.tmp`;
+  const commit = execFileSync(join(ROOT, "scripts/source-commit"), { encoding: "utf8" }).trim();
+  const defines = [`--define=DCOS_NET_COMMIT="${commit}"`];
   const relay = compileRelay(arch);
-  if (relay === undefined) console.log(`no C compiler for ${arch}: plugins will work without their relay, more slowly`);
-  const defines = relay === undefined ? [] : [`--define=DCOS_NET_RELAY="${relay.toBase64()}"`];
+  if (relay === undefined) console.log(`no C compiler for ${arch}: omitting the CNI relay, so plugin calls are slower`);
+  else defines.push(`--define=DCOS_NET_RELAY="${relay.toBase64()}"`);
+  const outputs = [`--outfile=${temporary}`, `--metafile=${metafile}`];
   try {
-    const { exitCode } = Bun.spawnSync(
-      [process.execPath, "build", ...OPTIONS, ...defines, ...options, `--outfile=${temporary}`, ...entries],
-      { cwd: ROOT, stdio: ["ignore", "inherit", "inherit"] },
-    );
-    if (exitCode !== 0) throw new Error(`bun build ended with status ${exitCode}`);
+    const command = [process.execPath, "build", ...OPTIONS, ...defines, ...options, ...outputs, ...ENTRIES];
+    const { exitCode } = Bun.spawnSync(command, { cwd: ROOT, stdio: ["ignore", "inherit", "inherit"] });
+    if (exitCode !== 0) throw new Error(`bun build exited with status ${exitCode}`);
     chmodSync(temporary, 0o755);
     renameSync(temporary, path);
+    const { inputs }: Bun.BuildMetafile = JSON.parse(readFileSync(metafile, "utf8"));
+    return Object.keys(inputs).map((input) => join(ROOT, input));
   } finally {
-    rmSync(temporary, { force: true });
+    for (const file of [temporary, metafile]) rmSync(file, { force: true });
   }
 }

@@ -1,18 +1,19 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 
 // The network page as the executable holds it: one script, one style sheet, the page and its icon, each compressed.
 
 const ROOT = join(import.meta.dir, "..");
 const TARGET = join(ROOT, "dist/ui");
 
-/** Builds the page into dist/ui, from where api/ui/files.ts takes it. */
-export async function buildPage(): Promise<void> {
+/** Builds the web UI into dist/ui, which api/ui/files.ts embeds. Returns the absolute paths of the bundled files. */
+export async function buildPage(): Promise<string[]> {
   const built = await Bun.build({
     entrypoints: [join(ROOT, "web/page.tsx"), join(ROOT, "web/page.css")],
     target: "browser",
     format: "iife",
     minify: true,
+    metafile: true,
   });
   mkdirSync(TARGET, { recursive: true });
   for (const output of built.outputs) {
@@ -20,6 +21,7 @@ export async function buildPage(): Promise<void> {
     write(name, new Uint8Array(await output.arrayBuffer()));
   }
   for (const name of ["index.html", "icon.svg"]) write(name, readFileSync(join(ROOT, "web", name)));
+  return Object.keys(built.metafile?.inputs ?? {}).map((input) => resolve(input));
 }
 
 function write(name: string, content: Uint8Array<ArrayBuffer>): void {

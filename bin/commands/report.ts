@@ -8,7 +8,7 @@ import { requireRoot } from "../../host/self.ts";
 import { healthOf, readStatus } from "../../host/status-file.ts";
 import { type Prefix, tryParsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { VERSION } from "../../lib/version.ts";
+import { COMMIT, VERSION } from "../../lib/version.ts";
 import type { App } from "../app.ts";
 import { collect } from "../report/collect.ts";
 import { redactor } from "../report/redact.ts";
@@ -47,7 +47,7 @@ async function report(app: App, file: string | undefined, { full = false, json =
   const api = config.api_address === "" ? undefined : apiMeant(app, {});
   const status = readStatus(app.files, config.run_dir);
   const files: Record<string, string> = {
-    "about.txt": `${ABOUT}\n${now.toISOString()}, dcos-net ${VERSION}\n`,
+    "about.txt": `${ABOUT}\n${now.toISOString()}, dcos-net ${VERSION}, commit ${COMMIT}\n`,
     "status.txt": `${statusLines({ ...healthOf(status, config.run_dir), agent: status }, now.getTime()).join("\n")}\n`,
     "settings.txt": KEYS.map((key) => `${key}  ${withoutPassword(config[key])}\n`).join(""),
     ...(await collect({ kernel: app.kernel, config, api, status })),

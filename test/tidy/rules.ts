@@ -207,6 +207,7 @@ function importsBetweenRooms(files: readonly SourceFile[]): string[] {
     const from = roomOf(file.path);
     const to = roomOf(target);
     if (mayImport(from, to)) return undefined;
+    if (file.path === "lib/version.ts" && target === "package.json") return undefined;
     const of = { path: file.path, from, to, target, typeOnly };
     if (mayUseKernel(of) || mayKnowFacts(of) || isOfPage(of)) return undefined;
     return `${file.path} imports ${specifier}: ${from} may not import ${to === "" ? "the root" : to}`;

@@ -109,7 +109,7 @@ describe("the command line", () => {
 
   it("prints JSON for -o json as for --json", async () => {
     const wanted = await run(["version", "--json"]);
-    expect(JSON.parse(wanted.output)).to.deep.equal({ version: VERSION });
+    expect(JSON.parse(wanted.output)).to.deep.equal({ version: VERSION, commit: "unknown" });
     for (const option of [["-o", "json"], ["-ojson"], ["--output=json"]])
       expect(await run(["version", ...option])).to.deep.equal(wanted);
     expect((await run(["version", "-o", "text"])).output).to.equal(VERSION);

@@ -1,0 +1,45 @@
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+
+/** The generated file, relative to the source tree. Every package format includes it. */
+export const NOTICES = "dist/THIRD-PARTY-NOTICES";
+
+/** Bun's own licensing statement, which lists its statically linked libraries. The `bun` package has no license file. */
+const BUN_STATEMENT = join(import.meta.dir, "../node_modules/bun-types/docs/project/license.mdx");
+const PACKAGE_DIRECTORY = /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/;
+const LICENSE_FILE = /^(?:licen[cs]e|copying|notice)/i;
+const RULE = "=".repeat(80);
+
+interface Manifest {
+  readonly name: string;
+  readonly version: string;
+  readonly license?: string;
+  readonly author?: string | { readonly name: string };
+}
+
+/** Generates the license notices for Bun and for each npm package that contributed one of `bundledFiles`, which are
+ *  absolute paths. Throws if a package has no license. */
+export function generateNotices(bundledFiles: readonly string[]): string {
+  const directories = new Set(bundledFiles.flatMap((path) => PACKAGE_DIRECTORY.exec(path)?.[0] ?? []));
+  const statement = readFileSync(BUN_STATEMENT, "utf8").replace(/^---\n.*?\n---\n/s, "");
+  return [
+    "The dcos-net executable contains the following third-party software.\n",
+    formatSection(`Bun ${Bun.version}`, statement),
+    ...new Set([...directories].map(describePackage).sort()),
+  ].join("\n");
+}
+
+function describePackage(directory: string): string {
+  const read = (file: string): string => readFileSync(join(directory, file), "utf8");
+  const { name, version, license, author }: Manifest = JSON.parse(read("package.json"));
+  const title = `${name} ${version}`;
+  const files = readdirSync(directory).filter((file) => LICENSE_FILE.test(file));
+  if (files.length > 0) return formatSection(title, files.sort().map(read).join("\n"));
+  if (license === undefined) throw new Error(`the bundled package ${title} has no license file and declares no license`);
+  const credit = author === undefined ? "" : `\nAuthor: ${typeof author === "string" ? author : author.name}`;
+  return formatSection(title, `License: ${license} (declared in package.json; the package has no license file)${credit}`);
+}
+
+function formatSection(title: string, text: string): string {
+  return `${RULE}\n${title}\n${RULE}\n\n${text.trim()}\n`;
+}
