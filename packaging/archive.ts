@@ -1,28 +1,28 @@
 import { mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import manifest from "../package.json" with { type: "json" };
-import { completions, manualFiles, pagesOfTree, timeOfTree } from "./tree.ts";
+import { NOTICES } from "./notices.ts";
+import { commitTime, completions, datedManPages, manualFiles } from "./tree.ts";
 
-// Packs what `make build` left into dist/dcos-net-VERSION-linux-ARCH.tar.gz: the executable, its CNI names (hard links,
-// so one body), the systemd unit, manual pages, scripts for tab completion, license and manual. The same tree gives the
-// same bytes. A failure leaves no archive.
+// Packs the output of `make build`, the systemd units, documentation and licenses into
+// dist/dcos-net-VERSION-linux-ARCH.tar.gz. The archive is reproducible, and a failure leaves no partial file.
 
 const ROOT = join(import.meta.dir, "..");
 const NAME = `dcos-net-${manifest.version}-linux-${process.arch}`;
 const ARCHIVE = `dist/${NAME}.tar.gz`;
 const UNFINISHED = `${ARCHIVE}.${process.pid}.tmp`;
 
-/** Makes a folder of texts below dist, by file name. */
-function writeFolder(name: string, texts: Readonly<Record<string, string>>): void {
-  const folder = join(ROOT, "dist", name);
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true });
-  for (const [file, text] of Object.entries(texts)) writeFileSync(join(folder, file), text);
+/** Recreates a directory under dist. `texts` maps file names to their content. */
+function writeDirectory(name: string, texts: Readonly<Record<string, string>>): void {
+  const directory = join(ROOT, "dist", name);
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true });
+  for (const [file, text] of Object.entries(texts)) writeFileSync(join(directory, file), text);
 }
 
 const { bash, zsh, fish } = completions();
-writeFolder("completions", { "dcos-net.bash": bash, "_dcos-net": zsh, "dcos-net.fish": fish });
-writeFolder("man", Object.fromEntries(pagesOfTree().map(({ name, text }) => [name, text])));
+writeDirectory("completions", { "dcos-net.bash": bash, "_dcos-net": zsh, "dcos-net.fish": fish });
+writeDirectory("man", Object.fromEntries(datedManPages().map(({ name, text }) => [name, text])));
 
 const { exitCode } = Bun.spawnSync(
   [
@@ -34,7 +34,7 @@ const { exitCode } = Bun.spawnSync(
     "--owner=0",
     "--group=0",
     "--numeric-owner",
-    `--mtime=@${timeOfTree()}`,
+    `--mtime=@${commitTime()}`,
     `--transform=s,^\\(dist\\|packaging\\)/,,;s,^,${NAME}/,`,
     "dist/dcos-net",
     "dist/cni",
@@ -44,6 +44,7 @@ const { exitCode } = Bun.spawnSync(
     "packaging/dcos-net-l7@.service",
     "packaging/dcos-net.logrotate",
     "LICENSE",
+    NOTICES,
     "scripts/packages",
     ...manualFiles(),
   ],

@@ -1,35 +1,41 @@
-import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import manifest from "../package.json" with { type: "json" };
-import type { Packing } from "./kinds.ts";
+import { DESCRIPTION, type Packing } from "./kinds.ts";
+import { NOTICES } from "./notices.ts";
 import { run } from "./runtime.ts";
 import { DEB_SCRIPTS } from "./steps.ts";
-import { DEBIAN, stage, timeOfTree } from "./tree.ts";
+import { commitTime, DEBIAN, DOC, gzip, stage } from "./tree.ts";
 
 const ARCHITECTURES = { x64: "amd64", arm64: "arm64" } as const;
+/** Debian requires an address. The default is a placeholder in a reserved domain; distributors set these variables. */
+const { DEBFULLNAME = "dcos-net developers", DEBEMAIL = "dcos-net@example.org" } = process.env;
+const MAINTAINER = `${DEBFULLNAME} <${DEBEMAIL}>`;
 
-/** Makes the .deb below `to` and returns its name. `work` is an empty folder on the same file system as the
- *  executable. */
+/** Builds the .deb and returns its path. */
 export function makeDeb({ arch, executable, revision, compress, work, to }: Packing): string {
   const tree = join(work, "deb");
   const version = `${manifest.version}-${revision}`;
   const file = join(to, `dcos-net_${version}_${ARCHITECTURES[arch]}.deb`);
-  stage(tree, executable, arch, DEBIAN);
+  stage(tree, executable, arch, DEBIAN, {
+    [`${DOC}/copyright`]: { from: "packaging/copyright" },
+    [`${DOC}/THIRD-PARTY-NOTICES`]: { from: NOTICES },
+    [`${DOC}/changelog.gz`]: gzip(readFileSync(join(import.meta.dir, "../CHANGELOG.md"), "utf8")),
+    [`${DOC}/changelog.Debian.gz`]: gzip(formatChangelog(version)),
+    "usr/share/lintian/overrides/dcos-net": { from: "packaging/lintian-overrides" },
+  });
   mkdirSync(join(tree, "DEBIAN"));
   const control = `Package: dcos-net
 Version: ${version}
 Architecture: ${ARCHITECTURES[arch]}
-Maintainer: dcos-net developers <dcos-net@example.org>
+Maintainer: ${MAINTAINER}
 Installed-Size: ${Math.round(Bun.file(executable).size / 1024) + 1024}
 Depends: libc6 (>= 2.17), libnftables1
-Suggests: docker.io, podman, containerd, containernetworking-plugins, logrotate
+Suggests: docker.io, podman, containerd, containernetworking-plugins, haproxy, logrotate
 Section: net
 Priority: optional
 Description: ${manifest.description}
- Every container gets an address that reaches all others through a VXLAN overlay,
- every task has names, and every service a virtual IP that each node balances by
- itself. One agent a node, a Docker network driver, and CNI plugins for podman,
- containerd and Mesos.
+${DESCRIPTION.replace(/^/gm, " ")}
 `;
   writeFileSync(join(tree, "DEBIAN/control"), control);
   writeFileSync(join(tree, "DEBIAN/conffiles"), "/etc/logrotate.d/dcos-net\n");
@@ -37,9 +43,20 @@ Description: ${manifest.description}
     writeFileSync(join(tree, "DEBIAN", name), text);
     chmodSync(join(tree, "DEBIAN", name), 0o755);
   }
-  // gzip: every release of Debian and Ubuntu reads it.
+  // gzip is supported by every distribution release that can run the executable.
   const compression = compress ? "-Zgzip" : "-Znone";
-  const time = `SOURCE_DATE_EPOCH=${timeOfTree()}`;
+  const time = `SOURCE_DATE_EPOCH=${commitTime()}`;
   run(["env", time, "dpkg-deb", "--root-owner-group", compression, "--build", tree, file], work);
   return file;
+}
+
+/** See deb-changelog(5). */
+function formatChangelog(version: string): string {
+  const date = new Date(commitTime() * 1000).toUTCString().replace("GMT", "+0000");
+  return `dcos-net (${version}) unstable; urgency=medium
+
+  * Package dcos-net ${manifest.version}. See changelog.gz for the changes.
+
+ -- ${MAINTAINER}  ${date}
+`;
 }

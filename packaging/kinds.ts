@@ -1,16 +1,22 @@
-/** What a package is made of. */
+/** The inputs of one package build. */
 export interface Packing {
   readonly arch: Arch;
   readonly executable: string;
-  /** Tells packages of one version apart: the higher one is the newer. */
+  /** Orders packages of the same version; higher is newer. */
   readonly revision: number;
-  /** Packing takes longer than all the rest, which tests don't wait for. */
+  /** Compression takes most of the build time, so most tests disable it. */
   readonly compress: boolean;
-  /** An empty folder for what is made on the way, on the same file system as the executable. */
+  /** An empty scratch directory on the same file system as the executable. */
   readonly work: string;
-  /** Where the package goes. */
+  /** The output directory. */
   readonly to: string;
 }
 
 export const ARCHES = ["x64", "arm64"] as const;
 export type Arch = (typeof ARCHES)[number];
+
+/** The long description in package metadata. Debian limits its lines to 79 characters. */
+export const DESCRIPTION = `dcos-net connects containers across hosts with a VXLAN overlay network. It
+provides DNS service discovery, layer 4 load balancing with virtual IPs, and
+layer 7 load balancing with HAProxy. This package contains the node agent, a
+Docker network driver, and CNI plugins for Podman, containerd and Mesos.`;

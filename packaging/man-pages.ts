@@ -4,7 +4,7 @@ import { commandTree } from "../bin/cli.ts";
 import { DEFAULT_CONFIG_FILE, KEYS, SCHEMA, variableOf } from "../host/config.ts";
 import { VERSION } from "../lib/version.ts";
 
-/** A manual page, in the language of man(7). */
+/** A man page in man(7) format. */
 export interface ManPage {
   /** Name and section: `dcos-net-lab.8`. */
   readonly name: string;
@@ -13,8 +13,7 @@ export interface ManPage {
 
 const SETTINGS_PAGE = "dcos-net-settings";
 
-/** The manual pages, of the tree that `--help` shows: one of the program, one of each command with those below it, and
- *  one of the settings. `date` is that of the last change, such as 2025-01-31. */
+/** Generates an overview page, one page per top-level command, and a page of settings. `date` has the form 2025-01-31. */
 export function manPages(date: string): ManPage[] {
   const helped: string[] = [];
   const app = createApp({ line: (text) => void helped.push(text), note: () => {} }, {});
@@ -53,17 +52,17 @@ function commandPage(command: Command, date: string, afterHelp: AfterHelp): ManP
 }
 
 function page(command: Command, name: string, date: string, body: readonly string[]): ManPage {
-  return written(name, 8, date, command.description(), body);
+  return formatPage(name, 8, date, command.description(), body);
 }
 
-function written(name: string, section: number, date: string, what: string, body: readonly string[]): ManPage {
+function formatPage(name: string, section: number, date: string, summary: string, body: readonly string[]): ManPage {
   const lines = [
     `.TH ${troff(name.toUpperCase())} ${section} ${date} "dcos\\-net ${VERSION}"`,
-    // Words of commands and settings are neither hyphenated nor stretched apart.
+    // Disable hyphenation and justification, which would distort commands and setting names.
     ".nh",
     ".ad l",
     ".SH NAME",
-    `${troff(name)} \\- ${troff(what.replace(/\.$/, ""))}`,
+    `${troff(name)} \\- ${troff(summary.replace(/\.$/, ""))}`,
     ...body,
   ];
   return { name: `${name}.${section}`, text: `${lines.join("\n")}\n` };
@@ -77,7 +76,7 @@ function synopsis(command: Command, path: string): string[] {
   return [".nf", `.B ${troff(path)}`, troff(command.usage()), ".fi"].filter((line) => line !== "");
 }
 
-/** What `--help` shows below the usage: the explanation, arguments and options as lists, the rest as it stands. */
+/** Formats the part of `--help` that follows the usage line. */
 function details(command: Command, afterHelp: AfterHelp): string[] {
   const help = command.createHelp();
   return [
@@ -101,9 +100,9 @@ function details(command: Command, afterHelp: AfterHelp): string[] {
 }
 
 function settingsPage(date: string): ManPage {
-  const intro = `A JSON object in ${DEFAULT_CONFIG_FILE}, or in the file that --config names, with any of these keys. \
-An environment variable overrides the file, an option of a command overrides both.`;
-  return written(SETTINGS_PAGE, 5, date, "settings of the dcos-net agent and of its commands", [
+  const intro = `Settings are read from a JSON object in ${DEFAULT_CONFIG_FILE}, or from the file given with --config. \
+Environment variables override the file, and command-line options override both.`;
+  return formatPage(SETTINGS_PAGE, 5, date, "configuration of the dcos-net agent and commands", [
     ".SH DESCRIPTION",
     troff(intro),
     ".SH SETTINGS",
@@ -133,7 +132,7 @@ function sentence(text: string): string {
   return `${first}${text.slice(1)}${/[.?!]$/.test(text) ? "" : "."}`;
 }
 
-/** Text that troff shows as it stands: a hyphen can be copied to a shell, and no line is taken for a request. */
+/** Escapes text so that hyphens can be pasted into a shell and no line is read as a troff request. */
 function troff(text: string): string {
   return text
     .replaceAll("\\", "\\e")

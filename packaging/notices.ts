@@ -35,9 +35,13 @@ function describePackage(directory: string): string {
   const title = `${name} ${version}`;
   const files = readdirSync(directory).filter((file) => LICENSE_FILE.test(file));
   if (files.length > 0) return formatSection(title, files.sort().map(read).join("\n"));
-  if (license === undefined) throw new Error(`the bundled package ${title} has no license file and declares no license`);
+  if (license === undefined)
+    throw new Error(`the bundled package ${title} has no license file and declares no license`);
   const credit = author === undefined ? "" : `\nAuthor: ${typeof author === "string" ? author : author.name}`;
-  return formatSection(title, `License: ${license} (declared in package.json; the package has no license file)${credit}`);
+  return formatSection(
+    title,
+    `License: ${license} (declared in package.json; the package has no license file)${credit}`,
+  );
 }
 
 function formatSection(title: string, text: string): string {

@@ -6,13 +6,13 @@ import { makeDeb } from "./deb.ts";
 import { ARCHES, type Arch } from "./kinds.ts";
 import { makeRpm } from "./rpm.ts";
 import { bunFor } from "./runtime.ts";
-import { gitSays } from "./tree.ts";
+import { queryGit } from "./tree.ts";
 
-// Makes the .deb and the .rpm of each architecture from what `make build` left:
+// Builds the .deb and the .rpm for each architecture. Run `make build` first.
 //
 //   bun packaging/packages.ts [--arch x64,arm64] [--kind deb,rpm] [--revision 7] [--plain] [--to dist]
 //
-// `--plain` packs without compressing. The revision is the number of commits, so that what is built later is newer.
+// `--plain` disables compression. The default revision is the number of commits, so later builds sort as newer.
 
 const ROOT = join(import.meta.dir, "..");
 const DIST = join(ROOT, "dist");
@@ -22,7 +22,7 @@ const { values } = parseArgs({
   options: {
     arch: { type: "string", default: ARCHES.join(",") },
     kind: { type: "string", default: Object.keys(KINDS).join(",") },
-    revision: { type: "string", default: gitSays("rev-list", "--count", "HEAD") ?? "1" },
+    revision: { type: "string", default: queryGit("rev-list", "--count", "HEAD") ?? "1" },
     plain: { type: "boolean", default: false },
     to: { type: "string", default: DIST },
   },
@@ -31,11 +31,11 @@ const { values } = parseArgs({
 function chosen<T extends string>(names: string, all: readonly T[]): T[] {
   const wanted = names.split(",");
   const unknown = wanted.find((name) => !all.some((known) => known === name));
-  if (unknown !== undefined) throw new Error(`${JSON.stringify(unknown)} isn't among ${all.join(", ")}`);
+  if (unknown !== undefined) throw new Error(`${JSON.stringify(unknown)} is not one of ${all.join(", ")}`);
   return all.filter((name) => wanted.includes(name));
 }
 
-/** The executable for an architecture: the one that is there, or one made of that architecture's Bun. */
+/** Returns the native executable, or cross-compiles one for another architecture. */
 function executableFor(arch: Arch): string {
   if (arch === process.arch) return join(DIST, "dcos-net");
   const path = join(DIST, `dcos-net-${arch}`);

@@ -4,7 +4,7 @@ import manifest from "../package.json" with { type: "json" };
 
 const CACHE = join(import.meta.dir, "../.cache");
 
-/** Bun for another architecture, which an executable for it is made of. It is an npm package, fetched once. */
+/** Returns the path of the Bun runtime for cross-compiling. Downloads its npm package on first use. */
 export function bunFor(arch: "x64" | "aarch64"): string {
   const name = `@oven/bun-linux-${arch}`;
   const version = manifest.devDependencies.bun;
@@ -26,8 +26,8 @@ export function bunFor(arch: "x64" | "aarch64"): string {
   return program;
 }
 
-/** Runs a program to its end, in the folder `cwd`. Throws with what it said when it fails. */
+/** Runs a command in `cwd`. If it fails, throws an error that includes its standard error. */
 export function run(command: readonly string[], cwd: string): void {
   const { exitCode, stderr } = Bun.spawnSync([...command], { cwd, stdio: ["ignore", "ignore", "pipe"] });
-  if (exitCode !== 0) throw new Error(`${command.join(" ")} ended with status ${exitCode}: ${stderr}`);
+  if (exitCode !== 0) throw new Error(`${command.join(" ")} exited with status ${exitCode}: ${stderr}`);
 }

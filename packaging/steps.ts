@@ -1,24 +1,29 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-const STEPS = readFileSync(join(import.meta.dir, "./steps.sh"), "utf8");
+/** Maintainer scripts. dpkg passes the action as the first argument and the previous version, if any, as the second. */
+export const DEB_SCRIPTS = buildScripts("deb-steps.sh", {
+  preinst: 'case "$1" in install) before_first_install; [ -z "$2" ] || touch "$reinstall_marker" ;; esac',
+  postinst: `case "$1" in
+  configure) register_unit; after_install; resume_after_reinstall ;;
+  abort-remove) start_if_enabled ;;
+esac`,
+  prerm: 'case "$1" in remove) disable_local_unit; before_removal ;; esac',
+  postrm: 'case "$1" in remove) after_removal ;; purge) purge_unit; after_purge ;; esac',
+});
 
-/** Scripts that dpkg calls with what it is about to do as their first argument (deb-preinst(5) and so on). */
-export const DEB_SCRIPTS: Readonly<Record<string, string>> = {
-  preinst: script('case "$1" in install) before_first_install ;; esac'),
-  postinst: script('case "$1" in configure) after_install ;; esac'),
-  prerm: script('case "$1" in remove) before_removal ;; esac'),
-  postrm: script('case "$1" in remove) after_removal ;; purge) after_purge ;; esac'),
-};
+/** Scriptlets. rpm passes the number of versions that will be installed afterwards as the first argument. */
+export const RPM_SCRIPTS = buildScripts("rpm-steps.sh", {
+  pre: '[ "$1" -gt 1 ] || before_first_install',
+  post: "after_install",
+  preun: '[ "$1" -gt 0 ] || { disable_unit; before_removal; }',
+  postun: '[ "$1" -gt 0 ] || after_removal',
+});
 
-/** Scripts that rpm calls with the number of versions that are installed afterwards as their first argument. */
-export const RPM_SCRIPTS: Readonly<Record<string, string>> = {
-  pre: script('[ "$1" -gt 1 ] || before_first_install'),
-  post: script("after_install"),
-  preun: script('[ "$1" -gt 0 ] || before_removal'),
-  postun: script('[ "$1" -gt 0 ] || after_removal'),
-};
-
-function script(call: string): string {
-  return `#!/bin/sh\nset -e\n${STEPS}\n${call}\n`;
+/** Each script embeds all functions, because some scripts run while the package's files are absent. */
+function buildScripts(formatSteps: string, calls: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
+  const steps = ["steps.sh", formatSteps].map((file) => readFileSync(join(import.meta.dir, file), "utf8")).join("\n");
+  return Object.fromEntries(
+    Object.entries(calls).map(([name, call]) => [name, `#!/bin/sh\nset -e\n${steps}\n${call}\n`]),
+  );
 }

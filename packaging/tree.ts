@@ -8,7 +8,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { dirname, join, normalize } from "node:path";
+import { dirname, join, normalize, relative } from "node:path";
 import { gzipSync } from "node:zlib";
 import { createApp } from "../bin/app.ts";
 import { commandTree } from "../bin/cli.ts";
@@ -19,52 +19,52 @@ import { manPages } from "./man-pages.ts";
 
 const ROOT = join(import.meta.dir, "..");
 const RELAY = "lib/dcos-net/cni-relay";
-const DOC = "usr/share/doc/dcos-net";
-/** The reference plugins bring a loopback of their own, which runtimes want even where no container uses ours. */
+export const DOC = "usr/share/doc/dcos-net";
+/** Omits loopback, which would conflict with the package of the reference plugins. */
 const PLUGINS = OWN_PLUGINS.filter((name) => name !== "loopback");
 
-/** What differs between the distributions of the two kinds of packages. */
-export interface Places {
-  /** Where the distribution's own runtimes look for plugins. */
+/** Paths that differ between distributions. */
+export interface Layout {
+  /** The directory in which the distribution's runtimes look for CNI plugins. */
   readonly plugins: string;
   readonly zsh: string;
-  /** The file of the license. */
-  readonly license: string;
 }
 
-export const DEBIAN: Places = {
+export const DEBIAN: Layout = {
   plugins: "usr/lib/cni",
   zsh: "usr/share/zsh/vendor-completions",
-  license: `${DOC}/copyright`,
 };
-export const RED_HAT: Places = {
+export const RED_HAT: Layout = {
   plugins: "usr/libexec/cni",
   zsh: "usr/share/zsh/site-functions",
-  license: "usr/share/licenses/dcos-net/LICENSE",
 };
 
-/** A file below the root of a host: its text, or a file of the tree. */
+/** The content of a packaged file: literal data, or a path in the source tree. */
 type Content = { readonly text: string | Uint8Array } | { readonly from: string };
 
-/** Time of the last commit, in seconds since 1970; 0 where the tree isn't a checkout or git isn't installed. */
-export function timeOfTree(): number {
-  return Number(gitSays("log", "-1", "--format=%ct") ?? 0);
+export function gzip(text: string): Content {
+  return { text: gzipSync(text, { level: 9 }) };
 }
 
-/** What git answers in this tree; undefined where the tree isn't a checkout or git isn't installed. */
-export function gitSays(...args: readonly string[]): string | undefined {
+/** Returns the Unix time of the last commit in seconds, or 0 outside a git checkout. */
+export function commitTime(): number {
+  return Number(queryGit("log", "-1", "--format=%ct") ?? 0);
+}
+
+/** Returns the output of a git command, or undefined if git is missing or fails. */
+export function queryGit(...args: readonly string[]): string | undefined {
   if (Bun.which("git") === null) return undefined;
   const { stdout, exitCode } = Bun.spawnSync(["git", ...args], { cwd: ROOT, stderr: "ignore" });
   return exitCode === 0 ? stdout.toString().trim() : undefined;
 }
 
-/** The README, those of the rooms, the documents of `docs`, and every file of the tree that one of them leads to: a
- *  link that works in the tree works in a package. */
+/** Lists the documentation and every file that it links to, so that links also work in an installed package. */
 export function manualFiles(): string[] {
-  const rooms = `{${shippedFolders().join()}}/**/README.md`;
+  const readmes = `{${listSourceDirectories().join()}}/**/README.md`;
   const found = new Set([
     "README.md",
-    ...[rooms, "docs/**/*"].flatMap((glob) => [...new Bun.Glob(glob).scanSync(ROOT)]),
+    "CHANGELOG.md",
+    ...[readmes, "docs/**/*"].flatMap((glob) => [...new Bun.Glob(glob).scanSync(ROOT)]),
   ]);
   for (const path of found) {
     if (!path.endsWith(".md")) continue;
@@ -77,15 +77,15 @@ export function manualFiles(): string[] {
   return [...found].sort();
 }
 
-/** The rooms of the program: every folder at the root but those that only developers need. */
-function shippedFolders(): string[] {
+/** Lists the top-level directories that contain the product's source. */
+function listSourceDirectories(): string[] {
   const others = new Set(["dist", "docs", "node_modules", "packaging", "scripts", "test", "bench-results"]);
   return readdirSync(ROOT, { withFileTypes: true })
     .filter((entry) => entry.isDirectory() && !entry.name.startsWith(".") && !others.has(entry.name))
     .map(({ name }) => name);
 }
 
-/** The scripts for tab completion, by the shell's name. */
+/** Generates the completion script for each shell. */
 export function completions(): Readonly<Record<"bash" | "zsh" | "fish", string>> {
   const tree = commandTree(createApp({ line: () => {}, note: () => {} }, {}));
   return {
@@ -95,15 +95,20 @@ export function completions(): Readonly<Record<"bash" | "zsh" | "fish", string>>
   };
 }
 
-/** The manual pages, with the date of the tree. */
-export function pagesOfTree(): ReturnType<typeof manPages> {
-  return manPages(new Date(timeOfTree() * 1000).toISOString().slice(0, 10));
+/** Generates the man pages, dated by the last commit. */
+export function datedManPages(): ReturnType<typeof manPages> {
+  return manPages(new Date(commitTime() * 1000).toISOString().slice(0, 10));
 }
 
-/** Puts everything that a package holds below `directory`, as it is to be below the root of a host. `executable` is
- *  linked, not copied. Returns the paths of the files, without the folders. */
-export function stage(directory: string, executable: string, arch: string, places: Places): string[] {
-  // Everybody may read what packages hold, whatever this process keeps for itself.
+/** Writes the package's files under `directory` and returns their relative paths. `executable` is hard-linked. */
+export function stage(
+  directory: string,
+  executable: string,
+  arch: string,
+  layout: Layout,
+  extraFiles: Readonly<Record<string, Content>>,
+): string[] {
+  // Packaged files must be world-readable regardless of the caller's umask.
   process.umask(0o022);
   const paths = ["usr/bin/dcos-net"];
   const put = (path: string, content: Content): void => {
@@ -119,10 +124,10 @@ export function stage(directory: string, executable: string, arch: string, place
     chmodSync(join(directory, "usr", RELAY), 0o755);
   }
   const plugin = relay === undefined ? "bin/dcos-net" : RELAY;
-  mkdirSync(join(directory, places.plugins), { recursive: true });
+  mkdirSync(join(directory, layout.plugins), { recursive: true });
   for (const name of PLUGINS) {
-    symlinkSync(`../../${plugin}`, join(directory, places.plugins, name));
-    paths.push(`${places.plugins}/${name}`);
+    symlinkSync(relative(layout.plugins, `usr/${plugin}`), join(directory, layout.plugins, name));
+    paths.push(`${layout.plugins}/${name}`);
   }
   mkdirSync(join(directory, "usr/lib/netavark"), { recursive: true });
   symlinkSync("../../bin/dcos-net", join(directory, "usr/lib/netavark/dcos"));
@@ -133,12 +138,12 @@ export function stage(directory: string, executable: string, arch: string, place
   mkdirSync(join(directory, "etc/dcos-net"));
   const scripts = completions();
   put("usr/share/bash-completion/completions/dcos-net", { text: scripts.bash });
-  put(`${places.zsh}/_dcos-net`, { text: scripts.zsh });
+  put(`${layout.zsh}/_dcos-net`, { text: scripts.zsh });
   put("usr/share/fish/vendor_completions.d/dcos-net.fish", { text: scripts.fish });
-  for (const { name, text } of pagesOfTree()) {
-    put(`usr/share/man/man${name.slice(-1)}/${name}.gz`, { text: gzipSync(text, { level: 9 }) });
+  for (const { name, text } of datedManPages()) {
+    put(`usr/share/man/man${name.slice(-1)}/${name}.gz`, gzip(text));
   }
-  put(places.license, { from: "LICENSE" });
+  for (const [path, content] of Object.entries(extraFiles)) put(path, content);
   for (const path of manualFiles()) put(`${DOC}/${path}`, { from: path });
   return paths.sort();
 }

@@ -1,4 +1,4 @@
-# Alerts for Prometheus: name this file in `rule_files`. Each says what its clients notice, and where to look.
+# Prometheus alerting rules for dcos-net. Add this file to `rule_files`.
 groups:
   - name: dcos-net
     rules:
@@ -7,144 +7,144 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The agent on {{ $labels.instance }} doesn't answer"
-          description: "Containers go on talking, but names, virtual IPs and routes don't follow changes. Run `dcos-net status` there."
+          summary: "The agent on {{ $labels.instance }} is down"
+          description: "Container traffic continues, but DNS records, virtual IPs and routes are not updated. Run `dcos-net status` on the node."
       - alert: DcosNetClientsSuffer
         expr: dcos_net_findings{severity="failing"} > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "Clients on {{ $labels.instance }} suffer"
-          description: "`dcos-net status` there says what they notice, why, and what helps."
+          summary: "A failure on {{ $labels.instance }} is affecting clients"
+          description: "Run `dcos-net status` on the node to see the impact, the cause and a suggested fix."
       - alert: DcosNetOverlayFailing
         expr: dcos_net_overlay_failures_in_a_row > 2
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The kernel of {{ $labels.instance }} refuses what the overlay needs"
-          description: "Containers may not reach other hosts. `dcos-net status` names the object and what the kernel said."
+          summary: "Overlay reconciliation is failing on {{ $labels.instance }}"
+          description: "Containers may be unable to reach other hosts. Run `dcos-net status` to see the object and the kernel error."
       - alert: DcosNetOverlayStale
         expr: time() - dcos_net_overlay_last_success_timestamp_seconds > 120
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "No good pass over the overlay for two minutes on {{ $labels.instance }}"
-          description: "`dcos-net status` says what the agent waits for."
+          summary: "The overlay on {{ $labels.instance }} has not been reconciled for two minutes"
+          description: "Run `dcos-net status` to see why the agent is waiting."
       - alert: DcosNetForeignChanges
         expr: increase(dcos_net_overlay_repairs_total[10m]) > 0 or increase(dcos_net_l4lb_repairs_total[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Another program on {{ $labels.instance }} changes links, routes or services of dcos-net"
-          description: "They were restored. `dcos-net status` lists them; find the program, such as a network manager or a firewall script."
+          summary: "Another process on {{ $labels.instance }} is modifying dcos-net links, routes or services"
+          description: "The agent restored them. Run `dcos-net status` to list the repairs, then check network managers and firewall scripts."
       - alert: DcosNetNodeUnreachable
         expr: max without (instance) (dcos_net_gossip_members{status="unreachable"}) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} nodes can't be reached"
-          description: "`dcos-net node ls` names them: a host is down, or the network between."
+          summary: "{{ $value }} nodes are unreachable"
+          description: "A host or its network is down. Run `dcos-net node ls` to list the nodes."
       - alert: DcosNetNodeAlone
         expr: dcos_net_gossip_settled == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} reaches no other node"
-          description: "Port 62501, UDP and TCP, must pass between the nodes; `join` must name one that lives."
+          summary: "{{ $labels.instance }} cannot reach any other node"
+          description: "Allow UDP and TCP port 62501 between nodes, and check that the `join` setting lists a running node."
       - alert: DcosNetForeignPackets
         expr: increase(dcos_net_gossip_dropped_packets_total{reason="foreign"}[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} gets packets of another secret, cluster identity or release"
-          description: "The agent's log names the address."
+          summary: "{{ $labels.instance }} is receiving gossip with a different secret, cluster identity or format"
+          description: "The agent's log shows the sender's address."
       - alert: DcosNetNodeSlow
         expr: dcos_net_gossip_slowness > 2
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} is overloaded, or its network is bad"
-          description: "It stretches its time-outs by a factor of {{ $value }}. Look at the load of the host."
+          summary: "{{ $labels.instance }} is overloaded or has an unreliable network"
+          description: "The agent has extended its gossip timeouts by a factor of {{ $value }}. Check the host's load."
       - alert: DcosNetAgentBlocked
         expr: increase(dcos_net_event_loop_delay_seconds_bucket{le="+Inf"}[5m]) - ignoring(le) increase(dcos_net_event_loop_delay_seconds_bucket{le="0.5"}[5m]) > 3
         labels: { severity: warning }
         annotations:
-          summary: "The agent on {{ $labels.instance }} was held up for more than half a second, several times"
-          description: "Others may take the node for dead meanwhile. Look at the load of the host, and at what asks its API."
+          summary: "The agent on {{ $labels.instance }} was repeatedly blocked for more than 500 ms"
+          description: "Other nodes may mark this node unreachable. Check the host's load and the clients of the agent's API."
       - alert: DcosNetNoLeader
         expr: sum(dcos_net_overlay_leader) != 1
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} masters lead the overlay, instead of one"
-          description: "New nodes get no addresses; those that have theirs go on. `dcos-net status` on a master gives the reason."
+          summary: "The overlay has {{ $value }} leaders instead of one"
+          description: "New nodes cannot get subnets; existing nodes are unaffected. Run `dcos-net status` on a master."
       - alert: DcosNetPoolNearlyFull
         expr: dcos_net_overlay_pool_used / dcos_net_overlay_pool_size > 0.9
         labels: { severity: warning }
         annotations:
-          summary: "The pool {{ $labels.pool }} is nearly used up"
-          description: "Forget nodes that are gone for good (`dcos-net node forget`), or widen the range."
+          summary: "Address pool {{ $labels.pool }} is more than 90 percent full"
+          description: "Remove decommissioned nodes with `dcos-net node forget`, or enlarge the range."
       - alert: DcosNetNodeRefused
         expr: dcos_net_overlay_refused_nodes > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} nodes go without the subnets that they asked for"
-          description: "`dcos-net node ls` says which, why and what to do."
+          summary: "Subnet allocation failed for {{ $value }} nodes"
+          description: "Run `dcos-net node ls` to see the nodes, the cause and a suggested fix."
       - alert: DcosNetSourceDown
         expr: dcos_net_source_up == 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} doesn't see the tasks of {{ $labels.source }} any more"
-          description: "The last ones stay. `dcos-net status` says what is wrong."
+          summary: "Task source {{ $labels.source }} is unavailable on {{ $labels.instance }}"
+          description: "The agent keeps the last known tasks. Run `dcos-net status` to see the cause."
       - alert: DcosNetVipsFailing
         expr: dcos_net_l4lb_up == 0 or dcos_net_l4lb_pending > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The kernel of {{ $labels.instance }} lacks virtual IPs"
-          description: "`dcos-net vip ls` shows which, `dcos-net status` why."
+          summary: "Virtual IPs are missing from the kernel on {{ $labels.instance }}"
+          description: "Run `dcos-net vip ls` to list them and `dcos-net status` to see the cause."
       - alert: DcosNetVipWithoutBackend
         expr: max without (instance) (dcos_net_l4lb_idle_vips) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} virtual IPs have no backend that takes connections"
-          description: "`dcos-net vip ls`, then `dcos-net trace vip NAME`."
+          summary: "{{ $value }} virtual IPs have no available backend"
+          description: "Run `dcos-net vip ls`, then `dcos-net trace vip NAME`."
       - alert: DcosNetVipUnreachable
         expr: dcos_net_l4lb_unreachable_vips > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} reaches no node of {{ $value }} virtual IPs"
-          description: "`dcos-net node ls` names the nodes."
+          summary: "{{ $labels.instance }} cannot reach any backend node of {{ $value }} virtual IPs"
+          description: "Run `dcos-net node ls` to list the unreachable nodes."
       - alert: DcosNetVipsSlow
         expr: dcos_net_l4lb_last_delay_seconds > 1
         labels: { severity: warning }
         annotations:
-          summary: "Changes of virtual IPs take {{ $value }} s on {{ $labels.instance }}"
-          description: "Connections go to ended tasks meanwhile. Look at the load of the host."
+          summary: "Virtual IP updates take {{ $value }} s on {{ $labels.instance }}"
+          description: "Connections may go to stopped tasks until an update is applied. Check the host's load."
       - alert: DcosNetCertificateEnds
         expr: dcos_net_l7_certificate_end_timestamp_seconds - time() < 7 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "Certificate {{ $labels.file }} of {{ $labels.instance }} ends within a week"
-          description: "Renew it; `dcos-net status` says why that hasn't happened by itself."
+          summary: "Certificate {{ $labels.file }} on {{ $labels.instance }} expires within a week"
+          description: "Renew the certificate. If automatic renewal failed, `dcos-net status` shows the cause."
       - alert: DcosNetDnsAddressMissing
         expr: dcos_net_dns_waiting > 0 or dcos_net_dns_problems > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The DNS server of {{ $labels.instance }} isn't as it should be"
-          description: "An address could not be bound, or another program removes its rules: `dcos-net dns zones`."
+          summary: "The DNS server on {{ $labels.instance }} is degraded"
+          description: "An address could not be bound, or another process is removing the server's rules. Run `dcos-net dns zones`."
       - alert: DcosNetUpstreamDown
         expr: dcos_net_dns_worker_up{upstream_address!~".*:61053"} == 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The upstream {{ $labels.upstream_address }} doesn't answer {{ $labels.instance }}"
-          description: "`dcos-net dns zones` shows all upstreams with their failures. Masters that run no Mesos-DNS (port 61053) are left out."
+          summary: "DNS upstream {{ $labels.upstream_address }} is not responding to {{ $labels.instance }}"
+          description: "Run `dcos-net dns zones` to list upstreams and their failures. This alert ignores Mesos-DNS (port 61053), which masters may not run."
       - alert: DcosNetNamesFailing
         expr: increase(dcos_net_dns_forwarder_failures_total[5m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "Names outside the cluster can't be resolved on {{ $labels.instance }}"
-          description: "`dcos-net dns query NAME` says who was asked and what they answered."
+          summary: "External DNS lookups are failing on {{ $labels.instance }}"
+          description: "Run `dcos-net dns query NAME` to see the upstreams and their responses."
