@@ -1,14 +1,15 @@
-import { mkdtempSync, readlinkSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readlinkSync, realpathSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect } from "chai";
+import type { NodeEntry } from "../../api/nodes.ts";
+import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, EXECUTABLE, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
-import { skipBecause } from "../support/needs-root.ts";
-import { hasReleased, RELEASED, releasedArchive } from "../support/released.ts";
+import { byLevel } from "../support/level.ts";
+import { LATEST_RELEASE, RELEASES, releasedExecutable, requireRelease } from "../support/released.ts";
 import { VIP_SUFFIX, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-judge.ts";
-import { REPLY_MS } from "../support/wait.ts";
+import { PROBE_SECONDS, REPLY_MS, retry } from "../support/wait.ts";
 
 const VIPS = { tcp: ["11.9.0.1:80", "/web:80"], udp: ["11.9.0.1:53"] };
 const LOAD = {
@@ -18,68 +19,112 @@ const LOAD = {
   timeoutMs: REPLY_MS,
 };
 
-describeLab(`a cluster with agents of release ${RELEASED}`, function () {
-  this.timeout(2 * TEST_LIMIT_MS);
-  const lab = new VipLab();
-  let released = "";
+for (const release of byLevel([LATEST_RELEASE], RELEASES)) {
+  describeLab(`a cluster with agents of release ${release}`, function () {
+    this.timeout(2 * TEST_LIMIT_MS);
+    const lab = new VipLab();
+    let released = "";
 
-  /** Lets a host run the agent that is in this folder. */
-  async function change(host: number, folder: string): Promise<void> {
-    await lab.cluster.signal(host, "SIGTERM");
-    await lab.cluster.start(host, `PATH=${folder}`);
-    expect(readlinkSync(`/proc/${(await lab.status(host)).process.pid}/exe`)).to.equal(join(folder, "dcos-net"));
-  }
-
-  /** Waits until all hosts have the name of a virtual IP, or none has. */
-  async function isNamed(label: string, wanted: boolean): Promise<void> {
-    for (const host of lab.hosts) {
-      const ask = () => lab.cluster.onHost(host, "dig", "+short", "@198.51.100.1", `${label}.${VIP_SUFFIX}`);
-      await eventually(SOON_MS, ask, (answer) => answer.startsWith("11.") === wanted);
+    /** Restarts a host's agent from the executable in `directory`. */
+    async function switchAgent(host: number, directory: string): Promise<void> {
+      await lab.cluster.signal(host, "SIGTERM");
+      await lab.cluster.start(host, `PATH=${directory}`);
+      expect(readlinkSync(`/proc/${(await lab.status(host)).process.pid}/exe`)).to.equal(
+        realpathSync(join(directory, "dcos-net")),
+      );
     }
-  }
 
-  before(async function () {
-    if (!hasReleased()) skipBecause(this, `git doesn't have ${RELEASED}`);
-    released = mkdtempSync(join(tmpdir(), "dcos-net-released-"));
-    await Bun.$`tar --extract --strip-components=1 --file ${await releasedArchive()} --directory ${released}`;
-    await sweepLabs();
-    await lab.up(3);
-  });
-  printsLogsOfFailures(() => lab.cluster.labs.logs());
-  after(async () => {
-    await lab.clear();
-    rmSync(released, { recursive: true, force: true });
-  });
-
-  it("is upgraded host by host and goes back, while tasks come and go: no request lost, no name, one view", async () => {
-    const backends = [await lab.container("a", 1), await lab.container("b", 3)];
-    const client = await lab.container("client", 2);
-    for (const host of lab.hosts) await change(host, released);
-    for (const backend of backends) lab.declare(backend, { vips: VIPS });
-    await lab.has(2, "udp 11.9.0.1:53", Object.fromEntries(backends.map(({ address }) => [address, 1])));
-    await isNamed("web", true);
-    const load = lab.load(client.kernel, LOAD);
-    const lookUps = lab.lookUps(client.kernel, {
-      server: "198.51.100.1",
-      name: `web.${VIP_SUFFIX}`,
-      port: 80,
-      pauseMs: 10,
-    });
-    // The master is the first both ways, so each release leads the other once.
-    for (const folder of [dirname(EXECUTABLE), released]) {
+    /** Waits until a virtual IP's name resolves on all hosts, or on none. */
+    async function awaitName(label: string, wanted: boolean): Promise<void> {
       for (const host of lab.hosts) {
-        await change(host, folder);
-        const brief = { ...client, name: "brief", node: host };
-        lab.declare(brief, { vips: { tcp: ["/brief:80"] } });
-        await isNamed("brief", true);
-        lab.withdraw(brief);
-        await isNamed("brief", false);
-        await lab.agree();
+        const ask = () => lab.cluster.onHost(host, "dig", "+short", "@198.51.100.1", `${label}.${VIP_SUFFIX}`);
+        await eventually(SOON_MS, ask, (answer) => answer.startsWith("11.") === wanted);
       }
     }
-    expectServed(await load.end(), []);
-    const { served, ...failed } = await lookUps.end();
-    expect(failed).to.deep.equal({ absent: 0, lies: [] });
-    expect(served).to.be.greaterThan(0);
+
+    before(async function () {
+      requireRelease(this, release);
+      released = dirname(await releasedExecutable(release));
+      await sweepLabs();
+      await lab.up(3);
+    });
+    printsLogsOfFailures(() => lab.cluster.labs.logs());
+    after(() => lab.clear());
+
+    it("loses no request or DNS answer during a rolling upgrade and rollback", async () => {
+      const backends = [await lab.container("a", 1), await lab.container("b", 3)];
+      const client = await lab.container("client", 2);
+      for (const host of lab.hosts) await switchAgent(host, released);
+      for (const backend of backends) lab.declare(backend, { vips: VIPS });
+      await lab.has(2, "udp 11.9.0.1:53", Object.fromEntries(backends.map(({ address }) => [address, 1])));
+      await awaitName("web", true);
+      const load = lab.load(client.kernel, LOAD);
+      const lookUps = lab.lookUps(client.kernel, {
+        server: "198.51.100.1",
+        name: `web.${VIP_SUFFIX}`,
+        port: 80,
+        pauseMs: 10,
+      });
+      // The master switches first in both directions, so each release leads the other once.
+      for (const directory of [dirname(EXECUTABLE), released]) {
+        for (const host of lab.hosts) {
+          await switchAgent(host, directory);
+          const brief = { ...client, name: "brief", node: host };
+          lab.declare(brief, { vips: { tcp: ["/brief:80"] } });
+          await awaitName("brief", true);
+          lab.withdraw(brief);
+          await awaitName("brief", false);
+          await lab.agree();
+        }
+      }
+      expectServed(await load.end(), []);
+      const { served, ...failed } = await lookUps.end();
+      expect(failed).to.deep.equal({ absent: 0, lies: [] });
+      expect(served).to.be.greaterThan(0);
+    });
   });
+}
+
+describeLab(`joining a cluster across release ${LATEST_RELEASE}`, function () {
+  this.timeout(TEST_LIMIT_MS);
+  let released: string;
+  let hosts: BareHosts;
+
+  before(async function () {
+    requireRelease(this, LATEST_RELEASE);
+    released = await releasedExecutable(LATEST_RELEASE);
+  });
+  beforeEach(async () => {
+    hosts = await bareHosts();
+  });
+  afterEach(() => hosts?.stop());
+
+  /** Each host then leaves with the other's executable, which must read the files that `init` or `join` wrote. */
+  async function joinAndLeave(master: string, agent: string): Promise<void> {
+    const { a, b } = hosts;
+    const { invitation } = JSON.parse(await a.must(`'${master}' init --json`));
+    await b.must(`'${agent}' join ${a.address} --token ${invitation.token}`);
+    const expected = [
+      `agent alive ${await b.must(`'${agent}' --version`)}`.trim(),
+      `master alive ${await a.must(`'${master}' --version`)}`.trim(),
+    ];
+    for (const [host, client] of [
+      [a, agent],
+      [b, master],
+    ] as const) {
+      await retry(async () => {
+        const nodes: NodeEntry[] = JSON.parse(await host.must(`'${client}' node ls --json`));
+        expect(nodes.map((node) => `${node.role} ${node.status} ${node.versions?.["dcos-net"]}`)).to.have.members(
+          expected,
+        );
+        const peer = nodes.find(({ self }) => !self)?.vtep?.[0]?.split("/")[0];
+        await host.must(`'${client}' status && ping -c 1 -W ${PROBE_SECONDS} ${peer}`);
+      });
+    }
+    await b.must(`'${master}' leave && test ! -e /etc/dcos-net/config.json`);
+    await a.must(`'${agent}' leave --force && test ! -e /etc/dcos-net/config.json`);
+  }
+
+  it("adds a current node to a released master", () => joinAndLeave(released, EXECUTABLE));
+  it("adds a released node to a current master", () => joinAndLeave(EXECUTABLE, released));
 });

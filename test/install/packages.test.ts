@@ -5,8 +5,7 @@ import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { BareContainer } from "../support/bare-container.ts";
 import { BareRoot } from "../support/bare-root.ts";
-import { skipBecause } from "../support/needs-root.ts";
-import { hasReleased, releasedArchive } from "../support/released.ts";
+import { FIRST_RELEASE, releasedArchive, requireRelease } from "../support/released.ts";
 
 const PACKAGES = fileURLToPath(new URL("../../packaging/packages.ts", import.meta.url));
 const SETTINGS = {
@@ -24,11 +23,10 @@ const START_AGENT = `
     sleep 0.2
   done`;
 const LIMIT_MS = 600_000;
-/** What dpkg, ldconfig and the agent's own output leave anywhere. */
+/** Paths that dpkg, ldconfig and the test itself write to. */
 const NOT_OURS = "^/(var/lib/dpkg|var/cache/ldconfig|var/log/[a-z]+[.]log|etc/ld.so.cache|proc|sys|run|root|tmp)(/| )";
 
-/** Everything that could be left on a host: files with their kind, owner, mode and size; links, addresses, routes,
- *  rules and nftables; and what runs. */
+/** Lists the files, network objects and dcos-net processes of a host. */
 async function stateOf(root: BareRoot): Promise<ReadonlySet<string>> {
   const files = await root.must(String.raw`
     find / -xdev \( -type d -printf '%p %y %u:%g %m\n' \) -o -printf '%p %y %u:%g %m %s %l\n' |
@@ -41,16 +39,16 @@ async function stateOf(root: BareRoot): Promise<ReadonlySet<string>> {
   return new Set(`${files}${network}`.split("\n"));
 }
 
-/** Makes the packages of two builds for this architecture; the second is newer. */
-async function makePackages(folder: string): Promise<void> {
+/** Builds revisions 1 and 2 of each package for this architecture. */
+async function makePackages(directory: string): Promise<void> {
   for (const revision of ["1", "2"]) {
     const chosen = ["--arch", process.arch, "--kind", "deb,rpm", "--revision", revision];
-    await Bun.$`${process.execPath} ${PACKAGES} ${chosen} --plain --to ${folder}`.quiet();
+    await Bun.$`${process.execPath} ${PACKAGES} ${chosen} --plain --to ${directory}`.quiet();
   }
 }
 
 describe("packages on a bare host that was set up with the archive of the first release", () => {
-  const folder = mkdtempSync(join(tmpdir(), "deb-"));
+  const directory = mkdtempSync(join(tmpdir(), "deb-"));
   const install = (revision: number): string => `dpkg --install /root/dcos-net_*-${revision}_*.deb 2>&1`;
   let root: BareRoot;
   let untouched: ReadonlySet<string>;
@@ -76,15 +74,15 @@ describe("packages on a bare host that was set up with the archive of the first 
 
   before(async function () {
     this.timeout(LIMIT_MS);
-    if (!hasReleased()) skipBecause(this, "this clone doesn't have the first release");
-    await makePackages(folder);
+    requireRelease(this, FIRST_RELEASE);
+    await makePackages(directory);
     root = await BareRoot.start();
-    for (const file of new Bun.Glob("*.deb").scanSync(folder)) await root.bring(join(folder, file));
-    await root.bring(await releasedArchive());
+    for (const file of new Bun.Glob("*.deb").scanSync(directory)) await root.bring(join(directory, file));
+    await root.bring(await releasedArchive(FIRST_RELEASE));
     await root.online("apt-get update && apt-get install --yes --no-install-recommends libnftables1");
     untouched = await stateOf(root);
     await root.must(`
-      cd /root && tar --extract --file dcos-net-*.tar.gz && cd dcos-net-*/
+      cd /root && tar --extract --file dcos-net.tar.gz && cd dcos-net-*/
       install -m 755 dcos-net /usr/bin/dcos-net
       dcos-net cni install --as host-local
       install -D -m 644 dcos-net-agent.service /usr/lib/systemd/system/dcos-net-agent.service
@@ -100,14 +98,14 @@ describe("packages on a bare host that was set up with the archive of the first 
   after(async function () {
     this.timeout(LIMIT_MS);
     await root?.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
-  it("take the host over: settings, the operator's unit and what runs stay", async () => {
+  it("adopt the installation and keep its settings, unit file and containers", async () => {
     const settings = await root.must("cat /etc/dcos-net/*.json /etc/dcos-net/secret");
-    const said = await root.must(install(1));
-    expect(said).to.include("is still the old agent");
-    expect(said).to.include("/etc/systemd/system/dcos-net-agent.service is your own");
+    const output = await root.must(install(1));
+    expect(output).to.include("is still running the previous version");
+    expect(output).to.include("/etc/systemd/system/dcos-net-agent.service overrides the packaged unit");
     expect(await root.must("cat /etc/dcos-net/*.json /etc/dcos-net/secret")).to.equal(settings);
     await root.must(`
       cmp /root/dcos-net-*/dcos-net-agent.service /etc/systemd/system/dcos-net-agent.service
@@ -121,7 +119,7 @@ describe("packages on a bare host that was set up with the archive of the first 
     await container.answers();
   }).timeout(LIMIT_MS);
 
-  it("are upgraded under containers, names and connections that go on", async () => {
+  it("upgrade without interrupting containers, DNS or connections", async () => {
     await root.must(install(2));
     await answersName();
     await restartAgent();
@@ -131,30 +129,30 @@ describe("packages on a bare host that was set up with the archive of the first 
     await second.stop();
   }).timeout(LIMIT_MS);
 
-  it("are removed without cutting a container off, which can be ended afterwards", async () => {
-    const said = await root.must("dpkg --remove dcos-net 2>&1");
-    expect(said).to.include("left: link m-dcos");
-    expect(said).to.include("/var/lib/dcos-net/cleanup cleanup");
+  it("keep a container connected after removal, and let the runtime stop it", async () => {
+    const output = await root.must("dpkg --remove dcos-net 2>&1");
+    expect(output).to.include("left: link m-dcos");
+    expect(output).to.include("/var/lib/dcos-net/cleanup cleanup");
     await container.answers();
     await root.must("! command -v dcos-net; test -e /etc/dcos-net/config.json");
     await container.stop();
   }).timeout(LIMIT_MS);
 
-  it("are purged, and the host is as it was before the archive", async () => {
+  it("leave nothing behind after a purge", async () => {
     await root.must("dpkg --purge dcos-net");
     await isUntouched();
   }).timeout(LIMIT_MS);
 
-  it("are an .rpm, too, which is installed, upgraded under a container, and removed", async () => {
+  it("install, upgrade and erase as an .rpm", async () => {
     const rpm = async (...args: readonly string[]): Promise<string> => {
-      // Debian's own packages aren't in the database of rpm, so that it can't know of the library.
-      // A plugin of Debian 13's rpm would run our scripts in another network than the host's.
+      // --nodeps: the rpm database does not list Debian's libnftables.
+      // --noplugins: a plugin of Debian 13's rpm would run the scriptlets in a separate network namespace.
       const options = [`--root=${root.path}`, "--dbpath=/root/rpm", "--nodeps", "--noplugins"];
       return await root.machine.must(["rpm", ...options, ...args], { timeoutMs: LIMIT_MS });
     };
     const file = (revision: number): string => {
-      const [name = ""] = new Bun.Glob(`dcos-net-*-${revision}.*.rpm`).scanSync(folder);
-      return join(folder, name);
+      const [name = ""] = new Bun.Glob(`dcos-net-*-${revision}.*.rpm`).scanSync(directory);
+      return join(directory, name);
     };
     await rpm("--install", file(1));
     await rpm("--verify", "dcos-net");
@@ -164,7 +162,7 @@ describe("packages on a bare host that was set up with the archive of the first 
       echo '${JSON.stringify(SETTINGS)}' >/etc/dcos-net/config.json
       ${START_AGENT}`);
     container = await BareContainer.start(root, "third", "/usr/libexec/cni");
-    expect(await rpm("--upgrade", file(2))).to.include("is still the old agent");
+    expect(await rpm("--upgrade", file(2))).to.include("is still running the previous version");
     await container.answers();
     await restartAgent();
     await container.stop();
@@ -172,7 +170,7 @@ describe("packages on a bare host that was set up with the archive of the first 
     await root.must(`
       ! command -v dcos-net; test -e /etc/dcos-net/config.json
       rm -r /etc/dcos-net /var/lib/dcos-net /var/log/dcos-net /run/dcos-net /etc/cni /var/lib/cni
-      # Every system of Red Hat's has these.
+      # Red Hat systems always have these directories.
       rmdir /usr/share/fish /usr/share/licenses /usr/share/zsh`);
     await isUntouched();
   }).timeout(LIMIT_MS);

@@ -1,34 +1,59 @@
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
-import { join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { dirname, join } from "node:path";
+import { skipBecause } from "./needs-root.ts";
 
-/** The first release: what was set up with it has to go on working. */
-export const RELEASED = "eb7dac5";
+export const FIRST_RELEASE = "eb7dac5";
 
-const TREE = fileURLToPath(new URL("../..", import.meta.url));
-const CACHE = join(TREE, ".cache");
+/** The git revision of every release that this tree must stay compatible with, oldest first. */
+export const RELEASES: readonly string[] = [FIRST_RELEASE, "a5a9f4e"];
+export const LATEST_RELEASE = RELEASES.at(-1) ?? FIRST_RELEASE;
 
-/** True where git has the release: a shallow clone has only the newest commits. */
-export function hasReleased(): boolean {
-  return Bun.spawnSync(["git", "cat-file", "-e", `${RELEASED}^{tree}`], { cwd: TREE, stderr: "ignore" }).exitCode === 0;
+const TREE = join(import.meta.dir, "../..");
+
+/** Skips the suite if the repository lacks the release, as a shallow clone does. */
+export function requireRelease(context: Mocha.Context, release: string): void {
+  const { success } = Bun.spawnSync(["git", "cat-file", "-e", `${release}^{tree}`], { cwd: TREE, stderr: "ignore" });
+  if (!success) skipBecause(context, `the git history does not contain release ${release}`);
 }
 
-/** The archive that `make dist` makes of the first release. It is made once. */
-export async function releasedArchive(): Promise<string> {
-  const kept = join(CACHE, `dcos-net-${RELEASED}.tar.gz`);
-  if (existsSync(kept)) return kept;
-  mkdirSync(CACHE, { recursive: true });
-  const work = mkdtempSync(join(CACHE, `${RELEASED}-`));
+/** Returns the path of the release's executable, which is named `dcos-net`. */
+export function releasedExecutable(release: string): Promise<string> {
+  return buildOnce(release, "");
+}
+
+export function releasedArchive(release: string): Promise<string> {
+  return buildOnce(release, ".tar.gz", ["scripts/package.ts", "packaging/archive.ts"]);
+}
+
+/** The first release had no .deb. */
+export function releasedDeb(release: string): Promise<string> {
+  const options = ["--arch", process.arch, "--kind", "deb", "--revision", "1", "--plain"];
+  return buildOnce(release, ".deb", ["scripts/packages.ts", "packaging/packages.ts"], options);
+}
+
+/** Builds an artifact with the release's own scripts and caches it. `packers` lists the paths that the packaging script
+ *  has had. Concurrent builds are safe, because each works in its own directory and renames the result. */
+async function buildOnce(
+  release: string,
+  extension: string,
+  packers: readonly string[] = [],
+  options: readonly string[] = [],
+): Promise<string> {
+  const cached = join(TREE, ".cache/released", release, `dcos-net${extension}`);
+  if (existsSync(cached)) return cached;
+  mkdirSync(dirname(cached), { recursive: true });
+  const cwd = mkdtempSync(join(dirname(cached), "build-"));
   try {
-    await Bun.$`git -C ${TREE} archive ${RELEASED} | tar --extract --directory ${work}`.quiet();
-    symlinkSync(join(TREE, "node_modules"), join(work, "node_modules"));
-    for (const script of ["scripts/build.ts", "scripts/package.ts"]) {
-      await Bun.$`${process.execPath} ${script}`.cwd(work).quiet();
-    }
-    const [archive = ""] = new Bun.Glob("dist/*.tar.gz").scanSync({ cwd: work });
-    renameSync(join(work, archive), kept);
+    await Bun.$`git -C ${TREE} archive ${release} | tar --extract --directory ${cwd}`.quiet();
+    symlinkSync(join(TREE, "node_modules"), join(cwd, "node_modules"));
+    await Bun.$`${process.execPath} scripts/build.ts`.cwd(cwd).quiet();
+    const packer = packers.find((path) => existsSync(join(cwd, path)));
+    if (packer !== undefined) await Bun.$`${process.execPath} ${packer} ${options}`.cwd(cwd).quiet();
+    const [artifact] = new Bun.Glob(`dist/dcos-net*${extension}`).scanSync({ cwd, absolute: true });
+    if (artifact === undefined) throw new Error(`release ${release} did not produce dcos-net${extension}`);
+    renameSync(artifact, cached);
   } finally {
-    rmSync(work, { recursive: true, force: true });
+    rmSync(cwd, { recursive: true, force: true });
   }
-  return kept;
+  return cached;
 }
