@@ -9,8 +9,8 @@ const HARMLESS = [
 /** Of IPv6 only these are of the world (RFC 4291 section 2.5.4). */
 const GLOBAL6 = parsePrefix("2000::/3");
 
-const IPV4 = /(?<![\w.])(?:\d{1,3}\.){3}\d{1,3}(?![\w-]|\.\d)/g;
-const IPV6 = /(?<![\w:])2[0-9a-f]{3}:[0-9a-f:]*[0-9a-f:](?![\w:])/gi;
+const IPV4 = /(?<![\w.])(?:\d{1,3}\.){3}\d{1,3}(?![\w-]|\.\d)/;
+const IPV6 = /(?<![\w:])2[0-9a-fA-F]{3}:[0-9a-fA-F:]*[0-9a-fA-F:](?![\w:])/;
 /** `"principal_secret": "x"`, `token=x`, `Authorization: Bearer x`, and the same with `\"` as in a log's JSON; what is in
  *  a file of its own is only named. */
 const SECRET =
@@ -38,20 +38,25 @@ export function redactor({ names, ranges }: RedactOptions): (text: string) => st
     known.set(formatIp(ip), word);
     return word;
   };
-  // A name that another one begins with comes after it.
   const hosts = [...new Set(names)].filter((name) => name !== "" && name !== "localhost");
-  const ordered = hosts
-    .map((name, index) => [name, `node-${index + 1}`] as const)
-    .sort(([a], [b]) => b.length - a.length);
-  return (text) => {
-    let clean = withoutPasswords(text)
+  const aliases = new Map(hosts.map((name, index) => [name, `node-${index + 1}`]));
+  // Prefer the longest match: a name can start with another name or an address, and an address can start with a name.
+  const sorted = hosts.toSorted((a, b) => b.length - a.length);
+  const patterns = [
+    ...sorted.filter((name) => IPV4.test(name)).map(namePattern),
+    IPV4.source,
+    IPV6.source,
+    ...sorted.map(namePattern),
+  ];
+  // Replace all identifiers in one pass: a second pass could mistake an alias for a hostname.
+  const identifier = new RegExp(patterns.join("|"), "g");
+  return (text) =>
+    withoutPasswords(text)
       .replace(PEM, "(removed)")
-      .replace(SECRET, (_, key: string, value: string) => `${key}${/^["']/.test(value) ? '"(removed)"' : "(removed)"}`);
-    for (const [name, word] of ordered) clean = clean.replace(namePattern(name), word);
-    return clean.replace(IPV4, wordFor).replace(IPV6, wordFor);
-  };
+      .replace(SECRET, (_, key: string, value: string) => `${key}${/^["']/.test(value) ? '"(removed)"' : "(removed)"}`)
+      .replace(identifier, (match) => aliases.get(match) ?? wordFor(match));
 }
 
-function namePattern(name: string): RegExp {
-  return new RegExp(`(?<![\\w.])${RegExp.escape(name)}(?![\\w])`, "g");
+function namePattern(name: string): string {
+  return `(?<![\\w.])${RegExp.escape(name)}(?![\\w])`;
 }

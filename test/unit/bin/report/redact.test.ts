@@ -31,6 +31,18 @@ describe("what a report is cleaned of", () => {
     expect(redact("2a00:1450:4001::1 fd01:b::2")).to.equal("public-address-3 fd01:b::2");
   });
 
+  it("keeps hosts distinct in any order, even if names resemble aliases, addresses or each other", () => {
+    const pool = ["node-1", "node-2", "node", "1", "8", "2a00", "address", "web", "web-1", "10.0.0.1.corp.example"];
+    for (const first of pool) {
+      for (const second of pool.filter((name) => name !== first)) {
+        const text = `${first} ${second} ${first} 8.8.8.8 2a00::A`;
+        expect(redactor({ names: [first, second], ranges: [] })(text), text).to.equal(
+          "node-1 node-2 node-1 public-address-1 public-address-2",
+        );
+      }
+    }
+  });
+
   it("are not addresses of private networks and of the cluster, nor versions", () => {
     const text = "10.0.0.1 192.168.7.11/24 9.0.1.2 198.51.100.1 6.1.0.12-amd64 1.2.3.4.5";
     expect(redact(text)).to.equal(text);
