@@ -1,12 +1,33 @@
 import { contains, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
+import { isObject } from "../../lib/object.ts";
 import type { Flow, NftObject } from "./ruleset.ts";
 
 /** Whether something holds of a packet; undefined where that can't be told from outside the kernel. */
 export type Truth = boolean | undefined;
 
+/** Headers that an IPv4 packet has only if they are its transport protocol. */
+const EXCLUSIVE_HEADERS = new Set([
+  "tcp",
+  "udp",
+  "udplite",
+  "sctp",
+  "dccp",
+  "icmp",
+  "icmpv6",
+  "igmp",
+  "esp",
+  "ah",
+  "comp",
+  "gre",
+  "ip6",
+]);
+
 /** Whether a packet fits a `match` statement of nft's JSON. */
 export function fits(match: unknown, flow: Flow): Truth {
   const { op, left, right } = (match ?? {}) as NftObject;
+  if (needsOtherProtocol(left, flow)) return false;
+  // Except with `in`, a list of flags is a single bit mask rather than a list of alternatives.
+  if (Array.isArray(right) && op !== "in") return undefined;
   const value = valueIn(left, flow);
   if (value === undefined) return undefined;
   if (op === "==" || op === "in") return isAmong(value, right);
@@ -18,6 +39,20 @@ export function negated(truth: Truth): Truth {
   return truth === undefined ? undefined : !truth;
 }
 
+/** nft adds an implicit protocol check before reading a header, so for other packets even a negated match fails. */
+function needsOtherProtocol(expression: unknown, flow: Flow): boolean {
+  if (!isObject(expression)) return false;
+  const { payload } = expression;
+  if (isObject(payload)) {
+    const { protocol } = payload;
+    return protocol !== flow.protocol && EXCLUSIVE_HEADERS.has(String(protocol));
+  }
+  // Concatenations and bitwise operations list their operands.
+  return Object.values(expression)
+    .flat()
+    .some((operand) => needsOtherProtocol(operand, flow));
+}
+
 /** What the packet has where the expression looks; undefined when that isn't known. */
 function valueIn(expression: unknown, flow: Flow): string | undefined {
   const { meta, payload, ct } = (expression ?? {}) as { readonly [kind in "meta" | "payload" | "ct"]?: NftObject };
@@ -27,10 +62,8 @@ function valueIn(expression: unknown, flow: Flow): string | undefined {
   if (payload === undefined) return undefined;
   const { protocol, field } = payload;
   if (protocol === "ip") return { saddr: flow.from, daddr: flow.to, protocol: flow.protocol }[String(field)];
-  const isOther = protocol === "tcp" || protocol === "udp" ? protocol !== flow.protocol : protocol !== "th";
-  // The field of another protocol is like no value: such a rule doesn't fit.
-  if (isOther) return "none";
-  return field === "dport" ? flow.port?.toString() : undefined;
+  const isTransport = protocol === flow.protocol || protocol === "th";
+  return isTransport && field === "dport" ? flow.port?.toString() : undefined;
 }
 
 function ofMeta(key: string, flow: Flow): string | undefined {
@@ -56,7 +89,7 @@ function ofMeta(key: string, flow: Flow): string | undefined {
 
 /** Whether a value is the right side of a match, or one of its elements. */
 function isAmong(value: string, right: unknown): Truth {
-  if (typeof right === "number") return value === String(right);
+  if (typeof right === "number") return numberOf(value) === right;
   if (typeof right === "string") return isText(value, right);
   if (Array.isArray(right)) return anyOf(right.map((each) => isAmong(value, each)));
   const { set, prefix, range } = (right ?? {}) as NftObject;
@@ -83,10 +116,16 @@ function isWithin(value: string, prefix: string): Truth {
 function isBetween(value: string, [least, most]: readonly unknown[]): Truth {
   const numbers = [value, least, most].map((each) => {
     const ip = typeof each === "string" ? tryParseIp(each) : undefined;
-    return ip === undefined ? Number(each) : Number(ip.value);
+    return ip === undefined ? numberOf(each) : Number(ip.value);
   });
   const [at = Number.NaN, from = 0, to = 0] = numbers;
-  return Number.isNaN(at) ? undefined : at >= from && at <= to;
+  return numbers.some(Number.isNaN) ? undefined : at >= from && at <= to;
+}
+
+/** nft prints protocols as numbers in ranges, and everywhere if the host has no /etc/protocols. */
+function numberOf(value: unknown): number {
+  if (value === "tcp") return 6;
+  return value === "udp" ? 17 : Number(value);
 }
 
 function anyOf(truths: readonly Truth[]): Truth {
