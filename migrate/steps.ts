@@ -37,6 +37,7 @@ export interface Work {
 
 /** A part of the change-over. Both ways can be gone again after they were broken off anywhere. */
 export interface Step {
+  /** Stored in the journal, so it must never change. */
   readonly name: string;
   /** For people, as what was done. */
   readonly says: string;
@@ -162,7 +163,7 @@ function disown(kernel: Kernel, before: readonly LivingLink[]): void {
 
 /** Those of IPVS stay: DC/OS' daemon goes on with them. */
 async function removeVips({ place: { kernel, files }, found: { config } }: Work): Promise<void> {
-  const vips = vipResources({ config, kernel, files }).filter(({ what }) => !what.endsWith(" ipvs"));
+  const vips = vipResources({ config, kernel, files }).filter(({ dataplane }) => dataplane !== "ipvs");
   for (const { remove } of vips) await remove();
 }
 
@@ -200,8 +201,8 @@ export function isOver(journal: Journal): boolean {
 }
 
 /** Runs what isn't done yet. */
-export async function applySteps(work: Work, tell: (text: string) => void): Promise<void> {
-  for (const { name, says, apply, role, repeats = false } of STEPS) {
+export async function applySteps(work: Work, tell: (text: string) => void, steps = STEPS): Promise<void> {
+  for (const { name, says, apply, role, repeats = false } of steps) {
     const isNeeded = role === undefined || role === work.found.node.role;
     if (work.journal.isDone(name) && !(repeats && isNeeded)) continue;
     if (isNeeded) await apply(work);
@@ -211,9 +212,9 @@ export async function applySteps(work: Work, tell: (text: string) => void): Prom
 }
 
 /** Takes back all steps, also the one that was broken off. */
-export async function undoSteps(work: Work, tell: (text: string) => void): Promise<void> {
-  const begun = STEPS.findLastIndex(({ name }) => work.journal.isDone(name)) + 1;
-  for (const { name, undo } of STEPS.slice(0, begun + 1).toReversed()) {
+export async function undoSteps(work: Work, tell: (text: string) => void, steps = STEPS): Promise<void> {
+  const begun = steps.findLastIndex(({ name }) => work.journal.isDone(name)) + 1;
+  for (const { name, undo } of steps.slice(0, begun + 1).toReversed()) {
     try {
       await undo?.(work);
     } catch (error) {

@@ -9,7 +9,11 @@ import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 
 /** The data planes that this node has noted to have used, and those that show in its kernel although the note is
  *  lost. */
-export function vipResources({ config, kernel, files }: Host): ManagedResource[] {
+export function vipResources({
+  config,
+  kernel,
+  files,
+}: Host): (ManagedResource & { readonly dataplane: DataplaneKind })[] {
   const used = new UsedDataplanes(files, config.state_dir);
   const signs: Readonly<Record<DataplaneKind, boolean>> = {
     nftables: outlineOf(kernel, "inet", L4LB_TABLE) !== undefined,
@@ -20,6 +24,7 @@ export function vipResources({ config, kernel, files }: Host): ManagedResource[]
   return openers
     .filter(([kind]) => signs[kind] || used.others(undefined).includes(kind))
     .map(([kind, open]) => ({
+      dataplane: kind,
       what: `virtual IPs in data plane ${kind}`,
       remove() {
         const dataplane = open(kernel);

@@ -1,0 +1,68 @@
+import { expect } from "chai";
+import { RunningAcme } from "../../../../agent/l7lb/acme.ts";
+import type { Answer } from "../../../../cluster/whisper.ts";
+import { type Config, SCHEMA } from "../../../../host/config.ts";
+import { NetError } from "../../../../lib/error.ts";
+import type { Log } from "../../../../lib/log.ts";
+import { FakeDisk } from "../../../fake-kernel/files.ts";
+import { certificateFact } from "../../../support/facts.ts";
+import { localFacts, sourceOf } from "../../../support/l7-source.ts";
+
+const SILENT: Log = { debug() {}, info() {}, warn() {}, error() {} };
+const DEFAULTS = Object.fromEntries(Object.entries(SCHEMA).map(([key, { fallback }]) => [key, fallback])) as Config;
+
+describe("certificate transfer between nodes", () => {
+  let acme: RunningAcme;
+  let facts: ReturnType<typeof localFacts>;
+  let respond: Answer;
+  const request = (node: unknown, certificate: unknown) => respond(JSON.stringify({ node, certificate }));
+  const serve = (node: string, name: string) => facts.view.apply([{ type: "put", fact: certificateFact(node, name) }]);
+
+  beforeEach(() => {
+    const files = new FakeDisk().files();
+    facts = localFacts("self", SILENT);
+    const whispers = {
+      ask: () => expect.fail("unexpected request to a peer"),
+      listen(handler: Answer): void {
+        respond = handler;
+      },
+    };
+    const config = { ...DEFAULTS, l7_acme: "https://127.0.0.1/directory" };
+    acme = new RunningAcme({
+      config,
+      files,
+      log: SILENT,
+      source: { ...sourceOf(facts, []), whispers },
+      isCovered: () => false,
+    });
+    for (const name of ["a.example", "b.example", "account"])
+      files.replace(`${acme.folder}/${name}.pem`, `key of ${name}`);
+    serve("a", "a.example");
+    serve("b", "b.example");
+  });
+  afterEach(() => acme.stop());
+
+  it("returns a private key only to a node that serves the hostname", () => {
+    for (const node of ["a", "b", "c"]) {
+      for (const name of ["a.example", "b.example"]) {
+        expect(request(node, name), `${node}: ${name}`).to.equal(
+          name === `${node}.example` ? `key of ${name}` : undefined,
+        );
+      }
+    }
+  });
+
+  it("stops returning the key when the node withdraws the hostname", () => {
+    facts.view.apply([{ type: "remove", owner: "a", name: "certificate/a.example" }]);
+    expect(request("a", "a.example")).to.equal(undefined);
+  });
+
+  it("rejects invalid hostnames and field types", () => {
+    for (const name of ["account", "/b.example"]) {
+      serve("a", name);
+      expect(request("a", name), name).to.equal(undefined);
+    }
+    expect(() => request(["a"], "a.example")).to.throw(NetError);
+    expect(() => request("a", ["a.example"])).to.throw(NetError);
+  });
+});
