@@ -5,6 +5,7 @@ import { withTimeLimit } from "../lib/time-limit.ts";
 import { type Access, checkChange, type Owner, type Peer } from "./access.ts";
 import { readJson } from "./body.ts";
 import { Bucket } from "./bucket.ts";
+import { ERROR_CAUSES } from "./error-cause.ts";
 import { checkHost } from "./host.ts";
 import { type ErrorAnswer, errorAnswer, HttpError, mistakeAnswer } from "./http-error.ts";
 import { type Answer, isFor, JSON_TYPE, nameIn, type Route, splitTarget } from "./route.ts";
@@ -130,7 +131,7 @@ function routeOf(routes: readonly Route[], { request, path, tried }: Exchange): 
   if (here.length === 0) {
     throw new HttpError(404, "not-found", {
       tried,
-      said: "there is no such path",
+      said: ERROR_CAUSES["unknown-path"],
       remedy: "GET / lists what there is",
     });
   }

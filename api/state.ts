@@ -137,6 +137,8 @@ export interface OwnOverlayState {
   readonly warnings: readonly string[];
   /** The last times that changes by other programs were put right, newest first. */
   readonly repaired: readonly { readonly at: string; readonly objects: readonly string[] }[];
+  /** The path of each repaired sysctl, keyed by its entry in `repaired`. */
+  readonly repairedSysctls?: ReadonlyMap<string, string>;
 }
 
 export interface GossipState {

@@ -6,6 +6,7 @@ import { backendName, serviceName } from "../l4lb/service.ts";
 import { formatIp } from "../lib/address.ts";
 import { VIP_ZONE } from "../lib/dcos-names.ts";
 import { inTurns } from "../lib/turns.ts";
+import { ERROR_CAUSES } from "./error-cause.ts";
 import { HttpError } from "./http-error.ts";
 import { readChoice, readQuery } from "./query.ts";
 
@@ -84,7 +85,7 @@ export function currentVips(state: VipState | undefined): VipReport {
   const tried = "look at the virtual IPs of this node";
   if (state === undefined) {
     const remedy = "set l4lb to auto and restart the agent";
-    throw new HttpError(503, "unavailable", { tried, said: "the setting l4lb is off", remedy });
+    throw new HttpError(503, "unavailable", { tried, said: ERROR_CAUSES["l4lb-unavailable"], remedy });
   }
   const vips = state.current();
   if (vips !== undefined) return vips;

@@ -52,7 +52,12 @@ export interface OverlaySeen {
   /** What the overlay's leader refused to this node: all of it, or one overlay. */
   readonly refusals: readonly { readonly overlay?: string; readonly said: string }[];
   /** Objects that other programs changed, and how often within the last minutes. */
-  readonly repairs: readonly { readonly object: string; readonly times: number }[];
+  readonly repairs: readonly {
+    readonly object: string;
+    readonly times: number;
+    /** Path below /proc/sys, if the object is a sysctl. */
+    readonly sysctl?: string | undefined;
+  }[];
 }
 
 export interface ClusterSeen {

@@ -1,6 +1,7 @@
 import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
 
 /** First line of a file that we wrote, by which we know it again. */
+// Identifies files written by any version, so it must never change.
 const MARK = "# Written by dcos-net;";
 /** Name servers that resolvers look at (MAXNS of resolv.h, and of musl). */
 const MAX_SERVERS = 3;

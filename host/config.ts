@@ -92,7 +92,7 @@ export function judgeConfig({ text, file, env }: ConfigSources): Settings {
     const accepted = value === undefined ? SCHEMA[key].fallback : SCHEMA[key].accept(value);
     if (accepted === undefined) {
       const where = origin.startsWith(ENVIRONMENT_PREFIX) ? origin : `${placeOf(key)}: ${key}`;
-      problems.push(`${where} must be ${withArticle(SCHEMA[key].type)}, not ${JSON.stringify(value).slice(0, 80)}`);
+      problems.push(`${where} must be ${withArticle(SCHEMA[key])}, not ${JSON.stringify(value).slice(0, 80)}`);
     }
     values[key] = accepted ?? SCHEMA[key].fallback;
     origins[key] = value === undefined || accepted === undefined ? "default" : origin;
@@ -122,9 +122,8 @@ export function hint(key: string): string {
   return meant === undefined ? "" : `, did you mean "${meant}"?`;
 }
 
-function withArticle(type: string): string {
-  if (type.startsWith("whole number")) return `a ${type}`;
-  return type.startsWith("absolute path") ? `an ${type}` : type;
+function withArticle({ article, type }: (typeof SCHEMA)[Key]): string {
+  return article === undefined ? type : `${article} ${type}`;
 }
 
 interface OpenedFile {

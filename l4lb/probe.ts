@@ -28,6 +28,7 @@ export async function probe({ kernel, clock }: Prober, ip: Ip, port: number, lim
     for (;;) {
       const outcome = connecting.outcome();
       if (outcome !== undefined) return { result: outcome, milliseconds: took() };
+      // Callers compare this value and it appears in JSON output, so it must not be reworded.
       if (took() > limitMs) return { result: "no answer", milliseconds: took() };
       await Bun.sleep(Math.max(POLL_INTERVAL_MS, took() / 10));
     }

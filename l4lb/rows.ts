@@ -62,12 +62,13 @@ export class Rows {
     }
   }
 
-  /** Rows that are no services because others are, with those, in sentences. */
-  *conflicts(): Generator<string> {
+  /** Virtual IPs that are not served because another one has the same address, protocol and port. */
+  *conflicts(): Generator<{ readonly vip: string; readonly service: string; readonly message: string }> {
     for (const service of this.#contested) {
       const [winner = "", ...others] = (this.#rows.get(service) ?? []).map(({ vip }) => vipText(vip));
       for (const vip of others) {
-        yield `${vip} is not served: ${winner} has the same address, protocol and port, ${service}; give it another`;
+        const message = `${vip} is not served: ${winner} has the same address, protocol and port, ${service}; give it another`;
+        yield { vip, service, message };
       }
     }
   }

@@ -153,7 +153,7 @@ export class VipTable {
     for (const { fact, problems } of this.#troubled.values()) {
       for (const problem of problems) yield `task ${fact.body.id} of ${fact.body.framework.name}: ${problem}`;
     }
-    yield* this.rows.conflicts();
+    for (const { message } of this.rows.conflicts()) yield message;
     yield* this.rows.problems();
   }
 

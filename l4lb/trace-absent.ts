@@ -29,8 +29,8 @@ function otherPorts(name: string, { port, protocol }: VipQuestion, others: reado
 function unserved(name: string, { table }: VipTraceInput): TraceHop | undefined {
   for (const { id, vip, members } of table.unserved()) {
     if (!namesOf(vip).includes(name)) continue;
-    const conflict = [...table.rows.conflicts()].find((text) => text.startsWith(`${id} `));
-    if (conflict !== undefined) return fail("address", conflict);
+    const conflict = [...table.rows.conflicts()].find((each) => each.vip === id);
+    if (conflict !== undefined) return fail("address", conflict.message);
     if (members.every(({ places }) => places.length === 0))
       return fail("task", `${id} gets no backend: ${reasonsOf(members, table)}`);
     return fail("address", `${id} has no address: the pool of its family is full`);

@@ -34,9 +34,9 @@ export function traceVip(question: VipQuestion, input: VipTraceInput): VipTrace 
 
 /** Virtual IPs without name that would be at this address, too, and aren't. */
 function conflictsAt(rows: readonly VipRow[], table: VipTable): TraceHop[] {
-  const services = rows.map(({ service }) => `, ${serviceName(service)};`);
-  const texts = [...table.rows.conflicts()].filter((text) => services.some((service) => text.includes(service)));
-  return texts.map((text) => fail("address", text));
+  const services = rows.map(({ service }) => serviceName(service));
+  const conflicts = [...table.rows.conflicts()].filter(({ service }) => services.includes(service));
+  return conflicts.map(({ message }) => fail("address", message));
 }
 
 const ORDER: readonly TraceHop["hop"][] = ["label", "task", "address", "name", "kernel", "route", "backend"];

@@ -13,7 +13,7 @@ import {
 import type { Cluster, ClusterNode, NodeSubnets, Overlay, OverlayRange, Vtep } from "./cluster.ts";
 import { MAX_MTU, MIN_MTU } from "./mtu.ts";
 import { type Definition, overlaySpaces, readOui, readOverlays, readPool } from "./network-keys.ts";
-import { readObject, refusal, Section } from "./section.ts";
+import { type Problem, readObject, refusal, Section } from "./section.ts";
 import { blockCount, type NamedPrefix, nthBlock, overlapProblems, overlayOf, rangeOf, vtepMac } from "./subnet.ts";
 
 const MAX_NODES = 65_536;
@@ -74,7 +74,7 @@ interface TunnelPool {
  * Throws a NetError `invalid` that lists every problem with the key it is in; then nothing of the file counts.
  */
 export function parseNodesFile(content: Uint8Array | string, source = "nodes file"): Cluster {
-  const problems: string[] = [];
+  const problems: Problem[] = [];
   const read = readObject(content, source);
   const file = new Section("", read.values, problems);
   file.allow(FILE_KEYS);

@@ -6,6 +6,13 @@ import { isObject } from "../lib/object.ts";
 
 const MAX_PROBLEMS_SHOWN = 20;
 
+/** A validation error in a configuration file. */
+export interface Problem {
+  /** Path of the invalid key, such as `nodes[3].address`. Absent if the error concerns the whole file. */
+  readonly key?: string;
+  readonly message: string;
+}
+
 /** One JSON object of a configuration file under checking. A getter gives the value, or undefined when the key is
  *  absent or wrong; what is wrong is added to the shared list of problems as `<path>: <reason>`, so that all are
  *  reported at once. */
@@ -13,9 +20,9 @@ export class Section {
   /** Where the object stands: `nodes[3]`; empty for the file itself. */
   readonly where: string;
   readonly #values: Readonly<Record<string, unknown>>;
-  readonly #problems: string[];
+  readonly #problems: Problem[];
 
-  constructor(where: string, values: Readonly<Record<string, unknown>>, problems: string[]) {
+  constructor(where: string, values: Readonly<Record<string, unknown>>, problems: Problem[]) {
     this.where = where;
     this.#values = values;
     this.#problems = problems;
@@ -27,7 +34,7 @@ export class Section {
   }
 
   problem(key: string, reason: string): undefined {
-    this.#problems.push(`${this.path(key)}: ${reason}`);
+    this.#problems.push({ key: this.path(key), message: `${this.path(key)}: ${reason}` });
     return undefined;
   }
 
@@ -136,9 +143,11 @@ export function readObject(content: Uint8Array | string, source: string): Object
 
 /** The NetError `invalid` for a configuration from `source` with these problems, each named once, and with its place
  *  when the file that they are in is given. */
-export function refusal(source: string, problems: readonly string[], file?: ObjectFile): NetError {
-  const distinct = [...new Set(problems)];
-  const shown = distinct.slice(0, MAX_PROBLEMS_SHOWN).map((problem) => `${placeOfProblem(problem, file)}${problem}`);
+export function refusal(source: string, problems: readonly Problem[], file?: ObjectFile): NetError {
+  const distinct = [...new Map(problems.map((problem) => [problem.message, problem])).values()];
+  const shown = distinct
+    .slice(0, MAX_PROBLEMS_SHOWN)
+    .map((problem) => `${placeOfProblem(problem, file)}${problem.message}`);
   const more = distinct.length - shown.length;
   return new NetError("invalid", {
     tried: `use ${source}`,
@@ -147,9 +156,9 @@ export function refusal(source: string, problems: readonly string[], file?: Obje
   });
 }
 
-/** A problem begins with the key that it is in, if it is in one. */
-function placeOfProblem(problem: string, file: ObjectFile | undefined): string {
-  const [key = "", top = ""] = /^([^\s.[\]:]+)[^\s:]*/.exec(problem) ?? [];
+function placeOfProblem({ key }: Problem, file: ObjectFile | undefined): string {
+  if (key === undefined) return "";
+  const [top = ""] = key.split(/[.[]/);
   return file !== undefined && Object.hasOwn(file.values, top) ? `${placeText(file.document.placeOf(key))}, ` : "";
 }
 

@@ -10,6 +10,7 @@ import {
   widthOf,
 } from "../lib/address.ts";
 import type { Overlay, OverlayRange } from "./cluster.ts";
+import type { Problem } from "./section.ts";
 
 /** Linux device names have at most 15 bytes (IFNAMSIZ − 1); `m-` or `d-` takes two. */
 const MAX_PLAIN_NAME = 13;
@@ -102,16 +103,16 @@ export interface NamedPrefix {
   readonly prefix: Prefix;
 }
 
-/** Sentences for each pair of spaces that share addresses. Sorted by first address, so only neighbours need comparing
+/** A problem for each pair of spaces that share addresses. Sorted by first address, so only neighbours need comparing
  *  with the widest space that is still open: n log n. */
-export function overlapProblems(spaces: readonly NamedPrefix[]): string[] {
-  const problems: string[] = [];
+export function overlapProblems(spaces: readonly NamedPrefix[]): Problem[] {
+  const problems: Problem[] = [];
   const sorted = [...spaces].sort(byFirstAddress);
   let open: NamedPrefix | undefined;
   for (const space of sorted) {
     if (open !== undefined && overlaps(open.prefix, space.prefix)) {
       const [one, other] = [space, open].map(({ key, prefix }) => `${key} ${formatPrefix(prefix)}`);
-      problems.push(`${one} overlaps ${other}: give each its own addresses`);
+      problems.push({ key: space.key, message: `${one} overlaps ${other}: give each its own addresses` });
     } else {
       open = space;
     }

@@ -42,7 +42,7 @@ function observeCore(state: Observed, problem: string | undefined): Observations
 }
 
 function overlaySeen({ overlay, facts, self, now }: Observed): OverlaySeen {
-  const { loop, failure, warnings, repaired } = overlay();
+  const { loop, failure, warnings, repaired, repairedSysctls } = overlay();
   const { refusal, overlays = [] } = facts().assignments.get(self.id)?.body ?? {};
   const times = new Map<string, number>();
   for (const { at, objects } of repaired) {
@@ -58,7 +58,7 @@ function overlaySeen({ overlay, facts, self, now }: Observed): OverlaySeen {
       ...(refusal === undefined ? [] : [{ said: refusal }]),
       ...overlays.flatMap(({ name, refusal: said }) => (said === undefined ? [] : { overlay: name, said })),
     ],
-    repairs: Array.from(times, ([object, count]) => ({ object, times: count })),
+    repairs: Array.from(times, ([object, count]) => ({ object, times: count, sysctl: repairedSysctls?.get(object) })),
   };
 }
 

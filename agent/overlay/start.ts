@@ -65,6 +65,7 @@ export class RunningOverlay implements RunningFeature {
   #lastSuccess: string | undefined;
   #noted: KnownCluster | undefined;
   #repaired: AgentStatus["repaired"] = [];
+  readonly #repairedSysctls = new Map<string, string>();
   #repairs = 0;
   #polls = 0;
 
@@ -128,6 +129,7 @@ export class RunningOverlay implements RunningFeature {
       metrics: this.#metrics,
       loop,
       repaired: this.#repaired,
+      repairedSysctls: this.#repairedSysctls,
       warnings: [...(desired?.omitted ?? []), ...conflicts],
       ...(this.#trouble && { failure: this.#trouble }),
     };
@@ -158,6 +160,7 @@ export class RunningOverlay implements RunningFeature {
     // What is missing while the same is wanted as at the last good pass was removed by somebody else.
     if (this.#settled === known && this.#report?.desired === report.desired && objects.length > 0) {
       const repair = { at: this.#now(), objects: someOf(objects, OBJECTS_NAMED) };
+      for (const sysctl of report.plan.sysctls) this.#repairedSysctls.set(describeSysctl(sysctl), sysctl.path);
       this.#repairs += objects.length;
       this.#repaired = [repair, ...this.#repaired].slice(0, REPAIRS_KEPT);
       log.warn("foreign change repaired", { count: objects.length, objects: repair.objects });
@@ -198,12 +201,16 @@ export class RunningOverlay implements RunningFeature {
   }
 }
 
+function describeSysctl({ path, value }: OverlayReport["plan"]["sysctls"][number]): string {
+  return `sysctl ${path}=${value}`;
+}
+
 /** Everything that a pass changed, each named in a few words. */
 function changesOf({ plan, filesWritten, filesRemoved }: OverlayReport): string[] {
   return [
     ...(plan.isolation.length > 0 ? ["isolation table"] : []),
     ...[...plan.links, ...plan.local, ...plan.peers].map(describeOperation),
-    ...plan.sysctls.map(({ path, value }) => `sysctl ${path}=${value}`),
+    ...plan.sysctls.map(describeSysctl),
     ...filesWritten.map((path) => `write ${path}`),
     ...filesRemoved.map((path) => `remove ${path}`),
   ];

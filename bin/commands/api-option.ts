@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import { type ApiAddress, askApi, askPages } from "../../api/client.ts";
+import { classifyApiError } from "../../api/error-cause.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
@@ -41,7 +42,7 @@ function inWordsOfCommands(error: unknown): unknown {
   if (!(error instanceof NetError)) return error;
   const { code, tried, said, remedy } = error;
   if (code === "invalid") return new UsageError(code, { tried, ...(said && { said }), ...(remedy && { remedy }) });
-  if (said !== "there is no such path") return error;
+  if (classifyApiError(error) !== "unknown-path") return error;
   return new NetError("unsupported", {
     tried: "ask this node's agent",
     said: "it has nothing of this, because its cluster is static (a nodes file), or because it is an older version",

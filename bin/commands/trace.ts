@@ -1,7 +1,7 @@
 import { type Command, Option } from "commander";
+import { classifyApiError } from "../../api/error-cause.ts";
 import type { VipTraceBody } from "../../api/vip-trace.ts";
 import { tryParseIp } from "../../lib/address.ts";
-import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
 import { traceAny, type Wanted } from "../trace/any.ts";
 import { showHops } from "../trace/hop.ts";
@@ -68,7 +68,7 @@ async function walk(app: App, what: string, options: Options, place: Place) {
   if (wanted.url === undefined) {
     const body = await askVip(app, what, options).catch((error: unknown) => {
       // Without virtual IPs there are still all the others.
-      if (error instanceof NetError && error.code === "unavailable" && error.said?.includes("l4lb")) return undefined;
+      if (classifyApiError(error) === "l4lb-unavailable") return undefined;
       throw error;
     });
     if (body !== undefined && body.services.length > 0) return vipHops(app, options, place, body);

@@ -18,6 +18,7 @@ const POLL_MS = 50;
 export interface Service {
   /** For people. */
   readonly how: string;
+  readonly kind: "unit" | "process";
   /** Where it says what is wrong: a command. */
   readonly log: string;
   /** False once it has ended for good. */
@@ -31,7 +32,7 @@ export async function startService(configFile: string): Promise<Service> {
     await systemctl("enable", UNIT);
     await systemctl("restart", UNIT);
     // systemd starts it again, however often it ends.
-    return { how: `unit ${UNIT}`, log: `journalctl -u ${UNIT}`, isRunning: () => true };
+    return { kind: "unit", how: `unit ${UNIT}`, log: `journalctl -u ${UNIT}`, isRunning: () => true };
   }
   mkdirSync(dirname(LOG), { recursive: true, mode: 0o750 });
   const log = openSync(LOG, "a", 0o640);
@@ -45,6 +46,7 @@ export async function startService(configFile: string): Promise<Service> {
     child.unref();
     const own = processOf(child.pid);
     return {
+      kind: "process",
       how: `process ${child.pid}`,
       log: `tail ${LOG}`,
       isRunning: () => own !== undefined && isAlive(own),
@@ -57,7 +59,7 @@ export async function startService(configFile: string): Promise<Service> {
 /** What somebody must do so that the agent is there after the next start of the machine; undefined when that is seen
  *  to. */
 export function atBoot(service: Service): string | undefined {
-  if (service.how.startsWith("unit")) return undefined;
+  if (service.kind === "unit") return undefined;
   return `no unit of systemd starts it with this machine: have your init system run \`dcos-net agent\``;
 }
 

@@ -25,8 +25,17 @@ export async function answerHop(place: Place, url: string, resolver: string | un
     const came = `${url} answers ${status} with ${bytes} bytes after ${Math.round(milliseconds)} ms`;
     return { hop: "answer", ok: status < 500, text: came, ...(status >= 500 && { remedy: "see what it logs" }) };
   }
+  return failedHop(url, refusal);
+}
+
+/** Interprets the error output of `lab fetch --json`. */
+export function failedHop(url: string, stderr: string): Hop {
+  const { code, said = stderr.trim().split("\n")[0] || "no answer" } = parsed(stderr).error ?? {};
+  // Match only the runtime's own message: the rest of the error contains the URL and display text.
+  const refusal = code === "unavailable" ? said.replace(/https?:\/\/\S+/g, "") : "";
   // A certificate that doesn't fit an address has come all the way.
-  if (/certificate/i.test(refusal)) return { hop: "answer", ok: true, text: `${url} answers with its certificate` };
+  if (/certificate|ERR_TLS_CERT/i.test(refusal))
+    return { hop: "answer", ok: true, text: `${url} answers with its certificate` };
   if (/timed out|timeout/i.test(refusal)) {
     return {
       hop: "answer",
@@ -35,11 +44,17 @@ export async function answerHop(place: Place, url: string, resolver: string | un
       remedy: "its program hangs, or waits for another one: see what it logs, and start it anew",
     };
   }
-  const [said = "no answer"] = refusal.trim().split("\n");
-  return { hop: "answer", ok: false, text: `${url}: ${said.replace(/^dcos-net: /, "")}` };
+  return { hop: "answer", ok: false, text: `${url}: ${said}` };
 }
 
-function parsed(text: string): { readonly status?: number; readonly bytes?: number; readonly milliseconds: number } {
+interface FetchOutput {
+  readonly status?: number;
+  readonly bytes?: number;
+  readonly milliseconds: number;
+  readonly error?: { readonly code: string; readonly said?: string };
+}
+
+function parsed(text: string): FetchOutput {
   try {
     return JSON.parse(text.split("\n", 1)[0] ?? "");
   } catch {

@@ -109,10 +109,9 @@ export const NODE_ROWS: readonly Row[] = [
     kind: "changed-by-others",
     severity: "degraded",
     *find({ overlay }) {
-      for (const { object, times } of overlay?.repairs ?? []) {
+      for (const { object, times, sysctl } of overlay?.repairs ?? []) {
         if (times < AGAIN_AND_AGAIN) continue;
-        const [, setting] = /^sysctl (\S+)=/.exec(object) ?? [];
-        const key = setting?.replaceAll("/", ".");
+        const key = sysctl?.replaceAll("/", ".");
         yield {
           object: key ?? object,
           cause: `another program has ${key === undefined ? "undone this" : "changed it"} ${times} times within minutes; the agent puts it back each time`,

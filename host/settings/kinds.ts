@@ -2,6 +2,8 @@
 export interface Setting<T extends string | number = string | number> {
   /** What a value may be, in words. */
   readonly type: string;
+  /** Precedes `type` in a sentence. */
+  readonly article?: "a" | "an";
   /** `ms` and the like; undefined for text. */
   readonly unit: string | undefined;
   readonly fallback: T;
@@ -19,6 +21,7 @@ export const text = (fallback: string, doc: string, most = 253): Setting<string>
 });
 
 export const path = (fallback: string, doc: string): Setting<string> => ({
+  article: "an",
   type: "absolute path",
   unit: undefined,
   fallback,
@@ -76,6 +79,7 @@ export const list = (fallback: string, doc: string, most: number, separator = ",
 };
 
 export const integer = (fallback: number, unit: string, least: number, most: number, doc: string): Setting<number> => ({
+  article: "a",
   type: `whole number from ${least} to ${most}`,
   unit,
   fallback,

@@ -15,22 +15,29 @@ const ANYWHERE: CompileOptions = { tls: { list: "certificates" }, certificate: (
 /** Compares two documents of one pool; undefined for none. Throws a ShapeError for one that can't be served. */
 export function differenceOf(before: PoolDocument | undefined, after: PoolDocument | undefined): DocumentDifference {
   const [old, next] = [partsOf(before), partsOf(after)];
+  return { live: listChanges(old.live, next.live), reload: listChanges(old.reload, next.reload) };
+}
+
+/** Parts of a pool definition by display name. */
+type Parts = ReadonlyMap<string, unknown>;
+
+function listChanges(old: Parts, next: Parts): string[] {
   const names = [...new Set([...old.keys(), ...next.keys()])].sort();
-  const changes = names.flatMap((name) => {
+  return names.flatMap((name) => {
     const [was, is] = [old.get(name), next.get(name)];
     if (Bun.deepEquals(was, is)) return [];
     return [`${was === undefined ? "+" : is === undefined ? "-" : "~"} ${name}`];
   });
-  const isLive = (change: string): boolean => change.includes("services of ");
-  return { live: changes.filter(isLive), reload: changes.filter((change) => !isLive(change)) };
 }
 
-function partsOf(document: PoolDocument | undefined): Map<string, unknown> {
-  if (document === undefined) return new Map();
+function partsOf(document: PoolDocument | undefined): Record<keyof DocumentDifference, Parts> {
+  if (document === undefined) return { live: new Map(), reload: new Map() };
   const { frontends, backends } = compile(document, ANYWHERE);
-  return new Map<string, unknown>([
-    ...frontends.map((frontend) => [`frontend ${frontend.name}`, frontend] as const),
-    ...backends.map(({ backend }) => [`backend ${backend.name}`, backend] as const),
-    ...document.haproxy.backends.map(({ name, services }) => [`services of ${name}`, services ?? []] as const),
-  ]);
+  return {
+    live: new Map(document.haproxy.backends.map(({ name, services }) => [`services of ${name}`, services ?? []])),
+    reload: new Map<string, unknown>([
+      ...frontends.map((frontend) => [`frontend ${frontend.name}`, frontend] as const),
+      ...backends.map(({ backend }) => [`backend ${backend.name}`, backend] as const),
+    ]),
+  };
 }

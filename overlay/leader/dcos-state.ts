@@ -1,7 +1,7 @@
 import { formatIp, isNetwork, networkOf, type Prefix, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
 import { isObject } from "../../lib/object.ts";
 import type { NodeSubnets } from "../cluster.ts";
-import { refusal, Section } from "../section.ts";
+import { type Problem, refusal, Section } from "../section.ts";
 import { dcosNodeId } from "./dcos-id.ts";
 import { type OverlayNetwork, parseOverlayNetwork } from "./network.ts";
 import { type NodeRecord, registryOf } from "./registry.ts";
@@ -19,9 +19,9 @@ export interface DcosAllocations {
 /** Reads the body of DC/OS' `/overlay-master/state`. Throws a NetError `invalid` with every problem and the key it is
  *  in, `conflict` when two nodes have the same address or subnet. */
 export function parseDcosState(value: unknown, source: string): DcosAllocations {
-  if (!isObject(value)) throw refusal(source, ["must be an object with network and agents"]);
+  if (!isObject(value)) throw refusal(source, [{ message: "must be an object with network and agents" }]);
   const network = parseOverlayNetwork(value["network"], `network in ${source}`);
-  const problems: string[] = [];
+  const problems: Problem[] = [];
   const agents = new Section("", value, problems).sections("agents", MAX_NODES) ?? [];
   const records = agents.flatMap((agent) => recordOf(agent) ?? []);
   if (problems.length > 0) throw refusal(source, problems);

@@ -3,7 +3,7 @@ import { isObject } from "../../lib/object.ts";
 import type { Overlay } from "../cluster.ts";
 import { MAX_MTU, MIN_MTU } from "../mtu.ts";
 import { overlaySpaces, readOui, readOverlays, readPool } from "../network-keys.ts";
-import { type ObjectFile, readObject, refusal, Section } from "../section.ts";
+import { type ObjectFile, type Problem, readObject, refusal, Section } from "../section.ts";
 import { overlapProblems } from "../subnet.ts";
 
 /** The leader's configuration: what DC/OS calls `dcos_overlay_network`. */
@@ -44,8 +44,9 @@ export function parseOverlayNetwork(
   source = "dcos_overlay_network",
   file?: ObjectFile,
 ): OverlayNetwork {
-  if (!isObject(value)) throw refusal(source, ["must be an object with vtep_subnet, vtep_mac_oui and overlays"]);
-  const problems: string[] = [];
+  if (!isObject(value))
+    throw refusal(source, [{ message: "must be an object with vtep_subnet, vtep_mac_oui and overlays" }]);
+  const problems: Problem[] = [];
   const section = new Section("", value, problems);
   section.allow(NETWORK_KEYS);
   for (const key of ["vtep_subnet", "vtep_mac_oui", "overlays"]) section.required(key);

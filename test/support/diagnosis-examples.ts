@@ -119,7 +119,12 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "overlay-limited": [{ overlay: { ...OVERLAY, warnings: ["IPv6 is left out: this kernel has none"] } }],
   "changed-by-others": [
-    { overlay: { ...OVERLAY, repairs: [{ object: "sysctl net/ipv4/ip_forward=1", times: 4 }] } },
+    {
+      overlay: {
+        ...OVERLAY,
+        repairs: [{ object: "sysctl net/ipv4/ip_forward=1", sysctl: "net/ipv4/ip_forward", times: 4 }],
+      },
+    },
     { overlay: { ...OVERLAY, repairs: [{ object: "add link vtep1024", times: 4 }] } },
   ],
   leadership: [{ cluster: { ...CLUSTER, leadership: "the store doesn't answer" } }],

@@ -147,7 +147,7 @@ describe("overlapping address spaces", () => {
       space("d", "10.0.0.0/8"),
     ]);
     expect(problems).to.have.length(2);
-    expect(problems[0]).to.include("b 9.1.0.0/16 overlaps a 9.0.0.0/8");
-    expect(problems[1]).to.include("c 9.200.0.0/16 overlaps a 9.0.0.0/8");
+    expect(problems[0]?.message).to.include("b 9.1.0.0/16 overlaps a 9.0.0.0/8");
+    expect(problems[1]?.message).to.include("c 9.200.0.0/16 overlaps a 9.0.0.0/8");
   });
 });

@@ -1,0 +1,16 @@
+import { NetError } from "../lib/error.ts";
+
+/** Protocol values of `error.said`. Released agents send no other indication of these causes and released clients
+ *  match on the text, so it must never change. */
+export const ERROR_CAUSES = {
+  "unknown-path": "there is no such path",
+  "l4lb-unavailable": "the setting l4lb is off",
+} as const;
+
+/** Identifies the API errors that clients handle specially. */
+export function classifyApiError(error: unknown): keyof typeof ERROR_CAUSES | undefined {
+  if (!(error instanceof NetError)) return undefined;
+  if (error.said === ERROR_CAUSES["unknown-path"]) return "unknown-path";
+  // Matching the setting name also covers a load balancer that could not start with its settings.
+  return error.code === "unavailable" && error.said?.includes("l4lb") ? "l4lb-unavailable" : undefined;
+}
