@@ -38,6 +38,7 @@ Description: ${manifest.description}
 ${DESCRIPTION.replace(/^/gm, " ")}
 `;
   writeFileSync(join(tree, "DEBIAN/control"), control);
+  // Any change to this conffile, even to a comment, makes dpkg prompt on hosts that have an edited or adopted copy.
   writeFileSync(join(tree, "DEBIAN/conffiles"), "/etc/logrotate.d/dcos-net\n");
   for (const [name, text] of Object.entries(DEB_SCRIPTS)) {
     writeFileSync(join(tree, "DEBIAN", name), text);
