@@ -1,5 +1,5 @@
 import type { Kernel, Operation } from "../kernel/kernel.ts";
-import { tableReader } from "../kernel/nft/table-reader.ts";
+import { hasTable, tableReader } from "../kernel/nft/table-reader.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast } from "../lib/memo.ts";
@@ -91,7 +91,7 @@ class Keeper implements OverlayKeeper {
     const { kernel } = this.#options;
     if (this.#table?.narrow !== this.#narrow().text) return true;
     if (desired.sysctls.some(({ path, value }) => kernel.sysctl(path) !== value)) return true;
-    if (desired.isolation.length > 0 && this.#isolationState(desired) !== "fits") return true;
+    if (this.#isolationState(desired) !== (desired.isolation.length > 0 ? "fits" : "absent")) return true;
     const files = this.#fileChanges(desired);
     return files !== undefined && files.write.length + files.remove.length + files.superseded.length > 0;
   }
@@ -146,17 +146,17 @@ class Keeper implements OverlayKeeper {
     return cni === undefined ? [] : foreignLeases(files, cni.dataDir, desired);
   }
 
-  /** Loads libnftables only where a table of ours is wanted, or may be left from before. */
+  /** Loads libnftables only if the table is wanted. An unwanted one can reappear when a saved ruleset is restored. */
   #isolationState(desired: DesiredState): KernelState["isolation"] {
     const wanted = desired.isolation.join("\n");
-    if (wanted === "" && this.#isolation?.commands === "") return "absent";
+    if (wanted === "") return hasTable(this.#options.kernel, ISOLATION_TABLE) ? "differs" : "absent";
     try {
       const listing = this.#list();
       if (listing === undefined) return "absent";
       return this.#isolation?.commands === wanted && this.#isolation.listing === listing ? "fits" : "differs";
     } catch {
-      // Where nftables is unavailable there is no table of ours; where one is wanted, setting it up says why it fails.
-      return wanted === "" ? "absent" : "differs";
+      // The attempt to set up the table reports the error.
+      return "differs";
     }
   }
 

@@ -12,7 +12,7 @@ import type {
   Rule,
   VxlanSpec,
 } from "../kernel/kernel.ts";
-import { equalIp, type Ip } from "../lib/address.ts";
+import { equalIp, firstOf, hostPrefix, type Ip } from "../lib/address.ts";
 import { isolationRemoval } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import { planPorts } from "./ports.ts";
@@ -20,6 +20,8 @@ import { type DesiredState, OVER_IPV6, OWNER_ALIAS, ROUTE_PROTOCOL, RULE_PRIORIT
 
 /** RTPROT_KERNEL: the routes that come and go with a link's addresses. */
 const KERNEL_PROTOCOL = 2;
+/** The metric that the kernel gives the connected route of an IPv6 address. */
+const IPV6_CONNECTED_METRIC = 256;
 const IPV6_FORWARDING = "net/ipv6/conf/all/forwarding";
 
 /** What the kernel says, read once for a pass. */
@@ -67,7 +69,11 @@ export interface Plan {
 export function planOverlay(desired: DesiredState, observed: KernelState): Plan {
   const links = planLinks(desired, observed);
   const kept = withoutLinks(observed, links.replaced);
-  const local = [...planAddresses(desired, kept, links.replaced), ...planRules(desired, observed)];
+  const local = [
+    ...planAddresses(desired, kept, links.replaced),
+    ...planConnectedRoutes(desired, kept),
+    ...planRules(desired, observed),
+  ];
   const peers = [...planNeighbors(desired, kept), ...planFdb(desired, kept), ...planRoutes(desired, kept)];
   return {
     isolation: planIsolation(desired, observed),
@@ -208,6 +214,26 @@ function planAddresses(desired: DesiredState, observed: KernelState, replaced: R
       operations.push(replaced.has(address.dev) ? added(address) : replacedAddress(address));
   }
   return operations;
+}
+
+/** The kernel creates a connected route only when an address is added or its link comes up. If another program deletes
+ *  the route, local containers are unreachable until it is restored. */
+function planConnectedRoutes(desired: DesiredState, observed: KernelState): Operation[] {
+  const up = new Set(observed.links.filter((link) => link.up).map(({ name }) => name));
+  const keyOf = (route: Route): string => `${route.dev} ${routeKey(route)}`;
+  const present = new Set(observed.routes.filter(({ protocol }) => protocol === KERNEL_PROTOCOL).map(keyOf));
+  return observed.addresses
+    .filter((entry) => desired.addresses.has(addressKey(entry)) && up.has(entry.dev) && !entry.dadFailed)
+    .filter(({ address }) => address.length < hostPrefix(address.ip).length)
+    .map(connectedRoute)
+    .filter((route) => !present.has(keyOf(route)))
+    .map((route) => ({ do: "route.replace", route }));
+}
+
+/** Returns the route that the kernel creates for an address. */
+export function connectedRoute({ dev, address }: Pick<AddressSpec, "dev" | "address">): Route {
+  const route = { dst: { ip: firstOf(address), length: address.length }, dev, protocol: KERNEL_PROTOCOL };
+  return address.ip.family === 4 ? { ...route, source: address.ip } : { ...route, priority: IPV6_CONNECTED_METRIC };
 }
 
 function added(address: AddressSpec): Operation {

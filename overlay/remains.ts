@@ -1,4 +1,5 @@
 import type { Kernel, Operation } from "../kernel/kernel.ts";
+import { hasTable } from "../kernel/nft/table-reader.ts";
 import type { Files } from "../lib/files.ts";
 import { cniFileChanges } from "./cni-files.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
@@ -37,7 +38,7 @@ const NOTHING: DesiredState = {
 /** Looks, by our marks alone and thus without knowing any cluster, what is left of overlays. Changes nothing. */
 export function overlayRemains(kernel: Kernel, files: Files, cniDir: string): OverlayRemains {
   const around = surroundings(kernel);
-  const isolation = hasIsolation(kernel);
+  const isolation = hasTable(kernel, ISOLATION_TABLE);
   const { links, local, peers } = planOverlay(NOTHING, observe(kernel, around, NOTHING, "absent"));
   const doomed = new Set(links.flatMap((operation) => (operation.do === "link.delete" ? operation.dev : [])));
   return {
@@ -46,13 +47,4 @@ export function overlayRemains(kernel: Kernel, files: Files, cniDir: string): Ov
     operations: [...links, ...local, ...peers],
     isolation,
   };
-}
-
-function hasIsolation(kernel: Kernel): boolean {
-  try {
-    return kernel.nftables.outline("inet", ISOLATION_TABLE) !== undefined;
-  } catch {
-    // Where nftables is unavailable there is no table of ours.
-    return false;
-  }
 }

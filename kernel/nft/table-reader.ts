@@ -7,3 +7,12 @@ export function tableReader(kernel: Kernel, table: string): () => string | undef
   const at = memoLast((_generation: number) => kernel.nftables.table("inet", table));
   return () => at(kernel.nftables.generation());
 }
+
+/** Checks for a table of the inet family without loading libnftables. Returns false if nftables is unavailable. */
+export function hasTable(kernel: Kernel, table: string): boolean {
+  try {
+    return kernel.nftables.outline("inet", table) !== undefined;
+  } catch {
+    return false;
+  }
+}

@@ -2,7 +2,7 @@ import type { Operation } from "../../kernel/kernel.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
 import { parseNodesFile } from "../../overlay/nodes-file.ts";
 import type { KernelState, Plan } from "../../overlay/plan.ts";
-import { planOverlay } from "../../overlay/plan.ts";
+import { connectedRoute, planOverlay } from "../../overlay/plan.ts";
 import { type DesiredState, tableOf } from "../../overlay/table.ts";
 
 /** What the overlay benchmarks start from: one node's table in a cluster of `peers` other nodes with both default
@@ -71,7 +71,7 @@ export function settled(desired: DesiredState): KernelState {
       tentative: false,
       dadFailed: false,
     })),
-    routes: [...desired.routes.values()],
+    routes: [...desired.routes.values(), ...desired.addresses.values().map(connectedRoute)],
     rules: [...desired.rules.values()],
     neighbors: [...desired.neighbors.values()],
     fdb: [...desired.fdb.values()],

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel, Operation } from "../../kernel/kernel.ts";
-import { parseIp, parsePrefix } from "../../lib/address.ts";
+import { formatPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
 import { type OverlayKeeper, overlayKeeper } from "../../overlay/apply.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
@@ -106,6 +106,29 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
       expect(host.metrics.refusals).to.equal(0);
     });
   }
+
+  it("restores deleted connected routes", () => {
+    const cluster = testCluster(2);
+    const { desired } = reconcile(cluster);
+    const readRoutes = () => host.kernel.routes().filter(({ dst }) => !formatPrefix(dst).startsWith("fe80:"));
+    const routes = readRoutes();
+    const connected = routes.filter(({ protocol, dev }) => protocol === 2 && dev !== "eth0");
+    expect(connected).to.have.length(desired.addresses.size);
+    host.kernel.apply(connected.map((route) => ({ do: "route.delete", route })));
+    reconcile(cluster);
+    expect(readRoutes()).to.have.deep.members(routes);
+    expect(isEmpty(reconcile(cluster).plan)).to.equal(true);
+  });
+
+  it("removes an isolation table that reappears while no overlay is isolated", () => {
+    const { isolation } = reconcile(testCluster(2)).desired;
+    const cluster = testCluster(2, { overlays: ISOLATED.slice(0, 1) });
+    reconcile(cluster);
+    host.kernel.nftables.run(isolation);
+    expect(host.keeper.disturbed()).to.equal(true);
+    reconcile(cluster);
+    expect(host.kernel.nftables.table("inet", "dcos_overlay")).to.equal(undefined);
+  });
 
   it("notices and repairs changed kernel settings", () => {
     const cluster = testCluster(2);

@@ -58,6 +58,7 @@ const PROGRAM = new Set(["agent", "bin", "host", "lab", "migrate"]);
 /** The files of each feature that may use the kernel; the others may know its types. */
 const KERNEL_USERS = new Set([
   "overlay/apply.ts",
+  "overlay/remains.ts",
   "dns/apply.ts",
   "dns/server.ts",
   "dns/fast/worker.ts",

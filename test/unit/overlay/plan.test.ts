@@ -144,7 +144,7 @@ describe("the overlay plan", () => {
       { dst: parsePrefix("10.9.9.9/32"), dev: "eth0", table: 42, protocol: 4 },
       { dst: parsePrefix("44.128.0.0/20"), dev: "vtep1024", protocol: 2 },
     ];
-    expect(isEmpty(planFor({ routes: [...DESIRED.routes.values(), ...foreign] }))).to.equal(true);
+    expect(isEmpty(planFor({ routes: [...settled(DESIRED).routes, ...foreign] }))).to.equal(true);
   });
 
   it("removes whatever else leads through the tunnel device", () => {
