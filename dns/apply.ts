@@ -1,9 +1,9 @@
 import { describeOperation } from "../kernel/encode.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
-import { tableReader } from "../kernel/nft/table-reader.ts";
+import { hasTable, tableReader } from "../kernel/nft/table-reader.ts";
 import type { Ip } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
-import { DEVICE_KINDS, type DeviceKind, type DeviceState, devicePlan, deviceRemoval } from "./device.ts";
+import { DEVICE_KINDS, type DeviceKind, type DeviceState, devicePlan, ownDevices } from "./device.ts";
 import { NOTRACK_TABLE, notrackCommands, notrackRemoval } from "./notrack.ts";
 
 export interface DnsKeeperOptions {
@@ -24,6 +24,7 @@ export class DnsKeeper {
   #listing: string | undefined;
   readonly #list: () => string | undefined;
   #kind: DeviceKind | undefined;
+  #mayHaveStaleDevices = true;
 
   constructor(options: DnsKeeperOptions) {
     this.#options = options;
@@ -40,7 +41,11 @@ export class DnsKeeper {
   pass(): readonly string[] {
     const changes: string[] = [];
     const refusals: unknown[] = [];
-    for (const part of [() => this.#keepDevice(changes), () => this.#keepRules(changes)]) {
+    for (const part of [
+      () => this.#keepDevice(changes),
+      () => this.#removeStaleDevices(changes),
+      () => this.#keepRules(changes),
+    ]) {
       try {
         part();
       } catch (error) {
@@ -53,27 +58,34 @@ export class DnsKeeper {
 
   /** What passes have made and is there still, also those of an earlier process, in human-readable words. */
   remains(): readonly string[] {
-    const isLink = this.#removal().length > 0;
-    const isTable = this.#table() !== undefined;
-    return [...(isLink ? [`link ${this.#options.device}`] : []), ...(isTable ? [`table inet ${NOTRACK_TABLE}`] : [])];
+    const links = ownDevices(this.#options.kernel.links()).map((name) => `link ${name}`);
+    return hasTable(this.#options.kernel, NOTRACK_TABLE) ? [...links, `table inet ${NOTRACK_TABLE}`] : links;
   }
 
   /** Takes away what passes have made, also those of an earlier process. Gives what was there, in words. */
   remove(): readonly string[] {
-    const { kernel } = this.#options;
-    const operations = this.#removal();
-    kernel.apply(operations);
-    const removed = operations.map(describeOperation);
-    if (this.#table() !== undefined) {
-      kernel.nftables.run(notrackRemoval());
-      removed.push(`remove table inet ${NOTRACK_TABLE}`);
-    }
-    return removed;
+    return [...this.#removeDevices(), ...this.#removeTable()];
   }
 
-  #removal(): Operation[] {
-    const { kernel, device } = this.#options;
-    return device === "" ? [] : deviceRemoval(device, { link: kernel.link(device) });
+  #removeDevices(except?: string): string[] {
+    const { kernel } = this.#options;
+    const names = ownDevices(kernel.links()).filter((name) => name !== except);
+    const operations = names.map((dev): Operation => ({ do: "link.delete", dev }));
+    kernel.apply(operations);
+    return operations.map(describeOperation);
+  }
+
+  /** Listing all links is expensive on a busy host, so this runs only at startup and after the device was missing. */
+  #removeStaleDevices(changes: string[]): void {
+    if (!this.#mayHaveStaleDevices) return;
+    changes.push(...this.#removeDevices(this.#options.device));
+    this.#mayHaveStaleDevices = false;
+  }
+
+  #removeTable(): string[] {
+    if (!hasTable(this.#options.kernel, NOTRACK_TABLE)) return [];
+    this.#options.kernel.nftables.run(notrackRemoval());
+    return [`remove table inet ${NOTRACK_TABLE}`];
   }
 
   #keepDevice(changes: string[]): void {
@@ -112,6 +124,7 @@ export class DnsKeeper {
       const [error] = kernel.attempt([creation]);
       if (error === undefined) {
         this.#kind = kind;
+        this.#mayHaveStaleDevices = true;
         changes.push(describeOperation(creation));
         return;
       }
@@ -126,7 +139,10 @@ export class DnsKeeper {
 
   #keepRules(changes: string[]): void {
     const { kernel, untracked, port } = this.#options;
-    if (untracked.length === 0) return;
+    if (untracked.length === 0) {
+      changes.push(...this.#removeTable());
+      return;
+    }
     const listing = this.#table();
     if (listing !== undefined && listing === this.#listing) return;
     try {

@@ -1,5 +1,5 @@
 import type { Link, LinkAddress, Operation } from "../kernel/kernel.ts";
-import { compareIp, equalIp, hostPrefix, type Ip, type Prefix } from "../lib/address.ts";
+import { compareIp, equalIp, equalPrefix, hostPrefix, type Ip, type Prefix } from "../lib/address.ts";
 
 /** Text on the link by which we know our own again: only what carries it is ever removed. */
 export const DEVICE_ALIAS = "dcos-net: addresses of the DNS server";
@@ -20,22 +20,22 @@ export interface DeviceState {
  *  link of that name that isn't ours keeps whatever else it has. */
 export function devicePlan(name: string, wanted: readonly Ip[], state: DeviceState, kind: DeviceKind): Operation[] {
   const { link, addresses } = state;
-  const present = addresses.map(({ address }) => address.ip);
-  const missing = wanted.filter((ip) => !present.some((each) => equalIp(each, ip)));
-  const surplus = addresses.filter(({ address, scope }) => {
-    return scope === "global" && !wanted.some((ip) => equalIp(ip, address.ip));
-  });
+  const isWanted = (address: Prefix): boolean => wanted.some((ip) => equalPrefix(hostPrefix(ip), address));
+  const surplus = isOwn(link) ? addresses.filter(({ address, scope }) => scope === "global" && !isWanted(address)) : [];
+  const kept = addresses.filter((entry) => !surplus.includes(entry));
+  const missing = wanted.filter((ip) => !kept.some(({ address }) => equalIp(address.ip, ip)));
   return [
     ...(link === undefined ? [addition(name, kind)] : []),
     ...(link !== undefined && !link.up ? [{ do: "link.set" as const, dev: name, set: { up: true } }] : []),
+    // Removals come first, because a link cannot have one IPv6 address with two prefix lengths.
+    ...surplus.map(({ address }) => removalOf(name, address)),
     ...missing.toSorted(compareIp).map((ip) => addressAddition(name, ip)),
-    ...(isOwn(link) ? surplus.map(({ address }) => removalOf(name, address)) : []),
   ];
 }
 
-/** Steps that take our device away; none when it isn't there, or isn't ours. */
-export function deviceRemoval(name: string, { link }: Pick<DeviceState, "link">): Operation[] {
-  return isOwn(link) ? [{ do: "link.delete", dev: name }] : [];
+/** Returns the names of the links that the agent created, under any value of `dns_device`. */
+export function ownDevices(links: readonly Link[]): string[] {
+  return links.filter(isOwn).map(({ name }) => name);
 }
 
 function addition(name: string, kind: DeviceKind): Operation {

@@ -56,10 +56,15 @@ export class ResolvConfFile {
     return isOwnResolvConf(this.text() ?? "");
   }
 
+  /** True if the file is ours, or was deleted while it was. A deletion must not discard the saved upstream servers. */
+  isManaged(): boolean {
+    return this.#isDeleted() || this.isOwn();
+  }
+
   /** What the file said before us: what it says now, when it isn't ours. */
   before(): ResolvConf {
     const text = this.text() ?? "";
-    if (!isOwnResolvConf(text)) return behindStub(parseResolvConf(text));
+    if (!isOwnResolvConf(text) && !this.#isDeleted()) return behindStub(parseResolvConf(text));
     const saved = this.#saved();
     if (saved?.kind === "file") return behindStub(parseResolvConf(saved.text));
     const target = saved?.kind === "link" ? resolve(dirname(saved.path), saved.target) : "";
@@ -71,7 +76,7 @@ export class ResolvConfFile {
   apply(text: string): boolean {
     if (this.text() === text) return false;
     this.#attempt("write", () => {
-      if (!this.isOwn()) this.#save();
+      if (!this.isManaged()) this.#save();
       const { path } = this.#places;
       replace(this.#isReplaceable() ? path : realpathSync(path), text, modeOf(statOf(path)));
     });
@@ -82,7 +87,7 @@ export class ResolvConfFile {
    *  copy goes. Throws a NetError `io`, or `not-found` when the copy is lost. */
   restore(): boolean {
     const { path, backup } = this.#places;
-    const own = this.isOwn();
+    const own = this.isManaged();
     const saved = this.#saved();
     if (own && saved === undefined) {
       const remedy = `write ${path} again, or start the program that keeps it`;
@@ -93,6 +98,10 @@ export class ResolvConfFile {
       rmSync(backup, { force: true });
     });
     return own;
+  }
+
+  #isDeleted(): boolean {
+    return statOf(this.#places.path) === undefined && this.#saved() !== undefined;
   }
 
   #save(): void {
@@ -153,7 +162,7 @@ function replace(path: string, text: string, mode: number): void {
 }
 
 function putBack(before: Before, path: string): void {
-  if (before.kind === "nothing") rmSync(path);
+  if (before.kind === "nothing") rmSync(path, { force: true });
   else if (before.kind === "file") replace(path, before.text, before.mode);
   else {
     const temporary = `${path}.dcos-net.${process.pid}`;

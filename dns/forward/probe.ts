@@ -11,6 +11,9 @@ const PROBE_ZONE: Name = "loop.dcos-net.test";
 const GOOD: ReadonlySet<number> = new Set([RCODE.NOERROR, RCODE.NXDOMAIN]);
 /** How long an upstream may take to answer a probe, milliseconds. */
 const PROBE_MS = 2000;
+/** A first measurement above this is repeated once. The first probe is sent while the agent starts, so its response
+ *  can wait for a busy event loop, and the upstream would be reported as slow until enough queries correct that. */
+const MAX_TRUSTED_FIRST_LATENCY_MS = 200;
 
 export interface ProbeOptions {
   readonly network: UpstreamNetwork;
@@ -46,7 +49,7 @@ export class Probes {
   }
 
   /** Asks now, and again until it answers, if it doesn't. */
-  look(upstream: Upstream): void {
+  look(upstream: Upstream, isRepeat = false): void {
     const { network, clock, random, onChange } = this.#options;
     this.forget(upstream);
     const name: Name = `${digits(random)}${digits(random)}.${PROBE_ZONE}`;
@@ -80,7 +83,10 @@ export class Probes {
         if (probe.looped || (upstream.isLooping && !resolves)) again();
         else {
           end();
-          if (upstream.answered(clock.monotonic() - began)) onChange(upstream, true);
+          const latencyMs = clock.monotonic() - began;
+          const isFirst = !isRepeat && upstream.status().health === "unknown";
+          if (isFirst && latencyMs > MAX_TRUSTED_FIRST_LATENCY_MS) this.look(upstream, true);
+          else if (upstream.answered(latencyMs)) onChange(upstream, true);
         }
       },
       failed: (said) => {

@@ -78,6 +78,30 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
     expect(globals()).to.deep.equal(["198.51.100.1/32"]);
   });
 
+  for (const device of ["dns0", ""]) {
+    it(`removes the previous link if dns_device changes to "${device}"`, () => {
+      keeper().pass();
+      keeper({ device }).pass();
+      expect(kernel.links().map(({ name }) => name)).to.have.members(["lo", device].filter(Boolean));
+    });
+  }
+
+  it("removes the table if dns_notrack changes to off", () => {
+    keeper().pass();
+    keeper({ untracked: [] }).pass();
+    expect(rules()).to.equal(undefined);
+  });
+
+  it("corrects the prefix length of its addresses", () => {
+    keeper().pass();
+    kernel.apply([removal("fd01:d::c633:6401/128")]);
+    for (const address of ["198.51.100.1/24", "fd01:d::c633:6401/64"].map(parsePrefix)) {
+      kernel.apply([{ do: "address.add", address: { dev: DEVICE, address } }]);
+    }
+    keeper().pass();
+    expect(globals()).to.deep.equal(PREFIXES);
+  });
+
   it("adds to somebody else's link what is missing, and takes nothing from it, nor the link itself", () => {
     const foreign = { dev: DEVICE, address: parsePrefix("192.0.2.9/24") };
     kernel.apply([

@@ -119,6 +119,18 @@ describe("the host's resolv.conf", () => {
     expect(readlinkSync(path)).to.equal("nowhere");
   });
 
+  it("keeps the saved upstream servers if another program deletes the file", () => {
+    writeFileSync(path, FOREIGN);
+    file.apply(ours());
+    const applied = content();
+    rmSync(path);
+    file.apply(ours());
+    expect(content()).to.equal(applied);
+    rmSync(path);
+    expect(file.restore()).to.equal(true);
+    expect(content()).to.equal(FOREIGN);
+  });
+
   it("is made where there was none, and goes again", () => {
     expect(file.before().servers).to.deep.equal([]);
     file.apply(ours());
