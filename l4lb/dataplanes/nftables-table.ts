@@ -221,6 +221,12 @@ export function tableRepair(
   return { made, transactions: transactions.filter((commands) => commands.length > 0) };
 }
 
+/** Returns the names of the chains that do not belong in the table. */
+export function foreignChains(outline: NftOutline | undefined): string[] {
+  const own = new Set(chains([]).map(({ name }) => name));
+  return (outline?.chains ?? []).map(({ name }) => name).filter((name) => !own.has(name));
+}
+
 const BY_US = /^(?:random|hash|large|sticky|note)[46]$/;
 
 /** What the sets of a table say that it has grown, and what else is wanted, each once. */

@@ -21,7 +21,15 @@ import {
 import { heldAs } from "./nftables-large.ts";
 import { Others } from "./nftables-others.ts";
 import { idleAddresses, type NftablesState, readState } from "./nftables-state.ts";
-import { type Growth, growthOf, L4LB_TABLE, type SlotType, TABLE_REMOVAL, tableRepair } from "./nftables-table.ts";
+import {
+  foreignChains,
+  type Growth,
+  growthOf,
+  L4LB_TABLE,
+  type SlotType,
+  TABLE_REMOVAL,
+  tableRepair,
+} from "./nftables-table.ts";
 import { changeVipRoutes, prepareVipDevice, readVipRoutes, removeVipDevice, removeVipRoutes } from "./vip-device.ts";
 import { forgetFlows } from "./vip-flows.ts";
 
@@ -87,7 +95,7 @@ class NftablesDataplane implements Dataplane {
 
   prepare(): Foundation {
     const epoch = this.#others.epoch();
-    const table = this.#wholeAt === epoch ? [] : this.#makeTable([MINIMUM]);
+    const table = this.#wholeAt === epoch ? [] : [...this.#makeTable([MINIMUM]), ...this.#removeForeignChains()];
     this.#wholeAt = table.length === 0 ? epoch : undefined;
     const device = prepareVipDevice(this.kernel);
     this.#dropLeft();
@@ -273,6 +281,24 @@ class NftablesDataplane implements Dataplane {
       return this.#makeTable(growth, "mark");
     }
     return [...made];
+  }
+
+  /** A foreign chain can drop or redirect traffic. Returns a description of each removed chain. */
+  #removeForeignChains(): string[] {
+    const { nftables } = this.kernel;
+    const names = foreignChains(nftables.outline("inet", L4LB_TABLE));
+    if (names.length === 0) return [];
+    const commands = ["flush", "delete"].flatMap((verb) =>
+      names.map((name) => `${verb} chain inet ${L4LB_TABLE} ${name}`),
+    );
+    const areNamesSafe = names.every((name) => /^[\w.-]+$/.test(name));
+    if (!areNamesSafe || attempt(() => nftables.run(commands)) !== undefined) {
+      // Deletion fails if a foreign map refers to the chain. Rebuild the table; the same pass restores the services.
+      nftables.run(TABLE_REMOVAL);
+      this.#state = undefined;
+      this.#makeTable([MINIMUM]);
+    }
+    return names.map((name) => `foreign chain ${name}`);
   }
 
   #changeElements(remove: readonly SetElement[], add: readonly SetElement[]): void {

@@ -67,7 +67,7 @@ export class SocketFoundation {
   /** Makes what is missing or wrong, and names it. When it fails, all goes that was not there before, so that nobody is
    *  served by half of the programs. */
   prepare(): string[] {
-    const cgroup = linuxFiles.stat(this.places.cgroup)?.inode;
+    const cgroup = this.#cgroupId();
     if (cgroup === undefined) {
       throw new NetError("not-found", {
         tried: `use control group ${this.places.cgroup}`,
@@ -89,12 +89,17 @@ export class SocketFoundation {
 
   /** True when `prepare` would find nothing to make. */
   stands(): boolean {
-    const cgroup = linuxFiles.stat(this.places.cgroup)?.inode;
+    const cgroup = this.#cgroupId();
     const maps = this.#maps;
     if (cgroup === undefined || maps === undefined) return false;
     return (
       MAP_NAMES.every((name) => this.#isPinned(name, maps)) && HOOKS.every((hook) => this.#runs(hook, maps, cgroup))
     );
+  }
+
+  /** The trailing slash resolves a symbolic link, whose own inode would never match an attached program's cgroup. */
+  #cgroupId(): bigint | undefined {
+    return linuxFiles.stat(`${this.places.cgroup}/`)?.inode;
   }
 
   #isPinned(name: MapName, maps: SocketMaps): boolean {

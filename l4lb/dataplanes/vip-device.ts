@@ -17,6 +17,7 @@ export function prepareVipDevice(kernel: Kernel): string[] {
     kernel.apply([{ do: "link.set", dev: VIP_DEVICE, set: { up: true } }]);
     return [`link ${VIP_DEVICE} (it was down)`];
   }
+  removeRenamedDevices(kernel);
   const common = { name: VIP_DEVICE, up: true, alias: VIP_DEVICE_ALIAS } as const;
   const kinds: readonly LinkSpec[] = [
     { kind: "dummy", ...common },
@@ -38,9 +39,15 @@ export function prepareVipDevice(kernel: Kernel): string[] {
 /** Takes the device away when we made it and none of our routes lead to it any more: another data plane, which may just
  *  be taking over, has its own there. */
 export function removeVipDevice(kernel: Kernel): void {
+  removeRenamedDevices(kernel);
   if (kernel.link(VIP_DEVICE)?.alias !== VIP_DEVICE_ALIAS || routesOf(kernel).length > 0) return;
   if (kernel.routes({ table: LOCAL_TABLE, dev: VIP_DEVICE, local: true }).length > 0) return;
   kernel.apply([{ do: "link.delete", dev: VIP_DEVICE }]);
+}
+
+function removeRenamedDevices(kernel: Kernel): void {
+  const renamed = kernel.links().filter(({ name, alias }) => alias === VIP_DEVICE_ALIAS && name !== VIP_DEVICE);
+  kernel.apply(renamed.map(({ name }): Operation => ({ do: "link.delete", dev: name })));
 }
 
 /** Takes away our routes of table main. */
