@@ -1,11 +1,11 @@
 import { DnsKeeper } from "../../dns/apply.ts";
-import { ResolvConfFile } from "../../dns/resolv-conf-file.ts";
 import { dnsSettings } from "../../dns/settings.ts";
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { endProcesses, isAlive } from "../../host/process.ts";
 import { findStandby } from "../../host/standby.ts";
 import { NetError } from "../../lib/error.ts";
+import { resolvConfResources } from "./resolv-conf.ts";
 
 /** How long the standby has to end by itself, milliseconds. */
 const GRACE_MS = 5000;
@@ -13,12 +13,11 @@ const GRACE_MS = 5000;
 /** resolv.conf first, so that the host's programs never ask an address that is gone. */
 export function dnsResources(host: Host): ManagedResource[] {
   const { config, kernel } = host;
-  const { device, port, addresses, untracked, resolvConf: places } = dnsSettings(config);
+  const { device, port, addresses, untracked } = dnsSettings(config);
   const keeper = new DnsKeeper({ kernel, device, addresses, untracked, port });
-  const resolvConf = new ResolvConfFile(places);
   const kept = keeper.remains();
   return [
-    ...(resolvConf.isOwn() ? [{ what: `our ${places.path}`, remove: () => void resolvConf.restore() }] : []),
+    ...resolvConfResources(config, host.files),
     ...standbyResources(host),
     ...(kept.length === 0 ? [] : [{ what: kept.join(" and "), remove: () => void keeper.remove() }]),
   ];

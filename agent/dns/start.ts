@@ -13,18 +13,21 @@ import { formatPrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
+import type { Retries } from "../../lib/retries.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 import type { AppliedOverlay, RunningFeature, StopReason } from "../feature.ts";
 import { agentMesosDns } from "./agent-mesos-dns.ts";
 import { startStandby } from "./handover.ts";
 import { MesosDns } from "./mesos-dns.ts";
 import { agentCaller } from "./mesos-state.ts";
+import { releasePreviousResolvConf } from "./resolv-conf.ts";
 
 export interface DnsParts {
   readonly config: Config;
   readonly kernel: Kernel;
   readonly files: Files;
   readonly log: Log;
+  readonly retries: Retries;
   readonly source: ClusterSource;
 }
 
@@ -48,15 +51,17 @@ export class RunningDns implements RunningFeature {
 
   /** Throws a NetError `invalid` for settings that can't be used. */
   constructor(parts: DnsParts) {
-    const { config, kernel, log, source } = parts;
+    const { config, kernel, files, log, retries, source } = parts;
     const { view } = source.facts;
     this.#parts = parts;
     const mesosConfig =
       config.mesos_dns === "on" ? agentMesosDns(config, Math.floor(systemClock.now() / 1000)) : undefined;
     const mesosDns = mesosConfig && this.#makeMesosDns(mesosConfig);
     this.#mesosDns = mesosDns;
+    const settings = dnsSettings(config);
+    void retries.attempt("restore the previous dns_resolv_conf", () => releasePreviousResolvConf(config, files));
     this.dns = new AgentDns({
-      settings: dnsSettings(config),
+      settings,
       vipRanges: vipRanges(vipSettings(config)),
       kernel,
       log,

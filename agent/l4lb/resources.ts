@@ -6,6 +6,7 @@ import { IPVS_TABLE } from "../../l4lb/dataplanes/ipvs-firewall.ts";
 import { L4LB_TABLE } from "../../l4lb/dataplanes/nftables-table.ts";
 import { openersOf } from "../../l4lb/dataplanes/openers.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
+import { removeDataplane } from "./remove-dataplane.ts";
 
 /** The data planes that this node has noted to have used, and those that show in its kernel although the note is
  *  lost. */
@@ -20,19 +21,13 @@ export function vipResources({
     ipvs: outlineOf(kernel, "inet", IPVS_TABLE) !== undefined,
     socket: files.stat(config.l4lb_bpf_dir) !== undefined,
   };
-  const openers = [...openersOf(config)];
-  return openers
-    .filter(([kind]) => signs[kind] || used.others(undefined).includes(kind))
-    .map(([kind, open]) => ({
+  return [...openersOf(config).keys()]
+    .filter((kind) => signs[kind] || used.others(undefined).includes(kind))
+    .map((kind) => ({
       dataplane: kind,
       what: `virtual IPs in data plane ${kind}`,
       remove() {
-        const dataplane = open(kernel);
-        try {
-          dataplane.remove();
-        } finally {
-          dataplane.close();
-        }
+        removeDataplane({ config, kernel, files }, kind);
         used.delete(kind);
       },
     }));

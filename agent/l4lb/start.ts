@@ -19,6 +19,7 @@ import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
 import type { RunningDns } from "../dns/start.ts";
+import { bpfDirHistory, releaseBpfDirs, removeDataplane } from "./remove-dataplane.ts";
 import { withTrial } from "./trial.ts";
 
 /** Wait before a kernel that has no data plane is asked again: a module may come, or be brought. */
@@ -35,9 +36,11 @@ export interface VipParts {
   readonly dns: RunningDns | undefined;
 }
 
+type RemovalParts = Omit<VipParts, "source" | "dns">;
+
 /** Takes away what virtual IPs left in the kernel, for a node that is to have none any more. */
-export function removeVips({ config, kernel, files, log, retries }: Omit<VipParts, "source" | "dns">): void {
-  removeOthers(config, kernel, new UsedDataplanes(files, config.state_dir), undefined, log, retries);
+export function removeVips(parts: RemovalParts): void {
+  removeOthers(parts, new UsedDataplanes(parts.files, parts.config.state_dir), undefined);
 }
 
 /** The virtual IPs of an agent, from when the kernel has a data plane for them: one that has none is asked again from
@@ -106,6 +109,9 @@ export class RunningVips implements VipState {
     const chosen = chooseDataplane(openers, kernel, config.l4lb === "off" ? "auto" : config.l4lb);
     const { kind } = chosen.dataplane;
     this.#used.add(kind);
+    if (kind === "socket") {
+      void retries.attempt("record l4lb_bpf_dir", () => bpfDirHistory(this.#parts).add(config.l4lb_bpf_dir));
+    }
     log.info("data plane of virtual IPs", { dataplane: kind, reason: chosen.reason });
     return new Vips({
       chosen,
@@ -119,7 +125,10 @@ export class RunningVips implements VipState {
       name: (names) => tellDns(dns, names),
       onSettled: () => {
         this.#named.resolve();
-        return removeOthers(config, kernel, this.#used, kind, log, retries);
+        void retries.attempt("clean up the previous l4lb_bpf_dir", () =>
+          releaseBpfDirs(this.#parts, config.l4lb_bpf_dir),
+        );
+        return removeOthers(this.#parts, this.#used, kind);
       },
       onChange: () => this.#onChange(),
       clock: systemClock,
@@ -129,20 +138,12 @@ export class RunningVips implements VipState {
 }
 
 /** True when there was something to remove. */
-function removeOthers(
-  config: Config,
-  kernel: Kernel,
-  used: UsedDataplanes,
-  kept: DataplaneKind | undefined,
-  log: Log,
-  retries: Retries,
-): boolean {
+function removeOthers(parts: RemovalParts, used: UsedDataplanes, kept: DataplaneKind | undefined): boolean {
+  const { log, retries } = parts;
   const others = used.others(kept);
   for (const kind of others) {
     void retries.attempt(`remove the former data plane of virtual IPs, ${kind}`, () => {
-      const other = openersOf(config).get(kind)?.(kernel);
-      other?.remove();
-      other?.close();
+      removeDataplane(parts, kind);
       used.delete(kind);
       log.info("former data plane of virtual IPs removed", { dataplane: kind });
     });

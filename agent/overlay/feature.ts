@@ -1,5 +1,6 @@
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
+import { releasePreviousCniDirs } from "./cni-dir.ts";
 import { LEADER_METRICS, OVERLAY_METRICS } from "./metrics.ts";
 import { overlayRoutes } from "./routes.ts";
 import { RunningOverlay } from "./start.ts";
@@ -7,7 +8,11 @@ import { RunningOverlay } from "./start.ts";
 /** The tunnel, bridges, routes and CNI configuration files. */
 export const overlayFeature: Feature<RunningOverlay> = {
   name: "overlay",
-  start: async (context) => new RunningOverlay({ ...context, source: context.get(clusterFeature).source }),
+  async start(context) {
+    const { config, files, retries } = context;
+    await retries.attempt("clean up the previous cni_dir", () => releasePreviousCniDirs(config, files));
+    return new RunningOverlay({ ...context, source: context.get(clusterFeature).source });
+  },
   resources: async (host) => (await import("./resources.ts")).overlayResources(host),
   routes: overlayRoutes,
   metrics: [...OVERLAY_METRICS, ...LEADER_METRICS],

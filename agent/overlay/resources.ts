@@ -3,10 +3,12 @@ import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { describeOperation } from "../../kernel/encode.ts";
 import { ISOLATION_TABLE, isolationRemoval } from "../../overlay/isolation.ts";
 import { overlayRemains } from "../../overlay/remains.ts";
+import { listPreviousCniFiles } from "./cni-dir.ts";
 
 /** CNI configurations first, so that no container comes while the rest goes. */
 export function overlayResources({ config, kernel, files }: Host): ManagedResource[] {
-  const { files: paths, inUse, operations, isolation } = overlayRemains(kernel, files, config.cni_dir);
+  const { files: current, inUse, operations, isolation } = overlayRemains(kernel, files, config.cni_dir);
+  const paths = [...current, ...listPreviousCniFiles(config, files)];
   return [
     ...paths.map((path): ManagedResource => ({ what: path, remove: () => void files.remove(path) })),
     ...inUse.map(

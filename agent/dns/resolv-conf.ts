@@ -1,0 +1,35 @@
+import { ResolvConfFile } from "../../dns/resolv-conf-file.ts";
+import { dnsSettings } from "../../dns/settings.ts";
+import type { ManagedResource } from "../../host/cleanup/resource.ts";
+import type { Config } from "../../host/config.ts";
+import type { Files } from "../../lib/files.ts";
+import { PathHistory } from "../../lib/path-history.ts";
+
+/** resolv.conf cannot specify a port. */
+const RESOLVER_PORT = 53;
+
+/** Restores a resolv.conf that the agent managed under previous settings. A file that the operator wrote with
+ *  `dns resolvconf --apply` is not recorded, so it is left alone. */
+export function releasePreviousResolvConf(config: Config, files: Files): void {
+  const { resolvConf, port } = dnsSettings(config);
+  const current = resolvConf.isKept && port === RESOLVER_PORT ? resolvConf.path : undefined;
+  const history = openHistory(config, files);
+  if (current !== undefined) history.add(current);
+  history.release(current, (path) => {
+    const file = new ResolvConfFile({ ...resolvConf, path });
+    if (file.isManaged()) file.restore();
+  });
+}
+
+/** Lists the managed resolv.conf files, at the configured path and at previous ones. */
+export function resolvConfResources(config: Config, files: Files): ManagedResource[] {
+  const { resolvConf } = dnsSettings(config);
+  return [resolvConf.path, ...openHistory(config, files).previous(resolvConf.path)].flatMap((path) => {
+    const file = new ResolvConfFile({ ...resolvConf, path });
+    return file.isManaged() ? [{ what: `our ${path}`, remove: () => void file.restore() }] : [];
+  });
+}
+
+function openHistory(config: Config, files: Files): PathHistory {
+  return new PathHistory(files, config.state_dir, "dns_resolv_conf");
+}
