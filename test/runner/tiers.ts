@@ -97,6 +97,13 @@ export const TIERS: readonly Tier[] = [
     programs: ["ip", "bridge", "nft", "ping", "curl"],
   },
   {
+    name: "convergence",
+    runner: "mocha",
+    files: ["test/convergence/*.test.ts"],
+    needsRoot: true,
+    programs: ["ip", "bridge", "ss", "nft", "ping", "dig", "dnsmasq"],
+  },
+  {
     name: "install",
     fetches: true,
     runner: "mocha",
