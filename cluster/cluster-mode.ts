@@ -184,7 +184,6 @@ export class ClusterMode implements ClusterSource {
       kernel: options.kernel,
       files,
       facts: { name, addresses },
-      isCertain: prepared.isCertain,
       wish: () => addressWish(config, this.#others()),
       onChange: (facts) => this.#onHost(facts),
     });

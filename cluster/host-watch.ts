@@ -1,9 +1,12 @@
 import type { Kernel } from "../kernel/kernel.ts";
-import { messageOf } from "../lib/error.ts";
+import { equalIp, formatIp, type Ip } from "../lib/address.ts";
+import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
-import { type AddressWish, hasAddress, type OwnAddresses, ownAddresses } from "./own-address.ts";
+import { type AddressWish, firstSource, type OwnAddresses, ownAddresses, type SourceLookup } from "./own-address.ts";
 
 const HOST_NAME = "/proc/sys/kernel/hostname";
+/** Bounds the route lookups of one poll in a large cluster. */
+const MAX_PEERS = 16;
 
 /** What a host says of itself. */
 export interface HostFacts {
@@ -18,26 +21,30 @@ export interface HostWatchOptions {
   readonly facts: HostFacts;
   /** As the addresses are chosen now; changes as members come. */
   readonly wish: () => AddressWish;
-  /** False when the address was guessed without knowing another node: it is chosen again once one is known. */
-  readonly isCertain: boolean;
+  /** Defaults to the kernel's routing table. */
+  readonly lookup?: SourceLookup;
   readonly onChange: (facts: HostFacts) => void;
 }
 
-/** Follows a host that gets another address, as from DHCP, or another name. An address that it still has is kept,
- *  whatever else comes. */
+/** Follows changes of the host's name and addresses. The node keeps its preferred address for as long as the host has
+ *  it. While that address is missing, the node follows the route to its peers; if it returns, the node moves back. */
 export class HostWatch {
   readonly #options: HostWatchOptions;
   /** The host's name, when the node is called by it. */
   #hostName: string | undefined;
   #facts: HostFacts;
-  #isCertain: boolean;
+  #preferred: OwnAddresses;
+  /** False while the preferred address is a guess that no route to a peer has confirmed. */
+  #isConfirmed = false;
+  /** Inputs of the last selection. A selection lists all links, which is too expensive for every poll. */
+  #selectedFor: unknown;
   #isLooking = false;
   #problem: string | undefined;
 
   constructor(options: HostWatchOptions) {
     this.#options = options;
     this.#facts = options.facts;
-    this.#isCertain = options.isCertain;
+    this.#preferred = options.facts.addresses;
     const name = this.#readName();
     this.#hostName = name === options.facts.name ? name : undefined;
   }
@@ -68,18 +75,49 @@ export class HostWatch {
   }
 
   async #addresses(): Promise<OwnAddresses> {
-    const { kernel, wish } = this.#options;
-    const { address, address6 } = this.#facts.addresses;
-    const isThere = hasAddress(kernel, address) && (address6 === undefined || hasAddress(kernel, address6));
-    if (isThere && this.#isCertain) return this.#facts.addresses;
+    const { kernel, wish, lookup } = this.#options;
+    const present = kernel.addresses();
+    const has = (ip: Ip): boolean => present.some(({ address }) => equalIp(address.ip, ip));
+    const { address, address6 } = this.#preferred;
+    if (this.#isConfirmed && has(address) && (address6 === undefined || has(address6))) {
+      this.#selectedFor = undefined;
+      return this.#preferred;
+    }
+
     const { advertise, toward } = wish();
-    if (isThere && toward.length === 0) return this.#facts.addresses;
-    const found = await ownAddresses(kernel, { advertise, toward });
-    this.#isCertain ||= toward.length > 0;
-    return found;
+    const peers = toward.slice(0, MAX_PEERS);
+    const source = await firstSource(peers, present, lookup);
+    const inputs = { present, source };
+    if (Bun.deepEquals(inputs, this.#selectedFor)) return this.#facts.addresses;
+
+    const isRouted = source !== undefined;
+    const kept = this.#keepable(isRouted).find(has);
+    const fixed = advertise || (kept === undefined ? "" : formatIp(kept));
+    const selected = await ownAddresses(kernel, { advertise: fixed, toward: peers }, lookup);
+    if (fixed === "" && !isRouted && peers.length > 0) throw noRouteToPeers(selected.address);
+    if (!this.#isConfirmed && isRouted && has(address)) {
+      this.#preferred = selected;
+      this.#isConfirmed = true;
+    }
+    this.#selectedFor = inputs;
+    return selected;
+  }
+
+  /** Addresses that take precedence over a newly detected one, best first. */
+  #keepable(isRouted: boolean): Ip[] {
+    if (!isRouted) return [this.#preferred.address, this.#facts.addresses.address];
+    return this.#isConfirmed ? [this.#preferred.address] : [];
   }
 
   #readName(): string {
     return new TextDecoder().decode(this.#options.files.read(HOST_NAME, 256) ?? new Uint8Array(0)).trim();
   }
+}
+
+function noRouteToPeers(candidate: Ip): NetError {
+  return new NetError("invalid", {
+    tried: "find the address of this node",
+    said: `the previous address is gone, and ${formatIp(candidate)} has no route to any other node`,
+    remedy: "check the network link and the routes of this host",
+  });
 }

@@ -18,6 +18,12 @@ const DCOS_LINKS: ReadonlySet<string> = new Set(["spartan", "minuteman"]);
  *  documentation range (RFC 5737), so no host has it. */
 const NOWHERE = { 4: "192.0.2.1", 6: "2001:db8::1" } as const;
 
+/** Link kinds that attach containers and virtual machines to a bridge. */
+const GUEST_LINK_KINDS: ReadonlySet<string | undefined> = new Set(["veth", "tun"]);
+
+/** Returns the source address of the route to a destination, or undefined if there is no route. */
+export type SourceLookup = (destination: string) => Promise<string | undefined>;
+
 /** How the address of a node is chosen. */
 export interface AddressWish {
   /** The one to take; empty: it is found. */
@@ -29,9 +35,13 @@ export interface AddressWish {
 /** Where the others reach this node: the address that is set, or the one from which packets to others start, as the
  *  kernel's routes say, or the only one that there is. Beside one of IPv4 there is the first IPv6 address of global
  *  scope on the same link. Throws a NetError `invalid` when there is none, or not the one that is set. */
-export async function ownAddresses(kernel: Kernel, { advertise, toward }: AddressWish): Promise<OwnAddresses> {
+export async function ownAddresses(
+  kernel: Kernel,
+  { advertise, toward }: AddressWish,
+  lookup: SourceLookup = sourceAddress,
+): Promise<OwnAddresses> {
   const present = usableAddresses(kernel);
-  const own = withAddress(present, advertise === "" ? await foundAddress(kernel, present, toward) : advertise);
+  const own = withAddress(present, advertise === "" ? await foundAddress(kernel, present, toward, lookup) : advertise);
   if (own === undefined) throw unusable(advertise, present);
   const { dev, address } = own;
   if (address.ip.family === 6) return { address: address.ip, address6: undefined };
@@ -42,12 +52,13 @@ export async function ownAddresses(kernel: Kernel, { advertise, toward }: Addres
 }
 
 /** Of IPv6 only where the others are known by such addresses and nothing else will do: a host that has no IPv4 address
- *  yet, or for a moment, mustn't leave the others' tunnel. Bridges count only when nothing else has an address: most
- *  are of containers. */
+ *  yet, or for a moment, mustn't leave the others' tunnel. Without a route, a bridge qualifies only if no other link
+ *  has an address and the bridge has an uplink port: other hosts cannot reach a bridge such as docker0. */
 async function foundAddress(
   kernel: Kernel,
   present: readonly LinkAddress[],
   toward: readonly string[],
+  lookup: SourceLookup,
 ): Promise<string> {
   const isOutside = ({ dev }: LinkAddress): boolean => kernel.link(dev)?.kind !== "bridge";
   const v4 = present.filter(({ address }) => address.ip.family === 4);
@@ -55,16 +66,18 @@ async function foundAddress(
   const isOverIpv6 =
     toward.length > 0 && toward.every((other) => tryParseIp(other)?.family === 6) && !v4.some(isOutside);
   const [family, candidates] = isOverIpv6 ? ([6, v6] as const) : ([4, v4] as const);
-  const source = await firstSource([...toward, NOWHERE[family]], candidates);
+  const source = await firstSource([...toward, NOWHERE[family]], candidates, lookup);
   if (source !== undefined) return source;
   const outside = candidates.filter(isOutside);
-  const [first, ...others] = outside.length > 0 ? outside : candidates;
+  const [first, ...others] = outside.length > 0 ? outside : candidates.filter(({ dev }) => hasUplinkPort(kernel, dev));
   return first === undefined || others.length > 0 ? "" : formatIp(first.address.ip);
 }
 
-/** True while this host has the address. */
-export function hasAddress(kernel: Kernel, ip: Ip): boolean {
-  return kernel.addresses().some(({ address }) => equalIp(address.ip, ip));
+function hasUplinkPort(kernel: Kernel, bridge: string): boolean {
+  const index = kernel.link(bridge)?.index;
+  return kernel
+    .links()
+    .some(({ master, kind }) => master !== undefined && master === index && !GUEST_LINK_KINDS.has(kind));
 }
 
 function usableAddresses(kernel: Kernel): LinkAddress[] {
@@ -81,9 +94,14 @@ function withAddress(present: readonly LinkAddress[], text: string): LinkAddress
   return ip && present.find(({ address }) => equalIp(address.ip, ip));
 }
 
-async function firstSource(toward: readonly string[], present: readonly LinkAddress[]): Promise<string | undefined> {
+/** Returns the source address of the first route to one of `toward` that starts from an address in `present`. */
+export async function firstSource(
+  toward: readonly string[],
+  present: readonly LinkAddress[],
+  lookup: SourceLookup = sourceAddress,
+): Promise<string | undefined> {
   for (const other of toward) {
-    const source = await sourceAddress(other);
+    const source = await lookup(other);
     if (source !== undefined && withAddress(present, source) !== undefined) return source;
   }
   return undefined;

@@ -32,8 +32,6 @@ export interface Prepared {
   /** Human-readable. */
   readonly name: string;
   readonly addresses: OwnAddresses;
-  /** False when the address was guessed without knowing anybody. */
-  readonly isCertain: boolean;
   /** `address:port` at which the others reach it. */
   readonly endpoint: string;
   readonly listen: string;
@@ -83,8 +81,7 @@ export async function prepare({ name, config, kernel, files, state, clock, log }
     log,
     randomBytes,
   });
-  const isCertain = advertise !== "" || others.some((other) => other !== endpoint);
-  return { id, name, addresses, isCertain, endpoint, listen, seeds, keys, wish: wishOf(config), network };
+  return { id, name, addresses, endpoint, listen, seeds, keys, wish: wishOf(config), network };
 }
 
 /** How this node's address is chosen; `others` are endpoints of other members, best first. */

@@ -8,28 +8,29 @@ import { openFake } from "../../fake-kernel/kernel.ts";
 const HOST_NAME = "/proc/sys/kernel/hostname";
 
 describe("the watch over a host's name and addresses", () => {
-  async function start(name: string) {
+  async function start(name: string, more: readonly string[] = []) {
     const kernel = openFake();
     const files = new FakeDisk().files();
     files.makeDirectory("/proc/sys/kernel");
     files.write(HOST_NAME, "web01\n");
     kernel.apply([{ do: "link.add", link: { kind: "veth", name: "eth0", up: true, peer: { name: "eth1" } } }]);
     const address = (action: "add" | "delete", text: string, dev = "eth0") =>
-      kernel.apply([{ do: `address.${action}`, address: { dev, address: parsePrefix(text) } }]);
-    address("add", "10.0.0.1/24");
+      kernel.apply([{ do: `address.${action}`, address: { dev, address: parsePrefix(text), noDad: true } }]);
+    for (const text of ["10.0.0.1/24", ...more]) address("add", text);
     const wish = { advertise: "", toward: [] as string[] };
+    const route: { source: string | undefined } = { source: undefined };
     const told: HostFacts[] = [];
     const addresses = await ownAddresses(kernel, wish);
     const watch = new HostWatch({
       kernel,
       files,
       facts: { name, addresses },
-      isCertain: true,
+      lookup: async () => route.source,
       wish: () => wish,
       onChange: (facts) => void told.push(facts),
     });
     const last = () => told.map((facts) => `${facts.name} ${formatIp(facts.addresses.address)}`).at(-1);
-    return { address, watch, last, files, wish };
+    return { address, watch, last, files, wish, kernel, route, told };
   }
 
   it("tells of another address, and says what is wrong while there is none", async () => {
@@ -58,6 +59,78 @@ describe("the watch over a host's name and addresses", () => {
     address("add", "10.0.0.2/24");
     await watch.look();
     expect(watch.problem).to.match(/cannot use 10\.0\.0\.1 as the address of this node: this host has: 10\.0\.0\.2/);
+  });
+
+  /** Starts a node with one peer. `poll` sets the source address of the route to that peer, and polls once. */
+  async function startJoined(more: readonly string[] = []) {
+    const host = await start("web01", more);
+    host.wish.toward.push("10.0.0.2");
+    const poll = (source: string | undefined) => {
+      host.route.source = source;
+      return host.watch.look();
+    };
+    await poll("10.0.0.1");
+    return { ...host, poll };
+  }
+
+  for (const dev of ["docker0", "eth1"]) {
+    it(`does not adopt the address of ${dev}, which has no route to a peer, during carrier loss`, async () => {
+      const { address, watch, told, kernel, poll } = await startJoined();
+      kernel.apply([{ do: "link.add", link: { kind: "bridge", name: "docker0", up: true } }]);
+      address("add", "172.17.0.1/16", dev);
+      address("delete", "10.0.0.1/24");
+      for (let polls = 0; polls < 2; polls++) {
+        await poll(undefined);
+        expect(watch.problem).to.be.a("string");
+      }
+      address("add", "10.0.0.1/24");
+      await poll("10.0.0.1");
+      expect([told, watch.problem]).to.deep.equal([[], undefined]);
+    });
+  }
+
+  for (const returned of ["10.0.0.1", "10.0.0.77"]) {
+    it(`leaves a fallback link each time the uplink returns with ${returned}`, async () => {
+      const { address, last, poll } = await startJoined();
+      address("add", "10.1.0.1/24", "eth1");
+      for (const lost of ["10.0.0.1", returned]) {
+        address("delete", `${lost}/24`);
+        await poll("10.1.0.1");
+        expect(last()).to.equal("web01 10.1.0.1");
+        address("add", `${returned}/24`);
+        await poll(returned);
+        expect(last()).to.equal(`web01 ${returned}`);
+      }
+    });
+  }
+
+  it("keeps a confirmed address if only the route changes", async () => {
+    const { address, told, poll } = await startJoined();
+    address("add", "10.1.0.1/24", "eth1");
+    await poll("10.1.0.1");
+    expect(told).to.deep.equal([]);
+  });
+
+  it("restores an IPv6 address that returns after the IPv4 address", async () => {
+    const { address, told, poll } = await startJoined(["fd00::1/64"]);
+    for (const action of ["delete", "add"] as const) {
+      address(action, "fd00::1/64");
+      await poll("10.0.0.1");
+    }
+    expect(told.map(({ addresses: { address6 } }) => address6 && formatIp(address6))).to.deep.equal([
+      undefined,
+      "fd00::1",
+    ]);
+  });
+
+  it("replaces an address that was guessed at startup once a route to a peer appears", async () => {
+    const { address, watch, last, wish, route } = await start("web01");
+    wish.toward.push("10.1.0.2");
+    await watch.look();
+    address("add", "10.1.0.1/24", "eth1");
+    route.source = "10.1.0.1";
+    await watch.look();
+    expect(last()).to.equal("web01 10.1.0.1");
   });
 
   it("follows the host's name, unless the node has another by its settings", async () => {

@@ -56,6 +56,17 @@ describe("the address of a node", () => {
     });
   }
 
+  it("is on a bridge without an uplink port only if the route to a peer starts there", async () => {
+    const kernel = openFake();
+    kernel.apply([
+      { do: "link.add", link: { kind: "bridge", name: "br0", up: true } },
+      { do: "address.add", address: { dev: "br0", address: parsePrefix("10.0.0.1/24") } },
+    ]);
+    expect(await refusal("", kernel)).to.not.equal("none");
+    const routed = await ownAddresses(kernel, { advertise: "", toward: ["10.0.0.2"] }, async () => "10.0.0.1");
+    expect(routed.address).to.deep.equal(parseIp("10.0.0.1"));
+  });
+
   it("is the only one where no route leads to anybody, whatever this program and containers have", async () => {
     const kernel = host();
     for (const [name, alias, address] of [
