@@ -1,4 +1,4 @@
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -20,6 +20,18 @@ function archive(): string | undefined {
   return name === undefined ? undefined : join(CACHE, name);
 }
 
+/** Returns the path of the minimal Debian archive, and builds it if it is not cached. */
+export async function ensureBaseArchive(): Promise<string> {
+  if (archive() === undefined) {
+    mkdirSync(CACHE, { recursive: true });
+    // Without a target, fresh-root only fills the cache. The lock keeps parallel tiers from building twice.
+    await Bun.$`flock ${CACHE}/fresh.lock ${TREE}/scripts/enclosed ${TREE}/scripts/fresh-root bookworm`.quiet();
+  }
+  const path = archive();
+  if (path === undefined) throw new Error(`scripts/fresh-root created no ${ARCHIVES} in ${CACHE}`);
+  return path;
+}
+
 const inside = (...argv: readonly string[]): string[] => ["chroot", ROOT, ...argv];
 
 /** A host with nothing on it: a minimal Debian in memory, in a {@link Machine} of its own. */
@@ -35,13 +47,12 @@ export class BareRoot {
   }
 
   static async start(): Promise<BareRoot> {
-    // The part of `make fresh` that makes and keeps the root, without a command to try in it.
-    if (archive() === undefined) await Bun.$`${TREE}/scripts/enclosed ${TREE}/scripts/fresh-root bookworm`.quiet();
+    const base = await ensureBaseArchive();
     const nothing = mkdtempSync(join(tmpdir(), "bare-root-"));
     const machine = await Machine.start(nothing);
     const root = new BareRoot(machine, nothing);
     try {
-      await machine.must(["bash", SETUP, TREE, archive() ?? "", ROOT], { timeoutMs: TEST_LIMIT_MS });
+      await machine.must(["bash", SETUP, TREE, base, ROOT], { timeoutMs: TEST_LIMIT_MS });
       return root;
     } catch (error) {
       await root.stop();

@@ -1,0 +1,73 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Machine } from "../support/peer-machine.ts";
+import { HANG_MS } from "../support/wait.ts";
+import { startSandbox } from "./sandbox.ts";
+import { SystemdHost } from "./systemd-host.ts";
+
+const BRIDGE = "lan";
+const NETWORK = "192.168.7";
+const GATEWAY = `${NETWORK}.1`;
+
+/** The only name that the DNS server on the gateway resolves. */
+export const EXTERNAL_RECORD = { name: "gateway.example", address: GATEWAY } as const;
+
+/** An isolated network of systemd hosts. */
+export class SystemdLan {
+  /** The hosts' default gateway and DNS server. It has no other link, and can act as an external client. */
+  readonly gateway: Machine;
+  readonly #hosts: SystemdHost[] = [];
+
+  private constructor(gateway: Machine) {
+    this.gateway = gateway;
+  }
+
+  static async start(): Promise<SystemdLan> {
+    const gateway = await startSandbox("systemd");
+    // Without a fixed MAC address, the bridge would change its address whenever a host reboots.
+    const setup = `
+      ip link add ${BRIDGE} up address 02:00:00:00:07:01 type bridge
+      ip address add ${GATEWAY}/24 dev ${BRIDGE}
+      dnsmasq --no-resolv --no-hosts --local=/#/ --host-record=${EXTERNAL_RECORD.name},${EXTERNAL_RECORD.address}`;
+    try {
+      await gateway.script(setup, { timeoutMs: HANG_MS });
+      return new SystemdLan(gateway);
+    } catch (error) {
+      await gateway.stop();
+      throw error;
+    }
+  }
+
+  get hosts(): readonly SystemdHost[] {
+    return this.#hosts;
+  }
+
+  /** Boots a new host: node-1 at 192.168.7.11, then node-2 at 192.168.7.12, and so on. */
+  async addHost(): Promise<SystemdHost> {
+    const number = this.#hosts.length + 1;
+    const name = `node-${number}`;
+    const address = `${NETWORK}.${10 + number}`;
+    const cgroup = `/sys/fs/cgroup/${this.gateway.cgroup}/${name}`;
+    const host = new SystemdHost({ sandbox: this.gateway, name, address, bridge: BRIDGE, cgroup });
+    this.#hosts.push(host);
+    const stdin = readFileSync(join(import.meta.dir, "systemd-disk.sh"), "utf8");
+    await this.gateway.must(["bash", "-s", name, address, GATEWAY], { stdin, timeoutMs: HANG_MS });
+    await host.boot();
+    return host;
+  }
+
+  /** Returns the end of each host's journal, by host name. */
+  async journals(): Promise<Record<string, string>> {
+    return Object.fromEntries(await Promise.all(this.#hosts.map(async (host) => [host.name, await host.journal()])));
+  }
+
+  async stop(): Promise<void> {
+    try {
+      for (const host of this.#hosts) if (host.isOn) await host.cutPower();
+      // On a machine with only cgroup v1, this hierarchy is not mounted outside the sandbox.
+      await this.gateway.run(["find", `/sys/fs/cgroup/${this.gateway.cgroup}`, "-type", "d", "-delete"]);
+    } finally {
+      await this.gateway.stop();
+    }
+  }
+}

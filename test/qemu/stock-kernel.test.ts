@@ -1,0 +1,124 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect } from "chai";
+import { waitForStatus } from "../hosts/agent.ts";
+import { buildDeb } from "../hosts/deb.ts";
+import { MAX_UPTIME_MS } from "../hosts/host.ts";
+import { QemuHost } from "../hosts/qemu-host.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describePeer } from "../support/peer-needs.ts";
+import { REPLY_SECONDS } from "../support/wait.ts";
+
+const NODE = "192.168.7.11";
+const NEIGHBOR = "192.168.7.12";
+const VIP = "11.1.1.1:80";
+const MODULES = ["bridge", "vxlan", "nf_tables", "nf_conntrack", "ip_vs"];
+const SETTINGS = {
+  cluster_secret_file: "/etc/dcos-net/secret",
+  role: "master",
+  overlay_subnets: "yes",
+  advertise_address: NODE,
+  task_dir: "/etc/dcos-net/tasks",
+  l4lb: "ipvs",
+};
+const NEEDS = {
+  programs: ["dpkg-deb", "debootstrap", "zstd"],
+  unavailable: process.arch === "x64" ? undefined : "the QEMU image needs an x86-64 machine",
+};
+
+/** Returns a command that fetches, from the HTTP server at `endpoint`, the client address that the server sees. */
+function request(endpoint: string, namespace?: string): string {
+  const enter = namespace === undefined ? "" : `ip netns exec ${namespace}`;
+  return `${enter} timeout ${REPLY_SECONDS} busybox wget -qO- http://${endpoint}/cgi-bin/client`;
+}
+
+describePeer("Debian's stock kernel", NEEDS, function () {
+  this.timeout(MAX_UPTIME_MS);
+  let vm: QemuHost;
+  let modulesBeforeAgent: string[];
+
+  const listModules = async () => (await vm.must("cut -d ' ' -f 1 /proc/modules")).split("\n");
+  const serve = (namespace: string) => vm.must(`ip netns exec ${namespace} busybox httpd -p 0.0.0.0:80 -h /srv`);
+
+  /** Attaches a new namespace to the overlay with the agent's CNI configuration, and returns its address. */
+  async function addContainer(name: string): Promise<string> {
+    const { plugins, ...network } = JSON.parse(await vm.retry("cat /etc/cni/net.d/dcos-net.conflist"));
+    await vm.write("/run/cni.json", JSON.stringify({ ...network, ...plugins[0] }));
+    const { ips } = await vm.json<{ ips: [{ address: string }] }>(`
+      ip netns add ${name}
+      CNI_COMMAND=ADD CNI_CONTAINERID=${name} CNI_NETNS=/run/netns/${name} CNI_IFNAME=eth0 CNI_PATH=/opt/cni/bin \
+        /opt/cni/bin/${plugins[0].type} </run/cni.json`);
+    return ips[0].address.replace(/\/.*/, "");
+  }
+
+  before("boot and start the agent", async () => {
+    const directory = mkdtempSync(join(tmpdir(), "deb-"));
+    try {
+      vm = await QemuHost.start(await buildDeb(directory));
+    } finally {
+      rmSync(directory, { recursive: true });
+    }
+    console.log(`      Linux ${await vm.must("uname -r")}`);
+    await vm.write("/srv/cgi-bin/client", '#!/bin/sh\nprintf "Content-Type: text/plain\\r\\n\\r\\n$REMOTE_ADDR"\n');
+    await vm.must(`
+      chmod 755 /srv/cgi-bin/client
+      ip netns add neighbor
+      ip link add eth0 up type veth peer name eth0 netns neighbor
+      ip address add ${NODE}/24 dev eth0
+      ip -n neighbor address add ${NEIGHBOR}/24 dev eth0
+      ip -n neighbor link set eth0 up`);
+    await serve("neighbor");
+    modulesBeforeAgent = await listModules();
+    await vm.write("/etc/dcos-net/config.json", JSON.stringify(SETTINGS));
+    await vm.must(`
+      mkdir ${SETTINGS.task_dir}
+      (umask 077; head -c 32 /dev/urandom | base64 >${SETTINGS.cluster_secret_file})
+      setsid --fork dcos-net agent >/dev/console 2>&1`);
+    // Waiting in the shell first is much cheaper than starting dcos-net repeatedly under emulation.
+    await vm.must("until test -e /sys/class/net/vtep1024; do sleep 1; done");
+    await waitForStatus(vm, ({ healthy, agent }) => healthy && agent?.vips?.dataplane?.kind === "ipvs");
+  });
+  printsLogsOfFailures(() => ({ console: vm?.readConsole() ?? "" }));
+  after(() => vm?.stop());
+
+  it("loads the modules that the agent needs automatically", async () => {
+    const loaded = (await listModules()).filter((name) => !modulesBeforeAgent.includes(name));
+    expect(loaded).to.include.members(MODULES);
+  });
+
+  it("carries virtual IP traffic through IPVS together with the agent's nftables rules", async () => {
+    const backend = await addContainer("backend");
+    await addContainer("client");
+    await serve("backend");
+    const tasks = [{ name: "web", addresses: [backend], ports: [{ container: 80, vips: [VIP] }] }];
+    await vm.write(`${SETTINGS.task_dir}/web.json`, JSON.stringify({ tasks }));
+    await vm.retry(`ipvsadm --list --numeric --tcp-service ${VIP} | grep -F ${backend}:80`);
+
+    // IPVS rewrites only the destination. The image has no iptables, so a rewritten source is the work of nftables.
+    const gateway = await vm.must("ip -n backend -4 route show default | cut -d ' ' -f 3");
+    const clients = [undefined, "client", "backend"];
+    for (const client of clients) expect(await vm.retry(request(VIP, client)), client).to.equal(gateway);
+    const connections = await vm.json<number>(`ipvsadm -Ln --stats -t ${VIP} | awk '$1 == "TCP" { print $3 }'`);
+    expect(connections).to.be.at.least(clients.length);
+    expect(await vm.retry(request(NEIGHBOR, "client")), "masquerading").to.equal(NODE);
+  });
+
+  it("carries traffic through WireGuard while the agent runs", async () => {
+    expect(await listModules()).to.not.include("wireguard");
+    await vm.must(`
+      cd /run; umask 077; wg genkey >1.key; wg genkey >2.key
+      configure() {
+        own=$1 peer=$2 endpoint=$3; shift 3
+        "$@" ip link add wg0 up type wireguard
+        "$@" ip address add 10.99.0.$own/24 dev wg0
+        "$@" wg set wg0 listen-port 51820 private-key $own.key \
+          peer "$(wg pubkey <$peer.key)" endpoint $endpoint:51820 allowed-ips 10.99.0.$peer/32
+      }
+      configure 1 2 ${NEIGHBOR}
+      configure 2 1 ${NODE} ip netns exec neighbor`);
+    expect(await vm.retry(request("10.99.0.2"))).to.equal("10.99.0.1");
+    const [, received, sent] = (await vm.must("wg show wg0 transfer")).split("\t");
+    expect(Math.min(Number(received), Number(sent))).to.be.above(0);
+  });
+});

@@ -1,0 +1,157 @@
+import { expect } from "chai";
+import { changeSettings, readStatus, waitForStatus } from "../hosts/agent.ts";
+import { MAX_UPTIME_MS } from "../hosts/host.ts";
+import type { SystemdHost } from "../hosts/systemd-host.ts";
+import { EXTERNAL_RECORD } from "../hosts/systemd-lan.ts";
+import { describePeer } from "../support/peer-needs.ts";
+import { REPLY_SECONDS } from "../support/wait.ts";
+import {
+  AGENT_UNIT,
+  expectHealthy,
+  expectTraffic,
+  formCluster,
+  listNodes,
+  RUNNING,
+  readAgentPid,
+  readUnitState,
+  STOPPED,
+  startContainers,
+  usePair,
+} from "./cluster.ts";
+
+const CURL_CONNECTION_REFUSED = 7;
+
+/** Lists the network objects of a host, and the files, rules, units and processes that could belong to dcos-net. */
+async function listFootprint(host: SystemdHost): Promise<string[]> {
+  const lines = await host.must(`
+    ip -brief link | cut -d ' ' -f 1 | cut -d @ -f 1
+    ip -4 route show table all; ip -4 rule; ip -6 rule
+    docker network ls --format '{{.Name}}'
+    readlink /etc/resolv.conf
+    {
+      find / /run /sys/fs/bpf -xdev -path /root -prune -o -printf '%p %l\\n'
+      nft list ruleset
+      systemctl list-units --type=service --plain
+      ps -e -o exe=
+    } | grep -i dcos || true`);
+  return lines.split("\n");
+}
+
+describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"] }, function () {
+  this.timeout(MAX_UPTIME_MS);
+  // Each test continues with the hosts of the previous test.
+  this.bail(true);
+  const pair = usePair();
+  const footprints = new Map<SystemdHost, string[]>();
+
+  it("install the package without starting the agent", async () => {
+    const { lan, deb } = pair();
+    for (const host of lan.hosts) {
+      expect(await host.must("systemctl --failed --no-legend")).to.equal("");
+      footprints.set(host, await listFootprint(host));
+      await host.must(`dpkg --install ${deb}`);
+      expect(await readUnitState(host, AGENT_UNIT)).to.deep.equal(STOPPED);
+      expect(await readStatus(host)).to.include({ code: 1, healthy: false });
+    }
+  });
+
+  it("form a cluster with init and join, in which containers communicate by name", async () => {
+    await formCluster(pair());
+    await startContainers(pair());
+    await expectTraffic(pair());
+    await expectHealthy(pair());
+  });
+
+  it("keep their identities, subnets and container traffic after both reboot", async () => {
+    const { lan, master } = pair();
+    const allocations = async () => (await listNodes(master)).map(({ id, subnets }) => ({ id, subnets }));
+    const before = await allocations();
+    await Promise.all(lan.hosts.map((host) => host.shutDown()));
+    await Promise.all(lan.hosts.map((host) => host.boot()));
+    await expectTraffic(pair());
+    await expectHealthy(pair());
+    expect(await allocations()).to.have.deep.members(before);
+    for (const host of lan.hosts) {
+      expect(await host.must("systemctl --failed --no-legend")).to.equal("");
+      expect(await host.retry(`getent ahostsv4 ${EXTERNAL_RECORD.name}`)).to.include(EXTERNAL_RECORD.address);
+    }
+  });
+
+  it("report a peer that lost power, and recover from a power cut with the master back last", async () => {
+    const { master, worker } = pair();
+    await master.cutPower();
+    await waitForStatus(worker, ({ agent }) => agent?.cluster?.unreachable === 1);
+    await worker.cutPower();
+    await worker.boot();
+    await master.boot();
+    await expectTraffic(pair());
+    await expectHealthy(pair());
+  });
+
+  it("report carrier loss, keep the node's address, and recover without a restart", async () => {
+    const { worker } = pair();
+    const pid = await readAgentPid(worker);
+    await worker.must("ip -4 address show docker0 | grep inet");
+    await worker.setCarrier(false);
+    await worker.retry('test -z "$(ip -4 address show host0)"');
+    await waitForStatus(worker, ({ agent }) => agent?.cluster?.unreachable === 1);
+    expect((await listNodes(worker)).find(({ self }) => self)?.addresses).to.deep.equal([worker.address]);
+    await waitForStatus(worker, ({ code, healthy }) => code === 1 && !healthy);
+    await worker.setCarrier(true);
+    await expectTraffic(pair());
+    await expectHealthy(pair());
+    expect(await readAgentPid(worker)).to.equal(pid);
+  });
+
+  it("stop HAProxy and disable its unit when l7 is set to off, also after a reboot", async () => {
+    const { master, worker } = pair();
+    const request = `curl -fsS --max-time ${REPLY_SECONDS} --header 'Host: shop.example' http://${master.address}`;
+    const labels = { HAPROXY_GROUP: "external", HAPROXY_0_VHOST: "shop.example" };
+    const tasks = [{ name: "front", ports: [{ host: 8080 }], labels }];
+    await worker.write("/etc/dcos-net/tasks/front.json", JSON.stringify({ tasks }));
+    await changeSettings(master, { l7: "on" });
+    await master.must(`systemctl restart ${AGENT_UNIT}`);
+    expect(await worker.retry(request)).to.equal("news");
+    const unit = await master.must("systemctl show --value --property=Id 'dcos-net-l7@*'");
+    expect(await readUnitState(master, unit)).to.deep.equal(RUNNING);
+
+    const expectDisabled = async (): Promise<void> => {
+      await expectHealthy(pair());
+      expect(await readUnitState(master, unit)).to.deep.equal(STOPPED);
+      expect((await worker.run(request)).code).to.equal(CURL_CONNECTION_REFUSED);
+    };
+    await changeSettings(master, { l7: "off" });
+    await master.must(`systemctl restart ${AGENT_UNIT}`);
+    await master.retry("! pgrep --exact haproxy");
+    await expectDisabled();
+    await master.reboot();
+    await expectDisabled();
+  });
+
+  it("keep an enabled agent enabled when the package is removed and reinstalled", async () => {
+    const { worker, deb } = pair();
+    await worker.must("dpkg --remove dcos-net");
+    expect(await readUnitState(worker, AGENT_UNIT)).to.include({ ActiveState: "inactive" });
+    await worker.must(`dpkg --install ${deb}`);
+    expect(await readUnitState(worker, AGENT_UNIT)).to.deep.equal(RUNNING);
+    await expectTraffic(pair());
+    await expectHealthy(pair());
+  });
+
+  it("keep a disabled agent disabled when the package is removed and reinstalled", async () => {
+    const { worker, deb } = pair();
+    await worker.must(`systemctl disable --now ${AGENT_UNIT}; dpkg --remove dcos-net; dpkg --install ${deb}`);
+    expect(await readUnitState(worker, AGENT_UNIT)).to.deep.equal(STOPPED);
+    expect(await readStatus(worker)).to.include({ code: 1, healthy: false });
+  });
+
+  it("have nothing left of dcos-net after a purge", async () => {
+    const { lan, master, worker } = pair();
+    await master.must("docker rm --force web");
+    await worker.must("podman rm --force news");
+    for (const host of lan.hosts) {
+      await host.must("dpkg --purge dcos-net");
+      expect(await listFootprint(host), host.name).to.deep.equal(footprints.get(host));
+    }
+  });
+});

@@ -1,0 +1,42 @@
+import { expect } from "chai";
+import { MAX_UPTIME_MS } from "../hosts/host.ts";
+import { IS_FULL } from "../support/level.ts";
+import { describePeer } from "../support/peer-needs.ts";
+import { LATEST_RELEASE, releasedDeb, requireRelease } from "../support/released.ts";
+import { expectHealthy, expectTraffic, formCluster, readAgentPid, startContainers, usePair } from "./cluster.ts";
+
+const NEEDS = {
+  programs: ["dpkg-deb", "debootstrap", "zstd"],
+  unavailable: IS_FULL ? undefined : "runs in make test-full",
+};
+
+describePeer(`two systemd hosts with release ${LATEST_RELEASE}`, NEEDS, function () {
+  this.timeout(MAX_UPTIME_MS);
+  before(function () {
+    requireRelease(this, LATEST_RELEASE);
+  });
+  const pair = usePair();
+
+  it("upgrade one at a time with running containers, and work after a reboot", async () => {
+    const { lan, deb } = pair();
+    const released = await releasedDeb(LATEST_RELEASE);
+    for (const host of lan.hosts) await host.must(`dpkg --install ${await host.upload(released)}`);
+    await formCluster(pair());
+    await startContainers(pair());
+    await expectTraffic(pair());
+
+    for (const host of lan.hosts) {
+      const oldPid = await readAgentPid(host);
+      await host.must(`dpkg --install ${deb}`);
+      await expectHealthy(pair());
+      const pid = await readAgentPid(host);
+      expect(pid).to.not.equal(oldPid);
+      await host.must(`test /proc/${pid}/exe -ef /usr/bin/dcos-net`);
+      await expectTraffic(pair());
+    }
+
+    await Promise.all(lan.hosts.map((host) => host.reboot()));
+    await expectTraffic(pair());
+    await expectHealthy(pair());
+  });
+});
