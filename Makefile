@@ -72,6 +72,7 @@ test-setup: npm
 
 .PHONY: test-quick
 test-quick: npm ## run the unit tests; needs no root and no system packages
+	@[ -f dist/ui/page.js.gz ] || $(BUN) scripts/page.ts
 	@TEST_LEVEL=quick $(RUN_TESTS)
 
 .PHONY: test

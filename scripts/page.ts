@@ -29,3 +29,5 @@ function write(name: string, content: Uint8Array<ArrayBuffer>): void {
   rmSync(path, { force: true });
   writeFileSync(path, Bun.gzipSync(content, { level: 9 }));
 }
+
+if (import.meta.main) await buildPage();

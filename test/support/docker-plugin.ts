@@ -104,9 +104,15 @@ export class DockerPlugin {
   }
 
   #newDriver(): DockerDriver {
+    // The machine's own lock directory is writable only by root.
+    const redirect = (path: string): string => path.replace(/^\/run\/dcos-net/, join(this.folder, ".dcos-net"));
     return new DockerDriver({
       kernel: this.kernel,
-      files: linuxFiles,
+      files: {
+        ...linuxFiles,
+        makeDirectory: (path, mode) => linuxFiles.makeDirectory(redirect(path), mode),
+        lock: (path, waitMs) => linuxFiles.lock(redirect(path), waitMs),
+      },
       clock: systemClock,
       log: QUIET,
       stateDir: join(this.folder, "state"),

@@ -8,7 +8,7 @@ export function skipBecause(context: Mocha.Context, reason: string): never {
   return context.skip();
 }
 
-/** For `before` of suites that make network namespaces: leaves them out for ordinary users. */
+/** Skips the current test without root, or the whole suite when used as a `before` hook. */
 export function needsRoot(this: Mocha.Context): void {
   if (process.getuid?.() === 0) return;
   skipBecause(this, "needs root");

@@ -17,6 +17,7 @@ import { expect } from "chai";
 import { parseResolvConf, renderResolvConf } from "../../../dns/resolv-conf.ts";
 import { ResolvConfFile } from "../../../dns/resolv-conf-file.ts";
 import { parseIp } from "../../../lib/address.ts";
+import { needsRoot } from "../../support/needs-root.ts";
 
 const FOREIGN = "nameserver 10.0.0.53\nsearch corp.example\n";
 
@@ -92,7 +93,8 @@ describe("the host's resolv.conf", () => {
     expect(readFileSync(target, "utf8")).to.equal(FOREIGN);
   });
 
-  it("takes the place of a link to another program's file below /run, which stays as it is, and brings it back", () => {
+  it("takes the place of a link to another program's file below /run, which stays as it is, and brings it back", function () {
+    needsRoot.call(this);
     const runtime = mkdtempSync("/run/dcos-net-resolv-");
     try {
       const stub = join(runtime, "stub-resolv.conf");

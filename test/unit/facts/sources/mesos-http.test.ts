@@ -97,12 +97,13 @@ describe("networkHttp with TLS", () => {
 
 describe("callMesos", () => {
   it("gives up when no answer comes in time", async () => {
+    const timeoutMs = 5_000;
     const clock = fakeClock();
     const http = ({ signal }: { signal: AbortSignal }) =>
       new Promise<never>((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
-    const call = { url: "http://m/api/v1", type: "GET_STATE", timeoutMs: REPLY_MS, signal: forever };
+    const call = { url: "http://m/api/v1", type: "GET_STATE", timeoutMs, signal: forever };
     const said = callMesos({ http, clock }, call).catch((error) => String(error));
-    await clock.advance(5_000);
+    await clock.advance(timeoutMs);
     expect(await said).to.include("POST http://m/api/v1: no answer within 5000 ms");
   });
 });

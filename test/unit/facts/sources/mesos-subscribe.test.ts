@@ -11,6 +11,8 @@ import { listedMasters } from "../../../fake-mesos/listed-masters.ts";
 import { encodeRecord } from "../../../fake-mesos/record.ts";
 import { answerWith } from "../../../fake-mesos/replay.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
+import { IS_QUICK } from "../../../support/level.ts";
+import { skipBecause } from "../../../support/needs-root.ts";
 import { until } from "../../../support/wait.ts";
 
 const encode = (event: Json): Uint8Array => encodeRecord(new TextEncoder().encode(JSON.stringify(event)));
@@ -62,7 +64,8 @@ describe("subscribe", () => {
     expect(error).to.include("HTTP 503: No leader elected").and.have.length.lessThan(500);
   });
 
-  it("holds no more memory after half a gigabyte of events than after few", async () => {
+  it("holds no more memory after half a gigabyte of events than after few", async function () {
+    if (IS_QUICK) skipBecause(this, "slow; runs in make test");
     const program = fileURLToPath(new URL("../../../fake-mesos/huge-stream.ts", import.meta.url));
     const events = 5_000;
     const server = Bun.spawn([process.execPath, program, String(events), "100000"], { stdout: "pipe" });
