@@ -8,8 +8,10 @@ export const WORK_DIR = "/run/here";
 /** These hosts have no init system, so this script starts and signals the real agent as the packaged unit does. */
 const SYSTEMCTL = `#!/bin/bash -e
 [ "\${!#}" = dcos-net-agent ]
+running() { agent=$(cat /run/dcos-net/agent.pid 2>/dev/null) && [ -e "/proc/$agent" ]; }
 stop() {
-  agent=$(cat /run/dcos-net/agent.pid 2>/dev/null) && kill "$agent" 2>/dev/null || return 0
+  running || return 0
+  kill "$agent"
   while [ -e "/proc/$agent" ]; do sleep 0.1; done
 }
 start() {
@@ -18,7 +20,7 @@ start() {
   until jq -e ".process.pid == $! and .lastSuccess" /run/dcos-net/status.json &>/dev/null; do kill -0 $!; sleep 0.3; done
 }
 case "\${*:1:$#-1}" in
-  start | "enable --now") start ;;
+  start | "enable --now") running || start ;;
   stop | "disable --now") stop ;;
   restart) stop; start ;;
   reload) kill -HUP "$(cat /run/dcos-net/agent.pid)" ;;

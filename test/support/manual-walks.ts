@@ -1,4 +1,4 @@
-import { parseSteps, ROOT, type Step } from "./manual.ts";
+import { parseSteps, ROOT, readPage, type Step } from "./manual.ts";
 
 /** Additional setup and assertions for a step. Scripts run on the step's host. */
 export interface StepOptions {
@@ -17,8 +17,9 @@ export interface Walk {
   readonly page: string;
   /** The hosts for steps that do not specify one. */
   readonly on: readonly ("a" | "b")[];
-  /** Selects a subset of the page's commands. */
-  readonly only?: RegExp;
+  /** Limits the walk to the steps before, or from, this heading line. */
+  readonly until?: string;
+  readonly from?: string;
   /** Options by command prefix. */
   readonly steps?: Readonly<Record<string, StepOptions>>;
   /** Maps example values on the page to values in the test. */
@@ -45,7 +46,7 @@ export const WALKS: readonly Walk[] = [
   {
     page: "docs/getting-started.md",
     on: ["a", "b"],
-    only: /^(?!dcos-net leave)/,
+    until: "## 5. Clean up",
     steps: {
       "dcos-net init": { verify: "dcos-net status" },
       "dcos-net join": { prints: /node-b-\w{12}.*node-a-\w{12}/s, verify: CLUSTER_INTACT },
@@ -117,6 +118,7 @@ export const WALKS: readonly Walk[] = [
   {
     page: "docs/l7.md",
     on: ["a"],
+    until: "## Disable the load balancer",
     // The web server from the tutorial acts as the wiki.
     replace: { "10.0.0.7": "9.0.0.2" },
     steps: {
@@ -127,6 +129,12 @@ export const WALKS: readonly Walk[] = [
     },
   },
   { page: "docs/l7-tls.md", on: ["a"] },
+  {
+    page: "docs/l7.md",
+    on: ["a"],
+    from: "## Disable the load balancer",
+    steps: { systemctl: { verify: "! curl -s http://192.168.7.11/" } },
+  },
   {
     page: "docs/secret-rotation.md",
     on: ["a", "b"],
@@ -165,7 +173,7 @@ export const WALKS: readonly Walk[] = [
   {
     page: "docs/getting-started.md",
     on: ["b"],
-    only: /^dcos-net leave/,
+    from: "## 5. Clean up",
     steps: { "dcos-net leave": { before: REMOVE_CONTAINERS, verify: "! ip link show vtep1024" } },
   },
   { page: "docs/operations.md", on: ["a"], steps: { "dcos-net node forget": { verify: checkNodes("length == 1") } } },
@@ -239,7 +247,7 @@ export const WALKS: readonly Walk[] = [
       // The task takes a moment to reach the other node, and no server listens behind it.
       "on2 dcos-net facts":
         "until on2 dcos-net dns query shop.file.containerip.dcos.thisdcos.directory; do sleep 0.1; done\n on2 dcos-net facts",
-      "on2 dcos-net trace": "! on2 dcos-net trace",
+      "on2 dcos-net trace": 'fails() { ! "$@"; }; fails on2 dcos-net trace',
     },
   },
   { page: "docs/security.md", on: ["a"] },
@@ -252,7 +260,6 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   "docs/demo.md: make demo": "scripts/fresh-root",
   "docs/demo.md: dcos-net lab": "test/docker/docker-lab.test.ts",
   "docs/getting-started.md: apt": "test/install/packages.test.ts",
-  "docs/installation.md: systemctl": "test/install/packages.test.ts",
   "docs/installation.md: install": "test/install/packages.test.ts",
   "docs/upgrade.md: apt": "test/install/packages.test.ts",
   "docs/upgrade.md: install": "test/install/packages.test.ts",
@@ -273,6 +280,14 @@ export function isTestedElsewhere({ page, command }: Step): boolean {
   return Object.keys(TESTED_ELSEWHERE).some((prefix) => `${page}: ${command}`.startsWith(prefix));
 }
 
-export function walkSteps({ page, only }: Walk): Step[] {
-  return parseSteps(page).filter((step) => !isTestedElsewhere(step) && (only?.test(step.command) ?? true));
+export function walkSteps({ page, from, until }: Walk): Step[] {
+  const first = from === undefined ? 0 : findHeading(page, from);
+  const last = until === undefined ? Number.POSITIVE_INFINITY : findHeading(page, until);
+  return parseSteps(page).filter((step) => step.line > first && step.line < last && !isTestedElsewhere(step));
+}
+
+function findHeading(page: string, heading: string): number {
+  const index = readPage(page).split("\n").indexOf(heading);
+  if (index === -1) throw new Error(`${page} has no heading "${heading}"`);
+  return index + 1;
 }
