@@ -1,4 +1,5 @@
 import { parseSteps, ROOT, readPage, type Step } from "./manual.ts";
+import { PROBE_SECONDS } from "./wait.ts";
 
 /** Additional setup and assertions for a step. Scripts run on the step's host. */
 export interface StepOptions {
@@ -32,9 +33,12 @@ export interface Walk {
 const API = "http://127.0.0.1:62080";
 const REMOVE_CONTAINERS = `podman rm --force --all --time 0
 docker ps --all --quiet | xargs --no-run-if-empty docker rm --force`;
+/** ZooKeeper may never answer a connection that it accepts during startup, so each probe has a timeout. */
 const START_ZOOKEEPER = `java -Xmx128m -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false \\
   -cp /usr/share/java/zookeeper.jar org.apache.zookeeper.server.ZooKeeperServerMain 2181 /run/zookeeper &>/dev/null &
-until (exec 3<>/dev/tcp/127.0.0.1/2181; echo srvr >&3; grep -q Mode <&3) 2>/dev/null; do kill -0 $!; sleep 0.3; done`;
+until (exec 3<>/dev/tcp/127.0.0.1/2181; echo srvr >&3; timeout ${PROBE_SECONDS} grep -q Mode <&3) 2>/dev/null; do
+  kill -0 $!; sleep 0.3
+done`;
 
 const checkNodes = (condition: string): string => `curl -s ${API}/v1/nodes | jq -e '., (${condition})'`;
 const CLUSTER_INTACT = checkNodes(
