@@ -25,6 +25,7 @@ export async function showL7(tools: DemoTools, certificates: string): Promise<vo
   const asked = await whileAsking(
     tools,
     500,
+    "shop3",
     async () => {
       const named = ["--node", "2", "--name", "shop4", "--task", "shop", "--vip", "web:80", ...LABELS];
       const serve = ["dcos-net", "lab", "serve", "--port", "80", "--text", "shop4"];

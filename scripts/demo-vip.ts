@@ -40,7 +40,7 @@ export async function showVip(tools: DemoTools): Promise<void> {
   countAnswers(tools, (await run(ask(30), false)).output, 30, ["shop1", "shop2", "shop3"]);
 
   say("It asks 1000 times more, and meanwhile the instance on host 2 is ended");
-  const asked = await whileAsking(tools, 1000, async () => {
+  const asked = await whileAsking(tools, 1000, "shop2", async () => {
     await step(lab("stop", "--name", "shop2"), /^shop2 is stopped$/);
   });
   countAnswers(tools, asked, 1000, ["shop1", "shop2", "shop3"]);
@@ -54,10 +54,11 @@ export async function showVip(tools: DemoTools): Promise<void> {
   await step(lab("exec", "--name", "shop3", "--", "nft", "delete table inet t"), /^$/);
 }
 
-/** Acts when the first of many requests has been answered; gives what they printed. */
+/** Sends `count` requests, calls `act` once the instance `leaving` has answered one, and returns their output. */
 export async function whileAsking(
   tools: DemoTools,
   count: number,
+  leaving: string,
   act: () => Promise<void>,
   target: readonly string[] = [URL_OF_VIP],
 ): Promise<string> {
@@ -70,7 +71,7 @@ export async function whileAsking(
   let acting: Promise<void> | undefined;
   for await (const chunk of child.stdout) {
     output += decoder.decode(chunk, { stream: true });
-    acting ??= act();
+    if (output.includes(leaving)) acting ??= act();
   }
   await Promise.all([acting, child.exited]);
   return output;

@@ -92,7 +92,7 @@ describePeer("a host with a firewall of its own", NEEDS, function () {
 
   const startAgent = (environment = "") =>
     machine.script(
-      `${environment} setsid ${onHost(1, ...CONFIGURED).join(" ")} agent >>${HOST}/agent.log 2>&1 </dev/null &`,
+      `setsid ${onHost(1, "env", environment, ...CONFIGURED).join(" ")} agent >>${HOST}/agent.log 2>&1 </dev/null &`,
     );
 
   async function stopAgent(): Promise<void> {
@@ -107,8 +107,9 @@ describePeer("a host with a firewall of its own", NEEDS, function () {
   }
 
   async function stopFirewalld(): Promise<void> {
-    await machine.must(["pkill", "--full", "^/usr/bin/python3 /usr/sbin/firewalld"]);
-    const isRunning = async () => (await machine.run(["firewall-cmd", "--state"])).code === 0;
+    const daemon = ["--full", "^/usr/bin/python3 /usr/sbin/firewalld"];
+    await machine.must(["pkill", ...daemon]);
+    const isRunning = async () => (await machine.run(["pgrep", ...daemon])).code === 0;
     await eventually(SOON_MS, isRunning, (running) => !running);
   }
 
@@ -157,11 +158,19 @@ describePeer("a host with a firewall of its own", NEEDS, function () {
     await startAgent();
     await becomes(SOON_MS, open, OPEN);
     await stopAgent();
-    await machine.must(["firewall-cmd", "--reload"]);
-    expect(await open(OPEN), "after a reload").to.equal(OPEN);
-    await stopFirewalld();
-    await startFirewalld();
-    expect(await open(OPEN), "after a restart").to.equal(OPEN);
+    // A stopped agent keeps DNS up only briefly, and restarting firewalld can take longer.
+    await machine.must(["mkdir", "/run/no-tasks"]);
+    const serve = ["dcos-net", "dns", "serve", "--listen", "198.51.100.1:53", "--tasks", "/run/no-tasks"];
+    const dns = await machine.start(["nsenter", `--net=${HOST}/netns`, ...serve, "--upstream", "127.0.0.1:9"]);
+    try {
+      await machine.must(["firewall-cmd", "--reload"]);
+      expect(await open(OPEN), "after a reload").to.equal(OPEN);
+      await stopFirewalld();
+      await startFirewalld();
+      expect(await open(OPEN), "after a restart").to.equal(OPEN);
+    } finally {
+      await dns.stop();
+    }
   });
 
   it("is closed again when host_firewall is disabled, and reopened when it is enabled", async () => {
