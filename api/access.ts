@@ -1,47 +1,47 @@
 import { hostName } from "./host.ts";
 import { HttpError } from "./http-error.ts";
 
-/** Who asks: an address and a port of a TCP connection. */
+/** The client end of a TCP connection. */
 export interface Peer {
   readonly address: string;
   readonly port: number;
 }
 
-/** Whose the asking socket is: a user of this host, by number; nobody's any more; or one of another host. */
+/** The UID that owns the client socket, `gone` if the socket is closed, or `remote` if it is on another host. */
 export type Owner = number | "gone" | "remote";
 
-/** By which names the API is asked, and who may change something through it. */
+/** The API's access policy. */
 export interface Access {
-  /** Names that `Host` may have besides addresses and `localhost`, in lower case. */
+  /** Lowercase hostnames allowed in the `Host` header, in addition to IP addresses and `localhost`. */
   readonly names: ReadonlySet<string>;
-  /** Users besides root, by number. */
+  /** UIDs with write access, in addition to root. */
   readonly users: ReadonlySet<number>;
-  /** Whether changes are taken that come through a proxy, or from another host. */
+  /** Whether to accept write requests from proxies and other hosts. */
   readonly remoteChanges: boolean;
-  /** The kernel knows it. */
+  /** Looks up the socket's owner in the kernel. */
   readonly ownerOf: (peer: Peer) => Owner;
 }
 
-/** What proxies say of whom they ask for. A local process can say it too, so these headers only ever take away. */
+/** Headers that indicate a proxy. Any client can forge them, so they can only restrict access. */
 const FORWARDED = ["forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-real-ip"];
 
-/** Throws an HttpError 403 unless whoever sent this request may change something. */
+/** Throws an HttpError 403 unless the client has write access. */
 export function checkChange({ headers }: Request, peer: Peer | undefined, access: Access, tried: string): void {
   const refuse = (said: string, remedy: string): never => {
     throw new HttpError(403, "permission", { tried, said, remedy });
   };
   const host = headers.get("host") ?? "";
-  // Browsers say where the page is from that makes them ask.
+  // Prevent cross-site request forgery.
   if (!isOwnPage(headers, host))
-    refuse("a web page of another site asks for it", "type the command on the node itself");
+    refuse("cross-origin requests cannot make changes", "run the command on the node");
   const proxied = FORWARDED.some((name) => headers.has(name)) || access.names.has(hostName(host));
-  const remedy = "ask on the node itself, or set api_remote_changes to yes";
-  if (proxied && !access.remoteChanges) refuse("it comes through a proxy", remedy);
+  const remedy = "send the request directly from the node, or set api_remote_changes to yes";
+  if (proxied && !access.remoteChanges) refuse("the request came through a proxy", remedy);
   const owner = peer === undefined ? "gone" : access.ownerOf(peer);
-  if (owner === "remote" && !access.remoteChanges) refuse("it comes from another host", remedy);
-  if (owner === "gone") refuse("whoever asked has gone", "wait for the answer");
+  if (owner === "remote" && !access.remoteChanges) refuse("the request came from another host", remedy);
+  if (owner === "gone") refuse("the client has disconnected", "keep the connection open until the response arrives");
   if (typeof owner === "number" && owner !== 0 && !access.users.has(owner))
-    refuse(`user ${owner} may only read`, "ask as root, or name the user in api_users");
+    refuse(`user ${owner} has read-only access`, "run as root, or add the user to api_users");
 }
 
 function isOwnPage(headers: Headers, host: string): boolean {

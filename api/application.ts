@@ -19,21 +19,20 @@ export interface ApplicationOptions {
   readonly log: Log;
 }
 
-/** Answers a request that came from `peer`. Never rejects. */
+/** Handles a request from `peer`. Never rejects. */
 export type Application = (request: Request, peer: Peer | undefined) => Promise<Response>;
 
-/** Requests that may come at once, and those that may come each second forever. */
+/** The rate limit: burst size and sustained rate. */
 const BURST = 100;
 const PER_SECOND = 50;
-/** Requests that are answered at the same time. */
+/** Maximum number of concurrent requests. */
 const MAX_AT_ONCE = 64;
-/** Time for a body to come. */
+/** Timeout for receiving the request body. */
 const BODY_MS = 15_000;
-/** Time for an answer: a store may be slow to write. */
+/** Timeout for producing a response. Allows for slow writes to the store. */
 const ANSWER_MS = 30_000;
 
-/** For the browser: it must not guess types, keep, embed or pass on anything. Connections end with their answer, so
- *  that none stays open idle. */
+/** Disables MIME sniffing, caching, framing and cross-origin reads. Closes each connection to avoid idle sockets. */
 const HEADERS: Readonly<Record<string, string>> = {
   "Cache-Control": "no-store",
   Connection: "close",
@@ -42,19 +41,18 @@ const HEADERS: Readonly<Record<string, string>> = {
   "X-Content-Type-Options": "nosniff",
 };
 
-/** A request on its way to its answer. */
+/** The state of one request. */
 interface Exchange {
   readonly request: Request;
   readonly path: string;
   readonly query: URLSearchParams;
-  /** Method and path, for messages. */
+  /** The method and path, for error messages. */
   readonly tried: string;
-  /** Whose the asking socket is, once that was looked at. */
+  /** The owner of the client socket, set during authorization. */
   owner?: Owner;
 }
 
-/** The routes as one function from request to response: what every request must be before a route sees it, and what
- *  every answer looks like. */
+/** Creates the request handler, which adds access checks, limits, error handling and common headers to the routes. */
 export function application({ routes, traffic, access, clock, log }: ApplicationOptions): Application {
   const admit = admission(clock);
   let running = 0;
@@ -68,7 +66,7 @@ export function application({ routes, traffic, access, clock, log }: Application
     checkHost(request.headers.get("host") ?? undefined, access.names);
     admit(tried, running);
     const route = routeOf(routes, exchange);
-    // Before the body comes: whoever asks is still there.
+    // Authorize before reading the body, while the client socket still exists.
     if (route.method === "POST") checkChange(request, peer, { ...access, ownerOf: noted }, tried);
     const reading = route.method === "POST" ? readJson(request, tried) : undefined;
     const acceptsGzip = /\bgzip\b/.test(request.headers.get("accept-encoding") ?? "");
@@ -90,7 +88,7 @@ export function application({ routes, traffic, access, clock, log }: Application
         running -= 1;
       });
     traffic.count(routes.find((route) => isFor(route, exchange.path))?.path ?? "none", answer.status);
-    // Everything that may change something is in the log, with what came of it.
+    // Log every write request and its outcome for auditing.
     if (request.method === "POST")
       log.info("asked for a change", {
         asked: exchange.tried,
@@ -99,30 +97,30 @@ export function application({ routes, traffic, access, clock, log }: Application
         status: answer.status,
       });
     if (request.method !== "HEAD" || !(answer.body instanceof ReadableStream)) return responseOf(answer);
-    // Nobody reads it, and whoever makes it would wait for that.
+    // A HEAD response has no body. Cancel the stream so that its producer does not wait for a reader.
     await answer.body.cancel();
     return responseOf({ ...answer, body: "" });
   };
 }
 
-/** Path and query as they were sent. The URL that the runtime makes of them isn't one when `Host` is none. */
+/** Extracts the raw path and query. `request.url` is not a valid URL if the `Host` header is malformed. */
 function exchangeOf(request: Request): Exchange {
   const [, target = ""] = /^(?:[a-z]+:\/\/[^/?#]*)?(.*)$/s.exec(request.url) ?? [];
   const { path, query } = splitTarget(target);
   return { request, path, query, tried: `${request.method} ${path.slice(0, 100)}` };
 }
 
-/** Lets requests in that come not too often, and not too many at the same time. */
+/** Returns a function that enforces the rate and concurrency limits. */
 function admission(clock: Clock): (tried: string, running: number) => void {
   const bucket = new Bucket(BURST, PER_SECOND, clock.monotonic());
   const busy = (tried: string, said: string, waitMs: number) => {
     const headers = { "Retry-After": String(Math.ceil(waitMs / 1000)) };
-    return new HttpError(429, "busy", { tried, said, remedy: "ask less often" }, headers);
+    return new HttpError(429, "busy", { tried, said, remedy: "reduce the request rate" }, headers);
   };
   return (tried, running) => {
     const waitMs = bucket.take(clock.monotonic());
-    if (waitMs > 0) throw busy(tried, `there are more than ${PER_SECOND} requests a second`, waitMs);
-    if (running > MAX_AT_ONCE) throw busy(tried, `there are more than ${MAX_AT_ONCE} requests at the same time`, 1000);
+    if (waitMs > 0) throw busy(tried, `the limit of ${PER_SECOND} requests per second was exceeded`, waitMs);
+    if (running > MAX_AT_ONCE) throw busy(tried, `the limit of ${MAX_AT_ONCE} concurrent requests was exceeded`, 1000);
   };
 }
 
@@ -132,25 +130,25 @@ function routeOf(routes: readonly Route[], { request, path, tried }: Exchange): 
     throw new HttpError(404, "not-found", {
       tried,
       said: ERROR_CAUSES["unknown-path"],
-      remedy: "GET / lists what there is",
+      remedy: "use GET / to list the routes",
     });
   }
   const method = request.method === "HEAD" ? "GET" : request.method;
   const route = here.find((each) => each.method === method);
   if (route !== undefined) return route;
   const allow = here.flatMap((each) => (each.method === "GET" ? ["GET", "HEAD"] : [each.method])).join(", ");
-  const refused = { tried, said: `the method must be ${allow}`, remedy: "GET / lists paths with their methods" };
+  const refused = { tried, said: `the method must be ${allow}`, remedy: "use GET / to list the routes" };
   throw new HttpError(405, "unsupported", refused, { Allow: allow });
 }
 
 function slowAsker(tried: string): NetError {
-  const said = `its body did not come within ${BODY_MS / 1000} s`;
-  return new HttpError(408, "timeout", { tried, said, remedy: "send all that Content-Length announces, at once" });
+  const said = `the request body was not received within ${BODY_MS / 1000} s`;
+  return new HttpError(408, "timeout", { tried, said, remedy: "check Content-Length and send the full body" });
 }
 
 function slowAnswer(tried: string): NetError {
-  const said = `it took longer than ${ANSWER_MS / 1000} s, and may still be done`;
-  return new NetError("timeout", { tried, said, remedy: "look what has become of it before you ask again" });
+  const said = `the operation timed out after ${ANSWER_MS / 1000} s but may still complete`;
+  return new NetError("timeout", { tried, said, remedy: "check the result before retrying" });
 }
 
 function refusalOf(error: unknown, { tried }: Exchange, log: Log): ErrorAnswer {

@@ -1,11 +1,11 @@
-/** Lets through a burst of requests and then a steady number a second (a token bucket). */
+/** A token bucket rate limiter. */
 export class Bucket {
   readonly #burst: number;
   readonly #perSecond: number;
   #tokens: number;
   #at: number;
 
-  /** `now`: monotonic milliseconds. */
+  /** `now` is the monotonic time in milliseconds. */
   constructor(burst: number, perSecond: number, now: number) {
     this.#burst = burst;
     this.#perSecond = perSecond;
@@ -13,7 +13,7 @@ export class Bucket {
     this.#at = now;
   }
 
-  /** Takes one request in: 0 when it may pass, otherwise the milliseconds until one may. */
+  /** Consumes a token and returns 0. If the bucket is empty, returns the milliseconds until the next token. */
   take(now: number): number {
     this.#tokens = Math.min(this.#burst, this.#tokens + ((now - this.#at) * this.#perSecond) / 1000);
     this.#at = now;

@@ -2,50 +2,53 @@ import { type IncomingHttpHeaders, request } from "node:http";
 import { type ErrorCode, messageOf, NetError } from "../lib/error.ts";
 import { isObject } from "../lib/object.ts";
 
-/** Where an agent's API is. */
 export interface ApiAddress {
   readonly address: string;
   readonly port: number;
 }
 
-/** An answer with who gave it. */
+/** A parsed response, with the headers that identify the server. */
 interface Heard {
   readonly tried: string;
   readonly headers: IncomingHttpHeaders;
   readonly answer: unknown;
 }
 
-/** Longer than the API takes for any answer. */
+/** Longer than the server's own response timeout. */
 const LIMIT_MS = 60_000;
 const MAX_ANSWER = 64 * 1024 * 1024;
 
-/** Asks the agent's API, with POST when there is a body. Throws the NetError that the API answered with; `unavailable`
- *  when no agent is there; `unsupported` when something else is.
- *
- *  By node:http, because Bun's `fetch` would ask a proxy that the environment names even for a loopback address. */
+/**
+ * Sends a request to the agent, using POST if `body` is given. Rethrows API errors as NetErrors. Throws `unavailable`
+ * if the connection fails, or `unsupported` if the server is not an agent.
+ * Uses node:http because Bun's `fetch` applies proxy environment variables even to loopback addresses.
+ */
 export async function askApi(at: ApiAddress, path: string, body?: object): Promise<unknown> {
   const { tried, headers, answer } = await askAnybody(at, path, body);
   if (isFormerDaemon(headers)) throw formerDaemon(tried);
-  // Every release of the agent sends this header with each answer.
-  if (headers["x-content-type-options"] !== "nosniff") throw foreign(tried, "it answers otherwise");
+  // All agent releases send this header in every response.
+  if (headers["x-content-type-options"] !== "nosniff") throw foreign(tried, "unexpected response headers");
   return answer;
 }
 
-/** The same of whoever is there: DC/OS' own daemon has the same port, and some of the same paths with other answers. */
+/**
+ * Like `requestApi`, but also accepts the legacy DC/OS daemon, which shares the port and some paths but returns
+ * different responses.
+ */
 export async function askAnybody(at: ApiAddress, path: string, body?: object): Promise<Heard> {
   const where = `${at.address.includes(":") ? `[${at.address}]` : at.address}:${at.port}`;
-  const tried = `ask the agent at ${where}`;
+  const tried = `query the agent at ${where}`;
   const { status, headers, text } = await exchange(at, path, body).catch((cause: unknown) => {
     throw noAnswer(tried, cause);
   });
-  // It knows few of our paths, and tells so without JSON.
+  // The legacy daemon lacks most routes, and its errors are not JSON.
   if (status !== 200 && isFormerDaemon(headers)) throw formerDaemon(tried);
   const answer = parse(text, tried);
   if (status === 200) return { tried, headers, answer };
   throw errorOf(answer) ?? foreign(tried, `status ${status}`);
 }
 
-/** All entries of a list that comes in pages, `entriesOf` each page. Filters that are undefined are left out. */
+/** Fetches all pages of a list and concatenates their entries. Undefined filters are omitted. */
 export async function askPages<P extends { readonly next?: string }, T>(
   at: ApiAddress,
   path: string,
@@ -69,7 +72,7 @@ interface Reply {
   readonly text: string;
 }
 
-/** The answer as it was sent, whatever its status. Rejects when there is none, or when it is too long. */
+/** Returns the raw response for any status. Rejects if the request fails or the response is too large. */
 export function exchange(
   { address, port }: ApiAddress,
   path: string,
@@ -87,7 +90,7 @@ export function exchange(
     response.on("data", (part: Uint8Array) => {
       parts.push(part);
       size += part.length;
-      if (size > MAX_ANSWER) response.destroy(new Error(`it answers more than ${MAX_ANSWER} bytes`));
+      if (size > MAX_ANSWER) response.destroy(new Error(`the response exceeds ${MAX_ANSWER} bytes`));
     });
     response.once("error", reject);
     response.once("end", () => {
@@ -104,11 +107,11 @@ function parse(text: string, tried: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    throw foreign(tried, "it doesn't answer in JSON");
+    throw foreign(tried, "the response is not JSON");
   }
 }
 
-/** The NetError in an answer's body; undefined when there is none. */
+/** Returns the NetError encoded in a response body, if any. */
 function errorOf(answer: unknown): NetError | undefined {
   const error = isObject(answer) ? answer["error"] : undefined;
   if (!isObject(error)) return undefined;
@@ -125,8 +128,8 @@ function noAnswer(tried: string, cause: unknown): NetError {
   const isRefused = cause instanceof Error && "code" in cause && cause.code === "ECONNREFUSED";
   return new NetError("unavailable", {
     tried,
-    said: isRefused ? "nothing listens there" : messageOf(cause),
-    remedy: "see with `dcos-net status` whether an agent runs, and with `config show` where its API is",
+    said: isRefused ? "connection refused" : messageOf(cause),
+    remedy: "check that the agent is running with `dcos-net status`, and check its API address with `dcos-net config show`",
     cause,
   });
 }
@@ -138,15 +141,15 @@ function isFormerDaemon({ server }: IncomingHttpHeaders): boolean {
 function formerDaemon(tried: string): NetError {
   return new NetError("unsupported", {
     tried,
-    said: "DC/OS' own dcos-net answers there",
-    remedy: "see with `dcos-net migrate plan` how this host changes over, or ask a host that has with --api",
+    said: "the server is the legacy DC/OS dcos-net daemon",
+    remedy: "run `dcos-net migrate plan` to plan this host's migration, or use --api to query a migrated host",
   });
 }
 
 function foreign(tried: string, said: string): NetError {
   return new NetError("unsupported", {
     tried,
-    said: `${said}; that is no dcos-net agent`,
-    remedy: "name the right address with --api, or set api_address and api_port",
+    said: `${said}; the server is not a dcos-net agent`,
+    remedy: "specify the agent's address with --api, or set api_address and api_port",
   });
 }

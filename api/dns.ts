@@ -12,13 +12,13 @@ import type { ApiState } from "./state.ts";
 
 type FactsState = Pick<ApiState, "facts" | "now">;
 
-/** An entry of `GET /v1/hosts/{name}`, as DC/OS has it. */
+/** An entry of `GET /v1/hosts/{name}`, in the DC/OS format. */
 export interface HostEntry {
   readonly host: string;
   readonly ip: string;
 }
 
-/** An entry of `GET /v1/services/{name}`; `ip` is absent where the target has no address here. */
+/** An entry of `GET /v1/services/{name}`. `ip` is omitted if the target has no local address record. */
 export interface ServiceEntry {
   readonly service: string;
   readonly host: string;
@@ -26,15 +26,15 @@ export interface ServiceEntry {
   readonly ip?: string;
 }
 
-/** The DNS server of this node. Throws a NetError `unavailable` when it is switched off. */
+/** Returns the DNS server's state. Throws a NetError `unavailable` if DNS is disabled. */
 export function dnsOf({ dns }: Pick<ApiState, "dns">): DnsState {
   const found = dns();
   if (found !== undefined) return found;
-  const [tried, said] = ["ask the DNS server of this node", "it is switched off (setting dns)"];
-  throw new NetError("unavailable", { tried, said, remedy: "set dns to on, and start the agent again" });
+  const [tried, said] = ["query this node's DNS server", "DNS is disabled"];
+  throw new NetError("unavailable", { tried, said, remedy: "set dns to on and restart the agent" });
 }
 
-/** Addresses of a name in the local zones, IPv4 first; empty when there are none. */
+/** Resolves a name in the local zones. IPv4 addresses come first. */
 export function hostEntries(state: DnsState, text: string): HostEntry[] {
   const name = readName(text);
   return [TYPE.A, TYPE.AAAA].flatMap((type) => {
@@ -44,7 +44,7 @@ export function hostEntries(state: DnsState, text: string): HostEntry[] {
   });
 }
 
-/** Services of a name in the local zones, with each address of their targets. */
+/** Returns one entry per SRV record and target address in the local zones. */
 export function serviceEntries(state: DnsState, text: string): ServiceEntry[] {
   return state.answers(readName(text), TYPE.SRV).flatMap(({ name: service, data }) => {
     if (data.type !== "SRV") return [];
@@ -54,24 +54,24 @@ export function serviceEntries(state: DnsState, text: string): ServiceEntry[] {
   });
 }
 
-/** A local zone as `GET /v1/dns/zones` shows it. */
+/** A local zone in `GET /v1/dns/zones`. */
 export interface ZoneEntry extends ZoneCount {
   readonly zone: string;
 }
 
-/** What `GET /v1/dns/zones` answers. */
+/** The response of `GET /v1/dns/zones`. */
 export interface ZonesBody extends DnsReport {
   readonly zones: readonly ZoneEntry[];
   readonly aliases: readonly Alias[];
 }
 
-/** The local zones with the number of their names and records, and how the server does. */
+/** Returns the server status and the name and record counts of each local zone. */
 export function zonesBody({ zoneCounts, aliases, report }: DnsState): ZonesBody {
   const entries = [...zoneCounts()].map(([zone, count]) => ({ zone, ...count }));
   return { ...report(), zones: entries.sort((a, b) => (a.zone < b.zone ? -1 : 1)), aliases };
 }
 
-/** A record of an answer with where it comes from. */
+/** A DNS record with its origins. */
 export interface TracedEntry {
   readonly name: string;
   readonly type: string;
@@ -79,46 +79,46 @@ export interface TracedEntry {
   readonly ttl: number;
   readonly data: string;
   readonly origins: readonly OriginEntry[];
-  /** Of all that there are; `origins` has the first. */
+  /** The total number of origins. `origins` may be truncated. */
   readonly originCount: number;
 }
 
-/** What made a record. */
+/** The rule and data that produced a record. */
 export interface OriginEntry {
-  /** The naming rule and its form. */
+  /** The naming rule. `form` is its name pattern. */
   readonly rule: string;
   readonly form: string;
-  /** What it was made of, human-readable. */
+  /** A description of the task, node or other subject of the record. */
   readonly of: string;
   readonly fact?: {
     readonly kind: string;
     readonly key: string;
-    /** Id of the node whose word it is, and its name where that is known. */
+    /** ID of the node that published the fact. `ownerName` falls back to this ID. */
     readonly owner: string;
     readonly ownerName: string;
-    /** When it was observed, RFC 3339 in UTC, and how many seconds ago that is by this node's clock. */
+    /** RFC 3339, UTC. `age` is the number of seconds since then, by the local clock. */
     readonly observedAt: string;
     readonly age: number;
   };
 }
 
-/** What `GET /v1/dns/query` answers. */
+/** The response of `GET /v1/dns/query`. */
 export interface QueryBody {
   readonly asked: string;
   readonly type: string;
-  /** What was looked up: another name when the one that was asked is an alias. */
+  /** The queried name after alias resolution. */
   readonly name: string;
   readonly status: string;
   /** Absent for names outside the local zones. */
   readonly zone?: string;
   readonly records: readonly TracedEntry[];
-  /** Who is asked about a name outside the local zones, and what they said. */
+  /** For an external name, the upstream resolvers and their response. */
   readonly forwarded?: Explained;
-  /** Why the answer is as it is, where the answer says so itself. */
+  /** The extended DNS error text, if the response has one. */
   readonly reason?: string;
 }
 
-/** The answer to a question with where each record comes from. */
+/** Resolves a name and reports the origin of each record. */
 export function queryBody(api: FactsState, state: DnsState, nameText: string, wanted: string | undefined): QueryBody {
   const asked = readName(nameText);
   const type = readType(wanted ?? "A");
@@ -136,7 +136,7 @@ export function queryBody(api: FactsState, state: DnsState, nameText: string, wa
   };
 }
 
-/** Of names outside the local zones. */
+/** Returns the status for a name outside the local zones. */
 function statusOutside(forwarded: Explained | undefined): string {
   return forwarded === undefined ? "REFUSED" : "FORWARDED";
 }
@@ -160,9 +160,9 @@ function originEntry(api: FactsState, { rule, form, source: { subject, fact } }:
 function describeSubject(subject: Subject): string {
   switch (subject.kind) {
     case "fixed":
-      return "the fixed names";
+      return "built-in names";
     case "cluster":
-      return "the nodes of the cluster";
+      return "cluster nodes";
     case "node":
       return `node ${subject.node.name}`;
     case "task":
@@ -170,26 +170,26 @@ function describeSubject(subject: Subject): string {
     case "vip":
       return `virtual IP ${subject.vip.label} of ${subject.vip.framework}`;
     case "mesos":
-      return `Mesos-DNS's ${subject.record.name}`;
+      return `Mesos-DNS record ${subject.record.name}`;
     case "custom":
-      return "the setting dns_aliases";
+      return "the dns_aliases setting";
   }
 }
 
 function readName(text: string): Name {
   const name = parseName(text);
   if (name !== undefined) return name;
-  const said = `${JSON.stringify(text.slice(0, 100))} is no name`;
-  throw new NetError("invalid", { tried: "look up a name", said, remedy: "labels have at most 63 bytes, names 253" });
+  const said = `${JSON.stringify(text.slice(0, 100))} is not a valid DNS name`;
+  throw new NetError("invalid", { tried: "look up a name", said, remedy: "use at most 63 bytes per label and 253 in total" });
 }
 
-/** `AAAA`, `srv`, or `TYPE65` (RFC 3597 section 5). */
+/** Parses a record type such as `AAAA`, `srv` or `TYPE65` (RFC 3597 section 5). */
 function readType(text: string): number {
   const word = text.toUpperCase();
   const known = Object.entries(TYPE).find(([name]) => name === word)?.[1];
   const number = known ?? Number(/^TYPE(\d{1,5})$/.exec(word)?.[1] ?? Number.NaN);
   if (number >= 1 && number <= 65_535) return number;
-  const remedy = "ask for A, AAAA, SRV, CNAME, PTR, NS, SOA, ANY or TYPE<number>";
-  const said = `${JSON.stringify(text.slice(0, 30))} is no type`;
+  const remedy = "use A, AAAA, SRV, CNAME, PTR, NS, SOA, ANY or TYPE<number>";
+  const said = `${JSON.stringify(text.slice(0, 30))} is not a valid record type`;
   throw new NetError("invalid", { tried: "look up a name", said, remedy });
 }

@@ -12,25 +12,26 @@ const drainRequest = strictObject({
 });
 const EXAMPLE = '{"target": "node" or "task", "id": "...", "drain": true or false}';
 
-/** What is drained, as `GET /v1/drains` shows it. */
+/** An entry of `GET /v1/drains`. */
 export interface DrainEntry {
   readonly target: "node" | "task";
-  /** Id of the node, or key of the task. */
+  /** The node ID or task key. */
   readonly id: string;
   /** RFC 3339 in UTC. */
   readonly since: string;
-  /** Id of the node where it was asked for, and can be called off. */
+  /** ID of the node that created the drain. Only that node can cancel it. */
   readonly owner: string;
 }
 
-/** Everything that operators drain, sorted. */
+/** Returns all drains, sorted by key. */
 export function drainEntries({ facts }: ApiState): DrainEntry[] {
   return [...facts().drains].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, fact]) => entryOf(fact));
 }
 
-/** `POST /v1/drains` with `{"target": "node" | "task", "id": …, "drain": true | false}`: drains, or calls it off. Throws a
- *  NetError `not-found` for a node or task that there isn't, and for a drain that there isn't; `conflict` when another
- *  node has to call it off. */
+/**
+ * Handles `POST /v1/drains`, which creates or cancels a drain. Throws a NetError `not-found` if the node, task or drain
+ * does not exist, or `conflict` if another node owns the drain.
+ */
 export async function changeDrain(state: ApiState, body: unknown): Promise<DrainEntry> {
   const { target, id, drain } = validateBody(drainRequest, body, "change a drain", EXAMPLE);
   const { nodes, tasks, drains } = state.facts();
@@ -40,7 +41,7 @@ export async function changeDrain(state: ApiState, body: unknown): Promise<Drain
     if (!(target === "node" ? nodes : tasks).has(id))
       throw new NetError("not-found", {
         tried,
-        said: `there is no such ${target}`,
+        said: `no such ${target}`,
         remedy: `see \`dcos-net ${target} ls\``,
       });
     return entryOf(drains.get(key) ?? state.drain(target, id));
@@ -54,12 +55,12 @@ export async function changeDrain(state: ApiState, body: unknown): Promise<Drain
   if (others.length === 0)
     throw new NetError("not-found", {
       tried,
-      said: `that ${target} is not drained`,
+      said: `the ${target} is not drained`,
       remedy: "see `dcos-net drain ls`",
     });
   const owners = others.map(({ owner }) => nodes.get(owner)?.fact.body.name ?? owner).join(", ");
-  const remedy = `call it off there: ${owners}`;
-  throw new NetError("conflict", { tried, said: "it was asked for on another node", remedy });
+  const remedy = `cancel the drain on ${owners}`;
+  throw new NetError("conflict", { tried, said: "the drain was created on another node", remedy });
 }
 
 function entryOf({ owner, body: { target, id, since } }: DrainFact): DrainEntry {

@@ -5,48 +5,46 @@ import { errorAnswer, HttpError, mistakeAnswer } from "./http-error.ts";
 import { type Answer, isFor, nameIn, type Route, splitTarget } from "./route.ts";
 import type { ApiState } from "./state.ts";
 
-/** Streams that may be open at the same time, and answers that one of them may watch. */
+/** Limits on open streams and on watched paths per stream. */
 const MAX_STREAMS = 64;
 const MAX_WATCHED = 4;
-/** Longest path with its query, characters. */
+/** Includes the query string. */
 const MAX_WATCHED_PATH_LENGTH = 2000;
-/** Time between two looks at whether anything has changed, milliseconds. */
 const POLL_INTERVAL_MS = 100;
-/** Least time between two answers to the same question, and the most: not all that answers tell of is a fact. */
+/** Bounds on the refresh interval. The maximum exists because some responses change even if no fact does. */
 const MIN_GAP_MS = 400;
 const MAX_GAP_MS = 2000;
-/** After each answer nothing is answered for so many times as long as it took: however many watch however much, they
- *  cost a tenth of a processor at most. */
+/** Ratio of idle time to work after each refresh. Limits all streams together to 10% of one CPU. */
 const REST_PER_WORK = 9;
-/** A stream says that it is there this often: proxies end silent ones, and so does this server. */
+/** Keepalive interval. Both proxies and this server close idle connections. */
 const SIGN_MS = 20_000;
-/** Who takes nothing for so long has gone, or hangs. */
+/** A client that reads nothing for this long is disconnected. */
 const LOST_MS = 120_000;
 
-/** The watched path of a stream that names none. */
+/** The placeholder path for streams without a `watch` parameter. */
 const CHANGES = "";
 
-/** An answer that is watched: one for all who do, so that many pages cost as much as one. */
+/** A watched path. Its response is computed once and shared by all subscribed streams. */
 interface Subject {
   readonly path: string;
-  /** The answer's JSON with its status, without the time; undefined before the first. */
+  /** The serialized status and body, without a timestamp. Undefined until the first refresh. */
   content: string | undefined;
-  /** The event that tells of it, made once for all streams. */
+  /** The encoded event for `content`. */
   event: Uint8Array;
-  /** Grows with each other answer; 0 before the first. */
+  /** Starts at 0 and increases whenever `content` changes. */
   version: number;
-  /** Generation of the facts when it was asked last, and the monotonic time then. */
+  /** The view generation at the last refresh. `askedAt` is the monotonic time of that refresh. */
   generation: number;
   askedAt: number;
   streams: number;
 }
 
-/** One open stream. It keeps no events: who reads slowly gets the newest when there is room again. */
+/** An open stream. Events are not queued, so a slow client receives only the latest one. */
 interface Stream {
   readonly subjects: readonly Subject[];
-  /** Version of each subject that was sent last. */
+  /** The last version sent for each watched path. */
   readonly sent: number[];
-  /** Monotonic time of the last sign that somebody reads. */
+  /** Monotonic time of the client's last read. */
   readAt: number;
   wake: (() => void) | undefined;
   end: () => void;
@@ -59,7 +57,7 @@ export interface EventsOptions {
   readonly onIdle: () => void;
 }
 
-/** The streams of `GET /v1/events`. */
+/** Serves the server-sent event streams of `GET /v1/events`. */
 export class Events {
   readonly #state: EventsOptions["state"];
   readonly #clock: Clock;
@@ -78,21 +76,23 @@ export class Events {
     this.#changes = new ChangedKinds(state);
   }
 
-  /** Streams that are open now. */
+  /** The number of open streams. */
   get open(): number {
     return this.#streams.size;
   }
 
-  /** Answers a request for a stream: `watch`, up to four times, is a path below which `routes` answer. Throws a
-   *  NetError for a path that can't be watched, and when there are too many streams. */
+  /**
+   * Opens a stream for up to four `watch` paths. Throws a NetError if a path is not watchable or too many streams are
+   * open.
+   */
   answer(query: URLSearchParams, routes: readonly Route[]): Answer {
     const paths = readWatched(query, routes);
     if (this.#streams.size >= MAX_STREAMS) {
-      const said = `there are ${MAX_STREAMS} streams already`;
+      const said = `the limit of ${MAX_STREAMS} open streams has been reached`;
       throw new HttpError(
         429,
         "busy",
-        { tried: "open a stream", said, remedy: "close a page" },
+        { tried: "open a stream", said, remedy: "close a web UI tab or another stream" },
         { "Retry-After": "5" },
       );
     }
@@ -101,7 +101,7 @@ export class Events {
       status: 200,
       body: this.#open(paths),
       contentType: "text/event-stream; charset=utf-8",
-      // Proxies of nginx' kind would keep events until there are many.
+      // Prevent nginx and similar proxies from buffering events.
       headers: { "X-Accel-Buffering": "no" },
     };
   }
@@ -153,7 +153,7 @@ export class Events {
     return subject;
   }
 
-  /** False when it had left already. */
+  /** Returns false if the stream was already removed. */
   #leave(stream: Stream): boolean {
     if (!this.#streams.delete(stream)) return false;
     for (const subject of stream.subjects) {
@@ -164,13 +164,13 @@ export class Events {
     return true;
   }
 
-  /** Keeps nothing for the next who comes. */
+  /** Releases cached state after the last stream closes. */
   #rest(): void {
     this.#changes.forget();
     this.#onIdle();
   }
 
-  /** What the stream has not been told yet; waits until there is something, or it is time for a sign. */
+  /** Waits for unsent events and returns them. Returns a keepalive comment if none arrive in time. */
   async #news(stream: Stream): Promise<Uint8Array> {
     stream.readAt = this.#clock.monotonic();
     const unsent = unsentOf(stream);
@@ -191,7 +191,7 @@ export class Events {
     this.#timer = this.#clock.schedule(delayMs, () => void this.#look());
   }
 
-  /** Answers the question that has waited longest, if any is due, and looks again as long as somebody listens. */
+  /** Refreshes the most overdue path, if any, and schedules the next poll while streams remain open. */
   async #look(): Promise<void> {
     if (this.#isAnswering) return;
     this.#isAnswering = true;
@@ -236,7 +236,7 @@ function isLost({ wake, readAt }: Stream, now: number): boolean {
   return wake === undefined && now - readAt > LOST_MS;
 }
 
-/** Events of what has changed since they were sent last, which now they are. */
+/** Returns the stream's unsent events and marks them as sent. */
 function unsentOf({ subjects, sent }: Stream): Uint8Array[] {
   return subjects.flatMap(({ version, event }, index) => {
     if (version === sent[index]) return [];
@@ -245,12 +245,12 @@ function unsentOf({ subjects, sent }: Stream): Uint8Array[] {
   });
 }
 
-/** Status and body of the answer, as the inside of a JSON object. */
+/** Calls the route and returns its status and body as JSON members, without the enclosing braces. */
 async function answerTo(watched: string, routes: readonly Route[]): Promise<string> {
   const { path, query } = splitTarget(watched);
   const route = routes.find((each) => each.method === "GET" && isFor(each, path));
   try {
-    if (route === undefined) throw new Error("only routes are watched");
+    if (route === undefined) throw new Error("the watched path has no route");
     const { status, body } = await route.answer({ name: nameIn(path, route), query, body: undefined });
     const text = body instanceof Blob ? await body.text() : typeof body === "string" ? body : JSON.stringify(body);
     return `"status":${status},"body":${text}`;
@@ -261,27 +261,29 @@ async function answerTo(watched: string, routes: readonly Route[]): Promise<stri
 }
 
 function readWatched(query: URLSearchParams, routes: readonly Route[]): readonly string[] {
-  const tried = "watch what this API answers";
+  const tried = "watch an API path";
   const unknown = [...query.keys()].find((name) => name !== "watch");
   if (unknown !== undefined) {
-    const said = "it is not known here";
+    const said = "the parameter is unknown";
     const about = `read the query parameter ${JSON.stringify(unknown.slice(0, 60))}`;
-    throw new NetError("invalid", { tried: about, said, remedy: "known is watch" });
+    throw new NetError("invalid", { tried: about, said, remedy: "use only the watch parameter" });
   }
   const paths = [...new Set(query.getAll("watch"))];
   if (paths.length > MAX_WATCHED)
-    throw new NetError("invalid", { tried, said: `${MAX_WATCHED} paths are the most for one stream` });
+    throw new NetError("invalid", { tried, said: `a stream can watch at most ${MAX_WATCHED} paths` });
   for (const path of paths) {
     const route = routes.find((each) => each.method === "GET" && isFor(each, splitTarget(path).path));
     if (path.length <= MAX_WATCHED_PATH_LENGTH && route?.isWatchable === true) continue;
-    const remedy = `these can be: ${routes.flatMap((each) => (each.isWatchable ? each.path : [])).join(", ")}`;
-    throw new NetError("invalid", { tried, said: `${JSON.stringify(path.slice(0, 100))} can't be watched`, remedy });
+    const remedy = `use one of ${routes.flatMap((each) => (each.isWatchable ? each.path : [])).join(", ")}`;
+    throw new NetError("invalid", { tried, said: `${JSON.stringify(path.slice(0, 100))} cannot be watched`, remedy });
   }
   return paths.length === 0 ? [CHANGES] : paths;
 }
 
-/** When each kind of facts changed last, as the generation in which that was seen. So who missed some events still
- *  knows from the next what to look at. */
+/**
+ * Tracks the generation at which each fact kind was last seen to change, so that a client can catch up after missing
+ * events.
+ */
 class ChangedKinds {
   readonly #state: EventsOptions["state"];
   readonly #tables = new Map<TableName, unknown>();
@@ -298,7 +300,7 @@ class ChangedKinds {
   content(): string {
     const snapshot = this.#state.facts();
     for (const { kind, table } of KINDS) {
-      // A table that has changed is another object.
+      // Tables are immutable, so comparing references detects changes.
       if (this.#tables.get(table) === snapshot[table]) continue;
       this.#tables.set(table, snapshot[table]);
       this.#seen[kind] = snapshot.generation;

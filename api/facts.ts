@@ -11,7 +11,7 @@ export interface FactPage {
   readonly next?: string;
 }
 
-/** Every fact that counts, by a name that is unique in the view: those of two nodes may have one `factName`. */
+/** Indexes facts by kind and view key. A fact's own key is not unique, because two owners may use the same one. */
 const byName = once((snapshot: Snapshot): ReadonlyMap<string, Fact> => {
   const facts = new Map<string, Fact>();
   for (const { kind, table } of KINDS) {
@@ -22,8 +22,7 @@ const byName = once((snapshot: Snapshot): ReadonlyMap<string, Fact> => {
 });
 const namesOf = once((facts: ReadonlyMap<string, Fact>): readonly string[] => [...facts.keys()]);
 
-/** One page of the facts that count, as nodes exchange them, sorted by kind and key. Filters: `kind`, and `owner`, the
- *  id of the node whose word it is. */
+/** Returns a page of facts, sorted by kind and key. Supports the filters `kind` and `owner` (a node ID). */
 export function factPage(state: ApiState, query: URLSearchParams): FactPage {
   const { kind: wanted, owner, limit, after } = readQuery(query, ["kind", "owner", "limit", "after"]);
   const kind = readChoice("kind", wanted, FACT_KINDS);

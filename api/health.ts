@@ -1,16 +1,15 @@
 import { findingText } from "../diagnosis/finding.ts";
 import type { ApiState } from "./state.ts";
 
-/** How the node is, as `GET /health` answers: 200 when `healthy`, otherwise 503. */
+/** The response of `GET /health`. The status is 200 if `healthy` is true, otherwise 503. */
 export interface HealthBody {
   readonly healthy: boolean;
-  /** What makes it unhealthy: clients suffer from it. */
+  /** Findings with severity `failing`. */
   readonly problems: readonly string[];
-  /** What is wrong besides. */
+  /** All other findings. */
   readonly warnings: readonly string[];
 }
 
-/** The findings of the node, in sentences. */
 export function healthBody({ findings }: Pick<ApiState, "findings">): HealthBody {
   const all = findings();
   const problems = all.filter(({ severity }) => severity === "failing").map(findingText);

@@ -3,43 +3,44 @@ import type { DrainFact, NodeFact, StatusFact, TaskFact } from "../facts/fact.ts
 import type { NodeView, Snapshot, ViewDelta } from "../facts/view.ts";
 import type { Condition, HistoryEntry, HistoryMinute, HistoryView } from "./ui/shape.ts";
 
-/** How long changes are remembered, and how many of one minute one by one, routine ones and others: the rest is
- *  counted. So an hour in which a hundred things change each second takes no more room than a calm one. */
+/**
+ * Retention limits. Each minute stores up to `KEPT_PER_MINUTE` routine changes and as many notable ones. Further
+ * changes are only counted, which bounds memory in a busy cluster.
+ */
 const MINUTES = 60;
 const MINUTE_MS = 60_000;
 const KEPT_PER_MINUTE = 30;
 
-/** A change without the time. */
 export type Change = Omit<HistoryEntry, "at">;
 
 interface Minute {
   readonly at: number;
   changes: number;
   bad: number;
-  /** Kept one by one: tasks that come and go, and everything else. */
+  /** Numbers of stored entries. Task lifecycle changes are routine; all others are notable. */
   routine: number;
   notable: number;
   readonly entries: HistoryEntry[];
 }
 
-/** What became different in the cluster in the last hour, as this node saw it. */
+/** The cluster changes that this node observed in the last hour. */
 export class History {
   readonly #now: () => number;
   readonly #minutes: Minute[] = [];
   #newsAt: number | undefined;
   #findings: ReadonlyMap<string, Finding> = new Map();
 
-  /** `now`: wall clock, milliseconds since 1970. */
+  /** `now` returns Unix time in milliseconds. */
   constructor(now: () => number) {
     this.#now = now;
   }
 
-  /** When this node heard something new last; undefined before the first time. */
+  /** The time of the last cluster update, or undefined if none has arrived. */
   get newsAt(): number | undefined {
     return this.#newsAt;
   }
 
-  /** Takes what leads to this snapshot. */
+  /** Records the delta that produced `snapshot`. */
   note(delta: ViewDelta, snapshot: Snapshot): void {
     this.#newsAt = this.#now();
     const { nodes, statuses, drains } = delta;
@@ -56,23 +57,23 @@ export class History {
     this.#noteTasks(delta, snapshot);
   }
 
-  /** Takes something that is no fact. */
+  /** Records an event that does not come from a fact. */
   add({ condition, ...change }: Change): void {
     this.#keep("notable", condition, () => change);
   }
 
-  /** Takes what is wrong now: what wasn't before has begun, and what isn't any more is over. */
+  /** Records the findings that appeared or were resolved since the previous call. */
   noteFindings(findings: readonly Finding[]): void {
     const now = new Map(findings.map((finding) => [`${finding.kind} ${finding.object}`, finding]));
     for (const [key, { object, cause, severity }] of now)
       if (!this.#findings.has(key))
         this.add({ kind: "problem", object, text: cause, condition: severity === "failing" ? "failing" : "degraded" });
     for (const [key, { object, cause }] of this.#findings)
-      if (!now.has(key)) this.add({ kind: "problem", object, text: `over: ${cause}`, condition: "ok" });
+      if (!now.has(key)) this.add({ kind: "problem", object, text: `resolved: ${cause}`, condition: "ok" });
     this.#findings = now;
   }
 
-  /** Newest first, at most `limit`: those until the end of the minute that `until` is in, which `matches` takes. */
+  /** Returns up to `limit` matching entries, newest first, through the end of the minute that contains `until`. */
   view(until: number | undefined, limit: number, matches: (entry: HistoryEntry) => boolean): HistoryView {
     this.#forget();
     const minutes = this.#minutes.map(({ at, changes, bad }): HistoryMinute => ({ at, changes, bad }));
@@ -86,9 +87,9 @@ export class History {
     const lost = new Set(lostTasks.added.map(({ key }) => key));
     const found = new Set(lostTasks.removed.map(({ key }) => key));
     for (const { key, value } of tasks.added)
-      this.#keep("routine", "ok", () => taskChange(value, found.has(key) ? "reached again" : "started", snapshot));
+      this.#keep("routine", "ok", () => taskChange(value, found.has(key) ? "reachable again" : "started", snapshot));
     for (const { key, value } of tasks.removed) {
-      if (lost.has(key)) this.#keep("routine", "unknown", () => taskChange(value, "out of reach", snapshot));
+      if (lost.has(key)) this.#keep("routine", "unknown", () => taskChange(value, "unreachable", snapshot));
       else this.#keep("routine", "ok", () => taskChange(value, "ended", snapshot));
     }
     for (const { before, after } of tasks.changed) {
@@ -102,7 +103,7 @@ export class History {
     }
   }
 
-  /** Counts a change, and keeps it if there is room: only then its text is made. */
+  /** Counts a change and stores it if the minute's quota allows. Calls `change` only for stored entries. */
   #keep(kind: "routine" | "notable", condition: Condition, change: () => Omit<Change, "condition">): void {
     const minute = this.#minute();
     minute.changes += 1;
@@ -115,7 +116,7 @@ export class History {
   #minute(): Minute {
     const at = Math.floor(this.#now() / MINUTE_MS) * MINUTE_MS;
     const last = this.#minutes.at(-1);
-    // The clock may have been set back: then it goes on where it was.
+    // If the clock was set back, keep using the latest minute.
     if (last !== undefined && last.at >= at) return last;
     const minute: Minute = { at, changes: 0, bad: 0, routine: 0, notable: 0, entries: [] };
     this.#minutes.push(minute);
@@ -129,20 +130,20 @@ export class History {
   }
 }
 
-const STATE_TEXT = { preparing: "starting", running: "running", killing: "ending", terminal: "ended" } as const;
+const STATE_TEXT = { preparing: "starting", running: "running", killing: "stopping", terminal: "ended" } as const;
 
-/** What a node's own words and its liveness tell that people want to know. */
+/** Describes the notable changes to a node's fact and liveness. */
 function* nodeNews(before: NodeView, after: NodeView): Generator<readonly [string, Condition]> {
   if (before.liveness !== after.liveness) {
-    if (after.liveness === "alive") yield ["reached again", "ok"];
+    if (after.liveness === "alive") yield ["reachable again", "ok"];
     else yield ["unreachable", "failing"];
   }
   const [was, is] = [before.fact.body, after.fact.body];
-  if (was.name !== is.name) yield [`renamed, before ${was.name}`, "ok"];
+  if (was.name !== is.name) yield [`renamed from ${was.name}`, "ok"];
   if (was.addresses[0] !== is.addresses[0]) yield [`moved from ${was.addresses[0]} to ${is.addresses[0]}`, "ok"];
   const [old, now] = [was.versions["dcos-net"], is.versions["dcos-net"]];
   if (old !== now) yield [`version changed from ${old} to ${now}`, "ok"];
-  if ((is.speaks.overlayEpoch ?? 0) > (was.speaks.overlayEpoch ?? 0)) yield ["leads the overlay", "ok"];
+  if ((is.speaks.overlayEpoch ?? 0) > (was.speaks.overlayEpoch ?? 0)) yield ["became the overlay leader", "ok"];
 }
 
 function nodeChange({ key, body }: NodeFact, text: string) {

@@ -1,9 +1,9 @@
 import { type ErrorCode, NetError, type NetErrorDetails } from "../lib/error.ts";
 
-/** A request that the HTTP layer or a route refuses with a status of its own. */
+/** A NetError with an explicit HTTP status. */
 export class HttpError extends NetError {
   readonly status: number;
-  /** Headers that the status demands: `Allow`, `Retry-After`. */
+  /** Headers required by the status, such as `Allow` or `Retry-After`. */
   readonly headers: Readonly<Record<string, string>>;
 
   constructor(status: number, code: ErrorCode, details: NetErrorDetails, headers: HttpError["headers"] = {}) {
@@ -14,7 +14,7 @@ export class HttpError extends NetError {
   }
 }
 
-/** What every answer that is no success looks like. */
+/** The body of an error response. */
 export interface ErrorBody {
   readonly error: {
     readonly code: ErrorCode;
@@ -30,7 +30,7 @@ export interface ErrorAnswer {
   readonly body: ErrorBody;
 }
 
-/** HTTP status (RFC 9110, section 15) of each kind of failure, where no route says otherwise. */
+/** The default HTTP status (RFC 9110, section 15) for each error code. */
 const STATUS: Readonly<Record<ErrorCode, number>> = {
   "already-exists": 409,
   busy: 409,
@@ -47,8 +47,7 @@ const STATUS: Readonly<Record<ErrorCode, number>> = {
   unsupported: 501,
 };
 
-/** The answer to a request that failed with `error`; undefined when that is our own mistake, whose details are not for
- *  the asker. */
+/** Converts a NetError to a response. Returns undefined for unexpected errors, whose details must not reach clients. */
 export function errorAnswer(error: unknown): ErrorAnswer | undefined {
   if (!(error instanceof NetError)) return undefined;
   const { code, tried, said, remedy } = error;
@@ -62,9 +61,9 @@ export function errorAnswer(error: unknown): ErrorAnswer | undefined {
   return { status: own ? error.status : STATUS[code], headers: own ? error.headers : {}, body: { error: shown } };
 }
 
-/** The answer when the program itself is wrong; the log has the stack. */
+/** Returns the generic response for an unexpected error. */
 export function mistakeAnswer(tried: string): ErrorAnswer {
-  const said = "a mistake in the program";
-  const remedy = "see the agent's log, and report it";
+  const said = "internal error";
+  const remedy = "check the agent log and report the bug";
   return { status: 500, headers: {}, body: { error: { code: "internal", tried, said, remedy } } };
 }

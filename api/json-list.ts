@@ -1,15 +1,15 @@
 import { inTurns } from "../lib/turns.ts";
 
-/** Texts that become bytes together. */
+/** Number of characters to buffer before encoding a chunk. */
 const PIECE_CHARACTERS = 1 << 16;
 
-/** A list as JSON, and the hash that its content has. */
+/** A serialized JSON array and its hash. */
 export interface JsonList {
   readonly body: Blob;
   readonly sha1: string;
 }
 
-/** Writes a list of any length as JSON, in turns. */
+/** Serializes a list of any length, yielding to the event loop periodically. */
 export async function jsonList(entries: Iterable<object>): Promise<JsonList> {
   const pieces: Uint8Array<ArrayBuffer>[] = [];
   const hash = new Bun.CryptoHasher("sha1");

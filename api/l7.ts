@@ -6,19 +6,19 @@ import { nearest } from "../lib/nearest.ts";
 import { readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
 
-/** A balancer of this node, in `GET /v1/l7`. */
+/** An entry of `GET /v1/l7`. */
 export interface PoolEntry {
   readonly name: string;
-  /** Why its HAProxy isn't as it should be. */
+  /** The HAProxy reconciliation error, if any. */
   readonly failure?: string;
-  /** Seconds since the newest change that it was told of; absent before the first. */
+  /** Seconds since the last update. Omitted until the first update. */
   readonly newestEvent?: number;
   readonly counters: Readonly<BalancerMetrics>;
   readonly backends: readonly BackendEntry[];
   readonly problems: readonly PoolProblem[];
 }
 
-/** Every balancer of this node with what its process has; empty where layer 7 is off. */
+/** Returns the local load balancers and their HAProxy state. The list is empty if layer 7 is disabled. */
 export function poolEntries({ l7, now }: ApiState): PoolEntry[] {
   return [...(l7()?.pools() ?? [])].map((report) => {
     const balancer = report.balancer();
@@ -46,7 +46,7 @@ const NOTHING: BalancerMetrics = {
 
 const NOWHERE = { isTls: false, host: "", port: 80, path: "/" };
 
-/** `GET /v1/l7/trace`: the way of a request for `url` through the balancers of this node. */
+/** Handles `GET /v1/l7/trace`, which traces `url` through the local load balancers. */
 export function l7TraceBody({ l7 }: ApiState, query: URLSearchParams): L7Trace {
   const { url: text = "" } = readQuery(query, ["url"]);
   const state = l7();
@@ -55,8 +55,8 @@ export function l7TraceBody({ l7 }: ApiState, query: URLSearchParams): L7Trace {
   if (url === null || url.hostname === "") {
     throw new NetError("invalid", {
       tried: "trace a request",
-      said: `${JSON.stringify(text.slice(0, 100))} is no URL`,
-      remedy: "write one such as https://shop.example/cart",
+      said: `${JSON.stringify(text.slice(0, 100))} is not a valid URL`,
+      remedy: "use a URL such as https://shop.example/cart",
     });
   }
   const isTls = url.protocol === "https:";

@@ -4,32 +4,32 @@ import type { Traffic } from "./traffic.ts";
 
 /** One measurement of a metric, with a value for each of its labels. */
 export interface Sample {
-  /** What follows the metric's name, of a histogram's samples: `_bucket`, `_sum` or `_count`. */
+  /** The name suffix of a histogram sample: `_bucket`, `_sum` or `_count`. */
   readonly suffix?: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly value: number;
 }
 
-/** What metrics are read from. */
 export interface MetricSources {
   readonly state: ApiState;
   readonly traffic: Traffic;
-  /** How late the event loop came to what was due. */
   readonly loopDelays: Histogram;
 }
 
-/** A metric of the page. Values of labels come from lists of our own or from the configuration, never from requests,
- *  tasks or addresses, so that there can't be too many. */
+/**
+ * A Prometheus metric. To bound cardinality, take label values from fixed lists or the configuration, not from
+ * requests, tasks or addresses.
+ */
 export interface Metric {
   readonly name: string;
   readonly type: "counter" | "gauge" | "histogram";
   readonly help: string;
   readonly labels: readonly string[];
-  /** Called whenever the page is asked for. */
+  /** Called on every scrape. */
   readonly read: (sources: MetricSources) => Iterable<Sample>;
 }
 
-/** A gauge without labels; `value` gives undefined where there is nothing to measure. */
+/** Defines a gauge without labels. If `value` returns undefined, the gauge has no sample. */
 export function gauge(name: string, help: string, value: (sources: MetricSources) => number | undefined): Metric {
   const read: Metric["read"] = (sources) => {
     const now = value(sources);
@@ -38,12 +38,12 @@ export function gauge(name: string, help: string, value: (sources: MetricSources
   return { name, type: "gauge", help, labels: [], read };
 }
 
-/** A counter without labels: a total since the start that is kept elsewhere. */
+/** Defines a counter without labels. `value` returns the total since startup. */
 export function counter(name: string, help: string, value: (sources: MetricSources) => number | undefined): Metric {
   return { ...gauge(name, help, value), type: "counter" };
 }
 
-/** A metric with one label, from pairs of the label's value and the number. */
+/** Defines a metric with one label. `values` returns pairs of label value and sample value. */
 export function labelled(
   type: Metric["type"],
   name: string,
@@ -62,7 +62,7 @@ export function labelled(
   };
 }
 
-/** A histogram with one label, from pairs of the label's value and the durations in seconds. */
+/** Defines a histogram with one label. `values` returns pairs of label value and durations in seconds. */
 export function histogram(
   name: string,
   label: string,
@@ -80,7 +80,7 @@ export function histogram(
   };
 }
 
-/** The samples of one histogram. */
+/** Yields a histogram's bucket, sum and count samples. */
 export function* samplesOf({ bounds, sum, cumulative }: Histogram, labels: Sample["labels"] = {}): Generator<Sample> {
   for (const [index, value] of cumulative.entries()) {
     const le = index < bounds.length ? String(bounds[index]) : "+Inf";
@@ -90,8 +90,7 @@ export function* samplesOf({ bounds, sum, cumulative }: Histogram, labels: Sampl
   yield { suffix: "_count", labels, value: cumulative.at(-1) ?? 0 };
 }
 
-/** How many of `items` there are of each of `kinds`, those of which there are none included: a series that comes and
- *  goes is hard to alert on. */
+/** Counts items by kind. Includes zero counts, because intermittent series are hard to alert on. */
 export function countBy<Kind extends string>(kinds: readonly Kind[], items: Iterable<Kind>): Map<Kind, number> {
   const counts = new Map(kinds.map((kind) => [kind, 0]));
   for (const kind of items) counts.set(kind, (counts.get(kind) ?? 0) + 1);

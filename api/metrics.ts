@@ -1,12 +1,12 @@
 import { inTurns } from "../lib/turns.ts";
 import type { Metric, MetricSources, Sample } from "./metric.ts";
 
-/** Prometheus' text format, which {@link MetricsPage} has. */
+/** The content type of the Prometheus text format. */
 export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
-/** The page that Prometheus reads. */
+/** Produces the response of `GET /metrics`. */
 export interface MetricsPage {
-  /** The page as of now: all values are counted elsewhere, and read whenever it is asked for, in turns. */
+  /** Reads and formats all current values, yielding to the event loop periodically. */
   readonly render: () => Promise<string>;
 }
 
@@ -20,7 +20,7 @@ export function metricsPage(metrics: readonly Metric[], sources: MetricSources):
   };
 }
 
-/** A metric in the text format (prometheus.io/docs/instrumenting/exposition_formats). */
+/** Formats one metric (prometheus.io/docs/instrumenting/exposition_formats). */
 function section({ name, type, help, read }: Metric, sources: MetricSources): string {
   const samples = Array.from(
     read(sources),

@@ -7,44 +7,43 @@ import type { MemberStatus } from "../gossip/membership.ts";
 import { formatIp, tryParseIp } from "../lib/address.ts";
 import type { ApiState, MemberState } from "./state.ts";
 
-/** A node as `GET /v1/nodes` shows it. The keys with underscores, `hostname` and `updated` are those of DC/OS. */
+/** An entry of `GET /v1/nodes`. `private_ip`, `public_ips`, `hostname` and `updated` are compatible with DC/OS. */
 export interface NodeEntry {
-  /** First of its addresses; empty when none is known. */
+  /** The node's first address, or "" if unknown. */
   readonly private_ip: string;
-  /** Always empty: it isn't known. */
+  /** Always empty, because the agent does not discover public addresses. */
   readonly public_ips: readonly string[];
-  /** Empty while the node itself has said nothing yet. */
+  /** Empty until the node's fact arrives. */
   readonly hostname: string;
-  /** When the node last changed what it says of itself, RFC 3339 in UTC; absent like the rest of its own words. */
+  /** Time of the last change to the node's fact (RFC 3339, UTC). Omitted until that fact arrives. */
   readonly updated?: string;
   readonly id: string;
   readonly role?: "master" | "agent";
-  /** `unknown`: gossip knows no such member (any more). */
+  /** `unknown` if the node is not a current gossip member. */
   readonly status: MemberStatus | "unknown";
-  /** Since when, RFC 3339 in UTC; for `remembered`, when the snapshot was saved. */
+  /** Time of the last status change (RFC 3339, UTC). For `remembered`, the time at which the snapshot was saved. */
   readonly since?: string;
-  /** The same as an age, seconds. */
+  /** Seconds elapsed since the status change. */
   readonly age?: number;
   readonly addresses: readonly string[];
   readonly versions?: Readonly<Record<string, string>>;
   /** Tunnel endpoint: `44.128.0.2/20` and `70:b3:d5:80:00:02`. */
   readonly vtep?: readonly string[];
-  /** Its part of each overlay. */
+  /** The node's subnets, by overlay. */
   readonly subnets?: Readonly<Record<string, readonly string[]>>;
-  /** Why it goes without all overlays, and what to do. */
+  /** The reason and suggested fix if the whole allocation request was rejected. */
   readonly refusal?: string;
-  /** Why it goes without its part of an overlay, by overlay. */
+  /** The reasons for rejected subnet requests, by overlay. */
   readonly refused?: Readonly<Record<string, string>>;
-  /** How probes through the tunnel to it and back go: milliseconds, and the share that is lost; absent where none are
-   *  sent. */
+  /** Round-trip time and loss ratio of tunnel probes. Omitted if the node is not probed. */
   readonly path?: { readonly delayMs?: number; readonly loss: number };
-  /** Present and true for the node that answers. */
+  /** Set for the local node. */
   readonly self?: true;
-  /** Present and true for the master that leads the overlay. */
+  /** Set for the overlay leader. */
   readonly leader?: true;
 }
 
-/** Every node that is known, sorted by host name and id. */
+/** Returns all known nodes, sorted by hostname and ID. */
 export function nodeEntries(state: ApiState): NodeEntry[] {
   const { nodes, assignments } = state.facts();
   const members = new Map<string, MemberState>();
@@ -52,7 +51,7 @@ export function nodeEntries(state: ApiState): NodeEntry[] {
   const leader = leaderOf(state)?.id;
   const paths = new Map(state.paths().map((path) => [path.node, { path: pathEntry(path) }]));
   const records = state.master()?.leading?.registry.records;
-  // A node that gossip has forgotten still holds what it was assigned.
+  // A node keeps its assignment even after gossip has forgotten it.
   return [...new Set([...members.keys(), ...nodes.keys(), ...assignments.keys(), ...(records?.keys() ?? [])])]
     .map((id): NodeEntry => {
       const fact = nodes.get(id)?.fact;
@@ -70,14 +69,14 @@ export function nodeEntries(state: ApiState): NodeEntry[] {
     .sort((a, b) => order(a.hostname, b.hostname) || order(a.id, b.id));
 }
 
-/** The master that leads the overlay, as far as this node knows. */
+/** The overlay leader according to this node's view. */
 export interface Leader {
   readonly id: string;
   readonly name: string;
   readonly address: string;
 }
 
-/** This node when it leads; otherwise the one that has claimed the highest epoch, unless it is gone. */
+/** Returns this node if it is the leader. Otherwise returns the node with the highest epoch, if it may be alive. */
 export function leaderOf(state: ApiState): Leader | undefined {
   const { self } = state;
   if (state.master()?.leading !== undefined) return { id: self.id, name: self.name, address: self.address };
@@ -86,7 +85,7 @@ export function leaderOf(state: ApiState): Leader | undefined {
   return { id: fact.owner, name: fact.body.name, address: fact.body.addresses[0] ?? "" };
 }
 
-/** False only for a node that gossip has seen leave, or die; or that was never heard of. */
+/** Returns false only if the node has left, is unreachable or is unknown to gossip. */
 export function mayBeAlive(state: ApiState, id: string): boolean {
   for (const member of state.members()) {
     if (member.id === id) return member.status === "alive" || member.status === "remembered";
@@ -102,7 +101,7 @@ function highestClaim({ nodes }: Snapshot): NodeFact | undefined {
   return best;
 }
 
-/** Until it has said something itself, its address is what others know, with or without a port. */
+/** Returns the fields from the node's fact. Without a fact, uses the address `known`, which may include a port. */
 function ownWords(fact: NodeFact | undefined, known: string | undefined) {
   if (fact === undefined) {
     const addresses = known === undefined ? [] : [hostOf(known)];
@@ -142,7 +141,7 @@ function part(assignment: AssignmentFact | undefined) {
   };
 }
 
-/** The address in `10.0.0.1:62501`, `[fd00::1]:62501` and `10.0.0.1`. */
+/** Strips the optional port from an endpoint such as `10.0.0.1:62501` or `[fd00::1]:62501`. */
 function hostOf(endpoint: string): string {
   return tryParseIp(endpoint) === undefined ? parseEndpoint(endpoint).host : endpoint;
 }

@@ -14,7 +14,7 @@ import type { ApiState, MasterState } from "./state.ts";
 
 const NAMES_SHOWN = 5;
 const MAX_FORGOTTEN = 1000;
-/** No cluster has more nodes. */
+/** An upper bound on cluster size. */
 const MAX_AGENTS = 65_536;
 
 const ipv4 = v.pipe(
@@ -25,15 +25,17 @@ const nodeId = v.pipe(v.string(), v.check(isNodeId, "expected a node ID"));
 const deleteRequest = strictObject({ agents: v.pipe(v.array(ipv4), v.maxLength(MAX_AGENTS)) });
 const forgetRequest = strictObject({ nodes: v.pipe(v.array(nodeId), v.nonEmpty(), v.maxLength(MAX_FORGOTTEN)) });
 
-/** `GET /overlay-master/state`. */
+/** Handles `GET /overlay-master/state`. */
 export function overlayMasterState(state: ApiState): object {
   const { network, leading } = masterOf(state, "show the state of the overlay");
   if (leading === undefined) return followerState(network);
   return masterState(leading.registry, leading.epoch, state.statusOf);
 }
 
-/** `GET /overlay-agent/overlay`. Before the node has an assignment there are no overlays, as in the reference. One key
- *  more, `refused`, says why the leader gave it nothing. */
+/**
+ * Handles `GET /overlay-agent/overlay`. As in DC/OS, `overlays` is omitted until the node has an assignment. The
+ * additional key `refused` explains a rejected allocation request.
+ */
 export function overlayAgentOverlay(state: ApiState): object {
   const { self } = state;
   const { attempts } = state.overlay();
@@ -52,9 +54,9 @@ export function overlayAgentOverlay(state: ApiState): object {
   return agentOverlay(assignmentOfBody(body), network, self.address, attempts, statusOf);
 }
 
-/** `POST /overlay-master/agents/delete`: takes nodes out by address, and answers with the state after that. */
+/** Handles `POST /overlay-master/agents/delete`, which removes nodes by address and returns the new state. */
 export async function deleteAgents(state: ApiState, body: unknown): Promise<object> {
-  const tried = "delete agents of the overlay";
+  const tried = "delete overlay agents";
   const registry = leadingRegistry(state, tried);
   const { agents } = validateBody(deleteRequest, body, tried, '{"agents": ["<IPv4 address>"]}');
   const decision = decideDelete(registry, agents, (id) => mayBeAlive(state, id));
@@ -66,21 +68,21 @@ export async function deleteAgents(state: ApiState, body: unknown): Promise<obje
   return overlayMasterState(state);
 }
 
-/** `POST /v1/nodes/forget`: takes nodes out by id. */
+/** Handles `POST /v1/nodes/forget`, which removes nodes by ID. */
 export async function forgetNodes(state: ApiState, body: unknown): Promise<{ readonly forgotten: readonly string[] }> {
   const tried = "forget nodes";
-  const { nodes } = validateBody(forgetRequest, body, tried, '{"nodes": ["ID"]} with ids that GET /v1/nodes gives');
+  const { nodes } = validateBody(forgetRequest, body, tried, '{"nodes": ["ID"]} with IDs from GET /v1/nodes');
   const ids = [...new Set(nodes)];
   const registry = leadingRegistry(state, tried);
   const unknown = ids.filter((id) => !isKnown(state, registry, id));
   if (unknown.length > 0) {
-    const remedy = "GET /v1/nodes lists those that are known; nothing was forgotten";
-    throw new NetError("not-found", { tried, said: `no node is known as ${some(unknown)}`, remedy });
+    const remedy = "use GET /v1/nodes to list the IDs; no nodes were removed";
+    throw new NetError("not-found", { tried, said: `unknown node ID ${some(unknown)}`, remedy });
   }
   const alive = ids.filter((id) => mayBeAlive(state, id));
   if (alive.length > 0) {
-    const said = `${some(alive)} may be alive, and would go on using addresses that others get`;
-    const remedy = "stop the agent there and wait until the node is seen as unreachable; nothing was forgotten";
+    const said = `${some(alive)} may be alive and still using the allocated addresses`;
+    const remedy = "stop the node's agent and wait until the node is unreachable; no nodes were removed";
     throw new NetError("busy", { tried, said, remedy });
   }
   await state.forget(ids);
@@ -91,40 +93,40 @@ function masterOf(state: ApiState, tried: string): MasterState {
   const master = state.master();
   if (master !== undefined) return master;
   if (state.gossip() === undefined) {
-    const remedy = "`dcos-net overlay show` and GET /v1/nodes tell of it; change it in the nodes file";
-    throw new NetError("not-found", { tried, said: "this cluster is static, so that it has no master", remedy });
+    const remedy = "inspect the overlay with `dcos-net overlay show` or GET /v1/nodes, and edit the nodes file to change it";
+    throw new NetError("not-found", { tried, said: "a static cluster has no master", remedy });
   }
   const masters = [...state.facts().nodes.values()].filter(({ fact }) => fact.body.role === "master");
   const names = masters.map(({ fact }) => `${fact.body.name} (${fact.body.addresses[0]})`);
   throw new NetError("not-found", {
     tried,
-    said: "this node is no master",
-    remedy: names.length === 0 ? "ask a master; none is known here yet" : `ask a master: ${some(names)}`,
+    said: "this node is not a master",
+    remedy: names.length === 0 ? "retry on a master (none discovered yet)" : `retry on a master: ${some(names)}`,
   });
 }
 
-/** The allocations, when this node may change them now. */
+/** Returns the allocation registry. Throws unless this node is the leader and has completed the initial sync. */
 function leadingRegistry(state: ApiState, tried: string): Registry {
   const { leading, problem } = masterOf(state, tried);
   if (leading === undefined) throw notLeading(state, tried, problem);
   if (!state.isSettled()) {
     throw new NetError("unavailable", {
       tried,
-      said: "this node has just started and doesn't know yet who is alive",
-      remedy: "try again in half a minute",
+      said: "the agent has just started and is still discovering other nodes",
+      remedy: "retry in 30 seconds",
     });
   }
   return leading.registry;
 }
 
-/** Other nodes' APIs are on their loopback addresses, so a redirect would lead back to this node. */
+/** Names the leader instead of redirecting, because the leader's API listens on its own loopback address. */
 function notLeading(state: ApiState, tried: string, problem: string | undefined): NetError {
   const leader = leaderOf(state);
-  const nobody = problem === undefined ? "no master leads the overlay now" : `this master can't lead: ${problem}`;
+  const nobody = problem === undefined ? "the overlay has no leader" : `this master cannot lead: ${problem}`;
   return new NetError("unavailable", {
     tried,
-    said: leader === undefined ? nobody : `this master doesn't lead the overlay, ${leader.name} does`,
-    remedy: leader === undefined ? "try again when one does" : `ask there: ${leader.name} (${leader.address})`,
+    said: leader === undefined ? nobody : `the overlay leader is ${leader.name}, not this master`,
+    remedy: leader === undefined ? "retry after a leader is elected" : `retry on ${leader.name} (${leader.address})`,
   });
 }
 

@@ -1,24 +1,24 @@
 import { readNumber } from "./query.ts";
 
-/** Which part of a long list is wanted. */
+/** Pagination parameters. */
 export interface PageRequest {
-  /** Most entries of the page. */
+  /** Maximum number of entries. */
   readonly limit: number;
-  /** Key of the last entry of the page before; the empty text for the first page. */
+  /** The last key of the previous page, or "" for the first page. */
   readonly after: string;
 }
 
 export interface Page<T> {
   readonly entries: readonly T[];
-  /** Entries of the whole list that match. */
+  /** Number of matching entries across all pages. */
   readonly total: number;
-  /** What to ask for `after` this page; undefined when it is the last. */
+  /** The `after` value for the next page. Undefined on the last page. */
   readonly next: string | undefined;
 }
 
 const LIMIT = { least: 1, most: 1000, fallback: 100 } as const;
 
-/** Characters of JSON after which a page ends: entries differ in size a thousandfold. */
+/** Maximum page size in JSON characters. A count limit is not enough, because entry sizes vary a thousandfold. */
 const MAX_PAGE = 2_000_000;
 
 export function readPage(limit: string | undefined, after: string | undefined): PageRequest {
@@ -26,8 +26,8 @@ export function readPage(limit: string | undefined, after: string | undefined): 
 }
 
 /**
- * One page of `keys`, which are sorted. A cursor is a key and not a number, so that what comes and goes between two
- * requests moves nothing from one page to another. `find` gives the entry of a key, or undefined when it doesn't match.
+ * Returns one page of entries for the sorted `keys`. The cursor is a key rather than an offset, so concurrent changes
+ * do not shift entries between pages. `find` returns undefined to filter out a key.
  */
 export function pageOf<T>(
   keys: readonly string[],
@@ -56,7 +56,7 @@ export function pageOf<T>(
   return { entries, total, next: hasMore ? last : undefined };
 }
 
-/** Wraps a function of an object that never changes, so that it is computed once for each. */
+/** Memoizes a function of an immutable object. */
 export function once<K extends object, V>(compute: (of: K) => V): (of: K) => V {
   const known = new WeakMap<K, V>();
   return (of) => {

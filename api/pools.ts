@@ -8,16 +8,16 @@ import { ShapeError } from "../lib/shape.ts";
 import { validateBody } from "./body.ts";
 import type { ApiState } from "./state.ts";
 
-/** A pool document, in `GET /v1/pools`. */
+/** An entry of `GET /v1/pools`. */
 export interface DocumentEntry {
   readonly name: string;
-  /** When it was written, RFC 3339 in UTC. */
+  /** Time of the last write (RFC 3339, UTC). */
   readonly written: string;
-  /** As it was given, but for `environmentVariables`. */
+  /** The submitted definition, without `environmentVariables`. */
   readonly pool: unknown;
 }
 
-/** Every pool that there is a document of, by name. */
+/** Returns all pool definitions, sorted by name. */
 export function documentEntries({ pools }: Pick<ApiState, "pools">): DocumentEntry[] {
   const latest = [...pools().values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   return latest.flatMap(({ key: name, body: { at, document } }) => {
@@ -40,9 +40,10 @@ const EXAMPLE = '{"action": "create" or "update", "pool": {...}} or {"action": "
 
 const REMEDY = "see `dcos-net pool list`";
 
-/** `POST /v1/pools` with `{"action": "create" | "update", "pool": {…}}` or `{"action": "delete", "name": …}`; with
- *  `"dryRun": true` nothing happens but the answer. Throws a NetError `invalid` that names the place of a mistake,
- *  `already-exists` and `not-found`. */
+/**
+ * Handles `POST /v1/pools`, which creates, updates or deletes a pool. A dry run only reports the changes. Throws a
+ * NetError `invalid` (with the field's path), `already-exists` or `not-found`.
+ */
 export async function writePool(state: Pick<ApiState, "pools" | "writePool">, body: unknown): Promise<WrittenPool> {
   const request = validateBody(poolRequest, body, "change a pool", EXAMPLE);
   const { action, dryRun } = request;
@@ -51,11 +52,11 @@ export async function writePool(state: Pick<ApiState, "pools" | "writePool">, bo
   const old = before && documentOf(before);
   const tried = `${action} pool ${name}`;
   if (action === "create" && old !== undefined) {
-    const remedy = `change it: \`dcos-net pool update\``;
-    throw new NetError("already-exists", { tried, said: "there is one of this name", remedy });
+    const remedy = "use `dcos-net pool update` to change it";
+    throw new NetError("already-exists", { tried, said: "the pool already exists", remedy });
   }
   if (action !== "create" && old === undefined) {
-    throw new NetError("not-found", { tried, said: "there is none of this name", remedy: REMEDY });
+    throw new NetError("not-found", { tried, said: "the pool does not exist", remedy: REMEDY });
   }
   const difference = within(tried, () => differenceOf(old, document));
   const text = request.action === "delete" ? undefined : textOf(request.pool);
@@ -70,16 +71,16 @@ function documentOf({ body: { document } }: PoolFact): PoolDocument | undefined 
 
 function targetOf(request: v.InferOutput<typeof poolRequest>): { name: string; document?: PoolDocument } {
   if (request.action === "delete") return { name: within("delete a pool", () => poolName(request.name, "name")) };
-  const document = within("read the pool document", () => readDocument(request.pool));
+  const document = within("read the pool definition", () => readDocument(request.pool));
   return { name: document.name, document };
 }
 
-/** Every process of every node may read what is stored, and Edge-LB's users keep private keys among the variables. */
+/** Omits `environmentVariables`: Edge-LB users keep private keys there, and any process on any node can read pools. */
 function textOf(pool: unknown): string {
   const text = JSON.stringify(pool, (key, value) => (key === "environmentVariables" ? undefined : value));
   if (text.length <= MAX_DOCUMENT) return text;
-  const said = `it has ${text.length} characters, and ${MAX_DOCUMENT} are the most`;
-  throw new NetError("invalid", { tried: "store the pool document", said, remedy: "make two pools of it" });
+  const said = `the definition has ${text.length} characters, but the limit is ${MAX_DOCUMENT}`;
+  throw new NetError("invalid", { tried: "store the pool definition", said, remedy: "split it into two pools" });
 }
 
 function within<T>(tried: string, action: () => T): T {
@@ -87,7 +88,7 @@ function within<T>(tried: string, action: () => T): T {
     return action();
   } catch (error) {
     if (!(error instanceof ShapeError)) throw error;
-    const remedy = "correct it there; docs/l7.md has an example";
+    const remedy = "correct the field; see docs/l7.md for an example";
     throw new NetError("invalid", { tried, said: error.message, remedy });
   }
 }

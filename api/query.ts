@@ -1,10 +1,12 @@
 import { NetError } from "../lib/error.ts";
 
-/** Longest value of a filter, characters: that of the longest cursor, a fact's kind and key. */
+/** Maximum length of a parameter value. Fits the longest cursor, which is a fact's kind and key. */
 const MAX_VALUE = 1100;
 
-/** The parameters of a request's query, each at most once. Throws a NetError `invalid` for one that isn't in `known`: a
- *  misspelt filter would otherwise show everything. */
+/**
+ * Parses query parameters. Throws a NetError `invalid` for duplicate or unknown ones, because ignoring a misspelled
+ * filter would return unfiltered results.
+ */
 export function readQuery<Key extends string>(
   query: URLSearchParams,
   known: readonly Key[],
@@ -12,15 +14,15 @@ export function readQuery<Key extends string>(
   const values: Partial<Record<Key, string>> = {};
   for (const [name, value] of query) {
     const key = known.find((each) => each === name);
-    if (key === undefined) throw wrong(name, "is not known here", knownText(known));
-    if (values[key] !== undefined) throw wrong(name, "is there twice");
-    if (value.length > MAX_VALUE) throw wrong(name, `has more than ${MAX_VALUE} characters`);
+    if (key === undefined) throw wrong(name, "is unknown", knownText(known));
+    if (values[key] !== undefined) throw wrong(name, "is repeated");
+    if (value.length > MAX_VALUE) throw wrong(name, `exceeds ${MAX_VALUE} characters`);
     values[key] = value;
   }
   return values;
 }
 
-/** A whole number from `least` to `most`; `fallback` when it isn't given. */
+/** Parses an integer within inclusive bounds. Returns `fallback` if the parameter is missing. */
 export function readNumber(
   name: string,
   value: string | undefined,
@@ -29,10 +31,10 @@ export function readNumber(
   if (value === undefined) return fallback;
   const number = Number(value);
   if (/^\d{1,10}$/.test(value) && number >= least && number <= most) return number;
-  throw wrong(name, `must be a whole number from ${least} to ${most}`);
+  throw wrong(name, `must be an integer from ${least} to ${most}`);
 }
 
-/** One of `choices`; undefined when it isn't given. */
+/** Validates an optional parameter against `choices`. */
 export function readChoice<Choice extends string>(
   name: string,
   value: string | undefined,
@@ -45,13 +47,13 @@ export function readChoice<Choice extends string>(
 }
 
 function knownText(known: readonly string[]): string {
-  return known.length === 0 ? "this route takes none" : `known are ${known.join(", ")}`;
+  return known.length === 0 ? "call this route without parameters" : `use one of ${known.join(", ")}`;
 }
 
 function wrong(name: string, said: string, remedy?: string): NetError {
   return new NetError("invalid", {
     tried: `read the query parameter ${JSON.stringify(name.slice(0, 60))}`,
-    said: `it ${said}`,
+    said: `the parameter ${said}`,
     ...(remedy === undefined ? {} : { remedy }),
   });
 }

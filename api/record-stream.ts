@@ -1,15 +1,19 @@
 import type { DnsRecord, RecordData } from "../dns/record.ts";
 
-/** Size of one piece of the stream, bytes: so much is in memory at a time. */
+/** The chunk size, which bounds the stream's memory use. */
 const PIECE_BYTES = 32_768;
-/** Room that the longest record needs: two names of 255 bytes, each written with five characters (`\\255` for one byte)
- *  at most, and what is around them. */
+/**
+ * Maximum size of a serialized record: two 255-byte names at up to five characters per byte (`\\255`), plus the JSON
+ * syntax.
+ */
 const MAX_RECORD = 3200;
 
-/** The address and service records among these as one JSON list, made while it is read: each piece in a turn of the
- *  event loop of its own, so that queries are answered in between. */
+/**
+ * Streams the A, AAAA and SRV records as a JSON array. Yields to the event loop between chunks so that DNS queries are
+ * not delayed.
+ */
 export function recordStream(records: Iterator<DnsRecord>): ReadableStream<Uint8Array> {
-  // One for all pieces: with a million records, garbage would otherwise come to a large part of the process.
+  // Reuse one buffer. With a million records, garbage would otherwise take up much of the process's memory.
   const piece = new Piece();
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
     await Bun.sleep(0);
@@ -20,13 +24,13 @@ export function recordStream(records: Iterator<DnsRecord>): ReadableStream<Uint8
   return new ReadableStream({ pull }, { highWaterMark: 0 });
 }
 
-/** A part of the list, written byte by byte without texts in between. */
+/** Serializes records directly into a buffer, without intermediate strings. */
 class Piece {
   readonly #bytes = Buffer.alloc(PIECE_BYTES);
   #length = 0;
   #isFirst = true;
 
-  /** Writes as many records as there is room for; true when there are no more, and the list is closed. */
+  /** Writes as many records as fit. Returns true after writing the end of the array. */
   fill(records: Iterator<DnsRecord>): boolean {
     while (this.#length < PIECE_BYTES - MAX_RECORD) {
       const next = records.next();
@@ -39,7 +43,7 @@ class Piece {
     return false;
   }
 
-  /** What was written since the last time. */
+  /** Returns a copy of the buffered bytes and resets the buffer. */
   take(): Uint8Array {
     const taken = Uint8Array.prototype.slice.call(this.#bytes, 0, this.#length);
     this.#length = 0;
@@ -68,7 +72,7 @@ class Piece {
   }
 }
 
-/** As DC/OS: an address, or target and port of a service; other types aren't shown. */
+/** Returns the DC/OS `host` field: an address, or an SRV target and port. Other record types are skipped. */
 function hostOf(data: RecordData): string | undefined {
   if (data.type === "SRV") return `${data.target}:${data.port}`;
   return "address" in data ? data.address : undefined;

@@ -1,40 +1,38 @@
 export const JSON_TYPE = "application/json; charset=utf-8";
 
-/** What a route is asked. */
+/** The input to a route handler. */
 export interface Question {
-  /** What stands in the path where the route has `{name}`, decoded; empty where it has nothing. */
+  /** The decoded `{name}` path parameter, or "" if the route has none. */
   readonly name: string;
   readonly query: URLSearchParams;
   /** The parsed JSON of a POST; undefined otherwise. */
   readonly body: unknown;
-  /** Whether the asker takes compressed answers. */
   readonly acceptsGzip?: boolean;
 }
 
 export interface Answer {
   readonly status: number;
-  /** An object or list is sent as JSON, text, bytes and streams as they are. */
+  /** Objects and arrays are serialized as JSON. Strings, blobs and streams are sent unchanged. */
   readonly body: object | string | Blob | ReadableStream<Uint8Array>;
-  /** Of all but an object or list. */
+  /** Applies only to strings, blobs and streams. */
   readonly contentType?: string;
-  /** Besides those that every answer has. */
+  /** Added to the common response headers. */
   readonly headers?: Readonly<Record<string, string>>;
 }
 
 export interface Route {
   readonly method: "GET" | "POST";
-  /** With `{name}` at its end it is the route of every path that goes on from there with one segment. */
+  /** A trailing `{name}` matches any single path segment. */
   readonly path: string;
-  /** Whether streams of events can tell of its answers: they are JSON, and made quickly. */
+  /** Allows event streams to watch the route. The handler must be fast and return JSON. */
   readonly isWatchable?: true;
-  /** Throws, or rejects with, a NetError when the question can't be answered. */
+  /** Throws or rejects with a NetError on failure. */
   readonly answer: (question: Question) => Answer | Promise<Answer>;
 }
 
-/** What ends the path of a route that is for many. */
 const NAME = "{name}";
 
-/** Path and query of a request's target, as they were sent. */
+/** The raw path and the query of a request. */
 export interface Target {
   readonly path: string;
   readonly query: URLSearchParams;
@@ -52,7 +50,7 @@ export function isFor({ path }: Pick<Route, "path">, asked: string): boolean {
   return asked.startsWith(begin) && asked.length > begin.length && !asked.includes("/", begin.length);
 }
 
-/** What stands in the path where the route has `{name}`, decoded; empty where it has nothing. */
+/** Returns the decoded `{name}` path parameter, or "" if the route has none. */
 export function nameIn(asked: string, { path }: Pick<Route, "path">): string {
   if (!path.endsWith(NAME)) return "";
   const text = asked.slice(path.length - NAME.length);

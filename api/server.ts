@@ -9,9 +9,9 @@ import type { ApiState } from "./state.ts";
 export interface ApiOptions {
   readonly state: ApiState;
   readonly extensions: readonly ApiExtension[];
-  /** IP address to listen on, and on no other: whoever reaches it may read everything. */
+  /** The IP address to bind. Any client that can reach it has full read access. */
   readonly address: string;
-  /** 0 for any free one. */
+  /** Use 0 for an ephemeral port. */
   readonly port: number;
   readonly access: Access;
   readonly clock: Clock;
@@ -19,20 +19,21 @@ export interface ApiOptions {
 }
 
 export interface Api {
-  /** The port that it listens on. */
+  /** The bound port. */
   readonly port: number;
-  /** Ends all connections and gives the port back. */
+  /** Closes all connections and releases the port. */
   stop(): Promise<void>;
 }
 
-/** A connection is closed when its request's head isn't complete after this many seconds, and later when
- *  nothing has moved for as long. Longer than an answer may take. */
+/** Timeout for incomplete request headers and idle connections. Must exceed the response timeout. */
 const IDLE_S = 60;
-/** Reading the body keeps the real bound, and says so in JSON, which the server can't. */
+/** `readJson` enforces the body size limit instead, because Bun's own error response is not JSON. */
 const NO_BOUND = Number.MAX_SAFE_INTEGER;
 
-/** Starts the HTTP API of a node. Throws a NetError `io` when the port is taken. What it needs is loaded only now:
- *  other commands don't pay for it. */
+/**
+ * Starts the HTTP API. Throws a NetError `io` if the port is in use. Imports lazily so that other commands start
+ * faster.
+ */
 export async function startApi({ state, extensions, address, port, access, clock, log }: ApiOptions): Promise<Api> {
   const [
     { application },
@@ -77,9 +78,9 @@ function listen(hostname: string, port: number, answer: Application): Bun.Server
       port,
       idleTimeout: IDLE_S,
       maxRequestBodySize: NO_BOUND,
-      // Its error pages would show parts of the program.
+      // Development error pages would expose source code.
       development: false,
-      // Without development it would share the port with another agent, and each would get some of the requests.
+      // Production mode enables port reuse by default, which would split requests between two agents.
       reusePort: false,
       fetch: (request, server) => answer(request, server.requestIP(request) ?? undefined),
     });
@@ -87,7 +88,7 @@ function listen(hostname: string, port: number, answer: Application): Bun.Server
     throw new NetError("io", {
       tried: `listen on ${hostname} port ${port}, TCP`,
       said: messageOf(cause),
-      remedy: "see who has the port with: ss -lntp",
+      remedy: "find the process that is using the port: ss -lntp",
       cause,
     });
   }

@@ -16,43 +16,40 @@ import type { StatusOf } from "../overlay/leader/state-json.ts";
 import type { OverlayMetrics } from "../overlay/metric.ts";
 import type { History } from "./history.ts";
 
-/**
- * What the HTTP API is handed of a running agent: what it knows, as plain data, and what it may be asked to do. Every
- * function answers at once from memory, with the state at that moment.
- */
+/** The agent's state and operations as exposed to the HTTP API. All getters return current values from memory. */
 export interface ApiState extends FeatureState {
-  /** Wall clock, milliseconds since 1970: what ages are counted from. */
+  /** Returns Unix time in milliseconds. Used to calculate ages. */
   readonly now: () => number;
   /** The merged facts of the cluster. */
   readonly facts: () => Snapshot;
   readonly self: SelfState;
-  /** True once it is known who is there: until then no node counts as gone. Stays true. */
+  /** True once the initial sync has completed; never reverts. Until then, no node is considered dead. */
   readonly isSettled: () => boolean;
-  /** Every member that gossip knows of, this node included, in any order; in a static cluster this node alone. */
+  /** All gossip members, including this node, in no particular order. A static cluster lists only this node. */
   readonly members: () => Iterable<MemberState>;
-  /** Undefined on nodes that are no masters. */
+  /** Undefined unless this node is a master. */
   readonly master: () => MasterState | undefined;
-  /** How an overlay stands on a node, by the node's status fact. */
+  /** Returns the overlay status that a node has published. */
   readonly statusOf: StatusOf;
-  /** Undefined in a static cluster, whose nodes hear nothing of each other. */
+  /** Undefined in a static cluster. */
   readonly gossip: () => GossipState | undefined;
-  /** The latest word on each pool document, deleted ones included, by name. */
+  /** The latest fact for each pool, including deleted pools, by name. */
   readonly pools: () => ReadonlyMap<string, PoolFact>;
-  /** Writes a pool document (JSON), or deletes the pool. Throws a NetError. */
+  /** Stores a JSON pool definition, or deletes the pool if `document` is undefined. Throws a NetError. */
   readonly writePool: (name: string, document: string | undefined) => void;
-  /** Drains a node or a task (`DrainBody`), from now on; gives the fact that says so. Throws a NetError `invalid`. */
+  /** Drains a node or task and returns the published fact. Throws a NetError `invalid`. */
   readonly drain: (target: DrainFact["body"]["target"], id: string) => DrainFact;
-  /** Calls off what this node was asked to drain. */
+  /** Cancels a drain that this node created. */
   readonly undrain: (target: DrainFact["body"]["target"], id: string) => void;
-  /** What failed and is tried again. */
+  /** Failed operations that are being retried. */
   readonly unfinished: () => readonly Unfinished[];
   /** The task sources that this node runs. */
   readonly sources: () => Iterable<SourceState>;
   /**
-   * Takes nodes that are gone for good out of the cluster: frees what they hold (`OverlayLeader.forget`), and when that
-   * is stored, takes them out of gossip (`GossipNode.forget`). Nodes that are unknown are ignored. Rejects with a
-   * NetError, and frees nothing: `busy` when one of them may be alive, `unavailable` when this node doesn't lead, or
-   * when the store fails.
+   * Removes decommissioned nodes. Releases their allocations, persists the change, and then removes the nodes from
+   * gossip. Ignores unknown IDs.
+   * On failure, releases nothing and rejects with a NetError: `busy` if a node may be alive, or `unavailable` if this
+   * node is not the leader or the store fails.
    */
   readonly forget: (ids: readonly string[]) => Promise<void>;
 }
@@ -60,19 +57,19 @@ export interface ApiState extends FeatureState {
 /** The part of the state that running features provide. */
 export interface FeatureState {
   readonly overlay: () => OwnOverlayState;
-  /** The DNS server of this node; undefined when it is switched off. */
+  /** Undefined if DNS is disabled. */
   readonly dns: () => DnsState | undefined;
-  /** Undefined where virtual IPs are off. */
+  /** Undefined if layer 4 load balancing is disabled. */
   readonly vips: () => VipState | undefined;
-  /** Undefined where layer 7 is off. */
+  /** Undefined if layer 7 load balancing is disabled. */
   readonly l7: () => L7State | undefined;
-  /** Certificates of the balancers of layer 7; undefined where there are none. */
+  /** The layer 7 certificates, if any. */
   readonly tls: () => TlsReport | undefined;
-  /** How probes through the tunnel go, by node. */
+  /** Tunnel probe results for each peer. */
   readonly paths: () => readonly PathSeen[];
-  /** What is wrong here now, worst first, each with its cause and remedy. */
+  /** The current findings, most severe first. */
   readonly findings: () => readonly Finding[];
-  /** What became different in the last hour. */
+  /** The changes of the last hour. */
   readonly history: () => History;
 }
 
@@ -94,48 +91,49 @@ function notStarted(feature: string): never {
 
 /** This node. */
 export interface SelfState {
-  /** The id that its facts carry as owner. */
+  /** The owner ID in this node's facts. */
   readonly id: string;
   readonly name: string;
   readonly role: "master" | "agent";
-  /** On the underlay, canonical text without port. */
+  /** The underlay address in canonical form, without a port. */
   readonly address: string;
-  /** Wall clock when the agent started, milliseconds since 1970. */
+  /** The agent's start time, in Unix milliseconds. */
   readonly startedAt: number;
 }
 
 export interface MemberState {
-  /** Name in gossip, which is the node's id. */
+  /** The node ID, which is also the gossip member name. */
   readonly id: string;
-  /** Where gossip reaches it: `10.0.0.1:62501`. */
+  /** The gossip endpoint, such as `10.0.0.1:62501`. */
   readonly address: string;
   readonly status: MemberStatus;
-  /** Wall clock since when it has this status, milliseconds since 1970. `remembered`: when the snapshot was saved from
-   *  which it is known. */
+  /**
+   * Time of the last status change, in Unix milliseconds. For `remembered`, the time at which the snapshot was saved.
+   */
   readonly since: number;
 }
 
-/** What a master knows besides. */
+/** State that only masters have. */
 export interface MasterState {
-  /** The configuration of this master's own file. */
+  /** The overlay definition from this master's configuration file. */
   readonly network: OverlayNetwork;
-  /** Set while this master leads: `OverlayLeader`'s epoch and registry. */
+  /** Set while this master is the leader. */
   readonly leading: { readonly epoch: number; readonly registry: Registry } | undefined;
-  /** Why it can't lead, or why its configuration isn't the one in force; undefined when all is well. */
+  /** An error message if this master cannot lead or its configuration is not in effect. */
   readonly problem: string | undefined;
 }
 
-/** This node's part of the overlay. */
+/** The state of the overlay on this node. */
 export interface OwnOverlayState {
-  /** How often this node's assignment was put into the kernel. */
+  /** Number of times the assignment was applied to the kernel. */
   readonly attempts: number;
   readonly metrics: Readonly<OverlayMetrics>;
   readonly loop: LoopStatus;
-  /** Why the last pass failed, and what to do; absent when it didn't. */
+  /** The error and suggested fix if the last reconciliation pass failed. */
   readonly failure?: { readonly said: string; readonly remedy?: string };
-  /** What this node can't have of the cluster's definition, and what is in the way, in sentences. */
+  /** Conflicts, and parts of the overlay definition that this node cannot apply. */
   readonly warnings: readonly string[];
-  /** The last times that changes by other programs were put right, newest first. */
+  /** Recent drift repairs, newest first. */
   readonly repaired: readonly { readonly at: string; readonly objects: readonly string[] }[];
   /** The path of each repaired sysctl, keyed by its entry in `repaired`. */
   readonly repairedSysctls?: ReadonlyMap<string, string>;
@@ -143,23 +141,23 @@ export interface OwnOverlayState {
 
 export interface GossipState {
   readonly counts: Readonly<TransportCounts>;
-  /** Rumors under way: `GossipNode.pendingRumors`. */
+  /** Number of updates that are still being broadcast. */
   readonly pendingRumors: number;
-  /** 1 to 9: `GossipNode.slowness`. */
+  /** The timeout multiplier, from 1 to 9. */
   readonly slowness: number;
-  /** Facts of others that couldn't be read, or spoke for another node, since the start. */
+  /** Total number of facts rejected because they were malformed or had the wrong owner. */
   readonly refusedFacts: number;
-  /** Facts or members beyond a bound that weren't taken, since the start: events `refused`. */
+  /** Total number of facts and members rejected for exceeding a limit (`refused` events). */
   readonly overLimit: number;
-  /** Packets that another node sent under this node's name, since the start: events `conflict`. */
+  /** Total number of packets from another node that uses this node's ID (`conflict` events). */
   readonly nameConflicts: number;
 }
 
-/** A source of tasks: `file`, `docker`, `mesos-agent`. */
+/** A task source, such as `file`, `docker` or `mesos-agent`. */
 export interface SourceState {
   readonly name: string;
-  /** Tasks that it tells of now. */
+  /** The current number of tasks. */
   readonly tasks: number;
-  /** What is wrong with it now, in a sentence; undefined when all is well. */
+  /** The current error, if any. */
   readonly problem: string | undefined;
 }

@@ -6,16 +6,16 @@ import { once, pageOf, readPage } from "./page.ts";
 import { readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
 
-/** A task as `GET /v1/tasks` shows it. */
+/** An entry of `GET /v1/tasks`. */
 export interface TaskEntry extends Task {
-  /** Id of the node whose word this is. */
+  /** ID of the node that published the task. */
   readonly owner: string;
-  /** When that node saw it so, RFC 3339 in UTC. */
+  /** Time at which the owner observed this state (RFC 3339, UTC). */
   readonly observedAt: string;
 }
 
 export interface TaskPage {
-  /** Of the view: the same as long as nothing has changed. */
+  /** Changes whenever the cluster view changes. */
   readonly generation: number;
   readonly total: number;
   readonly tasks: readonly TaskEntry[];
@@ -24,8 +24,10 @@ export interface TaskPage {
 
 const sortedKeys = once((tasks: Snapshot["tasks"]): readonly string[] => [...tasks.keys()].sort());
 
-/** One page of the cluster's tasks, sorted by framework id and task id. Filters: `framework` is its id or name, `name`
- *  that of the task or the one it is discovered by, `node` an id, name or address of its node. */
+/**
+ * Returns a page of tasks, sorted by framework ID and task ID. Supports the filters `framework` (ID or name), `name`
+ * (task or discovery name) and `node` (ID, name or address).
+ */
 export function taskPage(state: ApiState, query: URLSearchParams): TaskPage {
   const { framework, name, node, limit, after } = readQuery(query, ["framework", "name", "node", "limit", "after"]);
   const snapshot = state.facts();
@@ -42,7 +44,7 @@ export function taskPage(state: ApiState, query: URLSearchParams): TaskPage {
   return { generation, total, tasks: entries.map(entryOf), ...(next !== undefined && { next }) };
 }
 
-/** The owner of a fact is the task's node only when that is who saw the task. */
+/** The fact's owner identifies the task's node only if the task was observed locally. */
 function isOnNode(owner: string, { agent, observer }: Task, node: string, { nodes }: Snapshot): boolean {
   if (agent.id === node || agent.addresses.includes(node)) return true;
   return observer === "node" && (owner === node || nodes.get(owner)?.fact.body.name === node);

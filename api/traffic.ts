@@ -1,4 +1,4 @@
-/** Requests answered since the start, by route and status. Bounded, because both come from lists of our own. */
+/** Counts requests by route and status. Both come from fixed sets, so memory is bounded. */
 export class Traffic {
   readonly #counts = new Map<string, Answered>();
 
@@ -13,7 +13,7 @@ export class Traffic {
 }
 
 export interface Answered {
-  /** Path of the route; `none` when the request was for none. */
+  /** The route's path, or `none` if no route matched. */
   readonly route: string;
   readonly status: number;
   readonly requests: number;

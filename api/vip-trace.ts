@@ -6,7 +6,7 @@ import { readChoice, readNumber, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
 import { currentVips } from "./vips.ts";
 
-/** Where a walk leads to, for trying: a service with its backends. */
+/** A traced service and its backends, which the client can then probe. */
 export interface TracedService {
   readonly protocol: string;
   readonly ip: string;
@@ -20,14 +20,16 @@ export interface TracedService {
   }[];
 }
 
-/** `GET /v1/vips/trace`. */
+/** The response of `GET /v1/vips/trace`. */
 export interface VipTraceBody {
   readonly hops: readonly TraceHop[];
   readonly services: readonly TracedService[];
 }
 
-/** The walk from a virtual IP's labels to the kernel of this node. Parameters: `name`, a name or address; `port` and
- *  `protocol`. Throws a NetError `unavailable` where there are no virtual IPs. */
+/**
+ * Traces a virtual IP from its labels to the local kernel. Accepts `name` (a name or address), `port` and `protocol`.
+ * Throws a NetError `unavailable` if the load balancer is not running.
+ */
 export function vipTraceBody(state: ApiState, query: URLSearchParams): VipTraceBody {
   const question = readQuestion(query);
   const vips = currentVips(state.vips());

@@ -14,14 +14,14 @@ import { readChoice, readQuery } from "./query.ts";
 export interface VipTaskEntry {
   readonly task: string;
   readonly name: string;
-  /** Id of the node whose word this is, and when it said so, seconds ago. */
+  /** ID of the node that published the task. `age` is the fact's age in seconds. */
   readonly owner: string;
   readonly age: number;
   readonly state: string;
   readonly health: string;
-  /** True when its node can't be reached. */
+  /** True if the task's node is unreachable. */
   readonly lost: boolean;
-  /** Why it gets no new connections, and for how many seconds; absent when it does. */
+  /** Set if the task is drained. `age` is in seconds. */
   readonly drain?: { readonly cause: string; readonly age: number; readonly isOver: boolean };
 }
 
@@ -36,15 +36,15 @@ export interface VipBackendEntry {
 /** One address of a virtual IP. */
 export interface VipAddressEntry extends ServiceState {
   readonly ip: string;
-  /** True when DNS has it; absent for virtual IPs without name. */
+  /** Whether DNS returns this address. Omitted for unnamed virtual IPs. */
   readonly inDns?: boolean;
-  /** No node of a backend can be reached, and the last backends are kept. */
+  /** True if all backend nodes are unreachable and the last known backends are retained. */
   readonly lost: boolean;
 }
 
-/** A virtual IP as `GET /v1/vips` shows it. The first three keys are those of DC/OS. */
+/** An entry of `GET /v1/vips`. The first three keys are compatible with DC/OS. */
 export interface VipEntry {
-  /** `<name>:<port>`, the whole name in DNS, or `<address>:<port>`. */
+  /** `<fully qualified name>:<port>` or `<address>:<port>`. */
   readonly vip: string;
   readonly protocol: string;
   readonly backend: readonly VipBackendEntry[];
@@ -52,13 +52,15 @@ export interface VipEntry {
   readonly scheduler: string;
   /** Seconds. */
   readonly affinity: number;
-  /** What is contradictory, in sentences. */
+  /** Messages about conflicting labels. */
   readonly problems: readonly string[];
 }
 
-/** Every virtual IP that this node knows, sorted by name, protocol and port; each is made when it is asked for. Filter:
- *  `vip`, a name (with or without its zone), an address, or either with its port. `counters=yes` reads from the kernel
- *  what backends carry. Rejects with a NetError `unavailable` where there are none. */
+/**
+ * Returns a lazy, sorted list of virtual IPs. `vip` filters by name or address; the zone and port are optional.
+ * `counters=yes` reads backend counters from the kernel. Rejects with a NetError `unavailable` if the load balancer is
+ * not running.
+ */
 export async function vipEntries(
   state: VipState | undefined,
   now: number,
@@ -80,20 +82,20 @@ export async function vipEntries(
   return names.values().map((name) => entryOf(rows.get(name) ?? [], vips, now, carried));
 }
 
-/** The virtual IPs of this node. Throws a NetError `unavailable` that says why there are none. */
+/** Returns the load balancer's state. Throws a NetError `unavailable` if it is disabled or has not started. */
 export function currentVips(state: VipState | undefined): VipReport {
-  const tried = "look at the virtual IPs of this node";
+  const tried = "read this node's virtual IPs";
   if (state === undefined) {
     const remedy = "set l4lb to auto and restart the agent";
     throw new HttpError(503, "unavailable", { tried, said: ERROR_CAUSES["l4lb-unavailable"], remedy });
   }
   const vips = state.current();
   if (vips !== undefined) return vips;
-  const remedy = "ask again in a few seconds; if it stays so, `dcos-net status` says why";
+  const remedy = "retry in a few seconds; if the error persists, run `dcos-net status`";
   throw new HttpError(503, "unavailable", { tried, said: state.problem() ?? "the agent has just started", remedy });
 }
 
-/** Name in DNS or address, and port. */
+/** Formats a virtual IP as its DNS name or address, followed by the port. */
 export function vipName({ place, port }: Vip): string {
   return `${place.kind === "name" ? `${place.name}.${VIP_ZONE}` : formatIp(place.ip)}:${port}`;
 }
@@ -111,7 +113,7 @@ function entryOf(
   carried: ReadonlyMap<string, BackendCounters>,
 ): VipEntry {
   const [first] = rows;
-  if (first === undefined) throw new Error("a virtual IP without rows is not shown");
+  if (first === undefined) throw new Error("a virtual IP must have at least one row");
   const { vip, service } = first;
   return {
     vip: vipName(vip),
@@ -143,7 +145,7 @@ function backendOf(backend: VipBackend, now: number, carried: BackendCounters | 
   return { ...entry, counters };
 }
 
-/** A task behind a virtual IP, as it is shown. `now`: wall clock, milliseconds since 1970. */
+/** Converts a backend task to its API form. `now` is Unix time in milliseconds. */
 export function taskOf({ fact: { body, owner, observedAt }, lost, drain }: Member, now: number): VipTaskEntry {
   const ageOf = (since: number): number => Math.max(0, Math.round((now - since) / 1000));
   return {

@@ -1,7 +1,7 @@
 import { type Finding, worstFirst } from "./finding.ts";
 import type { Found, Row } from "./row.ts";
 
-/** Findings of one kind that are told at most: a thousand nodes without a way are one trouble. */
+/** Maximum number of findings per kind. A thousand unreachable nodes usually have a single cause. */
 const EACH_KIND = 20;
 
 interface Match {
@@ -9,8 +9,10 @@ interface Match {
   readonly found: Found;
 }
 
-/** All that is wrong by what was seen, worst first; a cause without its consequences. `sinceOf` knows when something was
- *  first found: milliseconds since 1970. */
+/**
+ * Returns the findings for the observations, most severe first, omitting those caused by another finding. `sinceOf`
+ * returns the time of first detection in Unix milliseconds.
+ */
 export function diagnose(
   seen: object,
   sinceOf: (kind: string, object: string) => number,

@@ -1,34 +1,35 @@
-/** How much a finding matters, worst first. `failing`: clients suffer now. `degraded`: something is slower, or less
- *  safe, than it should be. `notice`: nothing suffers yet. */
+/**
+ * In descending order. `failing`: clients are affected. `degraded`: performance or resilience is reduced. `notice`: no
+ * impact yet.
+ */
 export const SEVERITIES = ["failing", "degraded", "notice"] as const;
 export type Severity = (typeof SEVERITIES)[number];
 
-/** Something that isn't as it should be, with its cause and what mends it. It is told in the same words by `status`,
- *  `trace`, the HTTP API and the network page. */
+/** A detected problem with its cause and suggested fix. Shared by `status`, `trace`, the HTTP API and the web UI. */
 export interface Finding {
-  /** Which row of the table it is from: `tunnel-silent`. For scripts and alerts, so that it stays when words change. */
+  /** Stable identifier of the rule, such as `tunnel-silent`, for use in scripts and alerts. */
   readonly kind: string;
   readonly severity: Severity;
-  /** What it is about: a node, a virtual IP, an address, a file. */
+  /** The affected node, virtual IP, address or file. */
   readonly object: string;
-  /** Why, in a sentence without full stop. */
+  /** One sentence, without a final period. */
   readonly cause: string;
-  /** What to do. What stands between backquotes can be typed as it is. */
+  /** The suggested fix. Commands in backticks can be run as written. */
   readonly remedy: string;
-  /** Since when, as far as this node knows: RFC 3339, UTC. */
+  /** Earliest known occurrence (RFC 3339, UTC). */
   readonly since: string;
-  /** Id of the node whose operator can mend it, or whose word it is; absent when that is the node that tells it. */
+  /** ID of the node that reported the problem or needs the fix. Omitted for the local node. */
   readonly owner?: string;
-  /** What clients notice of it, in a sentence; present on all that are `failing`. */
+  /** The effect on clients. Always present if the severity is `failing`. */
   readonly impact?: string;
 }
 
-/** Worst first; among equals the oldest, which is most often the cause of the others. */
+/** Sorts by severity, then by age, because the oldest finding is the most likely root cause. */
 export function worstFirst(a: Finding, b: Finding): number {
   return SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity) || Date.parse(a.since) - Date.parse(b.since);
 }
 
-/** One line for people: `web.marathon: all its backends are unhealthy`. */
+/** Formats a finding as a single line. */
 export function findingText({ object, cause }: Pick<Finding, "object" | "cause">): string {
   return `${object}: ${cause}`;
 }

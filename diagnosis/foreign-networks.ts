@@ -1,4 +1,4 @@
-/** Other container networks, by the names that they give their links. */
+/** Interface name patterns of other container networking products. */
 const BY_LINK: readonly (readonly [RegExp, string])[] = [
   [/^flannel/, "flannel"],
   [/^cali[0-9a-f]{11}$|\.cali(?:co)?$/, "Calico"],
@@ -7,7 +7,7 @@ const BY_LINK: readonly (readonly [RegExp, string])[] = [
   [/^vhost0$/, "Contrail"],
 ];
 
-/** Whose link this is; undefined when it is of no other container network that we know. */
+/** Returns the product that owns the interface, or undefined if the name is not recognized. */
 export function foreignNetworkOf(link: string): string | undefined {
   return BY_LINK.find(([pattern]) => pattern.test(link))?.[1];
 }

@@ -4,10 +4,10 @@ import type { Finding } from "./finding.ts";
 import type { Observations } from "./observations.ts";
 import type { Row } from "./row.ts";
 
-/** Findings are made at most so often, however many ask, milliseconds. */
+/** Lifetime of cached findings. */
 const FRESH_MS = 500;
 
-/** The findings of a node through time: remembers since when each holds. */
+/** Caches the node's findings and tracks when each was first detected. */
 export class Journal {
   readonly #observe: () => Observations;
   readonly #rows: readonly Row<object>[];
@@ -22,12 +22,12 @@ export class Journal {
     this.#clock = clock;
   }
 
-  /** Something is known to have changed: whoever asks next gets new findings. */
+  /** Invalidates the cache after a known change. */
   expire(): void {
     this.#madeAt = Number.NEGATIVE_INFINITY;
   }
 
-  /** What is wrong now, worst first. */
+  /** Returns the current findings, most severe first. */
   findings(): readonly Finding[] {
     const now = this.#clock.monotonic();
     if (now - this.#madeAt < FRESH_MS) return this.#findings;

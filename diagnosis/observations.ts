@@ -1,57 +1,59 @@
 import type { Dropper } from "./firewall/ruleset.ts";
 import type { Trouble } from "./trouble.ts";
 
-/** What a node has seen of itself and its cluster: plain data, so that a test can write down any case. What wasn't
- *  looked at is absent, and then nothing is found there. */
+/**
+ * The input to diagnosis. Observations are plain data so that tests can describe any scenario. A field is omitted if it
+ * was not collected, and then produces no findings.
+ */
 export interface Observations {
   readonly agent?: AgentSeen;
   readonly overlay?: OverlaySeen;
   readonly cluster?: ClusterSeen;
   readonly host?: HostSeen;
-  /** The link with this node's own address. `isRunning`: both ends of it work. */
+  /** The interface that holds the node's address. `isRunning` is true if the interface has a carrier. */
   readonly uplink?: { readonly name: string; readonly isUp: boolean; readonly isRunning: boolean };
-  /** Nodes that gossip doesn't reach, and has not seen leave. */
+  /** Nodes that are unreachable by gossip and have not left the cluster. */
   readonly missing?: readonly MissingSeen[];
-  /** The ways through the tunnel to the nodes that gossip reaches, or that the nodes file names. */
+  /** Tunnel paths to the nodes that are reachable by gossip or listed in the nodes file. */
   readonly paths?: readonly PathSeen[];
-  /** Overlay addresses whose packets the kernel doesn't send into the tunnel. */
+  /** Overlay subnets that the kernel does not route through the tunnel. */
   readonly detours?: readonly DetourSeen[];
-  /** Rules of other programs that drop what the cluster lives on. */
+  /** Third-party firewall rules that drop cluster traffic. */
   readonly droppers?: readonly DropperSeen[];
-  /** Backends of virtual IPs here whose program doesn't listen where it should. */
+  /** Local virtual IP backends that are not listening on their declared endpoint. */
   readonly deaf?: readonly DeafSeen[];
-  /** Addresses that several containers here have. */
+  /** IP addresses assigned to more than one local container. */
   readonly twins?: readonly TwinSeen[];
-  /** What failed and is tried again; `since` in milliseconds since 1970. */
+  /** Failed operations that are being retried. `since` is in Unix milliseconds. */
   readonly unfinished?: readonly { readonly what: string; readonly problem: string; readonly since: number }[];
   readonly sources?: readonly SourceSeen[];
-  /** What other nodes say is wrong with them, and is noticed elsewhere. */
+  /** Problems reported by other nodes that can affect the rest of the cluster. */
   readonly told?: readonly ToldSeen[];
 }
 
-/** The agent, as another process sees it. */
+/** The agent's state as observed by another process. */
 export interface AgentSeen {
-  /** Undefined when none has run. */
+  /** Undefined if the agent has never run. */
   readonly pid?: number;
   readonly isAlive: boolean;
-  /** Its state by proc_pid_stat(5): `T` stopped by a signal, `D` waiting for a disk. */
+  /** Process state from proc_pid_stat(5), such as `T` (stopped by a signal) or `D` (disk wait). */
   readonly state?: string;
-  /** Since its last word, milliseconds; it says something every few seconds. */
+  /** Time since the last heartbeat. The agent writes one every few seconds. */
   readonly silentMs?: number;
   readonly runDir: string;
 }
 
-/** How this node's part of the overlay stands in its kernel. */
+/** The reconciliation state of the local overlay. */
 export interface OverlaySeen {
   readonly failuresInARow: number;
-  /** Why the last pass failed. */
+  /** The error from the last reconciliation pass. */
   readonly failure?: Trouble;
   readonly hasSucceeded: boolean;
-  /** What of the cluster's definition this node can't have, and what is in the way, in sentences. */
+  /** Conflicts, and parts of the overlay definition that this node cannot apply. */
   readonly warnings: readonly string[];
-  /** What the overlay's leader refused to this node: all of it, or one overlay. */
+  /** Allocation requests that the leader rejected. `overlay` is omitted if the whole request was rejected. */
   readonly refusals: readonly { readonly overlay?: string; readonly said: string }[];
-  /** Objects that other programs changed, and how often within the last minutes. */
+  /** Resources that drifted in the last few minutes, with the number of repairs. */
   readonly repairs: readonly {
     readonly object: string;
     readonly times: number;
@@ -61,33 +63,32 @@ export interface OverlaySeen {
 }
 
 export interface ClusterSeen {
-  /** It is known who is there. */
+  /** True once the initial sync has completed. */
   readonly isSettled: boolean;
-  /** This node has its part of the overlay. */
   readonly hasAssignment: boolean;
-  /** What is wrong with the cluster as this node knows it, or waited for. */
+  /** The error or pending condition reported by the cluster source. */
   readonly problem?: string;
-  /** Why this master can't lead, or does so otherwise than its file says. */
+  /** The reason this master cannot lead, or leads with a configuration that differs from its file. */
   readonly leadership?: string;
-  /** Another node speaks under this node's id. */
+  /** True if another node uses this node's ID. */
   readonly hasDouble: boolean;
-  /** Its nodes are those of a file, and hear nothing of each other. */
+  /** Set if membership comes from a nodes file instead of gossip. */
   readonly isStatic?: true;
-  /** Nodes that are known, this one not counted. */
+  /** Number of known nodes, excluding this one. */
   readonly others: number;
 }
 
 export interface HostSeen {
-  /** Folders that the agent or its plugins write to, and can't. */
+  /** Directories to which the agent or its plugins cannot write. */
   readonly folders: readonly FolderSeen[];
-  /** `limit` counts, and can be raised to `most` without more rights. */
+  /** File descriptor usage. `limit` is the soft limit and `most` is the hard limit. */
   readonly descriptors?: { readonly pid: number; readonly open: number; readonly limit: number; readonly most: number };
 }
 
 export interface FolderSeen {
   readonly path: string;
   readonly problem: "full" | "no inodes" | "read-only";
-  /** Where its file system is mounted. */
+  /** The mount point of the directory's file system. */
   readonly mount: string;
 }
 
@@ -95,74 +96,74 @@ export interface MissingSeen {
   readonly node: string;
   readonly name: string;
   readonly address: string;
-  /** Wall clock since when, milliseconds since 1970. */
+  /** Time at which the node became unreachable, in Unix milliseconds. */
   readonly since: number;
-  /** Whether its host answers pings at its own address; absent while that isn't known. */
+  /** Whether the host responds to ping on the underlay. Omitted until the probe completes. */
   readonly answersPings?: boolean;
-  /** What connecting to gossip's port gives: `connected`, `no answer` or an errno name. */
+  /** Result of connecting to the gossip port: `connected`, `no answer` or an errno name. */
   readonly port?: string;
   readonly gossipPort: number;
-  /** Tasks on it. */
+  /** Number of tasks on the node. */
   readonly tasks: number;
 }
 
-/** How probes through the tunnel to another node, and back, have gone. */
+/** Results of probing the tunnel to one peer. */
 export interface PathSeen {
   readonly node: string;
   readonly name: string;
-  /** Address of its end of the tunnel. */
+  /** The peer's tunnel endpoint address. */
   readonly endpoint: string;
-  /** Of the last small probes. */
+  /** `sent` and `lost` count recent small probes. */
   readonly sent: number;
   readonly lost: number;
-  /** There and back. */
+  /** Round-trip time. */
   readonly delayMs?: number;
-  /** Since so long nothing has come back; absent while something does. */
+  /** Duration of the current outage. Omitted while the peer responds. */
   readonly silentMs?: number;
-  /** Pings are dropped, but connections come through. */
+  /** Set if pings are dropped but connections succeed. */
   readonly hidesPings?: true;
-  /** So long ago a probe of that node came here, which tells the one direction from the other. */
+  /** Time since the last probe from the peer. Used to detect one-way failures. */
   readonly heardMs?: number;
-  /** Its wall clock less ours. */
+  /** The peer's wall clock minus the local wall clock. */
   readonly clockMs?: number;
   readonly full?: FullSeen;
 }
 
-/** Whether packets as long as the tunnel allows pass. */
+/** Results of probing at the tunnel's MTU. */
 export interface FullSeen {
   readonly bytes: number;
   readonly passes: boolean;
-  /** The longest that does. */
+  /** The largest packet size that got a reply. */
   readonly most?: number;
 }
 
 export interface DetourSeen {
-  /** Whose part of the overlay it is. */
+  /** ID of the node that owns the subnet. */
   readonly node: string;
   readonly name: string;
   readonly subnet: string;
-  /** The whole overlay. */
+  /** The overlay's full address range. */
   readonly range: string;
-  /** The link by which packets leave instead; absent where they are refused. */
+  /** The actual outgoing interface. Omitted if the route rejects the packets. */
   readonly link?: string;
   readonly table?: number;
-  /** The rule that leads to that table. */
+  /** The policy routing rule that selects `table`. */
   readonly rule?: { readonly priority: number };
-  /** The route there: `9.0.0.0/8 dev tun0`. */
+  /** The matching route, such as `9.0.0.0/8 dev tun0`. */
   readonly route?: string;
 }
 
 export interface DropperSeen extends Dropper {
-  /** What is dropped: packets of the tunnel, gossip, or those that containers send to other nodes. */
+  /** The affected traffic. `containers` means container traffic to other nodes. */
   readonly traffic: "tunnel" | "gossip" | "containers";
   readonly port?: number;
-  /** Whose words its remedy is in. */
+  /** The firewall manager, which determines the command in the suggested fix. */
   readonly program: "firewalld" | "ufw" | "iptables" | "nftables";
-  /** False for a rule with a condition that can't be judged, such as chance. */
+  /** False if the rule has a condition that cannot be evaluated, such as a random match. */
   readonly isCertain: boolean;
-  /** It drops what this host itself sends. */
+  /** True if the rule drops packets that originate on this host. */
   readonly isOutgoing?: boolean;
-  /** Bridges of the overlay on this node. */
+  /** The local overlay bridges. */
   readonly bridges: readonly string[];
 }
 
@@ -171,11 +172,11 @@ export interface SourceSeen {
   readonly problem?: string;
 }
 
-/** Who has a port. */
+/** The process that is bound to a port. */
 export interface HolderSeen {
   readonly pid: number;
   readonly program: string;
-  /** Of systemd: `dnsmasq.service`. */
+  /** The systemd unit, such as `dnsmasq.service`. */
   readonly unit?: string;
 }
 
@@ -185,12 +186,12 @@ export interface ToldSeen {
   readonly object: string;
   readonly cause: string;
   readonly remedy: string;
-  /** Wall clock, milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly since: number;
 }
 
 export interface DeafSeen {
-  /** `web.1`. */
+  /** For example, `web.1`. */
   readonly task: string;
   readonly address: string;
   readonly port: number;
@@ -198,18 +199,18 @@ export interface DeafSeen {
   readonly listening: readonly ListeningSeen[];
 }
 
-/** A socket in a container's network namespace that waits for clients. */
+/** A listening socket in a container's network namespace. */
 export interface ListeningSeen {
   readonly protocol: "tcp" | "udp";
   readonly ip: string;
   readonly port: number;
-  /** It takes IPv4 too, though its address is of IPv6. */
+  /** True for an IPv6 socket that also accepts IPv4. */
   readonly isDual: boolean;
 }
 
 export interface TwinSeen {
   readonly address: string;
-  /** The first of them has the lease, where one has. */
+  /** The lease holder, if any, comes first. */
   readonly containers: readonly {
     readonly id: string;
     readonly pid: number;

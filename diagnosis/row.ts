@@ -1,22 +1,21 @@
 import type { Finding, Severity } from "./finding.ts";
 import type { Observations } from "./observations.ts";
 
-/** What a row finds: the part of a finding that depends on what was seen. */
+/** The fields of a finding that a rule derives from the observations. */
 export interface Found extends Pick<Finding, "object" | "cause" | "remedy" | "owner" | "impact"> {
-  /** Since when, where it is known better than by when it was first found: milliseconds since 1970. */
+  /** Start of the problem in Unix milliseconds. Defaults to the time of first detection. */
   readonly since?: number;
-  /** Where one row has cases that matter more or less than it says. */
+  /** Overrides the rule's severity. */
   readonly severity?: Severity;
-  /** Id of the node, or name of the thing, that this and its consequences have in common. */
+  /** A node ID or resource name that links this finding to the findings it causes. */
   readonly scope?: string;
 }
 
-/** One kind of trouble: the whole of what the project knows about it. */
+/** A rule that detects one kind of problem. */
 export interface Row<Seen = Observations> {
   readonly kind: string;
   readonly severity: Severity;
-  /** Kinds that are only consequences of this one, and aren't told beside it: those of the same scope, or all of them
-   *  where this one has none. */
+  /** Kinds to suppress because this problem causes them. A finding with a scope suppresses only that scope. */
   readonly hides?: readonly string[];
   find(seen: Seen): Iterable<Found>;
 }

@@ -20,5 +20,5 @@ export const CORE_ROWS: readonly Row[] = [
   ...SOURCE_ROWS,
 ];
 
-/** Kinds that keep a node from taking part in its cluster, as long as they are `failing`. */
+/** Finding kinds that prevent a node from participating in the cluster if their severity is `failing`. */
 export const TAKING_PART: ReadonlySet<string> = new Set([...AGENT_ROWS, ...NODE_ROWS].map(({ kind }) => kind));

@@ -1,12 +1,12 @@
 import { messageOf, NetError } from "../lib/error.ts";
 
-/** Something that was refused or failed, with what to do about it where that is known. */
+/** An error message with an optional suggested fix. */
 export interface Trouble {
   readonly said: string;
   readonly remedy?: string;
 }
 
-/** What went wrong, apart from what helps: findings show the two in different places. */
+/** Splits an error into its message and suggested fix, which findings display separately. */
 export function troubleOf(error: unknown): Trouble {
   if (!(error instanceof NetError)) return { said: messageOf(error) };
   const { tried, said, remedy } = error;

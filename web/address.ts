@@ -1,7 +1,7 @@
-/** Where in the page one is: what stands after the `#` of its address, `nodes/n1-0b5c?search=web`. */
+/** A parsed URL fragment, such as `nodes/n1-0b5c?search=web`. */
 export interface Address {
   readonly view: string;
-  /** What follows the view, decoded: ids, names. */
+  /** The decoded path segments after the view name. */
   readonly parts: readonly string[];
   readonly query: URLSearchParams;
 }
@@ -13,7 +13,7 @@ export function readAddress(hash: string): Address {
   return { view, parts, query: new URLSearchParams(query) };
 }
 
-/** The link to a view; parameters without value are left out. */
+/** Builds a link to a view, omitting empty parameters. */
 export function linkTo(path: readonly string[], query: Readonly<Record<string, string | number | undefined>> = {}) {
   const parameters = new URLSearchParams();
   for (const [key, value] of Object.entries(query))
@@ -27,7 +27,7 @@ function splitOnce(text: string, separator: string): readonly [string, string] {
   return at < 0 ? [text, ""] : [text.slice(0, at), text.slice(at + separator.length)];
 }
 
-/** Whoever types an address may write what can't be decoded. */
+/** Tolerates invalid percent-encoding in manually entered URLs. */
 function decoded(text: string): string {
   try {
     return decodeURIComponent(text);

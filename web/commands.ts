@@ -1,4 +1,4 @@
-/** The command lines that print what the page shows. */
+/** The CLI equivalents of the data in the web UI. */
 export const COMMANDS = {
   status: () => "dcos-net status",
   nodes: () => "dcos-net node ls",
@@ -16,12 +16,12 @@ export const COMMANDS = {
   facts: (kind: string, owner: string) => `dcos-net facts --kind ${kind} --owner=${quoted(owner)}`,
 } as const;
 
-/** One word for a shell, whatever is in it. */
+/** Quotes text as a single shell word. */
 function quoted(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
-/** The same as an argument, also when it looks like an option. */
+/** Quotes a positional argument, adding `--` if it looks like an option. */
 function argument(text: string): string {
   return text.startsWith("-") ? `-- ${quoted(text)}` : quoted(text);
 }

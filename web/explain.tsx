@@ -5,27 +5,27 @@ import { COMMANDS } from "./commands.ts";
 import { Said } from "./state.tsx";
 import { Age, dateText } from "./time.tsx";
 
-/** What a value is, and where it comes from. */
+/** The meaning and source of a displayed value. */
 export interface Explanation {
-  /** What it is called: `Address`. */
+  /** The field name, such as `Address`. */
   readonly title: string;
-  /** Of what: `n1`. */
+  /** The object that the field belongs to, such as `n1`. */
   readonly of: string;
   readonly meaning: string;
   readonly fact?: FactSource | undefined;
-  /** Prints the same. */
+  /** The equivalent CLI command. */
   readonly command: string;
 }
 
 type Open = (explanation: readonly Explanation[]) => void;
 const Opener = createContext<Open>(() => {});
 
-/** Opens the explanation of one value, or of all values of a row. */
+/** Returns a function that opens the details panel for one or more values. */
 export function useExplain(): Open {
   return useContext(Opener);
 }
 
-/** A value that says where it comes from when it is clicked. */
+/** A value that opens its explanation when clicked. */
 export function Value({ explanation, children }: { explanation: Explanation; children: ComponentChildren }) {
   const explain = useExplain();
   return (
@@ -35,7 +35,7 @@ export function Value({ explanation, children }: { explanation: Explanation; chi
   );
 }
 
-/** Gives everything in it the panel in which explanations stand. */
+/** Provides the details panel to its descendants. */
 export function ExplanationPanel({ children }: { readonly children: ComponentChildren }) {
   const [open, setOpen] = useState<readonly Explanation[]>([]);
   const before = useRef<Element | null>(null);
@@ -62,7 +62,7 @@ export function ExplanationPanel({ children }: { readonly children: ComponentChi
       {open.length > 0 && (
         <aside
           class="explanation"
-          aria-label="Where this comes from"
+          aria-label="Details"
           ref={panel}
           tabIndex={-1}
           onKeyDown={(event) => {
@@ -106,10 +106,10 @@ function Source({ kind, owner, ownerName, at }: FactSource) {
   );
 }
 
-/** A command line that can be copied. */
+/** A command with a copy button. */
 export function Command({ text }: { readonly text: string }) {
   const [isCopied, setCopied] = useState(false);
-  // Browsers offer it over HTTPS and on loopback only.
+  // The Clipboard API is available only over HTTPS and on loopback.
   const canCopy = "clipboard" in navigator;
   return (
     <span class="command">

@@ -1,4 +1,4 @@
-/** Goes to another view; `replacing` keeps the one before out of the browser's history. */
+/** Navigates to a view. If `replacing` is true, replaces the current browser history entry. */
 export function go(link: string, replacing = false): void {
   if (!replacing) {
     location.hash = link;

@@ -4,8 +4,10 @@ import { go } from "./go.ts";
 
 const FIELDS = "input, select, textarea";
 
-/** Keys that work everywhere but in fields; true while the help for them is to be seen. `views`, joined by commas,
- *  are those of the digits. */
+/**
+ * Installs the keyboard shortcuts, which are inactive in form fields, and returns whether the help is open. `views` is
+ * a comma-separated list of the views bound to the digit keys.
+ */
 export function useKeys(views: string): boolean {
   const [isHelpOpen, setHelpOpen] = useState(false);
   useEffect(() => {
@@ -34,7 +36,7 @@ export function useKeys(views: string): boolean {
   return isHelpOpen;
 }
 
-/** Goes to the link of another row; from outside, to the first. */
+/** Moves the focus between rows. Selects the first row if none has the focus. */
 function move(by: number): void {
   const links = [...document.querySelectorAll<HTMLElement>("main tbody th a, main .found a, main .changes a")];
   const now = links.findIndex((link) => link.closest("tr, li")?.contains(document.activeElement));
@@ -47,13 +49,13 @@ export function KeyHelp({ views }: { readonly views: readonly string[] }) {
     ["/", "Search"],
     ["j  k", "Next and previous row"],
     ["Enter", "Open the row"],
-    ["e", "Where the values of the row come from"],
-    ["Esc", "Close, or leave a field"],
-    ["?", "These keys"],
+    ["e", "Explain the row's values"],
+    ["Esc", "Close a panel or leave a field"],
+    ["?", "Show or hide this help"],
   ];
   return (
-    <aside class="keys" aria-label="Keys">
-      <h2>Keys</h2>
+    <aside class="keys" aria-label="Keyboard shortcuts">
+      <h2>Keyboard shortcuts</h2>
       <dl>
         {keys.map(([key, meaning]) => (
           <div key={key}>

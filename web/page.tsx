@@ -20,7 +20,7 @@ import { SEARCH } from "./views/search.tsx";
 import { TASKS } from "./views/tasks.tsx";
 import { VIP, VIPS } from "./views/vips.tsx";
 
-/** Views that stand in the bar at the top, by the first word of their address, and those of one thing each. */
+/** The views in the navigation bar, keyed by the first path segment. */
 const LISTS: Readonly<Record<string, View>> = {
   now: NOW,
   nodes: NODES,
@@ -33,7 +33,7 @@ const LISTS: Readonly<Record<string, View>> = {
 };
 const DETAILS: Readonly<Record<string, View>> = { nodes: NODE, networks: NETWORK, vips: VIP, tasks: TASKS };
 
-/** Those in the bar: layer 7 where there is any. */
+/** Returns the navigation entries. Layer 7 appears only if the node runs a load balancer. */
 function viewsOf(frame: Frame | undefined): (readonly [string, View])[] {
   return Object.entries(LISTS).filter(([name]) => name !== "l7" || frame?.hasL7 === true);
 }
@@ -89,7 +89,7 @@ function Header({ address, frame }: { readonly address: Address; readonly frame:
   return (
     <header>
       <button type="button" class="skip" onClick={() => document.getElementById("main")?.focus()}>
-        Skip to the content
+        Skip to content
       </button>
       <a class="home" href={linkTo(["now"])}>
         <img src="icon.svg" alt="" width="20" height="20" />
@@ -106,7 +106,7 @@ function Header({ address, frame }: { readonly address: Address; readonly frame:
       <input
         type="search"
         id="search"
-        aria-label="Search for an address, a task, a node, a virtual IP"
+        aria-label="Search for an address, task, node or virtual IP"
         placeholder="Search  /"
         value={address.view === "search" ? (address.query.get("search") ?? "") : ""}
         onInput={({ currentTarget }) => {
@@ -127,7 +127,7 @@ function Badge({ count }: { readonly count: number }) {
   );
 }
 
-/** What the agent refuses to say, and why. */
+/** Shows the API errors for the current view. */
 function Trouble({ asked, answers }: { readonly asked: ReturnType<View["asks"]>; readonly answers: Answers }) {
   const refusals = asked.flatMap((each) => (each.name === "name" ? [] : (answers.refusalOf(each) ?? [])));
   return (
@@ -148,16 +148,16 @@ function Footer({ answers, frame }: { readonly answers: Answers; readonly frame:
         <State is="ok">live</State>
       ) : (
         <State is="failing">
-          no word from the agent for <Age at={byAgent(answers.heardAt)} />, asking again
+          reconnecting to the agent; last update <Age at={byAgent(answers.heardAt)} /> ago
         </State>
       )}
       {frame !== undefined && (
         <span>
-          as <Said text={frame.node.name} /> ({frame.node.address}) sees it, dcos-net {frame.version}
+          viewed from <Said text={frame.node.name} /> ({frame.node.address}), dcos-net {frame.version}
         </span>
       )}
       <span>
-        <kbd>?</kbd> keys
+        <kbd>?</kbd> shortcuts
       </span>
     </footer>
   );
@@ -165,7 +165,7 @@ function Footer({ answers, frame }: { readonly answers: Answers; readonly frame:
 
 const ANNOUNCE_MS = 10_000;
 
-/** Tells screen readers how many things are wrong when that changes, at most every ten seconds. */
+/** Announces changed finding counts to screen readers, at most every ten seconds. */
 function Announcer({ frame }: { readonly frame: Frame | undefined }) {
   const [text, setText] = useState("");
   const [at, setAt] = useState(0);

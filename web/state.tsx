@@ -1,8 +1,7 @@
 import { type ComponentChildren, Fragment } from "preact";
 import type { Condition } from "../api/ui/shape.ts";
 
-/** A shape for each condition, so that nobody needs to tell colours apart: a dot, a triangle, a square with a cross, a
- *  broken ring. */
+/** Each condition has its own icon (dot, triangle, crossed square, broken ring), so color is never the only cue. */
 const SHAPES: Readonly<Record<Condition, string>> = {
   ok: "M8 4.5a3.5 3.5 0 1 0 0 7 3.5 3.5 0 1 0 0-7Z",
   degraded: "M8 1.8 15 14H1Zm-.9 4.4.3 4h1.2l.3-4Zm.9 5a.9.9 0 1 0 0 1.8.9.9 0 1 0 0-1.8Z",
@@ -19,7 +18,7 @@ export function Shape({ condition }: { readonly condition: Condition }) {
   );
 }
 
-/** A condition with the word for it. */
+/** A status icon with a label. */
 export function State({ is, children }: { readonly is: Condition; readonly children: ComponentChildren }) {
   return (
     <span class={`state ${is}`}>
@@ -29,10 +28,10 @@ export function State({ is, children }: { readonly is: Condition; readonly child
   );
 }
 
-/** Text that comes from users or other programs: it can't turn the direction of what stands beside it. */
+/** Renders untrusted text in isolation, so that bidirectional control characters cannot affect adjacent text. */
 export function Said({ text }: { readonly text: string }) {
   if (text.length < 12) return <bdi>{text}</bdi>;
-  // Long names are broken at their dots.
+  // Allow long names to wrap after dots.
   const parts = text.split(/(?<=\.)/);
   return (
     <bdi>
@@ -46,7 +45,7 @@ export function Said({ text }: { readonly text: string }) {
   );
 }
 
-/** Several texts of that kind, the first few of them. */
+/** Renders the first few items of a list, followed by a count of the rest. */
 export function Few({ texts, most = 3 }: { readonly texts: readonly string[]; readonly most?: number }) {
   if (texts.length === 0) return <span class="none">–</span>;
   return (

@@ -2,7 +2,7 @@ import { useEffect, useState } from "preact/hooks";
 import type { Views } from "../api/ui/shape.ts";
 import { browserNow, setAgentClock } from "./time.tsx";
 
-/** Something that the agent is asked for, and the type of its answer. */
+/** A subscription to a view's data. `Name` determines the response type. */
 export interface Watched<Name extends keyof Views> {
   readonly name: Name;
   readonly path: string;
@@ -17,7 +17,7 @@ export function watched<Name extends keyof Views>(
   return { name, path: `/ui/data/${name}${parameters.size === 0 ? "" : `?${parameters}`}` };
 }
 
-/** Why something could not be answered, as the API says it. */
+/** An error returned by the API. */
 export interface Refusal {
   readonly tried: string;
   readonly said?: string;
@@ -31,12 +31,12 @@ interface Message {
   readonly body: unknown;
 }
 
-/** The newest answers, by what was asked. */
+/** The latest response for each watched path. */
 export class Answers {
   readonly #messages: ReadonlyMap<string, Message>;
-  /** False while nothing comes from the agent. */
+  /** False while the stream is disconnected. */
   readonly isLive: boolean;
-  /** When something came last, by the browser's clock. */
+  /** Time of the last message, by the browser's clock. */
   readonly heardAt: number;
 
   constructor(messages: ReadonlyMap<string, Message>, isLive: boolean, heardAt: number) {
@@ -45,7 +45,7 @@ export class Answers {
     this.heardAt = heardAt;
   }
 
-  /** Undefined before the first answer, and when it is a refusal. */
+  /** Returns undefined if no response has arrived or the response is an error. */
   of<Name extends keyof Views>({ path }: Watched<Name>): Views[Name] | undefined {
     const message = this.#messages.get(path);
     return message?.status === 200 ? (message.body as Views[Name]) : undefined;
@@ -61,7 +61,7 @@ export class Answers {
     return new Answers(new Map(this.#messages).set(message.watch, message), true, browserNow());
   }
 
-  /** Only the answers to these. */
+  /** Returns a copy that contains only the given paths. */
   only(paths: readonly string[]): Answers {
     const kept = [...this.#messages].filter(([path]) => paths.includes(path));
     return new Answers(new Map(kept), this.isLive, this.heardAt);
@@ -72,11 +72,13 @@ export class Answers {
   }
 }
 
-/** A refused stream is asked for again after this time, milliseconds; a broken one the browser itself opens anew. */
+/** Retry delay for a rejected stream. The browser reconnects interrupted streams automatically. */
 const AGAIN_MS = 3000;
 
-/** Follows what the agent answers to all of these, in one stream. A page that nobody sees has none: browsers open only
- *  a few connections to one server. */
+/**
+ * Subscribes to all given paths over one stream. Hidden tabs disconnect, because browsers allow only a few connections
+ * per server.
+ */
 export function useAnswers(asked: readonly Watched<keyof Views>[]): Answers {
   const [answers, setAnswers] = useState(() => new Answers(new Map(), true, browserNow()));
   const paths = asked.map(({ path }) => path);

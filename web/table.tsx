@@ -5,17 +5,16 @@ import { linkTo } from "./address.ts";
 import { type Explanation, useExplain } from "./explain.tsx";
 import { go } from "./go.ts";
 
-/** A column: what it shows of a row, and what that means. */
 export interface Column<Row> {
   readonly head: string;
   readonly cell: (row: Row) => ComponentChildren;
   readonly meaning: string;
-  /** The fact that it comes from, and the command that prints it, where they aren't those of the row. */
+  /** `fact` and `command` override the row's defaults in the explanation. */
   readonly fact?: (row: Row) => FactSource | undefined;
   readonly command?: (row: Row) => string;
-  /** Where the value leads; its explanation is that of the row then. */
+  /** Makes the cell a link. Its explanation is then available only through the row. */
   readonly link?: (row: Row) => string;
-  /** `number`: at the right; `code`: addresses and the like; `extra`: left out where there is little room. */
+  /** `number` aligns right, `code` is for addresses and similar values, and `extra` hides on narrow screens. */
   readonly kind?: "number" | "code" | "extra" | "extra number" | "extra code";
 }
 
@@ -24,17 +23,19 @@ export interface TableProps<Row> {
   readonly rows: readonly Row[];
   readonly columns: readonly Column<Row>[];
   readonly keyOf: (row: Row) => string;
-  /** What the row is called in explanations. */
+  /** The row's name in explanations. */
   readonly nameOf: (row: Row) => string;
   readonly factOf?: (row: Row) => FactSource | undefined;
   readonly commandOf: (row: Row) => string;
-  /** Of the first column. */
+  /** The link target of the first column. */
   readonly linkOf?: (row: Row) => string;
   readonly empty: string;
 }
 
-/** A list whose rows stay where they are while somebody points at them: what comes is added at the end, and what is
- *  gone stays, marked so, until the pointer has left. */
+/**
+ * A table that keeps its row order while hovered. New rows are appended, and removed rows are marked until the pointer
+ * leaves.
+ */
 export function Table<Row>(props: TableProps<Row>) {
   const { caption, columns, keyOf, empty } = props;
   const [isPointed, setPointed] = useState(false);
@@ -55,7 +56,7 @@ export function Table<Row>(props: TableProps<Row>) {
               </th>
             ))}
             <th scope="col" class="why">
-              <span class="unseen">Where from</span>
+              <span class="unseen">Details</span>
             </th>
           </tr>
         </thead>
@@ -113,7 +114,7 @@ function Line<Row>({ row, isGone, ...table }: TableProps<Row> & { readonly row: 
         );
       })}
       <td class="why">
-        <button type="button" tabIndex={-1} onClick={explainAll} aria-label={`Where this comes from: ${nameOf(row)}`}>
+        <button type="button" tabIndex={-1} onClick={explainAll} aria-label={`Details for ${nameOf(row)}`}>
           ?
         </button>
       </td>
@@ -127,7 +128,7 @@ function explanationOf<Row>(column: Column<Row>, row: Row, table: TableProps<Row
   return { title, of: table.nameOf(row), meaning, fact, command: (column.command ?? table.commandOf)(row) };
 }
 
-/** The new rows in the old order; what is gone as it was last. */
+/** Returns the new rows in the previous order. Removed rows keep their last values. */
 function steady<Row>(before: readonly Row[], now: readonly Row[], keyOf: (row: Row) => string): readonly Row[] {
   const left = new Map(now.map((row) => [keyOf(row), row]));
   const kept = before.map((row) => {
@@ -139,7 +140,7 @@ function steady<Row>(before: readonly Row[], now: readonly Row[], keyOf: (row: R
   return [...kept, ...left.values()];
 }
 
-/** Which part of a long list is shown, with links to its neighbours, and a field that narrows it. */
+/** Pagination controls and a filter field. */
 export function Pager({
   rows: { from, total, rows },
   path,
@@ -152,14 +153,14 @@ export function Pager({
   readonly noun: string;
 }) {
   const step = 100;
-  // What else narrows the list stays.
+  // Preserve the other filters.
   const others = Object.fromEntries([...query].filter(([key]) => key !== "from"));
   const to = (start: number): string => linkTo(path, { ...others, from: start });
   return (
     <div class="pager">
       <input
         type="search"
-        aria-label={`Only ${noun} with`}
+        aria-label={`Filter ${noun}`}
         placeholder={`Filter ${noun}`}
         value={query.get("search") ?? ""}
         onInput={({ currentTarget }) => go(linkTo(path, { ...others, search: currentTarget.value }), true)}

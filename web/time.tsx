@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 
-/** By how much the agent's clock is ahead of the browser's, milliseconds: ages are counted by the agent's. */
+/** The agent's clock minus the browser's, in milliseconds. Ages use the agent's clock. */
 let offset = 0;
 
 export function browserNow(): number {
@@ -11,17 +11,17 @@ export function setAgentClock(at: number): void {
   offset = at - Date.now();
 }
 
-/** What the browser's clock said then, by the agent's. */
+/** Converts a browser timestamp to the agent's clock. */
 export function byAgent(at: number): number {
   return at + offset;
 }
 
-/** The agent's wall clock, milliseconds since 1970. */
+/** Returns the agent's current Unix time in milliseconds. */
 function agentNow(): number {
   return Date.now() + offset;
 }
 
-/** `12 s`, `3 min`, `5 h`, `2 d`. */
+/** Formats a duration, such as `12 s`, `3 min`, `5 h` or `2 d`. */
 export function ageText(milliseconds: number): string {
   const seconds = Math.max(0, Math.round(milliseconds / 1000));
   if (seconds < 100) return `${seconds} s`;
@@ -51,7 +51,7 @@ export function dateText(at: number): string {
 const watchers = new Set<() => void>();
 let timer: ReturnType<typeof setInterval> | undefined;
 
-/** Draws the component anew each second, as long as it is there. */
+/** Re-renders the component every second while it is mounted. */
 function useSeconds(): void {
   const [, draw] = useState(0);
   useEffect(() => {
@@ -69,7 +69,7 @@ function useSeconds(): void {
   }, []);
 }
 
-/** How long ago something was, which grows by itself. */
+/** Shows the elapsed time since `at` and updates automatically. */
 export function Age({ at }: { readonly at: number }) {
   useSeconds();
   return <time dateTime={new Date(at).toISOString()}>{ageText(agentNow() - at)}</time>;

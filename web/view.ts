@@ -8,10 +8,9 @@ export interface ViewProps {
   readonly answers: Answers;
 }
 
-/** A view of the page. */
 export interface View {
   readonly title: string;
-  /** What it follows while it is on the screen. */
+  /** Returns the data to subscribe to while the view is visible. */
   readonly asks: (address: Address) => readonly Watched<keyof Views>[];
   readonly Body: ComponentType<ViewProps>;
 }

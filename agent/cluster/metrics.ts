@@ -5,35 +5,35 @@ import { KINDS } from "../../facts/fact.ts";
 const STATUSES = ["alive", "remembered", "unreachable", "left"] as const;
 const TASK_STATES = ["preparing", "running", "killing", "terminal"] as const;
 
-/** What gossip does; most of it has no value in a static cluster, where there is none. */
+/** Most gossip metrics have no samples in a static cluster. */
 export const GOSSIP_METRICS: readonly Metric[] = [
   labelled(
     "gauge",
     "dcos_net_gossip_members",
     "status",
-    "Nodes that gossip knows of, this one included; remembered: known from the snapshot only.",
+    "Number of gossip members, including this node. Remembered members are known only from the saved snapshot.",
     ({ state }) => {
       const statuses = [...state.members()].flatMap(({ status }) => (status === "forgotten" ? [] : status));
       return countBy(STATUSES, statuses);
     },
   ),
-  gauge("dcos_net_gossip_settled", "1 once it is known who is there, before that 0.", ({ state }) =>
+  gauge("dcos_net_gossip_settled", "1 if the initial sync has completed, otherwise 0.", ({ state }) =>
     state.isSettled() ? 1 : 0,
   ),
-  labelled("counter", "dcos_net_gossip_datagrams_total", "direction", "UDP packets.", ({ state }) => {
+  labelled("counter", "dcos_net_gossip_datagrams_total", "direction", "Number of gossip UDP packets.", ({ state }) => {
     return gossipPairs(state, ({ counts }) => ({ sent: counts.sentDatagrams, received: counts.receivedDatagrams }));
   }),
-  labelled("counter", "dcos_net_gossip_frames_total", "direction", "Messages over TCP.", ({ state }) => {
+  labelled("counter", "dcos_net_gossip_frames_total", "direction", "Number of gossip TCP messages.", ({ state }) => {
     return gossipPairs(state, ({ counts }) => ({ sent: counts.sentFrames, received: counts.receivedFrames }));
   }),
-  labelled("counter", "dcos_net_gossip_bytes_total", "direction", "Bytes over UDP and TCP.", ({ state }) => {
+  labelled("counter", "dcos_net_gossip_bytes_total", "direction", "Gossip bytes over UDP and TCP.", ({ state }) => {
     return gossipPairs(state, ({ counts }) => ({ sent: counts.sentBytes, received: counts.receivedBytes }));
   }),
   labelled(
     "counter",
     "dcos_net_gossip_dropped_packets_total",
     "reason",
-    "Packets not taken. foreign: another secret, cluster identity or format; forged: the seal is broken.",
+    "Number of dropped gossip packets (foreign: different secret, cluster identity or format; forged: failed authentication).",
     ({ state }) => {
       return gossipPairs(state, ({ counts: { foreign, forged, replayed, malformed } }) => {
         return { foreign, forged, replayed, malformed };
@@ -42,58 +42,58 @@ export const GOSSIP_METRICS: readonly Metric[] = [
   ),
   gauge(
     "dcos_net_gossip_pending_rumors",
-    "News that this node still sends on.",
+    "Number of updates that this node is still broadcasting.",
     ({ state }) => state.gossip()?.pendingRumors,
   ),
   gauge(
     "dcos_net_gossip_slowness",
-    "Factor by which the node stretches its timeouts, 1 to 9; above 1 it doubts itself.",
+    "Gossip timeout multiplier, from 1 to 9. Above 1, the node suspects that it is slow itself.",
     ({ state }) => state.gossip()?.slowness,
   ),
   counter(
     "dcos_net_gossip_name_conflicts_total",
-    "Packets of another node with this node's id.",
+    "Number of packets received from another node that uses this node's ID.",
     ({ state }) => state.gossip()?.nameConflicts,
   ),
 ];
 
-/** What is known of the cluster. */
+/** Metrics for facts, tasks and task sources. */
 export const FACT_METRICS: readonly Metric[] = [
-  labelled("gauge", "dcos_net_facts", "kind", "Facts that count, by kind.", ({ state }) => {
+  labelled("gauge", "dcos_net_facts", "kind", "Number of facts in the cluster view.", ({ state }) => {
     const snapshot = state.facts();
     return KINDS.map(({ kind, table }) => [kind, snapshot[table].size]);
   }),
   counter(
     "dcos_net_facts_changes_total",
-    "Times that the view of the cluster has changed.",
+    "Number of changes to the cluster view.",
     ({ state }) => state.facts().generation,
   ),
   labelled(
     "counter",
     "dcos_net_facts_refused_total",
     "reason",
-    "Facts of others not taken. invalid: unreadable, or in another's name; limit: too many or too large.",
+    "Number of rejected facts from other nodes (invalid: malformed or wrong owner; limit: too many or too large).",
     ({ state }) => {
       return gossipPairs(state, ({ refusedFacts, overLimit }) => ({ invalid: refusedFacts, limit: overLimit }));
     },
   ),
-  labelled("gauge", "dcos_net_tasks", "state", "Tasks of the whole cluster, each once.", ({ state }) => {
+  labelled("gauge", "dcos_net_tasks", "state", "Number of distinct tasks in the cluster.", ({ state }) => {
     const states = [...state.facts().tasks.values()].map(({ body }) => body.state);
     return countBy(TASK_STATES, states);
   }),
-  labelled("gauge", "dcos_net_source_tasks", "source", "Tasks that a source of this node tells of.", ({ state }) =>
+  labelled("gauge", "dcos_net_source_tasks", "source", "Number of tasks from each local source.", ({ state }) =>
     [...state.sources()].map(({ name, tasks }) => [name, tasks] as const),
   ),
   labelled(
     "gauge",
     "dcos_net_source_up",
     "source",
-    "1 when nothing is wrong with the source, otherwise 0.",
+    "1 if the task source is healthy, otherwise 0.",
     ({ state }) => [...state.sources()].map(({ name, problem }) => [name, problem === undefined ? 1 : 0] as const),
   ),
 ];
 
-/** Values of a label by its own; none where there is no gossip. */
+/** Returns pairs of label value and sample value, or an empty list in a static cluster. */
 function gossipPairs(
   { gossip }: ApiState,
   valuesOf: (gossip: GossipState) => Readonly<Record<string, number>>,

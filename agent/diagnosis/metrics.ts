@@ -4,16 +4,16 @@ import type { PathSeen } from "../../diagnosis/observations.ts";
 import { lossOf } from "../../diagnosis/paths/loss.ts";
 
 const STATES = ["good", "lossy", "narrow", "silent"] as const;
-/** Share of probes lost from which a way counts as lossy. */
+/** Loss ratio at which a path counts as lossy. */
 const LOSSY = 0.05;
 
-/** What is wrong, and how the ways through the tunnel are. Nodes are no labels: each has a way to each. */
+/** Finding and tunnel metrics. A per-peer label would make the cluster's series count quadratic, so none is used. */
 export const DIAGNOSIS_METRICS: readonly Metric[] = [
   labelled(
     "gauge",
     "dcos_net_findings",
     "severity",
-    "What `dcos-net status` finds wrong; failing: clients suffer.",
+    "Number of findings reported by `dcos-net status`. Failing findings affect clients.",
     ({ state }) =>
       countBy(
         SEVERITIES,
@@ -24,17 +24,17 @@ export const DIAGNOSIS_METRICS: readonly Metric[] = [
     "gauge",
     "dcos_net_tunnel_paths",
     "state",
-    "Ways through the tunnel to other nodes. narrow: full-sized packets don't pass; silent: nothing does.",
+    "Number of tunnel paths to other nodes (narrow: full-size packets are lost; silent: all packets are lost).",
     ({ state }) => countBy(STATES, state.paths().map(stateOf)),
   ),
   gauge(
     "dcos_net_tunnel_loss_ratio",
-    "Share of the last probes through the tunnel that were lost, of the worst way.",
+    "Highest recent probe loss ratio of any tunnel path.",
     ({ state }) => worst(state.paths().map(lossOf)),
   ),
   gauge(
     "dcos_net_tunnel_delay_seconds",
-    "Time of a probe through the tunnel and back, smoothed, of the slowest way.",
+    "Highest smoothed round-trip time of any tunnel path.",
     ({ state }) => worst(state.paths().flatMap(({ delayMs }) => (delayMs === undefined ? [] : delayMs / 1000))),
   ),
 ];

@@ -3,86 +3,85 @@ import type { UpstreamStatus } from "../../dns/forward/upstream.ts";
 import type { Name } from "../../dns/name.ts";
 import type { DnsReport } from "../../dns/report.ts";
 
-/** The DNS server of this node; none of them has a value where it is switched off. The names are those of DC/OS after
- *  `dcos_net_dns_`, where there is the like. */
+/** DNS metrics have no samples if DNS is disabled. Those with a DC/OS equivalent use its name after `dcos_net_dns_`. */
 export const DNS_METRICS: readonly Metric[] = [
   gauge(
     "dcos_net_dns_listening",
-    "Addresses that are served.",
+    "Number of addresses on which the DNS server is listening.",
     report(({ listening }) => listening.length),
   ),
   gauge(
     "dcos_net_dns_waiting",
-    "Addresses that are unavailable yet.",
+    "Number of DNS listen addresses that could not be bound yet.",
     report(({ waiting }) => waiting.length),
   ),
   gauge(
     "dcos_net_dns_problems",
-    "What is wrong with addresses, rules, resolv.conf or upstreams.",
+    "Number of problems with DNS addresses, rules, resolv.conf or upstream resolvers.",
     report(({ problems }) => problems.length),
   ),
   labelled(
     "gauge",
     "dcos_net_dns_zone_records",
     "zone",
-    "Records of the local zones, as they were a few seconds ago.",
+    "Number of records in each local zone. May lag by a few seconds.",
     ({ state }) => mapped(state.dns()?.zoneCounts(), ({ records }) => records),
   ),
   gauge(
     "dcos_net_dns_fast_names",
-    "Names that workers answer by themselves.",
+    "Number of names that DNS workers can answer without the main thread.",
     report(({ fastNames }) => fastNames),
   ),
   gauge(
     "dcos_net_dns_fast_bytes",
-    "Memory that these take.",
+    "Memory used by the names that DNS workers answer directly.",
     report(({ fastBytes }) => fastBytes),
   ),
   counter(
     "dcos_net_dns_fast_answers_total",
-    "Queries that workers have answered by themselves.",
+    "Number of queries that DNS workers answered without the main thread.",
     report(({ fastAnswers }) => fastAnswers),
   ),
   labelled(
     "counter",
     "dcos_net_dns_forwarded_total",
     "outcome",
-    "Queries for names of others, and what became of them.",
+    "Number of queries for external names, by outcome.",
     ({ state }) => Object.entries(state.dns()?.report().forwarding.counters ?? {}),
   ),
   histogram(
     "dcos_net_dns_forwarder_requests_duration_seconds",
     "zone",
-    "Time until a query for a name of others was answered, by forward zone.",
+    "Response time of queries for external names, by forward zone.",
     ({ state }) => mapped(state.dns()?.times(), ({ durations }) => durations),
   ),
   labelled(
     "counter",
     "dcos_net_dns_forwarder_failures_total",
     "zone",
-    "Queries for names of others that nobody answered, by forward zone.",
+    "Number of queries that no upstream resolver answered, by forward zone.",
     ({ state }) => mapped(state.dns()?.times(), ({ failures }) => failures),
   ),
   gauge(
     "dcos_net_dns_cache_entries",
-    "Answers of others that are kept.",
+    "Number of upstream responses in the DNS cache.",
     report((r) => r.forwarding.cache.entries),
   ),
   gauge(
     "dcos_net_dns_cache_bytes",
-    "Memory that these take.",
+    "Memory used by the DNS cache.",
     report((r) => r.forwarding.cache.bytes),
   ),
   counter(
     "dcos_net_dns_cache_evicted_total",
-    "Answers that had to go before their time.",
+    "Number of DNS cache entries evicted before they expired.",
     report((r) => r.forwarding.cache.evicted),
   ),
-  upstream("counter", "requests_total", "Queries sent to an upstream.", ({ asked }) => asked),
+  upstream("counter", "requests_total", "Number of queries sent to each upstream resolver.", ({ asked }) => asked),
   {
     name: "dcos_net_dns_worker_failures_total",
     type: "counter",
-    help: "Queries sent to an upstream that brought no good answer.",
+    help: "Number of failed queries to each upstream resolver.",
     labels: ["upstream_address", "reason"],
     *read({ state }) {
       for (const { upstream: upstream_address, failures } of upstreamsOf(state.dns()?.report())) {
@@ -90,10 +89,10 @@ export const DNS_METRICS: readonly Metric[] = [
       }
     },
   },
-  upstream("gauge", "latency_seconds", "Time that an upstream takes, smoothed; 0 before its first answer.", (each) => {
+  upstream("gauge", "latency_seconds", "Smoothed upstream latency, or 0 before the first response.", (each) => {
     return (each.latencyMs ?? 0) / 1000;
   }),
-  upstream("gauge", "up", "1 while an upstream answers, or nothing is known of it, otherwise 0.", ({ health }) => {
+  upstream("gauge", "up", "1 if the upstream resolver is healthy or untested, otherwise 0.", ({ health }) => {
     return health === "good" || health === "unknown" ? 1 : 0;
   }),
 ];
@@ -109,7 +108,7 @@ function upstream(
   });
 }
 
-/** Each once, though several zones may have it. */
+/** Returns the distinct upstream resolvers. Several zones may share one. */
 function upstreamsOf(given: DnsReport | undefined): UpstreamStatus[] {
   const all = given?.forwarding.zones.flatMap(({ upstreams }) => upstreams) ?? [];
   return [...new Map(all.map((each) => [each.upstream, each])).values()];
@@ -122,7 +121,7 @@ function report(value: (report: DnsReport) => number): (sources: MetricSources) 
   };
 }
 
-/** Values by zone, whose names end in a dot, as in DC/OS. */
+/** Yields a value for each zone. Zone names have a trailing dot, as in DC/OS. */
 function* mapped<T, V>(by: ReadonlyMap<Name, T> | undefined, value: (each: T) => V): Generator<readonly [string, V]> {
   for (const [zone, each] of by ?? []) yield [`${zone}.`, value(each)];
 }

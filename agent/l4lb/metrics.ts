@@ -6,10 +6,10 @@ import { serviceName } from "../../l4lb/service.ts";
 
 const DATAPLANES = ["nftables", "socket", "ipvs"] as const;
 const CAUSES = ["killing", "unhealthy", "drained"] as const;
-/** Connections are reported for this many virtual IPs, those that have the most, to bound the number of series. */
+/** Connection counts cover only the busiest virtual IPs, to bound the number of series. */
 const VIPS_TOLD = 100;
 
-/** The virtual IPs of this node; all zero where they are off. */
+/** Layer 4 load balancer metrics. They report zero if the load balancer is disabled. */
 export const VIP_METRICS: readonly Metric[] = [
   labelled(
     "gauge",
@@ -21,41 +21,41 @@ export const VIP_METRICS: readonly Metric[] = [
       return countBy(DATAPLANES, kind === undefined ? [] : [kind]);
     },
   ),
-  gauge("dcos_net_l4lb_up", "1 when the kernel has every service as it should be, otherwise 0.", ({ state }) => {
+  gauge("dcos_net_l4lb_up", "1 if all services are in sync with the kernel, otherwise 0.", ({ state }) => {
     const running = state.vips();
     return running?.current()?.isSettled === true && running.problem() === undefined ? 1 : 0;
   }),
   gauge(
     "dcos_net_l4lb_vips",
-    "Services: virtual IPs by address, protocol and port.",
+    "Number of services (combinations of virtual IP address, protocol and port).",
     own(({ serviceCount }) => serviceCount),
   ),
   gauge(
     "dcos_net_l4lb_backends",
-    "Backends of all services.",
+    "Number of backends across all services.",
     own((vips) => sum(vips, ({ service }) => service.backends.length)),
   ),
   gauge(
     "dcos_net_l4lb_unreachable_vips",
-    "Services whose nodes can't be reached, so that their last backends are kept.",
+    "Number of services that keep their last known backends because all backend nodes are unreachable.",
     own((vips) => sum(vips, ({ lost }) => (lost ? 1 : 0))),
   ),
   gauge(
     "dcos_net_l4lb_idle_vips",
-    "Services none of whose backends gets new connections.",
+    "Number of services with no backend available for new connections.",
     own((vips) => sum(vips, ({ service }) => (service.backends.some(({ weight }) => weight > 0) ? 0 : 1))),
   ),
   gauge(
     "dcos_net_l4lb_unreachable_nodes",
-    "Nodes that can't be reached, and so have no backends.",
+    "Number of unreachable nodes, which are excluded from load balancing.",
     ({ state }) => [...state.facts().nodes.values()].filter(({ liveness }) => liveness === "unreachable").length,
   ),
-  gauge("dcos_net_l4lb_local_backends", "Backends that are this node's own tasks.", (sources) => {
+  gauge("dcos_net_l4lb_local_backends", "Number of backends that run on this node.", (sources) => {
     const self = sources.state.self.id;
     const isHere = ({ members }: Pick<VipRow, "members">): boolean => members.some(({ fact }) => fact.owner === self);
     return own((vips) => sum(vips, (row) => (isHere(row) ? backendsOf(row).filter(isHere).length : 0)))(sources);
   }),
-  labelled("gauge", "dcos_net_l4lb_drained_backends", "cause", "Backends that get no new connections.", ({ state }) => {
+  labelled("gauge", "dcos_net_l4lb_drained_backends", "cause", "Number of drained backends.", ({ state }) => {
     const vips = state.vips()?.current();
     const members = vips === undefined ? [] : [...vips.rows()].flatMap((row) => row.members);
     return countBy(
@@ -65,74 +65,74 @@ export const VIP_METRICS: readonly Metric[] = [
   }),
   gauge(
     "dcos_net_l4lb_problems",
-    "Labels that can't be used, and contradictions.",
+    "Number of invalid or conflicting virtual IP labels.",
     own((vips) => [...vips.problems()].length),
   ),
   counter(
     "dcos_net_l4lb_passes_total",
-    "Comparisons with the kernel.",
+    "Number of virtual IP reconciliation passes.",
     measured(({ passes }) => passes),
   ),
   counter(
     "dcos_net_l4lb_failed_passes_total",
-    "Those in which something was refused.",
+    "Number of virtual IP reconciliation passes that failed.",
     measured(({ failedPasses }) => failedPasses),
   ),
   counter(
     "dcos_net_l4lb_changes_total",
-    "Changes of services that the kernel took.",
+    "Number of service changes applied to the kernel.",
     measured(({ changes }) => changes),
   ),
   counter(
     "dcos_net_l4lb_repairs_total",
-    "Objects that another program had changed, and that were put back.",
+    "Number of virtual IP resources restored after another program changed them.",
     measured(({ repairs }) => repairs),
   ),
   counter(
     "dcos_net_l4lb_refusals_total",
-    "Changes that the kernel refused.",
+    "Number of service changes rejected by the kernel.",
     measured(({ refusals }) => refusals),
   ),
   gauge(
     "dcos_net_l4lb_pending",
-    "Services that the kernel refuses to have as they should be.",
+    "Number of services that are out of sync because the kernel rejected a change.",
     measured(({ pending }) => pending),
   ),
   gauge(
     "dcos_net_l4lb_waiting",
-    "Changes on their way into the kernel.",
+    "Number of service changes waiting to be applied to the kernel.",
     own(({ waiting }) => waiting),
   ),
   gauge(
     "dcos_net_l4lb_last_pass_seconds",
-    "Length of the last comparison with the kernel.",
+    "Duration of the last virtual IP reconciliation pass.",
     measured(({ lastPassMs }) => lastPassMs / 1000),
   ),
   gauge(
     "dcos_net_l4lb_last_change_seconds",
-    "Time that the kernel took for the last changes.",
+    "Time taken to apply the last batch of service changes to the kernel.",
     measured(({ lastChangeMs }) => lastChangeMs / 1000),
   ),
   gauge(
     "dcos_net_l4lb_last_delay_seconds",
-    "Time from the last news to the end of its way into the kernel.",
+    "Delay between receiving the last update and applying it to the kernel.",
     measured(({ lastDelayMs }) => lastDelayMs / 1000),
   ),
   gauge(
     "dcos_net_l4lb_longest_delay_seconds",
-    "The longest such time since the start.",
+    "Longest delay between receiving an update and applying it to the kernel since the agent started.",
     measured(({ longestDelayMs }) => longestDelayMs / 1000),
   ),
   gauge(
     "dcos_net_l4lb_last_success_timestamp_seconds",
-    "End of the last good comparison, seconds since 1970; 0 before the first.",
+    "Unix time of the last successful virtual IP reconciliation, or 0 if none has succeeded.",
     own((vips) => (vips.lastSuccess ?? 0) / 1000),
   ),
   labelled(
     "gauge",
     "dcos_net_l4lb_connections",
     "vip",
-    `Connections now, of the ${VIPS_TOLD} services that have most.`,
+    `Number of active connections for each of the ${VIPS_TOLD} busiest services.`,
     connections,
   ),
 ];

@@ -1,29 +1,28 @@
 import { counter, gauge, type Metric, type MetricSources } from "../../api/metric.ts";
 import type { BalancerMetrics } from "../../l7lb/metric.ts";
 
-/** The balancers of layer 7 of this node; all zero where they are off. HAProxy has metrics of its own (setting
- *  l7_statistics). */
+/** These metrics are zero if layer 7 is disabled. HAProxy exports its own metrics (see `l7_statistics`). */
 export const L7_METRICS: readonly Metric[] = [
-  gauge("dcos_net_l7_balancers", "Balancers of layer 7 on this node.", (sources) => reports(sources).length),
+  gauge("dcos_net_l7_balancers", "Number of local layer 7 load balancers.", (sources) => reports(sources).length),
   gauge(
     "dcos_net_l7_failing_balancers",
-    "Those whose HAProxy isn't as it should be.",
+    "Number of load balancers whose HAProxy reconciliation is failing.",
     (sources) => reports(sources).filter(({ balancer }) => balancer()?.failure !== undefined).length,
   ),
-  gauge("dcos_net_l7_problems", "Labels and parts of pool documents that can't be used.", (sources) =>
+  gauge("dcos_net_l7_problems", "Number of labels and pool settings that could not be applied.", (sources) =>
     reports(sources).reduce((sum, { problems }) => sum + [...problems()].length, 0),
   ),
-  gauge("dcos_net_l7_newest_event_seconds", "Time since the newest change that a balancer was told of.", (sources) => {
+  gauge("dcos_net_l7_newest_event_seconds", "Time since any load balancer last received an update.", (sources) => {
     const newest = reports(sources).flatMap(({ balancer }) => balancer()?.newestAt ?? []);
     return newest.length === 0 ? 0 : Math.max(0, (sources.state.now() - Math.max(...newest)) / 1000);
   }),
-  gauge("dcos_net_l7_last_delay_seconds", "Time from the news of a task until HAProxy had it.", (sources) =>
+  gauge("dcos_net_l7_last_delay_seconds", "Delay in applying the last task update to HAProxy.", (sources) =>
     Math.max(0, ...reports(sources).map(({ balancer }) => (balancer()?.metrics.lastDelayMs ?? 0) / 1000)),
   ),
-  counter("dcos_net_l7_changes_total", "Changes of servers without a reload.", total("changes")),
-  counter("dcos_net_l7_reloads_total", "New workers that a change needed.", total("reloads")),
-  counter("dcos_net_l7_failed_reloads_total", "Those that didn't take over.", total("failedReloads")),
-  counter("dcos_net_l7_repairs_total", "Backends that another program had changed.", total("repairs")),
+  counter("dcos_net_l7_changes_total", "Number of HAProxy server changes applied without a reload.", total("changes")),
+  counter("dcos_net_l7_reloads_total", "Number of HAProxy reloads.", total("reloads")),
+  counter("dcos_net_l7_failed_reloads_total", "Number of failed HAProxy reloads.", total("failedReloads")),
+  counter("dcos_net_l7_repairs_total", "Number of HAProxy backends restored after drift.", total("repairs")),
 ];
 
 function reports({ state }: MetricSources) {

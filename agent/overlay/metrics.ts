@@ -3,83 +3,83 @@ import { poolUsage } from "../../overlay/leader/state-json.ts";
 
 const STATES = ["configuring", "ok", "failed"] as const;
 
-/** How this node's kernel stands to its part of the overlay. */
+/** Reconciliation metrics for the local overlay. */
 export const OVERLAY_METRICS: readonly Metric[] = [
   counter(
     "dcos_net_overlay_passes_total",
-    "Comparisons with the kernel.",
+    "Number of overlay reconciliation passes.",
     own(({ passes }) => passes),
   ),
   counter(
     "dcos_net_overlay_failed_passes_total",
-    "Those in which something was refused.",
+    "Number of overlay reconciliation passes that failed.",
     own(({ failedPasses }) => failedPasses),
   ),
   counter(
     "dcos_net_overlay_quiet_passes_total",
-    "Those that found nothing to do.",
+    "Number of overlay reconciliation passes that required no changes.",
     own(({ quietPasses }) => quietPasses),
   ),
   counter(
     "dcos_net_overlay_changes_total",
-    "Changes that the kernel took.",
+    "Number of overlay changes applied to the kernel.",
     own(({ changes }) => changes),
   ),
   counter(
     "dcos_net_overlay_repairs_total",
-    "Of these, the ones that put back what another program had changed.",
+    "Number of overlay changes that restored a resource modified by another program.",
     own(({ repairs }) => repairs),
   ),
   counter(
     "dcos_net_overlay_refusals_total",
-    "Changes that the kernel refused.",
+    "Number of overlay changes rejected by the kernel.",
     own(({ refusals }) => refusals),
   ),
   counter(
     "dcos_net_overlay_files_total",
-    "CNI files written or removed.",
+    "Number of CNI configuration files written or removed.",
     own(({ files }) => files),
   ),
   gauge(
     "dcos_net_overlay_peers",
-    "Other nodes to which the kernel leads.",
+    "Number of overlay peers configured in the kernel.",
     own(({ peers }) => peers),
   ),
   gauge(
     "dcos_net_overlay_networks",
-    "Overlays that this node takes part in.",
+    "Number of overlays configured on this node.",
     own(({ overlays }) => overlays),
   ),
   gauge(
     "dcos_net_overlay_mtu_bytes",
-    "MTU of bridges and containers.",
+    "MTU of overlay bridges and container interfaces.",
     own(({ mtu }) => mtu),
   ),
   gauge(
     "dcos_net_overlay_conflicts",
-    "Objects of others that stand in the way.",
+    "Number of third-party resources that conflict with the overlay.",
     own(({ conflicts }) => conflicts),
   ),
   gauge(
     "dcos_net_overlay_failures_in_a_row",
-    "Passes that failed since the last good one.",
+    "Number of overlay reconciliation failures since the last success.",
     ({ state }) => state.overlay().loop.failuresInARow,
   ),
   gauge(
     "dcos_net_overlay_last_success_timestamp_seconds",
-    "End of the last good pass, seconds since 1970; 0 before the first.",
+    "Unix time of the last successful overlay reconciliation, or 0 if none has succeeded.",
     ({ state }) => (state.overlay().loop.lastSuccess ?? 0) / 1000,
   ),
   gauge(
     "dcos_net_overlay_last_pass_seconds",
-    "Length of the last pass.",
+    "Duration of the last overlay reconciliation pass.",
     ({ state }) => (state.overlay().loop.lastDurationMs ?? 0) / 1000,
   ),
   labelled(
     "gauge",
     "dcos_net_overlay_states",
     "state",
-    "Overlays of all nodes, by how they stand there.",
+    "Number of overlays in each state, summed over all nodes.",
     ({ state }) => {
       const states = [...state.facts().statuses.values()].map(({ body }) => body.state);
       return countBy(STATES, states);
@@ -87,35 +87,35 @@ export const OVERLAY_METRICS: readonly Metric[] = [
   ),
 ];
 
-/** What the leader has handed out; other nodes have no pools. */
+/** Allocation metrics. Only the leader reports address pools. */
 export const LEADER_METRICS: readonly Metric[] = [
-  gauge("dcos_net_overlay_leader", "1 on the master that leads the overlay, otherwise 0.", ({ state }) =>
+  gauge("dcos_net_overlay_leader", "1 if this node is the overlay leader, otherwise 0.", ({ state }) =>
     state.master()?.leading === undefined ? 0 : 1,
   ),
   gauge(
     "dcos_net_overlay_epoch",
-    "Number of this node's leadership; 0 while it doesn't lead.",
+    "Current leadership epoch, or 0 if this node is not the leader.",
     ({ state }) => state.master()?.leading?.epoch ?? 0,
   ),
   gauge(
     "dcos_net_overlay_leader_problem",
-    "1 when this master can't lead, or its configuration isn't in force, otherwise 0.",
+    "1 if this master cannot lead or its configuration is not in effect, otherwise 0.",
     ({ state }) => (state.master()?.problem === undefined ? 0 : 1),
   ),
   gauge(
     "dcos_net_overlay_allocated_nodes",
-    "Nodes that hold a part of the overlay.",
+    "Number of nodes with an overlay assignment.",
     ({ state }) => state.master()?.leading?.registry.records.size ?? 0,
   ),
   gauge(
     "dcos_net_overlay_refused_nodes",
-    "Nodes that got less than they asked for.",
+    "Number of nodes whose allocation request was partly or fully rejected.",
     ({ state }) => state.master()?.leading?.registry.refusals.size ?? 0,
   ),
-  labelled("gauge", "dcos_net_overlay_pool_size", "pool", "Addresses or subnets that a pool has.", (sources) =>
+  labelled("gauge", "dcos_net_overlay_pool_size", "pool", "Total addresses or subnets in each pool.", (sources) =>
     pools(sources).map(({ key, size }) => [key, Number(size)] as const),
   ),
-  labelled("gauge", "dcos_net_overlay_pool_used", "pool", "Of these, the ones that nodes hold.", (sources) =>
+  labelled("gauge", "dcos_net_overlay_pool_used", "pool", "Allocated addresses or subnets in each pool.", (sources) =>
     pools(sources).map(({ key, used }) => [key, Number(used)] as const),
   ),
 ];

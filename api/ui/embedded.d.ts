@@ -1,4 +1,4 @@
-/** A file that the build embeds: its path, to read it from. */
+/** Importing an embedded file yields its path. */
 declare module "*.gz" {
   const path: string;
   export default path;

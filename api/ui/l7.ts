@@ -6,10 +6,10 @@ import { CONDITIONS } from "./shape.ts";
 import { byText, hasWords, readWindow, rowsOf, WINDOW_KEYS } from "./window.ts";
 
 const DAY_MS = 86_400_000;
-/** A certificate that ends so soon should have been renewed, milliseconds. */
+/** A certificate that expires within this period is overdue for renewal. */
 const SOON_MS = 14 * DAY_MS;
 
-/** What the balancers of layer 7 of this node lead to, what doesn't work first, and their certificates. */
+/** Lists the local layer 7 backends, failing ones first, and the certificates. */
 export function l7View(state: ApiState, query: URLSearchParams): L7View {
   const window = readWindow(readQuery(query, WINDOW_KEYS));
   const pools = [...(state.l7()?.pools() ?? [])];
@@ -41,9 +41,9 @@ function rowOf({ name: pool, balancer }: PoolReport, { name, reachedBy, servers 
   const late = servers.some(({ haproxy }) => haproxy === "missing" || haproxy === "differs");
   const [condition, state]: readonly [Condition, string] =
     ready === 0
-      ? ["failing", servers.length === 0 ? "no task runs" : "no task takes connections"]
+      ? ["failing", servers.length === 0 ? "no running tasks" : "no available tasks"]
       : failure !== undefined || late
-        ? ["degraded", failure ?? "HAProxy hasn't all of it yet"]
+        ? ["degraded", failure ?? "HAProxy update pending"]
         : ["ok", "ok"];
   const tasks = [...new Set(servers.map(({ task }) => task))];
   return { pool, backend: name, reachedBy, condition, state, ready, servers: servers.length, tasks };

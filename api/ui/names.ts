@@ -5,7 +5,7 @@ import type { ApiState } from "../state.ts";
 import type { FactSource, NameOrigin, NamesView, NameView, Upstream } from "./shape.ts";
 import { byText } from "./window.ts";
 
-/** How the DNS server of this node does. Throws a NetError where there is none. */
+/** Returns the DNS server's status. Throws a NetError if DNS is disabled. */
 export function namesView(state: ApiState, query: URLSearchParams): NamesView {
   readQuery(query, []);
   const dns = dnsOf(state);
@@ -22,7 +22,7 @@ export function namesView(state: ApiState, query: URLSearchParams): NamesView {
   };
 }
 
-/** The answer to `name` and `type`, and who made it. */
+/** Resolves the `name` and `type` parameters and reports the origin of each record. */
 export function nameView(state: ApiState, query: URLSearchParams): NameView {
   const { name = "", type } = readQuery(query, ["name", "type"]);
   const { forwarded, records, ...answer } = queryBody(state, dnsOf(state), name, type);
@@ -35,7 +35,7 @@ export function nameView(state: ApiState, query: URLSearchParams): NameView {
   };
 }
 
-/** With the time of the fact instead of its age, which would be another one each second. */
+/** Replaces the fact's age with a timestamp, so that the response does not change every second. */
 function originOf({ fact, ...origin }: OriginEntry): NameOrigin {
   if (fact === undefined) return origin;
   const { kind, key, owner, ownerName, observedAt } = fact;

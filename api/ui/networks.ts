@@ -9,10 +9,10 @@ import type { NetworkRow, NetworksView, NetworkView, PartRow } from "./shape.ts"
 import { taskBoard } from "./task-board.ts";
 import { byText, hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
 
-/** Of each half of a node's part: the network itself, the gateway, broadcast. */
+/** Each half of a node's subnet reserves the network, gateway and broadcast addresses. */
 const NOT_FOR_CONTAINERS = 3;
 
-/** Every network that nodes or tasks know, overlays first. */
+/** Lists all networks that nodes or tasks use, overlays first. */
 export function networkRows(state: ApiState): readonly NetworkRow[] {
   const snapshot = state.facts();
   const tasks = taskBoard(state).networks;
@@ -53,7 +53,7 @@ export function networksView(state: ApiState, query: URLSearchParams): NetworksV
   return { networks: networkRows(state) };
 }
 
-/** `name` of the network, with the nodes that hold a part of it, those where it fails first. */
+/** Returns the network selected by `name` and its per-node subnets, failing nodes first. */
 export function networkView(state: ApiState, query: URLSearchParams): NetworkView {
   const given = readQuery(query, [...WINDOW_KEYS, "name"]);
   const window = readWindow(given);
@@ -85,7 +85,7 @@ export function networkView(state: ApiState, query: URLSearchParams): NetworkVie
   return { ...(network && { network }), ...rowsOf(found, window, (row) => row) };
 }
 
-/** IPv4 addresses that containers of a node can have: the lower half is for Mesos and CNI, the upper for Docker. */
+/** Returns the number of IPv4 addresses for containers. Mesos and CNI use the lower half, Docker the upper. */
 function sizeOf({ subnet, mesosBridge, dockerBridge }: OverlayAssignment): number | undefined {
   if (subnet === undefined) return undefined;
   const half = 2 ** (31 - parsePrefix(subnet).length);

@@ -8,19 +8,19 @@ import { taskBoard } from "./task-board.ts";
 import { drainOf, placesOfNode } from "./tasks.ts";
 import { byText, hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
 
-/** What needs a look first. */
+/** Sort order, most urgent first. */
 const ORDER: readonly NodeState[] = ["unreachable", "unknown", "left", "remembered", "alive"];
 
-/** A node as lists sort and filter it; its row is made when it is shown. */
+/** The fields needed to sort and filter nodes. Full rows are built only for the visible page. */
 export interface ListedNode {
   readonly id: string;
   readonly name: string;
   readonly state: NodeState;
-  /** Why it goes without its part of an overlay, or why its overlay failed. */
+  /** The node's allocation or overlay error, if any. */
   readonly trouble: string | undefined;
 }
 
-/** Every node, those that aren't alive first, then those that lack something, then by name. */
+/** Lists all nodes: first those that are not alive, then those with errors. Ties are sorted by name. */
 export function listNodes(state: ApiState): ListedNode[] {
   const { nodes, assignments, statuses } = state.facts();
   const failures = new Map<string, string>();
@@ -45,12 +45,12 @@ function rankOf({ state, trouble }: ListedNode): number {
   return state === "alive" && trouble !== undefined ? ORDER.length - 1.5 : ORDER.indexOf(state);
 }
 
-/** So that `a2` comes before `a10`. */
+/** Pads numbers so that `a2` sorts before `a10`. */
 function sortable(name: string): string {
   return name.replace(/\d+/g, (digits) => digits.padStart(6, "0"));
 }
 
-/** Those that gossip knows, by id. */
+/** Returns the gossip members by ID. */
 function membersOf(state: ApiState): ReadonlyMap<string, MemberState & { readonly status: NodeState }> {
   const members = new Map<string, MemberState & { readonly status: NodeState }>();
   for (const member of state.members()) {
@@ -75,14 +75,14 @@ export function nodesView(state: ApiState, query: URLSearchParams): NodesView {
   return { states: countStates(all), ...rowsOf(found, window, rowMaker(state)) };
 }
 
-/** What a node is found by. */
+/** Returns a node's search terms. */
 export function wordsOfNode({ id, name, state }: ListedNode, { nodes, assignments }: Snapshot): string[] {
   const body = nodes.get(id)?.fact.body;
   const subnets = (assignments.get(id)?.body.overlays ?? []).flatMap(({ subnet }) => subnet ?? []);
   return [name, id, state, body?.role ?? "", ...(body?.addresses ?? []), ...subnets];
 }
 
-/** `id` of the node; `node` is absent when there is none. */
+/** Returns the details of the node selected by `id`. Omits `node` if the ID is unknown. */
 export function nodeView(state: ApiState, query: URLSearchParams): NodeView {
   const { id = "" } = readQuery(query, ["id"]);
   const snapshot = state.facts();
@@ -109,7 +109,7 @@ export function nodeView(state: ApiState, query: URLSearchParams): NodeView {
   };
 }
 
-/** Makes rows of nodes as they are now. */
+/** Returns a function that builds node rows from the current state. */
 export function rowMaker(state: ApiState): (node: ListedNode) => NodeRow {
   const snapshot = state.facts();
   const board = taskBoard(state);
@@ -152,10 +152,10 @@ function pathOf({ sent, lost, delayMs, silentMs, full }: PathSeen, now: number):
     condition,
     sent,
     lost,
-    // Tenths are enough to see: more would be another answer each time.
+    // Round to 0.1 ms so that jitter does not trigger an event on every refresh.
     ...(delayMs !== undefined && { delayMs: Math.round(delayMs * 10) / 10 }),
     ...(full && { full: { bytes: full.bytes, passes: full.passes } }),
-    // Whole seconds, since the same moment is counted from another one each time.
+    // Round to seconds, because the calculated start time varies slightly between refreshes.
     ...(silentMs !== undefined && { silentSince: Math.round((now - silentMs) / 1000) * 1000 }),
   };
 }

@@ -14,7 +14,7 @@ import { countConditions, type ListedVip, listVips } from "./vips.ts";
 const NEEDS_SHOWN = 20;
 const CHANGES_SHOWN = 12;
 
-/** What stands above every view. */
+/** Returns the header and footer data that all views share. */
 export function frame(state: ApiState, query: URLSearchParams): Frame {
   readQuery(query, []);
   const { id, name, role, address } = state.self;
@@ -29,7 +29,7 @@ export function frame(state: ApiState, query: URLSearchParams): Frame {
   };
 }
 
-/** What is wrong, and how much there is of everything. */
+/** Returns the overview: findings, totals and recent changes. */
 export function nowView(state: ApiState, query: URLSearchParams): NowView {
   readQuery(query, []);
   const nodes = listNodes(state);
@@ -57,7 +57,7 @@ export function nowView(state: ApiState, query: URLSearchParams): NowView {
   };
 }
 
-/** Nodes, then virtual IPs, then tasks, each with the worst first, without those that a finding tells of. */
+/** Yields the nodes, virtual IPs and tasks that need attention and are not already covered by a finding. */
 function* needsOf(state: ApiState, nodes: readonly ListedNode[], vips: readonly ListedVip[]): Generator<Need> {
   const snapshot = state.facts();
   const board = taskBoard(state);
@@ -99,7 +99,7 @@ function needOfNode({ id, name, state, trouble }: ListedNode, tasks: number): Ne
   };
 }
 
-/** By name, since the instances of one app often fail together. */
+/** Groups unhealthy tasks by name, because instances of an application often fail together. */
 function* unhealthyTasks({ sorted }: TaskBoard): Generator<Need> {
   const names = new Map<string, number>();
   for (const { fact, condition } of sorted) {

@@ -4,7 +4,7 @@ import { contains, type Prefix, parsePrefix, tryParseIp } from "../../lib/addres
 import { once } from "../page.ts";
 import { byText } from "./window.ts";
 
-/** An overlay with the parts that nodes hold. */
+/** An overlay and its per-node assignments. */
 export interface Overlay {
   readonly name: string;
   readonly ranges: readonly Prefix[];
@@ -30,8 +30,7 @@ export const overlaysOf = once((assignments: Snapshot["assignments"]): readonly 
     .sort((a, b) => byText(a.name, b.name));
 });
 
-/** Names of the networks that a task is on: those that its runtime says, otherwise the overlays that have its
- *  addresses. */
+/** Returns a task's networks. If the runtime does not name one, infers the overlay from the address. */
 export function networkNames(fact: TaskFact, { assignments }: Pick<Snapshot, "assignments">): string[] {
   const names = new Set<string>();
   for (const { address, network } of fact.body.addresses) {

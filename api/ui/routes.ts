@@ -4,8 +4,9 @@ import type { Answer, Question, Route } from "../route.ts";
 import type { ApiState } from "../state.ts";
 import { viewBody } from "./views.ts";
 
-/** Everything that the page loads is of this server, and is a file: nothing inline, no other site, no frame around it,
- *  and no text that becomes a script. */
+/**
+ * The Content Security Policy allows only same-origin files. It blocks inline code, framing and DOM script injection.
+ */
 const POLICY = [
   "default-src 'none'",
   "script-src 'self'",
@@ -19,13 +20,13 @@ const POLICY = [
   "trusted-types 'none'",
 ].join("; ");
 
-/** The network page, and what it asks for. */
+/** Returns the routes for the web UI's assets and data. */
 export function pageRoutes(state: ApiState): Route[] {
   return [
     {
       method: "GET",
       path: "/ui",
-      // Relative, since proxies have it below other paths.
+      // Use a relative redirect, because a proxy may add a path prefix.
       answer: ({ query }) => {
         readQuery(query, []);
         return { status: 308, body: "", headers: { Location: "ui/" } };
@@ -42,14 +43,14 @@ export function pageRoutes(state: ApiState): Route[] {
   ];
 }
 
-/** Read whenever it is asked for, so that an agent whose page nobody opens has none of it in memory. */
+/** Reads the asset on each request, so that an unused web UI consumes no memory. */
 async function fileAnswer({ name, query, acceptsGzip }: Question): Promise<Answer> {
   readQuery(query, []);
   const { PAGE_FILES } = await import("./files.ts");
   const file = PAGE_FILES.get(name);
   if (file === undefined) {
-    const said = "the page has no such file";
-    throw new NetError("not-found", { tried: "load a file of the page", said, remedy: "the page itself is at /ui/" });
+    const said = "no such file";
+    throw new NetError("not-found", { tried: "load a web UI asset", said, remedy: "open /ui/" });
   }
   const compressed = Bun.file(file.path);
   const headers = { "Content-Security-Policy": POLICY, "Referrer-Policy": "no-referrer", Vary: "Accept-Encoding" };

@@ -8,13 +8,15 @@ import { wordsOf } from "./tasks.ts";
 import { addressesOf, listVips } from "./vips.ts";
 import { hasWords, readWindow, WINDOW_KEYS } from "./window.ts";
 
-/** Something that may be meant, with what it is found by. */
+/** A possible result and its search terms. */
 interface Candidate extends Found {
   readonly words: readonly string[];
 }
 
-/** Whatever has all words of `search`: nodes, networks, virtual IPs, tasks. What has a word as it stands comes first,
- *  then what begins with it. */
+/**
+ * Finds the nodes, networks, virtual IPs and tasks that match every word of `search`. Exact matches rank first,
+ * followed by prefix matches.
+ */
 export function searchView(state: ApiState, query: URLSearchParams): SearchView {
   const { words, limit } = readWindow(readQuery(query, WINDOW_KEYS));
   if (words.length === 0) return { found: [], total: 0 };
@@ -54,7 +56,7 @@ function* candidates(state: ApiState): Generator<Candidate> {
   for (const { fact, lost } of taskBoard(state).sorted) {
     const { name, addresses, state: is } = fact.body;
     const link = `tasks/${encodeURIComponent(fact.key)}`;
-    const text = `${addresses[0]?.address ?? "the node's address"}, ${lost ? "out of reach" : is}`;
+    const text = `${addresses[0]?.address ?? "host network"}, ${lost ? "unreachable" : is}`;
     yield { kind: "task", name, text, link, words: wordsOf(fact.body) };
   }
 }

@@ -1,41 +1,41 @@
-// What the network page is sent, by view. The page is in the same executable as the agent that answers it, so that this
-// may change with every release; what others may rely on are the routes below /v1. This file imports nothing: the page
-// is compiled for browsers, and shares these types alone.
+// Response types for the web UI. The UI ships with the agent, so these types may change in any release; other clients
+// must use the /v1 routes. This file has no imports because it is also compiled for the browser.
+// All numeric timestamps are Unix time in milliseconds.
 
-/** How something is, in the words that the page shows, worst first. */
+/** Health levels, most severe first. */
 export const CONDITIONS = ["failing", "degraded", "unknown", "ok"] as const;
 export type Condition = (typeof CONDITIONS)[number];
 
-/** Where a value comes from: which fact, whose, and when that was observed, milliseconds since 1970. */
+/** Identifies the fact behind a value and the time at which it was observed. */
 export interface FactSource {
   readonly kind: string;
   readonly key: string;
-  /** Id of the node whose word it is, and its name where that is known. */
+  /** ID of the node that published the fact. `ownerName` falls back to this ID. */
   readonly owner: string;
   readonly ownerName: string;
   readonly at: number;
 }
 
-/** A part of a long list, as it is sorted now. */
+/** One page of a sorted list. */
 export interface Rows<T> {
   readonly rows: readonly T[];
-  /** Number of the first row among all that match, from 0. */
+  /** Zero-based offset of the first row among all matches. */
   readonly from: number;
   readonly total: number;
 }
 
-/** What stands above every view. */
+/** The header and footer data that all views share. */
 export interface Frame {
   readonly node: { readonly id: string; readonly name: string; readonly role: string; readonly address: string };
   readonly version: string;
-  /** Findings by how bad they are. */
+  /** Finding counts by severity. */
   readonly failing: number;
   readonly degraded: number;
-  /** This node has balancers of layer 7. */
+  /** True if this node runs a layer 7 load balancer. */
   readonly hasL7: boolean;
 }
 
-/** Something that is wrong: see diagnosis/finding.ts. */
+/** Mirrors `Finding` in diagnosis/finding.ts. */
 export interface Problem {
   readonly kind: string;
   readonly severity: "failing" | "degraded" | "notice";
@@ -50,22 +50,22 @@ export interface Problem {
 export interface NowView {
   readonly problems: readonly Problem[];
   readonly nodes: Readonly<Record<NodeState, number>>;
-  /** What isn't as it should be, and that no finding tells of; the worst of it. */
+  /** The most urgent unhealthy objects that no finding covers. */
   readonly needs: readonly Need[];
   readonly leader?: { readonly id: string; readonly name: string; readonly address: string };
   readonly tasks: { readonly running: number; readonly unhealthy: number; readonly lost: number };
-  /** Absent where virtual IPs are off. */
+  /** Omitted if virtual IPs are disabled. */
   readonly vips?: Readonly<Record<Condition, number>>;
-  /** Absent where DNS is off. */
+  /** Omitted if DNS is disabled. */
   readonly dns?: { readonly names: number; readonly listening: number; readonly waiting: number };
   readonly networks: number;
   readonly sources: readonly { readonly name: string; readonly tasks: number; readonly problem?: string }[];
-  /** When this node heard something new last, milliseconds since 1970; absent before the first time. */
+  /** Time of the last cluster update, if any. */
   readonly newsAt?: number;
   readonly recent: readonly HistoryEntry[];
 }
 
-/** Something that needs a look: in the list of its view it stands at the top. */
+/** An object that needs attention. It also sorts first in its own list. */
 export interface Need {
   readonly condition: Condition;
   readonly kind: "node" | "vip" | "task";
@@ -81,7 +81,7 @@ export interface NodeRow {
   readonly name: string;
   readonly role: string;
   readonly state: NodeState;
-  /** Since when, milliseconds since 1970. */
+  /** Time of the last state change. */
   readonly since?: number;
   readonly address: string;
   readonly subnets: readonly string[];
@@ -91,24 +91,24 @@ export interface NodeRow {
   readonly drained?: number;
   readonly leader?: true;
   readonly self?: true;
-  /** Why it goes without its part of an overlay, or why its overlay failed. */
+  /** The node's allocation or overlay error, if any. */
   readonly trouble?: string;
-  /** Absent for the node that answers, and where nothing was sent yet. */
+  /** Omitted for the local node and for nodes that have not been probed. */
   readonly path?: NodePath;
   readonly fact?: FactSource;
   readonly assignment?: FactSource;
 }
 
-/** How the tunnel from the node that answers to another one does, by the last probes. */
+/** Recent probe results for the tunnel to another node. */
 export interface NodePath {
   readonly condition: Condition;
   readonly sent: number;
   readonly lost: number;
-  /** There and back. */
+  /** Round-trip time. */
   readonly delayMs?: number;
-  /** Bytes of the longest packet that was tried, and whether it passes. */
+  /** The size and result of the full-size probe. */
   readonly full?: { readonly bytes: number; readonly passes: boolean };
-  /** Since when nothing has come back, milliseconds since 1970. */
+  /** Start of the current outage. */
   readonly silentSince?: number;
 }
 
@@ -116,7 +116,7 @@ export interface NodesView extends Rows<NodeRow> {
   readonly states: Readonly<Record<NodeState, number>>;
 }
 
-/** One node. Its tasks are those of `tasks?node=`. */
+/** Node details. The UI fetches the node's tasks separately with `tasks?node=`. */
 export interface NodeView {
   readonly node?: NodeRow;
   readonly addresses: readonly string[];
@@ -132,7 +132,7 @@ export interface NodeView {
 }
 
 export interface TaskRow {
-  /** `keyOfTask` */
+  /** The key of the task's fact. */
   readonly key: string;
   readonly name: string;
   readonly framework: string;
@@ -141,7 +141,7 @@ export interface TaskRow {
   readonly condition: Condition;
   readonly node: string;
   readonly nodeId: string;
-  /** Of its container; empty when it shares the node's network. */
+  /** The container's addresses. Empty if the task uses host networking. */
   readonly addresses: readonly string[];
   readonly networks: readonly string[];
   readonly ports: readonly string[];
@@ -153,11 +153,11 @@ export interface TaskRow {
 
 export interface NetworkRow {
   readonly name: string;
-  /** `overlay`: over all nodes, by us; `other`: a network of a runtime that tasks name. */
+  /** `overlay` for a dcos-net overlay, or `other` for a network that a container runtime manages. */
   readonly kind: "overlay" | "other";
   readonly ranges: readonly string[];
   readonly isolated: boolean;
-  /** Nodes that hold a part of an overlay, and how many could. */
+  /** Number of nodes with a subnet. `capacity` is the maximum. */
   readonly nodes?: number;
   readonly capacity?: number;
   readonly tasks: number;
@@ -169,13 +169,13 @@ export interface NetworksView {
   readonly networks: readonly NetworkRow[];
 }
 
-/** A node's part of a network. */
+/** One node's subnets in an overlay. */
 export interface PartRow {
   readonly node: string;
   readonly nodeId: string;
   readonly state: NodeState;
   readonly subnets: readonly string[];
-  /** Addresses of containers there, and how many there could be of IPv4. */
+  /** Number of container addresses in use. `size` is the IPv4 capacity. */
   readonly used: number;
   readonly size?: number;
   readonly status: string;
@@ -188,14 +188,14 @@ export interface NetworkView extends Rows<PartRow> {
 }
 
 export interface VipRowView {
-  /** As in `GET /v1/vips`: whole name or address, and port. */
+  /** The fully qualified name or address, with the port, as in `GET /v1/vips`. */
   readonly vip: string;
   readonly protocol: string;
   readonly condition: Condition;
-  /** The condition in a few words. */
+  /** A short description of the condition. */
   readonly state: string;
   readonly addresses: readonly string[];
-  /** Backends that take new connections, of all. */
+  /** Number of backends that accept new connections. */
   readonly ready: number;
   readonly backends: number;
   readonly connections?: number;
@@ -203,7 +203,7 @@ export interface VipRowView {
 
 export interface VipsView extends Rows<VipRowView> {
   readonly conditions: Readonly<Record<Condition, number>>;
-  /** Which data plane balances, and why that one. */
+  /** The active data plane and the reason it was selected. */
   readonly dataplane: string;
 }
 
@@ -213,10 +213,10 @@ export interface Hop {
   readonly text: string;
 }
 
-/** A place that connections go to, or would if its tasks were well. */
+/** A backend, which may currently be excluded from load balancing. */
 export interface BackendRow {
   readonly address: string;
-  /** 0: it gets no new connections. */
+  /** A backend with weight 0 receives no new connections. */
   readonly weight: number;
   readonly connections?: number;
   readonly tasks: readonly {
@@ -244,21 +244,21 @@ export interface VipView {
     readonly inDns?: boolean;
   }[];
   readonly backends: readonly BackendRow[];
-  /** The walk from the label to a backend. */
+  /** The trace from the label to a backend. */
   readonly hops: readonly Hop[];
 }
 
-/** Something that changed, with how often it did within the same minute when that isn't told one by one. */
+/** One recorded change. */
 export interface HistoryEntry {
-  /** Milliseconds since 1970, by the clock of the node that answers. */
+  /** Time of the change, by the agent's clock. */
   readonly at: number;
   readonly kind: HistoryKind;
-  /** What it is about: the name of a node, task or service. */
+  /** The name of the affected node, task or service. */
   readonly object: string;
   readonly text: string;
-  /** Name or address of the node on which it happened, where that says more. */
+  /** The name or address of the node on which the change occurred, if relevant. */
   readonly where?: string;
-  /** Leads to the view that has it: `nodes/n1-…`. */
+  /** The UI path of the object, such as `nodes/n1-…`. */
   readonly link?: string;
   readonly condition: Condition;
 }
@@ -266,9 +266,9 @@ export interface HistoryEntry {
 export type HistoryKind = "node" | "overlay" | "task" | "drain" | "problem" | "agent";
 
 export interface HistoryMinute {
-  /** Its beginning, milliseconds since 1970. */
+  /** Start of the minute. */
   readonly at: number;
-  /** Changes in it, and those of them that are bad news. */
+  /** Total number of changes. `bad` counts those whose condition is not `ok`. */
   readonly changes: number;
   readonly bad: number;
 }
@@ -278,14 +278,14 @@ export interface HistoryView {
   /** Newest first. */
   readonly entries: readonly HistoryEntry[];
   readonly total: number;
-  /** Changes that were too many to be kept one by one. */
+  /** Number of changes that were counted but not stored. */
   readonly omitted: number;
 }
 
 export interface Found {
   readonly kind: "node" | "task" | "vip" | "network";
   readonly name: string;
-  /** What about it matched, or what tells it from others. */
+  /** Details that distinguish this result from others. */
   readonly text: string;
   readonly link: string;
 }
@@ -295,11 +295,11 @@ export interface SearchView {
   readonly total: number;
 }
 
-/** An answer to a question with where each record comes from. */
+/** A DNS response with the origin of each record. */
 export interface NameView {
   readonly asked: string;
   readonly type: string;
-  /** What was looked up: another name when the one that was asked is an alias. */
+  /** The queried name after alias resolution. */
   readonly name: string;
   readonly status: string;
   readonly zone?: string;
@@ -312,7 +312,7 @@ export interface NameView {
     readonly origins: readonly NameOrigin[];
     readonly originCount: number;
   }[];
-  /** Who is asked about a name of others. */
+  /** The upstream resolvers, if the name is external. */
   readonly upstreams: readonly Upstream[];
   readonly reason?: string;
 }
@@ -330,25 +330,25 @@ export interface Upstream {
   readonly latencyMs?: number;
 }
 
-/** How the DNS server of the node that answers does. */
+/** The status of the local DNS server. */
 export interface NamesView {
   readonly listening: readonly string[];
   readonly waiting: readonly string[];
   readonly problems: readonly string[];
   readonly zones: readonly { readonly zone: string; readonly names: number; readonly records: number }[];
-  /** Who is asked about names of others, by zone; `.` is everything else. */
+  /** Upstream resolvers by forward zone. The zone `.` is the default. */
   readonly forwarded: readonly { readonly zone: string; readonly upstreams: readonly Upstream[] }[];
 }
 
-/** An application behind the balancers of layer 7 of the node that answers. */
+/** An application served by a local layer 7 load balancer. */
 export interface L7Row {
   readonly pool: string;
   readonly backend: string;
-  /** Host names with their paths, and ports. */
+  /** The hostnames, paths and ports that route to the application. */
   readonly reachedBy: readonly string[];
   readonly condition: Condition;
   readonly state: string;
-  /** Servers that take new connections, of all. */
+  /** Number of servers that accept new connections. */
   readonly ready: number;
   readonly servers: number;
   readonly tasks: readonly string[];
@@ -358,14 +358,14 @@ export interface L7View extends Rows<L7Row> {
   readonly certificates: readonly {
     readonly file: string;
     readonly names: readonly string[];
-    /** Its last moment, milliseconds since 1970. */
+    /** Expiry time. */
     readonly until: number;
     readonly condition: Condition;
   }[];
   readonly problems: readonly { readonly object: string; readonly problem: string; readonly remedy: string }[];
 }
 
-/** Every view by the name under which the page asks for it: `/ui/data/<name>`. */
+/** The response type of each `/ui/data/<name>` route. */
 export interface Views {
   readonly frame: Frame;
   readonly now: NowView;

@@ -6,23 +6,25 @@ import { networkNames, overlaysOf } from "./overlays.ts";
 import type { Condition } from "./shape.ts";
 import { byText } from "./window.ts";
 
-/** A task as lists sort and filter it. */
+/** A task with the fields needed for sorting and filtering. */
 export interface PlacedTask {
   readonly fact: TaskFact;
-  /** Its node can't be reached. */
+  /** True if the task's node is unreachable. */
   readonly lost: boolean;
   readonly condition: Condition;
-  /** What its node is known by: the id of a node or of a Mesos agent, or an address. */
+  /** Identifies the task's node by node ID, Mesos agent ID or address. */
   readonly place: string;
   readonly networks: readonly string[];
 }
 
 const NEED: Readonly<Record<Condition, number>> = { failing: 0, unknown: 1, degraded: 2, ok: 3 };
 
-/** The tasks of the newest snapshot in the order of lists, with what is counted of them. It follows the snapshots by
- *  what is other in them, so that a change costs the same however many tasks there are. */
+/**
+ * A sorted task list with counts by node, network and condition. Updates are incremental, so a change does not require
+ * reprocessing every task.
+ */
 export class TaskBoard {
-  /** What needs a look first, then by name. */
+  /** Sorted by urgency, then by name. */
   readonly sorted: PlacedTask[] = [];
   readonly #placed = new Map<string, PlacedTask>();
   readonly #onPlace = new Map<string, number>();
@@ -35,13 +37,13 @@ export class TaskBoard {
     const ranges = overlaysOf(snapshot.assignments)
       .map(({ name, any }) => `${name} ${any.range?.subnet} ${any.range6?.subnet}`)
       .join();
-    // Which network an address is in depends on them.
+    // Rebuild if the overlay ranges changed, because they determine each task's networks.
     if (this.#snapshot === undefined || ranges !== this.#ranges) this.#begin(snapshot, ranges);
     else {
       for (const { key } of snapshot.tasks.since(this.#snapshot.tasks)) this.#put(key, snapshot);
       for (const { key } of snapshot.lostTasks.since(this.#snapshot.lostTasks)) this.#put(key, snapshot);
     }
-    // No more of it: old tables would stay in memory.
+    // Keep only these two tables so that the rest of the snapshot can be garbage collected.
     this.#snapshot = { tasks: snapshot.tasks, lostTasks: snapshot.lostTasks };
   }
 
@@ -67,7 +69,7 @@ export class TaskBoard {
     this.sorted.splice(0, this.sorted.length, ...[...this.#placed.values()].sort(compare));
   }
 
-  /** A task may go from one of the two tables to the other, in any order: what they have now counts. */
+  /** Checks both tables, because a task can move between them and the two changes arrive in either order. */
   #put(key: string, { tasks, lostTasks, ...others }: Snapshot): void {
     const before = this.#placed.get(key);
     if (before !== undefined) {
@@ -95,7 +97,7 @@ export class TaskBoard {
     for (const network of networks) add(this.#onNetwork, network, by);
   }
 
-  /** Where a task is in the order, or belongs. */
+  /** Returns the task's position or insertion point, using binary search. */
   #indexOf(task: PlacedTask): number {
     let [low, high] = [0, this.sorted.length];
     while (low < high) {
@@ -132,7 +134,7 @@ function placeOf({ owner, body: { agent, observer } }: TaskFact): string {
   return observer === "node" ? owner : (agent.addresses[0] ?? agent.id);
 }
 
-/** By the agent whose tasks they are; none where nobody looks at the page. */
+/** One index per agent, kept only while the web UI is in use. */
 const boards = new WeakMap<ApiState["facts"], TaskBoard>();
 
 export function taskBoard({ facts }: Pick<ApiState, "facts">): TaskBoard {

@@ -8,26 +8,26 @@ import type { Rows, TaskRow } from "./shape.ts";
 import { type PlacedTask, taskBoard } from "./task-board.ts";
 import { hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
 
-/** Nodes by what tasks call them: the id of a Mesos agent, or an address. */
+/** Maps node IDs, Mesos agent IDs and addresses to node IDs. */
 const nodesByPlace = once((nodes: Snapshot["nodes"]): ReadonlyMap<string, string> => {
   const places = new Map<string, string>();
   for (const [id, { fact }] of nodes) for (const place of placesOfNode(id, fact)) places.set(place, id);
   return places;
 });
 
-/** What tasks call a node: by its own id, that of the Mesos agent there, or an address. */
+/** Returns all identifiers by which a task may refer to the node. */
 export function placesOfNode(id: string, fact: NodeFact | undefined): readonly string[] {
   return fact === undefined ? [id] : [id, ...fact.body.speaks.agents, ...fact.body.addresses];
 }
 
-/** Id of the node that a task runs on; what is known of it where no node is. */
+/** Returns the ID of the task's node, or the Mesos agent ID if no node matches. */
 export function nodeOfTask({ owner, body: { agent, observer } }: TaskFact, nodes: Snapshot["nodes"]): string {
   if (observer === "node") return owner;
   const places = nodesByPlace(nodes);
   return [agent.id, ...agent.addresses].flatMap((place) => places.get(place) ?? [])[0] ?? agent.id;
 }
 
-/** Tasks, those that need a look first. Filters: `node`, its id; `network`, a name; `key`, of the one that is meant. */
+/** Lists tasks, most urgent first. Supports the filters `node` (ID), `network` (name) and `key`. */
 export function tasksView(state: ApiState, query: URLSearchParams): Rows<TaskRow> {
   const given = readQuery(query, [...WINDOW_KEYS, "node", "network", "key"]);
   const window = readWindow(given);
@@ -44,7 +44,7 @@ export function tasksView(state: ApiState, query: URLSearchParams): Rows<TaskRow
   return rowsOf(isAll ? sorted : sorted.filter(isWanted), window, (task) => rowOf(task, snapshot));
 }
 
-/** What a task is found by. */
+/** Returns a task's search terms. */
 export function wordsOf({ name, id, framework, addresses, ports }: Task): string[] {
   return [
     ...[name, id, framework.name],
@@ -76,7 +76,7 @@ function rowOf({ fact, lost, condition, networks }: PlacedTask, snapshot: Snapsh
   };
 }
 
-/** Drains by what they are of: `node/<id>` or `task/<key>`. */
+/** Indexes drains by target: `node/<id>` or `task/<key>`. */
 const drainsByTarget = once(
   (drains: Snapshot["drains"]): ReadonlyMap<string, DrainFact> => new Map([...drains.values()].map((d) => [d.key, d])),
 );
@@ -85,7 +85,7 @@ export function drainOf(target: string, { drains }: Snapshot): DrainFact | undef
   return drainsByTarget(drains).get(target);
 }
 
-/** `8080→80/tcp http`: the port of the node, that of the container, and the name. */
+/** Formats the host port, container port, protocol and name, as in `8080→80/tcp http`. */
 function portText({ protocol, host, container, name }: TaskPort): string {
   const numbers = [host, container].filter((number) => number !== undefined).join("→");
   return `${numbers}/${protocol}${name === undefined ? "" : ` ${name}`}`;

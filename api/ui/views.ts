@@ -14,7 +14,7 @@ import { hasWords, readWindow, WINDOW_KEYS } from "./window.ts";
 
 type View<T> = (state: ApiState, query: URLSearchParams) => T | Promise<T>;
 
-/** What the page can ask for, by name. */
+/** The handler for each `/ui/data/<name>` route. */
 const VIEWS: { readonly [Name in keyof Views]: View<Views[Name]> } = {
   frame,
   now: nowView,
@@ -32,16 +32,16 @@ const VIEWS: { readonly [Name in keyof Views]: View<Views[Name]> } = {
   search: searchView,
 };
 
-/** Rejects with a NetError `not-found` for a view that there isn't. */
+/** Rejects with a NetError `not-found` if the view does not exist. */
 export async function viewBody(state: ApiState, name: string, query: URLSearchParams): Promise<object> {
   if (Object.hasOwn(VIEWS, name)) return VIEWS[name as keyof Views](state, query);
-  const remedy = `there are ${Object.keys(VIEWS).join(", ")}`;
-  throw new NetError("not-found", { tried: "show a view of the page", said: "there is none of this name", remedy });
+  const remedy = `use one of ${Object.keys(VIEWS).join(", ")}`;
+  throw new NetError("not-found", { tried: "load a web UI view", said: "no such view", remedy });
 }
 
 const LATEST = 8_640_000_000;
 
-/** `until`: the last minute that is shown, in seconds since 1970. */
+/** The `until` parameter selects the last minute to show, in Unix seconds. */
 function historyView(state: ApiState, query: URLSearchParams): HistoryView {
   const { until, ...given } = readQuery(query, [...WINDOW_KEYS, "until"]);
   const { words, limit } = readWindow(given);

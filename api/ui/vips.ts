@@ -13,10 +13,10 @@ import { type BackendRow, CONDITIONS, type Condition, type VipRowView, type Vips
 import { nodeOfTask } from "./tasks.ts";
 import { byText, hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
 
-/** Connections of backends, by service and backend. */
+/** Connection counters, keyed by service and backend. */
 type Carried = ReadonlyMap<string, BackendCounters>;
 
-/** A virtual IP at all of its addresses. */
+/** A virtual IP with one row per address. */
 interface Group {
   readonly name: string;
   readonly protocol: string;
@@ -34,14 +34,14 @@ function groupsOf(vips: VipReport): Group[] {
   return [...groups.values()];
 }
 
-/** A virtual IP as lists sort and filter it. */
+/** A virtual IP with the fields needed for sorting and filtering. */
 export interface ListedVip extends Group {
   readonly condition: Condition;
-  /** The condition in a few words. */
+  /** A short description of the condition. */
   readonly state: string;
 }
 
-/** Every virtual IP, those that don't work first. */
+/** Lists all virtual IPs, failing ones first. */
 export function listVips(vips: VipReport): ListedVip[] {
   return groupsOf(vips)
     .map((group) => {
@@ -76,7 +76,7 @@ export function vipsView(state: ApiState, query: URLSearchParams): VipsView {
   };
 }
 
-/** `vip` and `protocol` of the one that is meant, with the walk from its labels to a backend. */
+/** Returns the details and trace of the virtual IP selected by `vip` and `protocol`. */
 export function vipView(state: ApiState, query: URLSearchParams): VipView {
   const { vip = "", protocol = "tcp" } = readQuery(query, ["vip", "protocol"]);
   const vips = currentVips(state.vips());
@@ -109,7 +109,7 @@ function carriedOf(vips: VipReport): Carried {
   );
 }
 
-/** Its backends, and the places of tasks that are none at present. */
+/** Returns the row's backends, plus task endpoints that are currently excluded from load balancing. */
 function placesOf(row: VipRow): readonly VipBackend[] {
   const { members, service } = row;
   const places = new Map(backendsOf(row).map((backend) => [backendName(backend), backend]));
@@ -142,25 +142,25 @@ function rowOf({ name, protocol, rows, condition, state }: ListedVip, carried: C
   };
 }
 
-/** How a virtual IP is, in a few words: the worst that is true of any of its addresses. */
+/** Returns the worst condition among a virtual IP's addresses, with a short description. */
 function judge(rows: readonly VipRow[], vips: VipReport): readonly [Condition, string] {
   const kernel = rows.map(({ service }) => vips.stateOf(service).kernel);
   const found = (["refused", "missing", "differs"] as const).find((each) => kernel.includes(each));
   const members = rows.flatMap((row) => row.members);
-  if (found === "refused") return ["failing", "refused by the kernel"];
+  if (found === "refused") return ["failing", "rejected by the kernel"];
   if (found === "missing") return ["failing", "not in the kernel"];
-  if (rows.some((row) => row.lost)) return ["failing", "its nodes are unreachable"];
+  if (rows.some((row) => row.lost)) return ["failing", "backend nodes unreachable"];
   if (rows.some(({ service }) => service.backends.every(({ weight }) => weight === 0)))
-    return ["failing", members.every(isUnhealthy) ? "all backends unhealthy" : "no backend takes connections"];
-  if (found === "differs") return ["degraded", "differs in the kernel"];
+    return ["failing", members.every(isUnhealthy) ? "all backends unhealthy" : "no available backends"];
+  if (found === "differs") return ["degraded", "kernel out of sync"];
   const unnamed = rows.some(
     ({ vip, service }) => vip.place.kind === "name" && !vips.isNamed(vip.place.name, service.ip),
   );
   if (unnamed) return ["degraded", "not in DNS"];
-  if (rows.some(({ problems }) => problems.length > 0)) return ["degraded", "labels contradict each other"];
+  if (rows.some(({ problems }) => problems.length > 0)) return ["degraded", "conflicting labels"];
   const unhealthy = new Set(members.filter(isUnhealthy).map(({ task }) => task)).size;
   if (unhealthy > 0) return ["degraded", `${count(unhealthy, "backend")} unhealthy`];
-  if (kernel.includes("unknown")) return ["unknown", "not compared yet"];
+  if (kernel.includes("unknown")) return ["unknown", "not reconciled yet"];
   return ["ok", "ok"];
 }
 

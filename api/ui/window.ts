@@ -3,18 +3,18 @@ import type { Snapshot } from "../../facts/view.ts";
 import { readNumber } from "../query.ts";
 import type { FactSource, Rows } from "./shape.ts";
 
-/** Which rows of a list a page shows, and which words they must have. */
+/** The pagination and search parameters of a list. */
 export interface Window {
   readonly from: number;
   readonly limit: number;
-  /** In lower case. */
+  /** Lowercase search terms. */
   readonly words: readonly string[];
 }
 
 const LIMIT = { least: 1, most: 500, fallback: 100 } as const;
 const FROM = { least: 0, most: 10_000_000, fallback: 0 } as const;
 
-/** Parameters of every list: `search`, `from`, `limit`. */
+/** The query parameters that every list accepts. */
 export const WINDOW_KEYS = ["search", "from", "limit"] as const;
 
 export function readWindow(given: Readonly<Partial<Record<(typeof WINDOW_KEYS)[number], string>>>): Window {
@@ -28,12 +28,12 @@ export function readWindow(given: Readonly<Partial<Record<(typeof WINDOW_KEYS)[n
   };
 }
 
-/** True when each word is in one of the texts. */
+/** Returns true if every word occurs in at least one of the texts. */
 export function hasWords(words: readonly string[], texts: readonly string[]): boolean {
   return words.every((word) => texts.some((text) => text.toLowerCase().includes(word)));
 }
 
-/** The window of a sorted list; its last full one when the list has become shorter than that. */
+/** Returns the requested page, or the last page if the offset is past the end of the list. */
 export function rowsOf<T, R>(all: readonly T[], { from, limit }: Window, show: (each: T) => R): Rows<R> {
   const last = Math.floor(Math.max(0, all.length - 1) / limit) * limit;
   const start = Math.min(from, last);
@@ -45,7 +45,7 @@ export function byText(a: string, b: string): number {
   return a < b ? -1 : 1;
 }
 
-/** Names a fact as the source of what a page shows. */
+/** Builds the reference to a fact that the UI shows as a value's source. */
 export function sourceOf(fact: FactHead & Pick<FactSource, "kind">, { nodes }: Pick<Snapshot, "nodes">): FactSource {
   const { kind, key, owner, observedAt } = fact;
   return { kind, key, owner, ownerName: nodes.get(owner)?.fact.body.name ?? owner, at: observedAt };

@@ -2,7 +2,7 @@ import { contains, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
 import { isObject } from "../../lib/object.ts";
 import type { Flow, NftObject } from "./ruleset.ts";
 
-/** Whether something holds of a packet; undefined where that can't be told from outside the kernel. */
+/** Whether a packet matches a condition, or undefined if only the kernel can evaluate the condition. */
 export type Truth = boolean | undefined;
 
 /** Headers that an IPv4 packet has only if they are its transport protocol. */
@@ -22,7 +22,7 @@ const EXCLUSIVE_HEADERS = new Set([
   "ip6",
 ]);
 
-/** Whether a packet fits a `match` statement of nft's JSON. */
+/** Evaluates an nft JSON `match` statement against a packet. */
 export function fits(match: unknown, flow: Flow): Truth {
   const { op, left, right } = (match ?? {}) as NftObject;
   if (needsOtherProtocol(left, flow)) return false;
@@ -53,11 +53,11 @@ function needsOtherProtocol(expression: unknown, flow: Flow): boolean {
     .some((operand) => needsOtherProtocol(operand, flow));
 }
 
-/** What the packet has where the expression looks; undefined when that isn't known. */
+/** Returns the packet field that the expression selects, or undefined if its value is unknown. */
 function valueIn(expression: unknown, flow: Flow): string | undefined {
   const { meta, payload, ct } = (expression ?? {}) as { readonly [kind in "meta" | "payload" | "ct"]?: NftObject };
   if (meta !== undefined) return ofMeta(String(meta.key), flow);
-  // A connection that begins: all others are let through nearly everywhere.
+  // Model a new connection, because almost all firewalls accept established ones.
   if (ct !== undefined) return ct.key === "state" ? "new" : undefined;
   if (payload === undefined) return undefined;
   const { protocol, field } = payload;
@@ -87,7 +87,7 @@ function ofMeta(key: string, flow: Flow): string | undefined {
   }
 }
 
-/** Whether a value is the right side of a match, or one of its elements. */
+/** Tests whether the right-hand side of a match equals or contains the value. */
 function isAmong(value: string, right: unknown): Truth {
   if (typeof right === "number") return numberOf(value) === right;
   if (typeof right === "string") return isText(value, right);
@@ -102,7 +102,7 @@ function isAmong(value: string, right: unknown): Truth {
   return undefined;
 }
 
-/** A set with a name is elsewhere, and not read. */
+/** Named sets are not loaded, so matches against them are unknown. */
 function isText(value: string, text: string): Truth {
   if (text.startsWith("@")) return undefined;
   return text.endsWith("*") ? value.startsWith(text.slice(0, -1)) : value === text;

@@ -1,14 +1,14 @@
 import { NftListing } from "../../kernel/nft/listing.ts";
 import type { Chain, Flow, NftObject, Rule, Ruleset } from "./ruleset.ts";
 
-/** All tables of ours begin so. */
+/** Matches the tables that dcos-net owns. */
 const OURS = /^dcos/;
 const HOOKS: ReadonlySet<unknown> = new Set<Flow["hook"]>(["input", "forward", "output"]);
 const FAMILIES: ReadonlySet<unknown> = new Set(["ip", "inet"]);
-/** Chains that are read at most, so that the rules of a whole Kubernetes don't keep the agent. */
+/** Prevents a large ruleset, such as one from Kubernetes, from stalling the agent. */
 const MAX_CHAINS = 200;
 
-/** Other programs' rules that IPv4 packets may be dropped by, in the calling thread's namespace. */
+/** Reads the IPv4 filter rules of other programs in the calling thread's network namespace. */
 export function readForeignRules(): Ruleset {
   const listing = NftListing.open();
   try {
@@ -64,7 +64,7 @@ function readChain(listing: NftListing, place: string): Chain | undefined {
   };
 }
 
-/** Rules by handle: `udp dport 64000 drop`, without what they have counted. */
+/** Maps each handle to its rule text without counters, such as `udp dport 64000 drop`. */
 function textsOf(listing: string): Map<number, string> {
   const lines = [...listing.matchAll(/^\s*(.*\S)\s+# handle (\d+)$/gm)];
   return new Map(
@@ -72,7 +72,7 @@ function textsOf(listing: string): Map<number, string> {
   );
 }
 
-/** Where rules jump or go to, also by a verdict map: nft names it `target` everywhere. */
+/** Returns the chain's jump and goto targets, including those in verdict maps. */
 function targetsOf({ rules }: Chain): Set<string> {
   const text = JSON.stringify(rules.map(({ statements }) => statements));
   return new Set(

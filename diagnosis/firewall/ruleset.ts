@@ -1,4 +1,4 @@
-/** An object of nft's JSON output (libnftables-json(5)), with all names that are read here. */
+/** An object in nft's JSON output (libnftables-json(5)), limited to the keys that this module reads. */
 export type NftObject = {
   readonly [name in
     | ("chain" | "rule" | "family" | "table" | "name" | "handle" | "hook" | "prio" | "policy" | "type" | "expr")
@@ -6,7 +6,6 @@ export type NftObject = {
     | ("set" | "prefix" | "range" | "addr" | "len")]?: unknown;
 };
 
-/** The rules that packets meet. */
 export interface Ruleset {
   readonly chains: readonly Chain[];
 }
@@ -15,7 +14,7 @@ export interface Chain {
   readonly family: string;
   readonly table: string;
   readonly name: string;
-  /** Of a base chain: where the kernel calls it, and in which order. */
+  /** Only base chains have a hook, a priority and a drop policy. */
   readonly hook?: string;
   readonly priority?: number;
   readonly drops?: boolean;
@@ -25,11 +24,11 @@ export interface Chain {
 export interface Rule {
   readonly handle: number;
   readonly statements: readonly unknown[];
-  /** As `nft list` prints it. */
+  /** The rule in `nft list` syntax. */
   readonly text: string;
 }
 
-/** A packet as rules look at it. What isn't given isn't known. */
+/** The packet fields that rules can match. Omitted fields are unknown. */
 export interface Flow {
   readonly hook: "input" | "forward" | "output";
   readonly incoming?: string;
@@ -40,12 +39,12 @@ export interface Flow {
   readonly port?: number;
 }
 
-/** Something that drops, or may drop, a packet: a rule, or the policy of a chain. */
+/** A rule or chain policy that drops, or may drop, a packet. */
 export interface Dropper {
   readonly family: string;
   readonly table: string;
   readonly chain: string;
-  /** Undefined for the policy. */
+  /** Undefined for a chain policy. */
   readonly handle?: number;
   readonly text: string;
 }

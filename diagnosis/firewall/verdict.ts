@@ -1,25 +1,30 @@
 import { fits, type Truth } from "./match.ts";
 import type { Chain, Dropper, Flow, NftObject, Rule, Ruleset } from "./ruleset.ts";
 
-/** What becomes of a packet. */
+/** The result of evaluating a ruleset for one packet. */
 export interface Verdict {
-  /** What drops it for certain. */
+  /** The rule or policy that definitely drops the packet. */
   readonly dropper?: Dropper;
-  /** What drops it, perhaps: rules with conditions that can't be judged from outside the kernel, such as chance, rates,
-   *  marks and modules of iptables. */
+  /**
+   * Rules that may drop the packet, depending on conditions that only the kernel can evaluate: random numbers, rate
+   * limits, marks and iptables extensions.
+   */
   readonly suspects: readonly Dropper[];
 }
 
 type End = "accept" | "drop" | "on";
-/** A verdict with what belongs to it: `["jump", { target: "allowed" }]`. */
+/** A verdict and its argument, such as `["jump", { target: "allowed" }]`. */
 type Named = readonly [kind: string, value: unknown];
 
-/** Chains within chains; nf_tables allows 16. */
+/** The nf_tables limit on chain nesting. */
 const DEPTH = 16;
-/** Families of base chains that see IPv4 packets at these hooks. */
+/** Address families whose base chains process IPv4 packets. */
 const FAMILIES = new Set(["ip", "inet"]);
 
-/** Follows a packet through the base chains of its hook as the kernel does (nft(8)): who accepts ends only his own. */
+/**
+ * Evaluates every base chain on the packet's hook. As in the kernel, `accept` ends only the current base chain
+ * (nft(8)).
+ */
 export function verdictOf(ruleset: Ruleset, flow: Flow): Verdict {
   const walk = new Walk(ruleset, flow);
   const bases = ruleset.chains
@@ -34,7 +39,7 @@ class Walk {
   readonly #flow: Flow;
   readonly suspects: Dropper[] = [];
   dropper: Dropper | undefined;
-  /** Nobody may have accepted the packet, or turned it elsewhere, before it comes here. */
+  /** False if an earlier rule may have accepted or diverted the packet. */
   #isSure = true;
 
   constructor(ruleset: Ruleset, flow: Flow) {
@@ -42,7 +47,7 @@ class Walk {
     this.#flow = flow;
   }
 
-  /** True when the packet ends in this base chain. */
+  /** Returns true if this base chain definitely drops the packet. */
   begin(base: Chain): boolean {
     this.#isSure = true;
     const end = this.#through(base, 0);
@@ -72,7 +77,7 @@ class Walk {
     return "on";
   }
 
-  /** `iifname vmap { "eth0" : jump trusted }`. */
+  /** Evaluates a verdict map, such as `iifname vmap { "eth0" : jump trusted }`. */
   #byMap(chain: Chain, rule: Rule, { key, data }: NftObject, holds: Truth, depth: number): End | "return" {
     const pairs = ((data ?? {}) as NftObject).set;
     if (!Array.isArray(pairs)) {
@@ -98,7 +103,7 @@ class Walk {
       return this.dropper === undefined ? "on" : "drop";
     }
     if (kind === "jump" || kind === "goto") return this.#enter(chain, kind, value, holds, depth);
-    // Whoever may have accepted it, or gone another way, makes all that follows a guess.
+    // If this rule may have accepted or diverted the packet, all later verdicts are uncertain.
     if (holds !== true) this.#isSure = false;
     if (holds !== true || kind === "continue") return "on";
     return kind === "return" ? "return" : "accept";
@@ -117,7 +122,7 @@ class Walk {
     this.#isSure &&= holds === true;
     const end = this.#through(next, depth + 1);
     if (holds !== true) {
-      // What happens there may not happen: only the doubt stays, unless nothing was decided.
+      // The jump may not be taken, so the result stays certain only if the target chain reached no verdict.
       this.#isSure = wasSure && end === "on" && this.#isSure;
       return "on";
     }
@@ -131,12 +136,11 @@ class Walk {
   }
 }
 
-/** Statements that let only some packets on. */
+/** Stateful statements that match only some packets. */
 const CONDITIONS = new Set(["limit", "quota", "ct count"]);
 const VERDICTS = new Set(["accept", "drop", "reject", "jump", "goto", "return", "continue", "queue"]);
 
-/** What a statement does to the way of a packet: lets only some on, or decides; undefined for those that do neither,
- *  such as counters. */
+/** Classifies a statement as a condition, verdict or verdict map. Returns undefined for others, such as counters. */
 function stepOf(
   statement: unknown,
   { text }: Rule,
@@ -153,7 +157,7 @@ function stepOf(
   return name === "REJECT" ? { verdict: ["reject", undefined] } : undefined;
 }
 
-/** Modules of iptables say nothing of themselves in JSON; the state of connections stands in the text. */
+/** The JSON output omits the options of iptables extensions, so parse the conntrack state from the rule text. */
 function fitsModule(name: string, text: string): Truth {
   if (name === "comment") return true;
   const states = name === "conntrack" || name === "state" ? /\bct state (?:(!=) )?([\w,]+)/.exec(text) : undefined;

@@ -1,6 +1,6 @@
 import type { PathSeen } from "../observations.ts";
 
-/** Share of the last probes that were lost. */
+/** Returns the fraction of recent probes that were lost. */
 export function lossOf({ sent, lost, hidesPings }: PathSeen): number {
   return sent === 0 || hidesPings === true ? 0 : lost / sent;
 }

@@ -1,24 +1,26 @@
 import type { FullSeen, PathSeen } from "../observations.ts";
 import type { ProbeWord } from "./word.ts";
 
-/** After so long a probe that hasn't come back counts as lost, milliseconds. */
+/** A probe counts as lost after this timeout. */
 const LOST_MS = 1000;
-/** Small probes that loss is judged by. */
+/** Number of recent small probes used to calculate loss. */
 const JUDGED = 40;
-/** Lost in a row, they mean that nothing passes. */
+/** Number of consecutive losses that indicates an outage. */
 const SILENT_AFTER = 4;
-/** Full-sized probes lost in a row, while small ones pass, that mean that none passes. */
+/** Number of consecutive full-size losses that indicates an MTU problem, provided that small probes succeed. */
 const BLOCKED_AFTER = 3;
-/** What paths with a tunnel, a VPN or PPPoE on them let through, bytes, less the tunnel's own headers: tried together
- *  when full packets don't pass. */
+/**
+ * Common MTUs of tunnel, VPN and PPPoE paths, minus the VXLAN overhead. All are probed at once if full-size packets are
+ * lost.
+ */
 const USUAL_SIZES = [
   8950, 1442, 1430, 1412, 1400, 1390, 1370, 1350, 1320, 1300, 1280, 1250, 1200, 1100, 1000, 800, 576,
 ];
-/** Anything below is a small probe. */
+/** Probes below this size in bytes count as small. */
 const MIN_SIZE = 576;
-/** Times that the sizes are tried, while not even the least comes back. */
+/** Maximum number of MTU searches if no size gets a reply. */
 const SEARCHES = 3;
-/** Clocks may differ by so much: beyond it, what nodes date can't be compared. */
+/** Maximum clock skew at which timestamps from different nodes remain comparable. */
 export const CLOCK_MS = 30_000;
 
 interface Outstanding {
@@ -26,14 +28,14 @@ interface Outstanding {
   readonly bytes: number;
 }
 
-/** What is known of the way to one peer and back. Pure: every method is given the monotonic time in milliseconds. */
+/** Probe statistics for one peer. Performs no I/O; callers pass the monotonic time in milliseconds. */
 export class Path {
   readonly #full: number;
   readonly #out = new Map<number, Outstanding>();
   #sequence = 0;
-  /** Number of the last small probe that came back; 0 before the first. */
+  /** Sequence number of the last small probe that got a reply, or 0 if none has. */
   #lastReturned = 0;
-  /** Whether the last small probes came back, oldest first. */
+  /** Outcomes of recent small probes, oldest first. */
   #small: boolean[] = [];
   #lostInRow = 0;
   #silentSince: number | undefined;
@@ -44,7 +46,7 @@ export class Path {
   #searches = 0;
   #heard: { readonly at: number; readonly clockMs: number } | undefined;
 
-  /** `full`: length of the largest packet that the tunnel takes, bytes. */
+  /** `full` is the tunnel MTU in bytes. */
   constructor(full: number) {
     this.#full = full;
   }
@@ -53,44 +55,43 @@ export class Path {
     return this.#full;
   }
 
-  /** True while more probes are wanted to tell an accident from a trouble, and whether that is over. */
+  /** True if extra probes are needed to confirm packet loss or recovery. */
   get isDoubtful(): boolean {
     return this.#small.includes(false) && this.#lostInRow < 3 * SILENT_AFTER;
   }
 
-  /** True while small packets pass, and it isn't known whether full ones do. */
+  /** True if small probes succeed and the full-size result is still unknown. */
   get wantsFull(): boolean {
     return this.#lostInRow === 0 && this.#small.length > 0 && this.#fullPassed === undefined;
   }
 
-  /** True when nothing is to be done for it until its next turn. */
+  /** True if the path needs no work until its next scheduled probe. */
   get isIdle(): boolean {
     return this.#out.size === 0 && !this.isDoubtful && !this.wantsFull;
   }
 
-  /** True when nothing was lost of late, and the peer's clock agrees with ours. */
+  /** True if no recent probe was lost and the clock skew is acceptable. */
   get isCalm(): boolean {
     return (
       !this.#small.includes(false) && this.#fullPassed !== false && Math.abs(this.#heard?.clockMs ?? 0) <= CLOCK_MS
     );
   }
 
-  /** Sizes to be tried together, now that full packets are known not to pass; each time they are asked for is one
-   *  try. */
+  /** Returns the sizes to probe after full-size packets have failed. Each call uses up one search attempt. */
   takeSizes(): readonly number[] {
     if (this.#fullPassed !== false || this.#most !== undefined || this.#searches === SEARCHES) return [];
     this.#searches += 1;
     return USUAL_SIZES.filter((size) => size < this.#full);
   }
 
-  /** Notes that a probe is sent; gives its number. */
+  /** Records an outgoing probe and returns its sequence number. */
   sent(now: number, bytes: number): number {
     this.#sequence += 1;
     this.#out.set(this.#sequence, { at: now, bytes });
     return this.#sequence;
   }
 
-  /** A probe has come back, after so long. */
+  /** Records a reply and its round-trip time. */
   returned({ sequence, bytes }: ProbeWord, delayMs: number): void {
     if (!this.#out.delete(sequence)) return;
     if (bytes === this.#full) {
@@ -109,12 +110,12 @@ export class Path {
     }
   }
 
-  /** A probe of the peer itself has come. `clockMs`: its wall clock less ours. */
+  /** Records a probe from the peer. `clockMs` is the peer's wall clock minus the local one. */
   heard(now: number, clockMs: number): void {
     this.#heard = { at: now, clockMs };
   }
 
-  /** Counts as lost what should be back by now. To be called when all that came has been taken in. */
+  /** Marks overdue probes as lost. Process all received replies before calling this method. */
   expire(now: number): void {
     for (const [sequence, { at, bytes }] of this.#out) {
       if (now - at < LOST_MS) return;
@@ -145,8 +146,10 @@ export class Path {
     };
   }
 
-  /** What was lost while nothing passed at all, or before anything ever did, says nothing of now. That includes probes
-   *  which aren't due yet: they would bring the outage back a second after its end. */
+  /**
+   * Discards losses from an outage or from before the first reply. Also discards skipped probes that are still pending,
+   * because their timeouts would report the outage again a second after recovery.
+   */
   #forgetOutage(returned: number): void {
     const skipped = [...this.#out].filter(([sequence]) => sequence > this.#lastReturned && sequence < returned);
     const inRow = this.#lostInRow + skipped.filter(([, { bytes }]) => bytes < MIN_SIZE).length;
@@ -161,7 +164,7 @@ export class Path {
     this.#silentSince ??= at;
   }
 
-  /** Says nothing about size while small packets are lost as well. */
+  /** A lost full-size probe indicates an MTU problem only if small probes succeed. */
   #fullLost(): void {
     if (this.#lostInRow > 0) return;
     this.#fullLostInRow += 1;

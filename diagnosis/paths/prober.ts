@@ -6,24 +6,24 @@ import type { PathSeen } from "../observations.ts";
 import { Path } from "./path.ts";
 import { decodeWord, encodeWord } from "./word.ts";
 
-/** Every so often one peer gets a small probe, the next in turn: 120 bytes on the wire, whatever the cluster's size. */
+/** Each tick sends one small probe (120 bytes on the wire) to the next peer, regardless of cluster size. */
 const TURN_MS = 500;
-/** Each so many turns one peer gets a full-sized probe, too. */
+/** Number of ticks between full-size probes. */
 const FULL_TURNS = 12;
-/** Peers that get probes besides, because it is doubtful how they are reached, and probes for each in a turn. */
+/** Per-tick limits on extra probing of lossy paths: number of peers, and probes per peer. */
 const DOUBTFUL = { peers: 8, probes: 3 } as const;
-/** An IP packet with a word, bytes. */
+/** IP packet size of a small probe, in bytes. */
 const SMALL = 64;
 
 export interface Peer {
-  /** Id of the node. */
+  /** The node ID. */
   readonly node: string;
   readonly name: string;
-  /** Its end of the tunnel. */
+  /** The peer's tunnel endpoint address. */
   readonly endpoint: Ip;
 }
 
-/** What probes go out and come in by. */
+/** Sends and receives ICMP echo messages. */
 export interface EchoPort {
   send(to: Ip, identifier: number, content: Uint8Array, bytes: number): string | undefined;
   receive(): readonly Echo[];
@@ -32,21 +32,23 @@ export interface EchoPort {
 export interface ProberOptions {
   readonly port: EchoPort;
   readonly clock: Clock;
-  /** 0 ≤ number < 1. */
+  /** Returns a number in [0, 1). */
   readonly random: () => number;
-  /** Length of the largest packet that the tunnel takes, bytes. */
+  /** The tunnel MTU in bytes. */
   readonly full: number;
 }
 
 interface Probed {
   readonly peer: Peer;
-  /** The peer's, as text. */
+  /** `peer.endpoint`, formatted. */
   readonly endpoint: string;
   readonly path: Path;
 }
 
-/** The wall clock to fractions of a millisecond, as the kernel dates what arrives: a clock that counts whole ones is
- *  never ahead, so the greatest distance to the monotonic one is the true one. */
+/**
+ * A wall clock with sub-millisecond resolution, for comparison with kernel receive timestamps. The millisecond clock
+ * rounds down, so its largest observed offset from the monotonic clock is the most accurate.
+ */
 class FineClock {
   readonly #clock: Clock;
   #distance = Number.NEGATIVE_INFINITY;
@@ -58,16 +60,17 @@ class FineClock {
   now(): number {
     const monotonic = this.#clock.monotonic();
     const distance = this.#clock.now() - monotonic;
-    // Somebody has set the clock.
+    // A larger difference means that the wall clock was stepped.
     if (Math.abs(distance - this.#distance) > 2) this.#distance = distance;
     this.#distance = Math.max(this.#distance, distance);
     return monotonic + this.#distance;
   }
 }
 
-/** Pings the tunnel's other ends, which their kernels answer, so that loss, delay and the size that passes are known
- *  before somebody complains. The load doesn't grow with the cluster: a peer's turn comes the later, the more there
- *  are. */
+/**
+ * Measures loss, latency and path MTU by pinging each peer's tunnel endpoint. The peer's kernel sends the replies. The
+ * probe rate is constant, so each peer is probed less often in a larger cluster.
+ */
 export class PathProber {
   readonly #options: ProberOptions;
   readonly #session: number;
@@ -76,7 +79,7 @@ export class PathProber {
   #peers: readonly Peer[] = [];
   #all: readonly Probed[] = [];
   #byEndpoint = new Map<string, Probed>();
-  /** The few that a turn has to look at. */
+  /** Paths that need processing on the next tick. */
   #busy = new Set<Probed>();
   #turns = 0;
 
@@ -87,7 +90,7 @@ export class PathProber {
     this.#stop = every(options.clock, TURN_MS, () => this.#turn());
   }
 
-  /** Probes these from now on, and forgets others. */
+  /** Replaces the set of peers, keeping the statistics of those that remain. */
   setPeers(peers: readonly Peer[]): void {
     const { full } = this.#options;
     if (peers === this.#peers) return;
@@ -101,7 +104,7 @@ export class PathProber {
     this.#busy = new Set(this.#all.filter(({ path }) => !path.isIdle));
   }
 
-  /** True when no path has anything to complain of. */
+  /** True if all paths are healthy. */
   get isCalm(): boolean {
     return this.#all.every(({ path }) => path.isCalm);
   }
@@ -138,7 +141,7 @@ export class PathProber {
       this.#send(each, each.path.full);
     }
     for (const each of busy) {
-      // Twice, since one that is lost by accident would give a size that is too small.
+      // Send each size twice so that a random loss does not lower the MTU estimate.
       for (const bytes of each.path.takeSizes()) for (let count = 0; count < 2; count++) this.#send(each, bytes);
     }
   }
@@ -149,7 +152,7 @@ export class PathProber {
     const { port, clock } = this.#options;
     const sequence = path.sent(clock.monotonic(), bytes);
     const word = encodeWord({ session: this.#session, sequence, bytes, at: this.#wall.now() });
-    // What the kernel doesn't send is as lost as what the network drops.
+    // Ignore send errors: the probe times out and counts as lost.
     port.send(peer.endpoint, this.#session & 0xffff, word, bytes);
   }
 

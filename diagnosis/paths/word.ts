@@ -1,16 +1,16 @@
-/** What a probe carries: the kernel that answers sends it back, and the agent there reads it too. */
+/** The payload of a probe. The peer's kernel echoes it, and the peer's agent also reads it. */
 export interface ProbeWord {
-  /** Drawn by the sender at its start. */
+  /** A random number that the sender chooses at startup. */
   readonly session: number;
-  /** Counts the probes of the sender to this peer, so that gaps tell of loss. */
+  /** Per-peer sequence number. Gaps indicate loss. */
   readonly sequence: number;
-  /** Length of the probe as an IP packet, bytes. */
+  /** IP packet size. */
   readonly bytes: number;
-  /** Wall clock of the sender, milliseconds since 1970. */
+  /** The sender's wall clock, in Unix milliseconds. */
   readonly at: number;
 }
 
-/** "DNP" and the version of this layout. */
+/** "DNP" followed by the format version. */
 const MAGIC = 0x444e5001;
 const WORD_BYTES = 24;
 
@@ -24,7 +24,7 @@ export function encodeWord({ session, sequence, bytes, at }: ProbeWord): Uint8Ar
   return new Uint8Array(view.buffer);
 }
 
-/** Undefined for the content of anybody else's ping. */
+/** Returns undefined for pings from other programs. */
 export function decodeWord(content: Uint8Array): ProbeWord | undefined {
   if (content.length < WORD_BYTES) return undefined;
   const view = new DataView(content.buffer, content.byteOffset, WORD_BYTES);

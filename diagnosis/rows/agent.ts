@@ -1,10 +1,10 @@
 import type { Row } from "../row.ts";
 
-/** The agent says something every 2 s; a busy host may keep it for longer. */
+/** The heartbeat interval is 2 s. The margin allows for a busy host. */
 const HANGS_AFTER_MS = 20_000;
-const STAYS = "containers go on talking, but new ones, names and virtual IPs don't follow any more";
+const STAYS = "existing containers stay connected, but new containers, DNS records and virtual IPs are not updated";
 
-/** What only another process can tell: `dcos-net status`. */
+/** Problems that the agent cannot report itself. `dcos-net status` evaluates these rules. */
 export const AGENT_ROWS: readonly Row[] = [
   {
     kind: "agent-absent",
@@ -13,10 +13,10 @@ export const AGENT_ROWS: readonly Row[] = [
       if (agent === undefined || agent.pid !== undefined) return;
       yield {
         object: "agent",
-        cause: `no agent has run here (${agent.runDir})`,
+        cause: `no agent has run on this host (${agent.runDir})`,
         remedy:
-          "set this host up with `dcos-net init` or `dcos-net join ADDRESS`; where it has settings, start the agent: `systemctl enable --now dcos-net-agent`",
-        impact: "this host takes no part in the cluster",
+          "run `dcos-net init` or `dcos-net join ADDRESS`; if the host is already configured, start the agent: `systemctl enable --now dcos-net-agent`",
+        impact: "this host is not participating in the cluster",
       };
     },
   },
@@ -27,8 +27,8 @@ export const AGENT_ROWS: readonly Row[] = [
       if (agent?.pid === undefined || agent.isAlive) return;
       yield {
         object: "agent",
-        cause: `the agent (process ${agent.pid}) has ended; the overlay stays as it left it`,
-        remedy: "start it again: `systemctl restart dcos-net-agent`",
+        cause: `the agent (process ${agent.pid}) has exited; the overlay keeps its last configuration`,
+        remedy: "restart the agent: `systemctl restart dcos-net-agent`",
         impact: STAYS,
       };
     },
@@ -39,14 +39,14 @@ export const AGENT_ROWS: readonly Row[] = [
     *find({ agent }) {
       const { pid, isAlive, state, silentMs = 0 } = agent ?? {};
       if (pid === undefined || isAlive !== true || (state !== "T" && silentMs < HANGS_AFTER_MS)) return;
-      const silent = `has said nothing for ${Math.round(silentMs / 1000)} s`;
+      const silent = `has been unresponsive for ${Math.round(silentMs / 1000)} s`;
       yield {
         object: "agent",
         ...(state === "T"
-          ? { cause: `somebody has stopped process ${pid} by a signal`, remedy: `let it go on: \`kill -CONT ${pid}\`` }
+          ? { cause: `process ${pid} was stopped by a signal`, remedy: `resume the process: \`kill -CONT ${pid}\`` }
           : {
-              cause: `process ${pid} ${silent}${state === "D" ? ": it waits for a disk" : ", though it runs"}`,
-              remedy: `end it, and systemd starts another: \`kill -KILL ${pid}\``,
+              cause: `process ${pid} ${silent}${state === "D" ? " and is blocked on disk I/O" : " but is still running"}`,
+              remedy: `kill the process so that systemd restarts it: \`kill -KILL ${pid}\``,
             }),
         impact: STAYS,
       };

@@ -6,13 +6,13 @@ export interface BalancerObservations {
 
 export interface BalancerSeen {
   readonly pool: string;
-  /** Why its HAProxy isn't as it should be. */
+  /** The HAProxy reconciliation error, if any. */
   readonly problem?: string;
-  /** What labels or documents ask for and isn't served so; the first of them. */
+  /** The first few labels or pool settings that could not be applied. */
   readonly refused: readonly { readonly object: string; readonly cause: string; readonly remedy: string }[];
 }
 
-/** Balancers of layer 7. */
+/** Rules for layer 7 load balancers. */
 export const BALANCER_ROWS: readonly Row<BalancerObservations>[] = [
   {
     kind: "l7-failing",
@@ -23,8 +23,8 @@ export const BALANCER_ROWS: readonly Row<BalancerObservations>[] = [
         yield {
           object: `pool ${pool}`,
           cause: problem,
-          remedy: "see what HAProxy says: `journalctl -t haproxy -n 20`",
-          impact: "tasks that are new get no requests, and those that have ended may get some",
+          remedy: "check the HAProxy log: `journalctl -t haproxy -n 20`",
+          impact: "new tasks receive no requests, and requests may be sent to stopped tasks",
         };
       }
     },

@@ -4,22 +4,22 @@ export interface TlsObservations {
   readonly tls?: TlsSeen;
 }
 
-/** What is wrong with the certificates of balancers of layer 7. */
+/** Certificate problems of the layer 7 load balancers. */
 export interface TlsSeen {
-  /** `names`: host names whose clients are turned away by it. */
+  /** `names` lists the hostnames for which clients will reject the connection. */
   readonly problems: readonly {
     readonly file: string;
     readonly problem: string;
     readonly remedy: string;
     readonly names?: readonly string[];
   }[];
-  /** Host names for which an ACME server gave none. */
+  /** Hostnames for which ACME issuance failed. */
   readonly refusals: readonly { readonly name: string; readonly said: string }[];
-  /** Why the masters can't be reached through the pool `admin-router`. */
+  /** The error that prevents the `admin-router` pool from serving the masters. */
   readonly adminRouter?: string;
 }
 
-/** Certificates that balancers of layer 7 show to clients. */
+/** Rules for the certificates that layer 7 load balancers serve. */
 export const CERTIFICATE_ROWS: readonly Row<TlsObservations>[] = [
   {
     kind: "certificate",
@@ -28,7 +28,7 @@ export const CERTIFICATE_ROWS: readonly Row<TlsObservations>[] = [
       for (const { file, problem, remedy, names = [] } of tls?.problems ?? []) {
         const found = { object: `certificate ${file}`, cause: problem, remedy };
         if (names.length === 0) yield found;
-        else yield { ...found, severity: "failing", impact: `browsers refuse ${names.slice(0, 5).join(", ")}` };
+        else yield { ...found, severity: "failing", impact: `browsers reject connections to ${names.slice(0, 5).join(", ")}` };
       }
     },
   },
@@ -39,8 +39,8 @@ export const CERTIFICATE_ROWS: readonly Row<TlsObservations>[] = [
       for (const { name, said } of tls?.refusals ?? []) {
         yield {
           object: `certificate for ${name}`,
-          cause: `the ACME server gives none: ${said}`,
-          remedy: `let http://${name} lead to port 80 of the balancers, from the internet too; it is tried again by itself`,
+          cause: `ACME issuance failed: ${said}`,
+          remedy: `make sure that http://${name} reaches port 80 of the load balancers from the internet; the agent retries automatically`,
         };
       }
     },
@@ -53,8 +53,8 @@ export const CERTIFICATE_ROWS: readonly Row<TlsObservations>[] = [
       yield {
         object: "pool admin-router",
         cause: tls.adminRouter,
-        remedy: "compare its settings with docs/l7-tls.md: `dcos-net config show`",
-        impact: "nobody reaches the masters through this node",
+        remedy: "check the Admin Router settings against docs/l7-tls.md: `dcos-net config show`",
+        impact: "the masters are unreachable through this node",
       };
     },
   },

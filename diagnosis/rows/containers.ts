@@ -1,7 +1,7 @@
 import { whyDeaf } from "../listening.ts";
 import type { Row } from "../row.ts";
 
-/** What is wrong inside containers of this node. */
+/** Rules for problems inside local containers. */
 export const CONTAINER_ROWS: readonly Row[] = [
   {
     kind: "address-twice",
@@ -14,8 +14,8 @@ export const CONTAINER_ROWS: readonly Row[] = [
         yield {
           object: address,
           cause: `containers ${containers.map((each) => each.id).join(" and ")} both have this address`,
-          remedy: `take it from ${id}: \`nsenter --net=/proc/${pid}/ns/net ip address del ${prefix} dev ${dev}\``,
-          impact: `connections to ${address} end in the one container or in the other`,
+          remedy: `remove the address from ${id}: \`nsenter --net=/proc/${pid}/ns/net ip address del ${prefix} dev ${dev}\``,
+          impact: `connections to ${address} may reach either container`,
           scope: address,
         };
       }
@@ -31,7 +31,7 @@ export const CONTAINER_ROWS: readonly Row[] = [
         yield {
           object: `task ${task} (${wanted.address})`,
           ...why,
-          impact: `connections to task ${task} at port ${wanted.port} are refused`,
+          impact: `connections to task ${task} on port ${wanted.port} are refused`,
           scope: wanted.address,
         };
       }

@@ -6,10 +6,10 @@ export interface DnsObservations {
 }
 
 export interface DnsSeen {
-  /** Addresses at which the server should listen, and doesn't, each with the program that has the port. */
+  /** Listen addresses that could not be bound, each with the conflicting process if known. */
   readonly waiting: readonly { readonly address: string; readonly holder?: HolderSeen }[];
   readonly problems: readonly string[];
-  /** This host has a default route: there is an outside whose names are of use. */
+  /** True if the host has a default route, and therefore needs to resolve external names. */
   readonly hasOutside: boolean;
   readonly zones: readonly { readonly zone: string; readonly upstreams: readonly UpstreamSeen[] }[];
 }
@@ -19,16 +19,19 @@ export interface UpstreamSeen {
   readonly health: "good" | "down" | "loop" | "unknown";
   readonly latencyMs?: number;
   readonly lastFailure?: string;
-  /** It gives addresses for names that nobody has. */
+  /** True if the resolver returns addresses for nonexistent names. */
   readonly invents?: boolean;
-  /** It never answered, and this host has no way to it: neither has anybody here a way to what it would name. */
+  /**
+   * True if the resolver has never responded and the host has no route to it. External names are of no use on such a
+   * host, so this is not reported.
+   */
   readonly isOutside?: boolean;
 }
 
-/** An answer that takes longer is waited for by people, milliseconds. */
+/** Latency above which users notice the delay. */
 const SLOW_MS = 500;
-const OUTSIDE = "names outside the cluster";
-const NAME_ANOTHER = "name one that answers with the setting `dns_upstreams`, and `systemctl restart dcos-net-agent`";
+const OUTSIDE = "external names";
+const NAME_ANOTHER = "set `dns_upstreams` to a working resolver, then run `systemctl restart dcos-net-agent`";
 
 export const DNS_ROWS: readonly Row<DnsObservations>[] = [
   {
@@ -38,9 +41,9 @@ export const DNS_ROWS: readonly Row<DnsObservations>[] = [
       for (const { address, holder } of dns?.waiting ?? []) {
         yield {
           object: `DNS at ${address}`,
-          cause: holder === undefined ? "the server can't listen there" : `${holderText(holder)} has the port`,
-          remedy: holder === undefined ? "see who has the port: `ss -lnptu sport = :53`" : releaseOf(holder),
-          impact: `who asks ${address} gets no names, or those of another server`,
+          cause: holder === undefined ? "the DNS server cannot bind this address" : `${holderText(holder)} is using the port`,
+          remedy: holder === undefined ? "find the process that is using the port: `ss -lnptu sport = :53`" : releaseOf(holder),
+          impact: `queries to ${address} fail or reach a different DNS server`,
           scope: address,
         };
       }
@@ -51,7 +54,7 @@ export const DNS_ROWS: readonly Row<DnsObservations>[] = [
     severity: "degraded",
     *find({ dns }) {
       for (const problem of dns?.problems ?? []) {
-        yield { object: "DNS", cause: problem, remedy: "see its log: `journalctl -u dcos-net-agent -n 50`" };
+        yield { object: "DNS", cause: problem, remedy: "check the agent log: `journalctl -u dcos-net-agent -n 50`" };
       }
     },
   },
@@ -63,9 +66,9 @@ export const DNS_ROWS: readonly Row<DnsObservations>[] = [
       if (root === undefined || root.upstreams.length > 0 || !dns?.hasOutside) return;
       yield {
         object: "DNS upstreams",
-        cause: `there is nobody to ask for ${OUTSIDE}: /etc/resolv.conf names nobody but this node`,
+        cause: `no resolver is configured for ${OUTSIDE}: /etc/resolv.conf lists no name server other than this node`,
         remedy: NAME_ANOTHER,
-        impact: `${OUTSIDE} don't resolve`,
+        impact: `${OUTSIDE} do not resolve`,
       };
     },
   },
@@ -76,12 +79,12 @@ export const DNS_ROWS: readonly Row<DnsObservations>[] = [
     *find({ dns }) {
       for (const { zone, upstreams } of dns?.zones ?? []) {
         if (upstreams.length === 0 || !upstreams.every(isDead)) continue;
-        const names = zone === "" ? OUTSIDE : `names of zone ${zone}`;
+        const names = zone === "" ? OUTSIDE : `names in zone ${zone}`;
         yield {
           object: `DNS upstreams${zone === "" ? "" : ` of ${zone}`}`,
-          cause: `none of those asked for ${names} answers: ${upstreams.map(whyDead).join("; ")}`,
+          cause: `all resolvers for ${names} are failing: ${upstreams.map(whyDead).join("; ")}`,
           remedy: NAME_ANOTHER,
-          impact: `${names} don't resolve`,
+          impact: `${names} do not resolve`,
           scope: zone,
         };
       }
@@ -105,7 +108,7 @@ function holderText({ program, pid }: HolderSeen): string {
 }
 
 function releaseOf({ unit, pid }: HolderSeen): string {
-  return unit === undefined ? `end it: \`kill ${pid}\`` : `switch it off: \`systemctl disable --now ${unit}\``;
+  return unit === undefined ? `stop the process: \`kill ${pid}\`` : `disable the service: \`systemctl disable --now ${unit}\``;
 }
 
 function* eachUpstream(
@@ -123,15 +126,15 @@ function isDead({ health, isOutside }: UpstreamSeen): boolean {
 }
 
 function whyDead({ upstream, health, lastFailure = "no answer" }: UpstreamSeen): string {
-  return `${upstream} (${health === "loop" ? "asks this node what this node asks it" : lastFailure})`;
+  return `${upstream} (${health === "loop" ? "forwarding loop" : lastFailure})`;
 }
 
 function whyBad(upstream: UpstreamSeen): string | undefined {
   const { health, invents, latencyMs = 0 } = upstream;
   if (upstream.isOutside === true) return undefined;
-  if (health === "loop") return "it asks this node what this node asks it";
-  if (health === "down") return `it doesn't answer: ${upstream.lastFailure ?? "nothing comes"}`;
-  if (invents === true) return "it gives addresses for names that don't exist, so that mistakes lead to its own pages";
-  if (latencyMs > SLOW_MS) return `it takes ${Math.round(latencyMs)} ms for an answer`;
+  if (health === "loop") return "forwarding loop: the resolver sends queries back to this node";
+  if (health === "down") return `the resolver is down: ${upstream.lastFailure ?? "no response"}`;
+  if (invents === true) return "the resolver returns addresses for nonexistent names (NXDOMAIN hijacking)";
+  if (latencyMs > SLOW_MS) return `the resolver takes ${Math.round(latencyMs)} ms to respond`;
   return undefined;
 }

@@ -3,22 +3,22 @@ import type { Row } from "../row.ts";
 
 const TRAFFIC: Readonly<Record<DropperSeen["traffic"], { readonly what: string; readonly impact: string }>> = {
   tunnel: {
-    what: "what other nodes send through the tunnel",
-    impact: "containers of other nodes don't reach those here",
+    what: "incoming tunnel traffic",
+    impact: "containers on other nodes cannot reach local containers",
   },
-  gossip: { what: "gossip", impact: "this node hears nothing of the cluster, or late" },
+  gossip: { what: "gossip", impact: "cluster updates reach this node late or not at all" },
   containers: {
-    what: "what passes between containers of different nodes",
-    impact: "containers here and on other nodes don't reach each other",
+    what: "container traffic between nodes",
+    impact: "local and remote containers cannot reach each other",
   },
 };
 
 const OUT_OF_TUNNEL = {
-  what: "what this node sends through the tunnel",
-  impact: "containers here don't reach those of other nodes",
+  what: "outgoing tunnel traffic",
+  impact: "local containers cannot reach containers on other nodes",
 };
 
-/** Other programs' firewall rules in the way. */
+/** Rules that detect third-party firewalls blocking cluster traffic. */
 export const FIREWALL_ROWS: readonly Row[] = [
   {
     kind: "dropped",
@@ -32,8 +32,8 @@ export const FIREWALL_ROWS: readonly Row[] = [
         const rule = handle === undefined ? "the policy" : `rule \`${text}\``;
         yield {
           object: "firewall",
-          cause: `${rule} of chain ${chain} (table ${family} ${table}) drops ${what}${port === undefined ? "" : `, port ${port}`}`,
-          remedy: `let it pass: ${openingOf(seen)}`,
+          cause: `${rule} of chain ${chain} (table ${family} ${table}) drops ${what}${port === undefined ? "" : ` on port ${port}`}`,
+          remedy: `allow the traffic: ${openingOf(seen)}`,
           impact,
         };
       }
@@ -41,7 +41,7 @@ export const FIREWALL_ROWS: readonly Row[] = [
   },
 ];
 
-/** The command that lets the traffic pass, in the words of whoever keeps the rules, so that it stays. */
+/** Returns a command that allows the traffic. Uses the host's firewall manager so that the change persists. */
 function openingOf(seen: DropperSeen): string {
   const { traffic, bridges, port } = seen;
   return traffic === "containers" ? bridgeOpening(seen, bridges) : portOpening(seen, port ?? 0);
@@ -50,7 +50,7 @@ function openingOf(seen: DropperSeen): string {
 function portOpening({ program, family, table, chain, traffic, isOutgoing }: DropperSeen, port: number): string {
   const protocols = traffic === "tunnel" ? ["udp"] : ["tcp", "udp"];
   const each = (command: (protocol: string) => string) => `\`${protocols.map(command).join(" && ")}\``;
-  // The ports of firewalld's zones are for what comes in.
+  // Ports in firewalld zones apply only to incoming traffic.
   switch (isOutgoing && program === "firewalld" ? "nftables" : program) {
     case "firewalld":
       return `\`firewall-cmd ${protocols.map((protocol) => `--add-port=${port}/${protocol}`).join(" ")} && firewall-cmd --runtime-to-permanent\``;

@@ -2,15 +2,15 @@ import type { FolderSeen } from "../observations.ts";
 import type { Row } from "../row.ts";
 
 const WORDS: Readonly<Record<FolderSeen["problem"], string>> = {
-  full: "its disk is full",
-  "no inodes": "its file system has no room for more files (inodes)",
-  "read-only": "its file system is mounted read-only, as Linux does after errors of a disk",
+  full: "the disk is full",
+  "no inodes": "the file system has no free inodes",
+  "read-only": "the file system is mounted read-only, possibly because of disk errors",
 };
 
-/** Share of the descriptors that may be in use. */
+/** Fraction of the file descriptor limit at which a finding is reported. */
 const DESCRIPTORS_USED = 0.9;
 
-/** What the machine itself lacks. */
+/** Rules for host resources. */
 export const HOST_ROWS: readonly Row[] = [
   {
     kind: "disk",
@@ -23,9 +23,9 @@ export const HOST_ROWS: readonly Row[] = [
           cause: WORDS[problem],
           remedy:
             problem === "read-only"
-              ? `look for errors in \`dmesg\`, then \`mount -o remount,rw ${mount}\``
-              : `see what takes the room, and remove it: \`du -ax ${mount} | sort -n | tail -n 20\``,
-          impact: "no container can be started here, and what the agent learns is lost at its next start",
+              ? `check \`dmesg\` for errors, then run \`mount -o remount,rw ${mount}\``
+              : `free up space; to list the largest files and directories, run \`du -ax ${mount} | sort -n | tail -n 20\``,
+          impact: "containers cannot start on this node, and the agent cannot save its state",
         };
       }
     },
@@ -40,9 +40,9 @@ export const HOST_ROWS: readonly Row[] = [
       if (open < limit * DESCRIPTORS_USED) return;
       yield {
         object: "agent",
-        cause: `it has ${open} files and sockets open, of ${limit} that it may`,
+        cause: `${open} of ${limit} file descriptors are in use`,
         remedy: `raise the limit: \`prlimit --pid ${pid} --nofile=${higher(limit, most)}\``,
-        impact: "names of others and changes of the cluster may fail at any moment",
+        impact: "DNS forwarding and cluster updates may fail at any time",
       };
     },
   },
@@ -53,8 +53,8 @@ export const HOST_ROWS: readonly Row[] = [
       for (const { what, problem, since } of unfinished) {
         yield {
           object: "agent",
-          cause: `it can't ${what}: ${problem}`,
-          remedy: "mend that; it is tried again every minute at least",
+          cause: `cannot ${what}: ${problem}`,
+          remedy: "fix the cause; the agent retries at least once a minute",
           since,
         };
       }
@@ -69,15 +69,15 @@ export const HOST_ROWS: readonly Row[] = [
       const { name, isUp } = uplink;
       yield {
         object: `link ${name}`,
-        cause: isUp ? "it has no carrier: the cable is out, or the other end is off" : "it is switched off",
-        remedy: isUp ? "plug the cable in, or look at the switch" : `switch it on: \`ip link set ${name} up\``,
-        impact: "this node reaches no other",
+        cause: isUp ? "no carrier: the cable is unplugged or the remote port is down" : "the interface is administratively down",
+        remedy: isUp ? "check the cable and the switch port" : `bring the interface up: \`ip link set ${name} up\``,
+        impact: "this node cannot reach any other node",
       };
     },
   },
 ];
 
-/** Both limits in the words of prlimit(1): the soft one alone where there is room below the hard one. */
+/** Returns a higher limit in prlimit(1) syntax. Raises only the soft limit if it is below the hard limit. */
 function higher(limit: number, most: number): string {
   const wanted = Math.max(65_536, limit * 4);
   return most > limit ? `${Math.min(wanted, most)}:` : String(wanted);

@@ -1,11 +1,11 @@
 import type { Row } from "../row.ts";
 
-const NO_OVERLAY = "containers of this node can't be started on the overlay, or don't reach other nodes";
-const SEE_LOG = "see why in its log: `journalctl -u dcos-net-agent -n 50`";
-/** Repairs of one object within some minutes that are no accident any more. */
+const NO_OVERLAY = "local containers cannot start on the overlay or cannot reach other nodes";
+const SEE_LOG = "check the agent log: `journalctl -u dcos-net-agent -n 50`";
+/** Number of repairs to one resource within a few minutes that indicates persistent interference. */
 const AGAIN_AND_AGAIN = 3;
 
-/** This node's part of the cluster and of the overlay. Those that are `failing` keep it from taking part at all. */
+/** Rules for cluster membership and the local overlay. A `failing` finding means that the node cannot participate. */
 export const NODE_ROWS: readonly Row[] = [
   {
     kind: "starting",
@@ -15,9 +15,9 @@ export const NODE_ROWS: readonly Row[] = [
       if (cluster?.isSettled !== false) return;
       yield {
         object: "this node",
-        cause: "it has just started and doesn't know yet who is there",
-        remedy: "wait half a minute; `dcos-net node ls` shows whom it has heard",
-        impact: "names and virtual IPs of other nodes may be missing",
+        cause: "the agent has just started and is still discovering other nodes",
+        remedy: "wait 30 seconds; `dcos-net node ls` lists the nodes discovered so far",
+        impact: "DNS records and virtual IPs from other nodes may be missing",
       };
     },
   },
@@ -30,8 +30,8 @@ export const NODE_ROWS: readonly Row[] = [
       yield {
         object: "cluster",
         cause: cluster.problem,
-        remedy: "see who is there, and who leads: `dcos-net node ls`",
-        impact: "changes of the cluster don't reach this node's overlay",
+        remedy: "check the cluster's nodes and leader: `dcos-net node ls`",
+        impact: "cluster changes are not applied to this node's overlay",
       };
     },
   },
@@ -45,7 +45,7 @@ export const NODE_ROWS: readonly Row[] = [
       const said = failure === undefined ? "" : `: ${failure.said}`;
       yield {
         object: "overlay",
-        cause: `it could not be set up ${times === 1 ? "the last time" : `${times} times in a row`}${said}`,
+        cause: `reconciliation failed ${times === 1 ? "on the last attempt" : `${times} times in a row`}${said}`,
         remedy: failure?.remedy ?? SEE_LOG,
         impact: NO_OVERLAY,
       };
@@ -59,8 +59,8 @@ export const NODE_ROWS: readonly Row[] = [
       if (cluster?.hasAssignment !== false || (overlay?.refusals.length ?? 0) > 0) return;
       yield {
         object: "overlay",
-        cause: "no leader has given this node its part of the overlay yet",
-        remedy: "see whether a master is alive: `dcos-net node ls`",
+        cause: "this node is waiting for a leader to allocate its subnets",
+        remedy: "check that a master is alive: `dcos-net node ls`",
         ...(overlay?.hasSucceeded === false && { severity: "failing", impact: NO_OVERLAY }),
       };
     },
@@ -72,8 +72,8 @@ export const NODE_ROWS: readonly Row[] = [
       if (overlay?.hasSucceeded !== false) return;
       yield {
         object: "overlay",
-        cause: "it has not been set up yet",
-        remedy: `wait some seconds; then ${SEE_LOG}`,
+        cause: "the overlay has not been configured yet",
+        remedy: `wait a few seconds, then ${SEE_LOG}`,
         impact: NO_OVERLAY,
       };
     },
@@ -85,9 +85,9 @@ export const NODE_ROWS: readonly Row[] = [
       for (const { overlay: name, said } of overlay?.refusals ?? []) {
         yield {
           object: name === undefined ? "overlay" : `overlay ${name}`,
-          cause: `the leader gave this node ${name === undefined ? "nothing" : "no part of it"}: ${said}`,
+          cause: `the leader rejected this node's ${name === undefined ? "allocation" : "subnet"} request: ${said}`,
           remedy:
-            "free what nodes hold that are gone for good: `dcos-net node ls` shows them, `dcos-net node forget ID` frees",
+            "release the subnets of decommissioned nodes: find them with `dcos-net node ls`, then run `dcos-net node forget ID`",
         };
       }
     },
@@ -100,7 +100,7 @@ export const NODE_ROWS: readonly Row[] = [
         yield {
           object: "overlay",
           cause: warning,
-          remedy: "see what it has, and what is in the way: `dcos-net overlay show`",
+          remedy: "review the overlay's state and conflicts: `dcos-net overlay show`",
         };
       }
     },
@@ -114,11 +114,11 @@ export const NODE_ROWS: readonly Row[] = [
         const key = sysctl?.replaceAll("/", ".");
         yield {
           object: key ?? object,
-          cause: `another program has ${key === undefined ? "undone this" : "changed it"} ${times} times within minutes; the agent puts it back each time`,
+          cause: `another program changed this ${key === undefined ? "resource" : "sysctl"} ${times} times in the last few minutes; the agent restored it each time`,
           remedy:
             key === undefined
-              ? "find that program: a firewall script, another network manager, or configuration management"
-              : `find who sets it: \`grep -rs ${key} /etc/sysctl.conf /etc/sysctl.d /run/sysctl.d /usr/lib/sysctl.d\`; let that say 1, or be silent`,
+              ? "check for a firewall script, network manager or configuration management tool that makes the change"
+              : `find the conflicting entry: \`grep -rs ${key} /etc/sysctl.conf /etc/sysctl.d /run/sysctl.d /usr/lib/sysctl.d\`; set it to 1 or remove it`,
           scope: object,
         };
       }
@@ -130,9 +130,9 @@ export const NODE_ROWS: readonly Row[] = [
     *find({ cluster }) {
       if (cluster?.leadership === undefined) return;
       yield {
-        object: "leadership of the overlay",
+        object: "overlay leadership",
         cause: cluster.leadership,
-        remedy: "compare what the masters are set to: `dcos-net config show`",
+        remedy: "compare the settings of all masters: `dcos-net config show`",
       };
     },
   },
@@ -143,8 +143,8 @@ export const NODE_ROWS: readonly Row[] = [
       if (cluster?.hasDouble !== true) return;
       yield {
         object: "this node",
-        cause: "another node uses this node's id, as a host does that was copied with its disk",
-        remedy: "on the copy remove the id file in `state_dir`, and start its agent again",
+        cause: "another node uses this node's ID, probably because a disk was cloned",
+        remedy: "on the cloned host, delete the node ID file in `state_dir` and restart the agent",
       };
     },
   },

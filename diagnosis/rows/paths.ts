@@ -3,13 +3,13 @@ import type { DetourSeen, DropperSeen, MissingSeen, PathSeen } from "../observat
 import { CLOCK_MS } from "../paths/path.ts";
 import type { Found, Row } from "../row.ts";
 
-/** Share of probes that may be lost before anybody notices; more than the second makes transfers crawl. */
+/** Loss ratios at which clients start to notice (`degraded`) and at which transfers stall (`failing`). */
 const LOSS = { degraded: 0.05, failing: 0.1 } as const;
 const JUDGED_BY = 20;
-/** A probe of the other side that came so lately shows that its direction works. */
+/** The inbound direction counts as working if a probe from the peer arrived within this period. */
 const HEARD_MS = 15_000;
 
-/** The ways between this node and the others. */
+/** Rules for connectivity to other nodes. */
 export const PATH_ROWS: readonly Row[] = [
   {
     kind: "cut-off",
@@ -20,9 +20,9 @@ export const PATH_ROWS: readonly Row[] = [
       if (others < 2 || missing.length < others || missing.some(({ answersPings }) => answersPings)) return;
       yield {
         object: "this node",
-        cause: `none of the ${others} other nodes answers`,
-        remedy: "look at this host's own network: `ip -br address`, `ip route`, `dcos-net status` on another node",
-        impact: "containers here reach no other node",
+        cause: `all ${others} other nodes are unreachable`,
+        remedy: "check this host's network with `ip -br address` and `ip route`, and run `dcos-net status` on another node",
+        impact: "local containers cannot reach other nodes",
       };
     },
   },
@@ -33,7 +33,7 @@ export const PATH_ROWS: readonly Row[] = [
     *find({ missing = [] }) {
       for (const seen of missing) {
         const { node, name, since, tasks } = seen;
-        const lost = tasks === 0 ? "" : `; virtual IPs send nothing to its ${tasks === 1 ? "task" : `${tasks} tasks`}`;
+        const lost = tasks === 0 ? "" : `; virtual IPs no longer route to its ${tasks === 1 ? "task" : `${tasks} tasks`}`;
         yield { object: `node ${name}`, ...whyMissing(seen, lost), since, owner: node, scope: node };
       }
     },
@@ -48,7 +48,7 @@ export const PATH_ROWS: readonly Row[] = [
           object: seen.subnet,
           cause: detourCause(seen),
           remedy: detourRemedy(seen),
-          impact: `containers here don't reach those of ${seen.name}`,
+          impact: `local containers cannot reach containers on ${seen.name}`,
           scope: seen.node,
         };
       }
@@ -59,17 +59,17 @@ export const PATH_ROWS: readonly Row[] = [
     severity: "failing",
     hides: ["tunnel-lossy", "tunnel-narrow"],
     *find({ paths = [], cluster }) {
-      const why = cluster?.isStatic === true ? "its host is off, or" : "its host is alive, but";
+      const why = cluster?.isStatic === true ? "the remote host is down, or" : "the remote host is up, but";
       for (const path of paths) {
         if (path.silentMs === undefined || path.hidesPings) continue;
         const comes = path.heardMs !== undefined && path.heardMs < HEARD_MS;
         yield {
           object: `tunnel to ${path.name}`,
           cause: comes
-            ? `what ${path.name} sends arrives here, but nothing that is sent there comes back`
-            : `${why} nothing passes through the tunnel in either direction`,
-          remedy: `\`dcos-net status\` on ${path.name} names a rule that drops it there; if there is none, let UDP port 64000 pass the firewalls between the two`,
-          impact: `containers here don't reach those of ${path.name}`,
+            ? `packets from ${path.name} arrive, but probes sent to it get no reply`
+            : `${why} tunnel traffic is blocked in both directions`,
+          remedy: `run \`dcos-net status\` on ${path.name} to check for a blocking rule; if none is reported, allow UDP port 64000 in the firewalls between the nodes`,
+          impact: `local containers cannot reach containers on ${path.name}`,
           owner: path.node,
           scope: path.node,
         };
@@ -87,14 +87,14 @@ export const PATH_ROWS: readonly Row[] = [
           object: `tunnel to ${path.name}`,
           ...withSuspect(
             {
-              cause: `${path.lost} of the last ${path.sent} probes there and back were lost`,
-              remedy: `see on both hosts whether a link counts errors: \`ip -s link\`; \`dcos-net status\` on ${path.name} names a rule that drops there`,
+              cause: `${path.lost} of the last ${path.sent} probes were lost`,
+              remedy: `check both hosts for interface errors with \`ip -s link\`, and run \`dcos-net status\` on ${path.name} to check for a blocking rule`,
             },
             droppers,
           ),
           ...(share >= LOSS.failing && {
             severity: "failing",
-            impact: `connections to containers of ${path.name} are slow, or break`,
+            impact: `connections to containers on ${path.name} are slow or fail`,
           }),
           scope: path.node,
         };
@@ -106,19 +106,19 @@ export const PATH_ROWS: readonly Row[] = [
     severity: "failing",
     *find({ paths = [], droppers = [] }) {
       for (const { name, node, full } of paths) {
-        // Where the largest packet that passes is known, the routes there carry it, and nobody notices.
+        // Once the path MTU is known, the agent sets it on the routes and clients are unaffected.
         if (full === undefined || full.passes || full.most !== undefined) continue;
         const { bytes } = full;
         yield {
           object: `tunnel to ${name}`,
           ...withSuspect(
             {
-              cause: `packets of ${bytes} bytes don't pass, small ones do: the path takes less than the links say`,
-              remedy: `set \`overlay_mtu\` to 1280 on all nodes and restart their agents: \`systemctl restart dcos-net-agent\`; containers take it when they are started anew`,
+              cause: `${bytes}-byte packets are dropped but small packets are not: the path MTU is below the interface MTU`,
+              remedy: `set \`overlay_mtu\` to 1280 on all nodes and restart their agents: \`systemctl restart dcos-net-agent\`; then restart the containers to apply the new MTU`,
             },
             droppers,
           ),
-          impact: `connections to containers of ${name} open, but larger answers never come`,
+          impact: `connections to containers on ${name} open but hang on large responses`,
           scope: node,
         };
       }
@@ -130,66 +130,66 @@ export const PATH_ROWS: readonly Row[] = [
     *find({ paths = [] }) {
       const known = paths.filter(({ clockMs }) => clockMs !== undefined);
       const off = known.filter(({ clockMs = 0 }) => Math.abs(clockMs) > CLOCK_MS);
-      // Where most others agree with each other, and not with this node, it is the one.
+      // If most peers disagree with the local clock, assume that the local clock is wrong.
       const isOurs = off.length > 1 && off.length > known.length / 2;
       for (const path of isOurs ? off.slice(0, 1) : off) yield clockFinding(path, isOurs);
     },
   },
 ];
 
-/** A firewall rule with a condition that only the kernel can judge may be the cause. */
+/** Adds a firewall rule that could not be fully evaluated as a possible cause. */
 function withSuspect(found: Pick<Found, "cause" | "remedy">, droppers: readonly DropperSeen[]) {
   const suspect = droppers.find(({ isCertain, traffic }) => !isCertain && traffic === "tunnel");
   if (suspect === undefined) return found;
   const { family, table, chain, handle, text } = suspect;
   return {
-    cause: `${found.cause}; rule \`${text}\` of this host may drop them`,
-    remedy: `take the rule away: \`nft delete rule ${family} ${table} ${chain} handle ${handle}\``,
+    cause: `${found.cause}; rule \`${text}\` on this host may be the cause`,
+    remedy: `delete the rule: \`nft delete rule ${family} ${table} ${chain} handle ${handle}\``,
   };
 }
 
 function whyMissing({ name, address, answersPings, port, gossipPort, node }: MissingSeen, lost: string) {
   if (answersPings === undefined) {
-    return { cause: `gossip doesn't reach it (${address})${lost}`, remedy: "wait some seconds: it is being looked at" };
+    return { cause: `the node (${address}) is unreachable by gossip${lost}`, remedy: "wait a few seconds while the agent probes the node" };
   }
   if (!answersPings) {
     return {
-      cause: `its host doesn't answer at ${address}: it is off, its cable is out, or it has another address${lost}`,
-      remedy: `switch it on; if it is gone for good, \`dcos-net node forget ${node}\``,
+      cause: `the host does not respond at ${address} and may be powered off, disconnected or using a new address${lost}`,
+      remedy: `bring the host online; if it was decommissioned, run \`dcos-net node forget ${node}\``,
     };
   }
   if (port === "ECONNREFUSED") {
     return {
-      cause: `its host answers, but no agent runs there${lost}`,
+      cause: `the host is up, but its agent is not running${lost}`,
       remedy: `on ${name}: \`systemctl restart dcos-net-agent\``,
     };
   }
   const what = port === "connected" ? "UDP" : "TCP and UDP";
   return {
-    cause: `its host answers, but ${what} port ${gossipPort} is dropped on the way${lost}`,
-    remedy: `\`dcos-net status\` on ${name} names a rule that drops it there; if there is none, let the port pass the firewalls between the two`,
+    cause: `the host is up, but ${what} port ${gossipPort} is blocked${lost}`,
+    remedy: `run \`dcos-net status\` on ${name} to check for a blocking rule; if none is reported, allow the port in the firewalls between the nodes`,
   };
 }
 
 function detourCause({ name, link, route, rule }: DetourSeen): string {
   const how = [
-    ...(rule === undefined ? [] : [`rule ${rule.priority} of \`ip rule\``]),
+    ...(rule === undefined ? [] : [`policy routing rule ${rule.priority}`]),
     ...(route === undefined ? [] : [`route \`${route}\``]),
   ].join(" and ");
-  const where = link === undefined ? "are refused" : `leave by ${link}`;
-  return `packets for ${name}'s containers ${where} instead of the tunnel${how === "" ? "" : `, because of ${how}`}`;
+  const where = link === undefined ? "are rejected instead of entering" : `are routed through ${link} instead of`;
+  return `packets for containers on ${name} ${where} the tunnel${how === "" ? "" : `, because of ${how}`}`;
 }
 
-/** A rule before the one in the way keeps that for everything else, such as a VPN. */
+/** Suggests a higher-priority rule, so that the conflicting rule (often from a VPN) still applies to other traffic. */
 function detourRemedy({ range, rule, route, table }: DetourSeen): string {
   if (rule !== undefined) {
     const priority = Math.max(1, rule.priority - 1);
-    return `look overlay addresses up first: \`ip rule add priority ${priority} to ${range} lookup main\`; and take ${range} out of what that program, a VPN mostly, wants`;
+    return `give overlay routes priority: \`ip rule add priority ${priority} to ${range} lookup main\`; then exclude ${range} in the program that added the conflicting rule (usually a VPN)`;
   }
   if (route === undefined) {
-    return "find the route that refuses them, and remove it: `ip route show table all | grep -E '^(blackhole|unreachable|prohibit)'`";
+    return "find and delete the route that rejects the packets: `ip route show table all | grep -E '^(blackhole|unreachable|prohibit)'`";
   }
-  return `remove it: \`ip route del ${route}${table === undefined || table === 254 ? "" : ` table ${table}`}\`; and take ${range} out of what the program that made it wants`;
+  return `delete the route: \`ip route del ${route}${table === undefined || table === 254 ? "" : ` table ${table}`}\`; then exclude ${range} in the program that added it`;
 }
 
 function clockFinding({ name, node, clockMs = 0 }: PathSeen, isOurs: boolean) {
@@ -197,8 +197,8 @@ function clockFinding({ name, node, clockMs = 0 }: PathSeen, isOurs: boolean) {
   const isAhead = isOurs ? clockMs < 0 : clockMs > 0;
   return {
     object: isOurs ? "this node's clock" : `clock of ${name}`,
-    cause: `it is ${by} ${isAhead ? "ahead of" : "behind"} ${isOurs ? "the others" : "this node's"}`,
-    remedy: `${isOurs ? "" : `on ${name}: `}\`timedatectl set-ntp true\`, or set it by hand`,
+    cause: `the clock is ${by} ${isAhead ? "ahead of" : "behind"} ${isOurs ? "the other nodes" : "this node"}`,
+    remedy: `${isOurs ? "" : `on ${name}: `}run \`timedatectl set-ntp true\` or set the time manually`,
     ...(!isOurs && { owner: node }),
     scope: node,
   };

@@ -1,9 +1,8 @@
 import type { Row } from "../row.ts";
 
-/** How each kind of source is brought back. */
 const SOURCE_REMEDIES: Readonly<Record<string, string>> = {
-  docker: "see whether the engine answers: `timeout 5 docker version`; if it doesn't: `systemctl restart docker`",
-  file: "correct the file; what it said before holds on until then",
+  docker: "check Docker with `timeout 5 docker version`; if it does not respond, run `systemctl restart docker`",
+  file: "correct the file; the last valid version stays in effect until then",
 };
 
 export const SOURCE_ROWS: readonly Row[] = [
@@ -15,8 +14,8 @@ export const SOURCE_ROWS: readonly Row[] = [
         if (problem === undefined) continue;
         yield {
           object: `source ${name}`,
-          cause: `${problem}; until it answers, names and virtual IPs of its tasks stay as they were`,
-          remedy: SOURCE_REMEDIES[name] ?? "see whether that program runs, and what it logs",
+          cause: `${problem}; DNS records and virtual IPs from this source are not updated until it recovers`,
+          remedy: SOURCE_REMEDIES[name] ?? "check that the source's service is running, and review its log",
           scope: name,
         };
       }

@@ -1,7 +1,7 @@
 import type { PathSeen } from "../observations.ts";
 import type { Row } from "../row.ts";
 
-/** What is wrong on other nodes, in their own words: who suffers from it may sit anywhere. */
+/** Relays problems reported by other nodes, because the affected clients may be on any node. */
 export const TOLD_ROWS: readonly Row[] = [
   {
     kind: "elsewhere",
@@ -17,7 +17,7 @@ export const TOLD_ROWS: readonly Row[] = [
           since,
           owner: node,
           scope: node,
-          ...(isFelt && { severity: "failing", impact: `containers here don't reach those of ${name}` }),
+          ...(isFelt && { severity: "failing", impact: `local containers cannot reach containers on ${name}` }),
         };
       }
     },

@@ -5,22 +5,22 @@ export interface VipObservations {
 }
 
 export interface VipsSeen {
-  /** Why the kernel doesn't balance as it should. */
+  /** The data plane error, if any. */
   readonly problem?: string;
-  /** Labels that can't be used, and contradictions, in sentences; the first of them. */
+  /** Messages about the first few invalid or conflicting labels. */
   readonly labels: readonly string[];
-  /** Virtual IPs that send connections nowhere. */
+  /** Virtual IPs with no available backend. */
   readonly idle: readonly IdleSeen[];
 }
 
 export interface IdleSeen {
-  /** `web.marathon:80`. */
+  /** For example, `web.marathon:80`. */
   readonly vip: string;
   readonly tasks: number;
   readonly unhealthy: number;
-  /** Operators drain them. */
+  /** Number of tasks drained by an operator. */
   readonly drained: number;
-  /** On nodes that can't be reached. */
+  /** Number of tasks on unreachable nodes. */
   readonly lost: number;
 }
 
@@ -33,8 +33,8 @@ export const VIP_ROWS: readonly Row<VipObservations>[] = [
       yield {
         object: "virtual IPs",
         cause: vips.problem,
-        remedy: "see what this kernel can: `dcos-net preflight`",
-        impact: "virtual IPs may not answer, or lead to tasks that have ended",
+        remedy: "check kernel support: `dcos-net preflight`",
+        impact: "virtual IPs may be unreachable or route to stopped tasks",
       };
     },
   },
@@ -46,7 +46,7 @@ export const VIP_ROWS: readonly Row<VipObservations>[] = [
         yield {
           object: idle.vip,
           ...whyIdle(idle),
-          impact: `connections to ${idle.vip} are refused, or time out`,
+          impact: `connections to ${idle.vip} are refused or time out`,
           scope: idle.vip,
         };
       }
@@ -60,7 +60,7 @@ export const VIP_ROWS: readonly Row<VipObservations>[] = [
         yield {
           object: "virtual IPs",
           cause: label,
-          remedy: "correct the label; `dcos-net vip ls` shows what came of it",
+          remedy: "correct the label, then verify the result with `dcos-net vip ls`",
         };
       }
     },
@@ -68,20 +68,20 @@ export const VIP_ROWS: readonly Row<VipObservations>[] = [
 ];
 
 function whyIdle({ tasks, unhealthy, drained, lost }: IdleSeen): { readonly cause: string; readonly remedy: string } {
-  const all = tasks === 1 ? "its only task is" : `all ${tasks} tasks are`;
+  const all = tasks === 1 ? "the only task is" : `all ${tasks} tasks are`;
   if (unhealthy === tasks) {
     return {
-      cause: `${all} unhealthy by their own health check`,
-      remedy: "see what the check says, and mend the task: `dcos-net task ls` tells where it runs",
+      cause: `${all} unhealthy`,
+      remedy: "locate the task with `dcos-net task ls` and fix its failing health check",
     };
   }
   if (drained === tasks)
-    return { cause: `${all} drained by an operator`, remedy: "see who, and call it off: `dcos-net drain ls`" };
+    return { cause: `${all} drained by an operator`, remedy: "find the drain and cancel it: `dcos-net drain ls`" };
   if (lost === tasks)
-    return { cause: `${all} on nodes that can't be reached`, remedy: "see which: `dcos-net node ls`" };
-  const parts = [`${unhealthy} unhealthy`, `${drained} drained`, `${lost} on nodes that can't be reached`];
+    return { cause: `${all} on unreachable nodes`, remedy: "identify the nodes: `dcos-net node ls`" };
+  const parts = [`${unhealthy} unhealthy`, `${drained} drained`, `${lost} on unreachable nodes`];
   return {
-    cause: `none of its ${tasks} tasks gets connections: ${parts.filter((part) => !part.startsWith("0")).join(", ")}`,
-    remedy: "see each: `dcos-net vip ls`",
+    cause: `none of the ${tasks} tasks is available: ${parts.filter((part) => !part.startsWith("0")).join(", ")}`,
+    remedy: "check the backends: `dcos-net vip ls`",
   };
 }

@@ -95,7 +95,7 @@ describeLab("the network page in a browser", function () {
   it("walks from a label to a backend, and answers for a name with the fact behind it", async () => {
     await show("vips");
     await page.getByRole("link", { name: "web.lab:80" }).click();
-    await shows("From its label to a backend");
+    await shows("Trace from label to backend");
     await show("names?name=web.lab.containerip.dcos.thisdcos.directory");
     expect(await shows("task web of lab")).to.match(/n2/);
   });
@@ -128,7 +128,7 @@ describeLab("the network page in a browser", function () {
     await page.keyboard.press("j");
     await page.keyboard.press("e");
     await page
-      .getByRole("complementary", { name: "Where this comes from" })
+      .getByRole("complementary", { name: "Details" })
       .getByText("dcos-net node ls")
       .first()
       .waitFor();
@@ -140,7 +140,7 @@ describeLab("the network page in a browser", function () {
     await shows("found for web");
     await page.keyboard.press("Escape");
     await page.keyboard.press("?");
-    await page.getByRole("complementary", { name: "Keys" }).waitFor();
+    await page.getByRole("complementary", { name: "Keyboard shortcuts" }).waitFor();
   });
 
   it("is accessible in light and dark, and as wide as a phone", async () => {
@@ -175,7 +175,7 @@ describeLab("the network page in a browser", function () {
     await shows(NAMES[0] ?? "");
     for (const name of NAMES) {
       await page.getByRole("link", { name, exact: true }).click();
-      await shows("What is known of the task");
+      await shows("Task details");
       await page.goBack();
     }
     await show(`search?search=${encodeURIComponent(NAMES[0] ?? "")}`);
@@ -210,8 +210,8 @@ describeLab("the network page in a browser", function () {
     const ask = "curl -s -H Content-Type:application/json -d @- http://127.0.0.1:62080/v1/drains";
     const body = '{"target": "task", "id": "nothing", "drain": true}';
     const asked = (user: string) => lab.onHost(1, "sh", "-c", `echo '${body}' | ${user} ${ask}`);
-    expect(await asked("")).to.include("there is no such task");
-    expect(await asked("setpriv --reuid=65534 --clear-groups")).to.include("user 65534 may only read");
+    expect(await asked("")).to.include("no such task");
+    expect(await asked("setpriv --reuid=65534 --clear-groups")).to.include("user 65534 has read-only access");
   });
 
   it("marks a node that is gone, and its containers with it", async () => {
@@ -219,13 +219,13 @@ describeLab("the network page in a browser", function () {
     await lab.signal(2, "SIGKILL");
     await shows("unreachable");
     await page.getByRole("link", { name: "n2" }).click();
-    await shows("out of reach");
+    await shows("node unreachable");
     await show("now");
     await shows("n2");
     await lab.start(2);
     await lab.agree([1, 2, 3], 3);
     await show("tasks");
-    await eventually(SOON_MS, text, (now) => now.includes("web") && !now.includes("out of reach"));
+    await eventually(SOON_MS, text, (now) => now.includes("web") && !now.includes("node unreachable"));
   });
 
   it("doesn't keep others waiting when many are open", async function () {

@@ -105,7 +105,7 @@ export const FAULTS: readonly Fault[] = [
     name: "a rule in FORWARD drops what containers send",
     on: 1,
     breaks: "iptables -A FORWARD -j DROP",
-    cause: /^firewall: rule `.*drop` of chain FORWARD .* drops what passes between containers/,
+    cause: /^firewall: rule `.*drop` of chain FORWARD .* drops container traffic between nodes/,
     after: "iptables -F FORWARD",
     isQuick: true,
   },
@@ -113,21 +113,21 @@ export const FAULTS: readonly Fault[] = [
     name: "a firewall drops gossip",
     on: 2,
     breaks: chain("input", "th dport 62501 drop"),
-    cause: /^firewall: .* drops gossip, port 62501/,
+    cause: /^firewall: .* drops gossip on port 62501/,
     after: NO_TABLE,
   },
   {
     name: "a part of all packets is lost",
     on: 2,
     breaks: chain("input", "udp dport 64000 numgen random mod 100 < 30 drop"),
-    cause: /^tunnel to n\d: \d+ of the last \d+ probes .* were lost; rule `.*numgen random/,
+    cause: /^tunnel to n\d: \d+ of the last \d+ probes were lost; rule `.*numgen random/,
     after: NO_TABLE,
   },
   {
     name: "a VPN's rule takes the overlay's addresses",
     on: 1,
     breaks: `${VPN} && ip route add 9.0.0.0/8 dev tun0 table 52 && ip rule add priority 5270 lookup 52`,
-    cause: /^9\.0\.\d\.0\/24: packets .* leave by tun0 instead of the tunnel, because of rule 5270/,
+    cause: /^9\.0\.\d\.0\/24: packets .* are routed through tun0 instead of the tunnel, because of policy routing rule 5270/,
     after: "ip rule del priority 5269; ip rule del priority 5270; ip link del tun0",
     isQuick: true,
   },
@@ -135,21 +135,21 @@ export const FAULTS: readonly Fault[] = [
     name: "a route is more exact than the overlay's",
     on: 1,
     breaks: `${VPN} && ip route add $(ip route | sed -n 's|^\\(9[0-9.]*\\)/24 via.*|\\1/25|p' | head -n 1) dev tun0`,
-    cause: /leave by tun0 instead of the tunnel, because of route/,
+    cause: /are routed through tun0 instead of the tunnel, because of route/,
     after: "ip link del tun0",
   },
   {
     name: "the link is down",
     on: 2,
     breaks: "ip link set eth0 down",
-    cause: /^link eth0: it is switched off/,
+    cause: /^link eth0: the interface is administratively down/,
     isQuick: true,
   },
   {
     name: "the agent is stopped, but there",
     on: 2,
     breaks: (lab) => lab.signal(2, "SIGSTOP"),
-    cause: /^agent: somebody has stopped process \d+/,
+    cause: /^agent: process \d+ was stopped by a signal/,
     isQuick: true,
   },
   {
@@ -157,7 +157,7 @@ export const FAULTS: readonly Fault[] = [
     on: 3,
     breaks: (lab) => lab.signal(3, "SIGKILL"),
     seenOn: 1,
-    cause: /^node n3: its host answers, but no agent runs there/,
+    cause: /^node n3: the host is up, but its agent is not running/,
   },
   {
     name: "a node's clock is a day ahead",
@@ -168,7 +168,7 @@ export const FAULTS: readonly Fault[] = [
       lab.moveClock(3, "+1d");
     },
     seenOn: 1,
-    cause: /^clock of n3: it is 24 h ahead/,
+    cause: /^clock of n3: the clock is 24 h ahead/,
     mend: async (lab) => lab.moveClock(3, "+0"),
   },
   {
@@ -196,7 +196,7 @@ export const FAULTS: readonly Fault[] = [
     name: "a task listens on another port",
     on: 2,
     breaks: serving("shifted", ...httpd("8080")),
-    cause: /^task shifted .* it listens on port 8080, not on 80/,
+    cause: /^task shifted .* the container listens on port 8080, not on 80/,
     mend: listensAsSaid("shifted"),
   },
   {
@@ -221,7 +221,7 @@ export const FAULTS: readonly Fault[] = [
         ] as const),
       );
     },
-    cause: /leases: its disk is full/,
+    cause: /leases: the disk is full/,
     mend: async (lab, remedy) => {
       const [, command = ""] = /`(du[^`]*)`/.exec(remedy) ?? [];
       const found = await lab.onHost(2, "sh", "-c", command);
@@ -237,7 +237,7 @@ export const FAULTS: readonly Fault[] = [
       const folder = lab.path(2, "leases");
       return lab.onHost(2, "sh", "-c", `mount -t tmpfs tmpfs ${folder} && mount -o remount,ro ${folder}`);
     },
-    cause: /leases: its file system is mounted read-only/,
+    cause: /leases: the file system is mounted read-only/,
     mend: async (lab, remedy) => {
       await lab.onHost(2, "sh", "-c", /`(mount[^`]*)`/.exec(remedy)?.[1] ?? "false");
       await lab.onHost(2, "umount", lab.path(2, "leases"));
@@ -251,7 +251,7 @@ export const FAULTS: readonly Fault[] = [
       const open = await lab.onHost(2, "sh", "-c", `ls /proc/${pid}/fd | wc -l`);
       await lab.onHost(2, "prlimit", "--pid", String(pid), `--nofile=${Number(open) + 2}:`);
     },
-    cause: /^agent: it has \d+ files and sockets open, of \d+ that it may/,
+    cause: /^agent: \d+ of \d+ file descriptors are in use/,
   },
   {
     name: "another program has port 53",
@@ -262,27 +262,27 @@ export const FAULTS: readonly Fault[] = [
       await lab.onHost(3, "sh", "-c", `setsid python3 -c '${listen}' >/dev/null 2>&1 </dev/null &`);
       await lab.start(3);
     },
-    cause: /^DNS at 198\.51\.100\.1:53: python3 \(process \d+\) has the port/,
+    cause: /^DNS at 198\.51\.100\.1:53: python3 \(process \d+\) is using the port/,
   },
   {
     name: "the upstream is dead",
     on: 3,
     breaks: restarted(3, "DCOS_NET_DNS_UPSTREAMS=10.77.0.3:5398"),
-    cause: /^DNS upstreams: none of those asked for names outside the cluster answers/,
+    cause: /^DNS upstreams: all resolvers for external names are failing/,
     mend: restarted(3),
   },
   {
     name: "the upstream is slow",
     on: 3,
     breaks: asking("0.9"),
-    cause: /^upstream 9\.[\d.]+:53: it takes \d+ ms/,
+    cause: /^upstream 9\.[\d.]+:53: the resolver takes \d+ ms/,
     mend: askingNobody,
   },
   {
     name: "the upstream lies",
     on: 3,
     breaks: asking("0"),
-    cause: /^upstream 9\.[\d.]+:53: it gives addresses for names that don't exist/,
+    cause: /^upstream 9\.[\d.]+:53: the resolver returns addresses for nonexistent names/,
     mend: askingNobody,
   },
   {
@@ -296,7 +296,7 @@ export const FAULTS: readonly Fault[] = [
     name: "the cable is out",
     on: 2,
     breaks: (lab) => lab.cable(2, "down"),
-    cause: /^link eth0: it has no carrier/,
+    cause: /^link eth0: no carrier/,
     mend: (lab) => lab.cable(2, "up"),
   },
   {
@@ -304,7 +304,7 @@ export const FAULTS: readonly Fault[] = [
     on: 2,
     breaks: (lab) => lab.plug(2, false),
     seenOn: 1,
-    cause: /^node n2: its host doesn't answer at 10\.77\.0\.2/,
+    cause: /^node n2: the host does not respond at 10\.77\.0\.2/,
     mend: (lab) => lab.plug(2, true),
   },
   {
@@ -315,7 +315,7 @@ export const FAULTS: readonly Fault[] = [
       await restarted(3, `DCOS_NET_DNS_RESOLV_CONF=${lab.path(3, "resolv.conf")}`)(lab);
       await lab.onHost(3, "ip", "route", "add", "default", "via", "10.77.0.1");
     },
-    cause: /^DNS upstreams: there is nobody to ask/,
+    cause: /^DNS upstreams: no resolver is configured/,
     mend: async (lab) => {
       await asking("0.001")(lab);
       await lab.onHost(3, "ip", "route", "del", "default");
@@ -339,7 +339,7 @@ export const FAULTS: readonly Fault[] = [
     on: 2,
     breaks: serving("deaf", "sleep", "1d"),
     traced: async () => "deaf.lab",
-    cause: /nothing listens on any tcp port/,
+    cause: /is not listening on any tcp port/,
     mend: listensAsSaid("deaf"),
   },
   {
@@ -347,7 +347,7 @@ export const FAULTS: readonly Fault[] = [
     on: 2,
     breaks: async (lab) => lab.tell(2, "far", { ...FAR, health: "unhealthy" }),
     seenOn: 1,
-    cause: /^.*far\.lab.*: its only task is unhealthy/,
+    cause: /^.*far\.lab.*: the only task is unhealthy/,
     mend: async (lab) => lab.tell(2, "far", { ...FAR, health: "healthy" }),
   },
   {
@@ -357,7 +357,7 @@ export const FAULTS: readonly Fault[] = [
       lab.tell(2, "far", FAR);
       await lab.onHost(2, "sh", "-c", "until dcos-net drain task far; do sleep 0.1; done");
     },
-    cause: /its only task is drained by an operator/,
+    cause: /the only task is drained by an operator/,
     mend: (lab) => lab.onHost(2, "sh", "-c", "dcos-net drain ls | grep far && dcos-net drain task far --off"),
   },
   {
@@ -395,28 +395,28 @@ export const FAULTS: readonly Fault[] = [
       await holding(lab, 3, 's=socket.create_server(("127.0.0.1",62080))');
       await lab.start(3);
     },
-    cause: /^agent: it can't open the HTTP API/,
+    cause: /^agent: cannot open the HTTP API/,
     mend: (lab) => lab.onHost(3, "sh", "-c", END_HOLDER),
   },
   {
     name: "a route throws the packets for a node's containers away",
     on: 1,
     breaks: "ip route add blackhole $(ip route | sed -n 's|^\\(9[0-9.]*\\)/24 via.*|\\1/25|p' | head -n 1)",
-    cause: /containers are refused/,
+    cause: /containers on n\d are rejected/,
     mend: (lab, remedy) => lab.onHost(1, "sh", "-c", `ip route del $(${/`(.*)`/.exec(remedy)?.[1]})`),
   },
   {
     name: "a site's rules forward nothing by their policy",
     on: 2,
     breaks: chain("forward", "policy drop"),
-    cause: /^firewall: .*drops what passes between containers/,
+    cause: /^firewall: .*drops container traffic between nodes/,
     after: NO_TABLE,
   },
   {
     name: "another program switches forwarding off again and again",
     on: 2,
     breaks: "for i in 1 2 3 4; do sysctl -qw net.ipv4.ip_forward=0; sleep 4; done",
-    cause: /^net\.ipv4\.ip_forward: another program has changed it \d times/,
+    cause: /^net\.ipv4\.ip_forward: another program changed this sysctl \d times/,
     // The program has ended; what it did is told for two minutes.
     mend: async () => {},
   },

@@ -22,33 +22,33 @@ function Body({ address, answers }: ViewProps) {
   const until = Number(untilIn(address) ?? 0) * 1000;
   return (
     <>
-      <h1>The last hour</h1>
+      <h1>Changes in the last hour</h1>
       <Chart minutes={minutes} until={until} />
       <p class="summary">
         {until > 0 ? (
           <>
             <span>Until {clockText(until)}</span>
-            <a href={linkTo(["history"], { until: (until - MINUTE_MS) / 1000 })}>A minute earlier</a>
-            <a href={linkTo(["history"], { until: (until + MINUTE_MS) / 1000 })}>A minute later</a>
+            <a href={linkTo(["history"], { until: (until - MINUTE_MS) / 1000 })}>Previous minute</a>
+            <a href={linkTo(["history"], { until: (until + MINUTE_MS) / 1000 })}>Next minute</a>
             <a href={linkTo(["history"])}>Now</a>
           </>
         ) : (
-          <a href={linkTo(["history"], { until: (minutes.at(-1)?.at ?? 0) / 1000 - 60 })}>A minute earlier</a>
+          <a href={linkTo(["history"], { until: (minutes.at(-1)?.at ?? 0) / 1000 - 60 })}>Previous minute</a>
         )}
-        {omitted > 0 && <span class="faint">{omitted.toLocaleString()} more changes were only counted</span>}
+        {omitted > 0 && <span class="faint">{omitted.toLocaleString()} more changes not listed</span>}
       </p>
       <Changes entries={entries} />
     </>
   );
 }
 
-/** Changes of one kind that follow each other within this time are told as one, milliseconds. */
+/** Consecutive changes of the same kind within this period are grouped. */
 const TOGETHER_MS = 10_000;
 const NAMED = 4;
 
-/** Changes, newest first. When a node is lost, each of its tasks is: that is one line. */
+/** Lists changes, newest first. Similar changes, such as the loss of all tasks on a node, share one line. */
 export function Changes({ entries }: { readonly entries: readonly HistoryEntry[] }) {
-  if (entries.length === 0) return <p class="empty">Nothing has changed.</p>;
+  if (entries.length === 0) return <p class="empty">No recent changes.</p>;
   return (
     <ol class="changes">
       {grouped(entries).map((group) => (
@@ -104,12 +104,12 @@ function Change({ group }: { readonly group: readonly HistoryEntry[] }) {
   );
 }
 
-/** An hour in bars of a minute; bad news is the part below. Each leads to what was known then. */
+/** A bar chart of changes per minute, with problems at the bottom of each bar. Each bar links to its minute. */
 function Chart({ minutes, until }: { readonly minutes: readonly HistoryMinute[]; readonly until: number }) {
   const last = minutes.at(-1)?.at ?? 0;
   const known = new Map(minutes.map((minute) => [minute.at, minute]));
   const most = Math.max(1, ...minutes.map(({ changes }) => changes));
-  // Roots, so that one change is seen beside thousands.
+  // A square root scale keeps a single change visible next to thousands.
   const heightOf = (count: number): string => (count === 0 ? "0" : `${Math.max(4, 100 * Math.sqrt(count / most))}%`);
   const hour = Array.from({ length: MINUTES_SHOWN }, (_, index) => last - (MINUTES_SHOWN - 1 - index) * MINUTE_MS);
   return (
@@ -117,7 +117,7 @@ function Chart({ minutes, until }: { readonly minutes: readonly HistoryMinute[];
       <ol>
         {hour.map((at) => {
           const { changes, bad } = known.get(at) ?? { changes: 0, bad: 0 };
-          const label = `${clockText(at)}: ${changes} changes${bad > 0 ? `, ${bad} of them bad news` : ""}`;
+          const label = `${clockText(at)}: ${changes} changes${bad > 0 ? `, including ${bad} with problems` : ""}`;
           return (
             <li key={at}>
               <a

@@ -9,17 +9,17 @@ import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
 const COLUMNS: readonly Column<L7Row>[] = [
-  { head: "Application", cell: ({ backend }) => <Said text={backend} />, meaning: "The backend, as HAProxy has it." },
+  { head: "Application", cell: ({ backend }) => <Said text={backend} />, meaning: "The HAProxy backend name." },
   {
     head: "State",
     cell: ({ condition, state }) => <State is={condition}>{state}</State>,
-    meaning: "Whether requests reach it, by what the running process has of it.",
+    meaning: "Whether the running HAProxy process can route requests to the application.",
   },
   {
-    head: "Reached by",
+    head: "Routes",
     cell: ({ reachedBy }) => <Few texts={reachedBy} />,
     kind: "code",
-    meaning: "Host names with their paths, and ports.",
+    meaning: "The hostnames, paths and ports that route to the application.",
   },
   {
     head: "Servers",
@@ -29,10 +29,10 @@ const COLUMNS: readonly Column<L7Row>[] = [
       </>
     ),
     kind: "number",
-    meaning: "Tasks that get new connections, of all.",
+    meaning: "The number of tasks that accept new connections, out of the total.",
   },
-  { head: "Tasks", cell: ({ tasks }) => <Few texts={tasks} most={2} />, kind: "extra", meaning: "Who answers." },
-  { head: "Pool", cell: ({ pool }) => <Said text={pool} />, kind: "extra", meaning: "The balancer that has it." },
+  { head: "Tasks", cell: ({ tasks }) => <Few texts={tasks} most={2} />, kind: "extra", meaning: "The tasks that serve requests." },
+  { head: "Pool", cell: ({ pool }) => <Said text={pool} />, kind: "extra", meaning: "The load balancer pool." },
 ];
 
 const asked = ({ query }: Address) => watched("l7", listQuery(query));
@@ -52,13 +52,13 @@ function Body({ address, answers }: ViewProps) {
       ))}
       <Pager rows={view} path={["l7"]} query={address.query} noun="applications" />
       <Table
-        caption="What the balancers of this node lead to, what needs a look first"
+        caption="Applications served by this node, problems first"
         rows={view.rows}
         columns={COLUMNS}
         keyOf={({ pool, backend }) => `${pool} ${backend}`}
         nameOf={({ backend }) => backend}
         commandOf={COMMANDS.l7}
-        empty="No task has a label for layer 7, or none with these words."
+        empty="No matching applications."
       />
       <Certificates {...view} />
     </>
@@ -69,16 +69,16 @@ function Certificates({ certificates }: L7View) {
   if (certificates.length === 0) return null;
   return (
     <Table
-      caption="Certificates that clients see"
+      caption="TLS certificates"
       rows={certificates}
       columns={[
-        { head: "Names", cell: ({ names }) => <Few texts={names} />, meaning: "Host names that it is for." },
+        { head: "Names", cell: ({ names }) => <Few texts={names} />, meaning: "The hostnames that the certificate covers." },
         {
-          head: "Last day",
+          head: "Expires",
           cell: ({ until, condition }) => <State is={condition}>{dateText(until)}</State>,
-          meaning: "After it clients refuse the certificate.",
+          meaning: "Clients reject the certificate after this time.",
         },
-        { head: "File", cell: ({ file }) => file, kind: "extra code", meaning: "Where it is from." },
+        { head: "File", cell: ({ file }) => file, kind: "extra code", meaning: "The certificate's source file." },
       ]}
       keyOf={({ file }) => file}
       nameOf={({ file }) => file}

@@ -16,25 +16,25 @@ const askedName = (address: Address) => watched("name", { name: nameIn(address),
 type Answered = NameView["records"][number];
 
 const COLUMNS: readonly Column<Answered>[] = [
-  { head: "Answer", cell: ({ data }) => <Said text={data} />, kind: "code", meaning: "What a client gets." },
-  { head: "Type", cell: ({ type }) => type, meaning: "Of the record." },
+  { head: "Answer", cell: ({ data }) => <Said text={data} />, kind: "code", meaning: "The record data." },
+  { head: "Type", cell: ({ type }) => type, meaning: "The DNS record type." },
   {
-    head: "Made of",
-    cell: ({ origins: [origin] }) => <Said text={origin?.of ?? "nothing known"} />,
-    meaning: "What the record stands for.",
+    head: "Source",
+    cell: ({ origins: [origin] }) => <Said text={origin?.of ?? "unknown"} />,
+    meaning: "The task, node or other object that the record represents.",
   },
   {
-    head: "By the rule",
+    head: "Pattern",
     cell: ({ origins: [origin] }) => origin?.form ?? "",
     kind: "extra code",
-    meaning: "The form of names that this one has.",
+    meaning: "The naming pattern that produced the record.",
   },
   {
-    head: "Said by",
+    head: "Reported by",
     cell: ({ origins: [origin] }) => origin?.fact?.ownerName ?? <span class="none">this node</span>,
-    meaning: "The node whose fact it comes from.",
+    meaning: "The node that published the underlying fact.",
   },
-  { head: "TTL", cell: ({ ttl }) => `${ttl} s`, kind: "extra number", meaning: "How long clients may keep it." },
+  { head: "TTL", cell: ({ ttl }) => `${ttl} s`, kind: "extra number", meaning: "How long clients may cache the record." },
 ];
 
 function Body({ address, answers }: ViewProps) {
@@ -46,7 +46,7 @@ function Body({ address, answers }: ViewProps) {
   const ask = (query: Readonly<Record<string, string>>): void => go(linkTo(["names"], { name, type, ...query }), true);
   return (
     <>
-      <h1>Names</h1>
+      <h1>DNS</h1>
       <div class="question">
         <label>
           <span>Name</span>
@@ -86,11 +86,11 @@ function Answer({ asked, name, status, zone, records, upstreams, reason, type }:
   return (
     <section>
       <p class="summary">
-        <State is={isGood ? "ok" : "failing"}>{status === "FORWARDED" ? "asked of others" : status}</State>
+        <State is={isGood ? "ok" : "failing"}>{status === "FORWARDED" ? "forwarded upstream" : status}</State>
         {zone !== undefined && <span class="faint">in the local zone {zone}</span>}
         {name !== asked && (
           <span>
-            is another name for <Said text={name} />
+            alias for <Said text={name} />
           </span>
         )}
         {reason !== undefined && <span>{reason}</span>}
@@ -101,14 +101,14 @@ function Answer({ asked, name, status, zone, records, upstreams, reason, type }:
         </p>
       ) : (
         <Table
-          caption={`What this node's DNS server answers to ${asked}`}
+          caption={`DNS records for ${asked} on this node`}
           rows={records}
           columns={COLUMNS}
           keyOf={({ type: of, data }) => `${of} ${data}`}
           nameOf={({ data }) => data}
           factOf={({ origins: [origin] }) => origin?.fact}
           commandOf={() => COMMANDS.name(asked, type)}
-          empty={status === "NOERROR" ? `The name is there, but has no record of type ${type}.` : "No such name."}
+          empty={status === "NOERROR" ? `The name exists but has no ${type} record.` : "No such name."}
         />
       )}
     </section>
@@ -116,7 +116,7 @@ function Answer({ asked, name, status, zone, records, upstreams, reason, type }:
 }
 
 function Upstreams({ all }: { readonly all: readonly Upstream[] }) {
-  if (all.length === 0) return <State is="unknown">nobody is asked</State>;
+  if (all.length === 0) return <State is="unknown">no upstream resolvers</State>;
   return (
     <>
       {all.map(({ upstream, condition, latencyMs }) => (
@@ -132,14 +132,14 @@ function Upstreams({ all }: { readonly all: readonly Upstream[] }) {
 function Server({ listening, waiting, problems, zones, forwarded }: NamesView) {
   return (
     <section>
-      <h2>The DNS server of this node</h2>
+      <h2>Local DNS server</h2>
       <p class="summary">
         <span>
-          listens on <Few texts={listening} most={4} />
+          listening on <Few texts={listening} most={4} />
         </span>
         {waiting.length > 0 && (
           <State is="degraded">
-            can't listen yet on <Few texts={waiting} />
+            waiting to bind <Few texts={waiting} />
           </State>
         )}
       </p>
@@ -149,50 +149,50 @@ function Server({ listening, waiting, problems, zones, forwarded }: NamesView) {
         </p>
       ))}
       <Table
-        caption="Zones that it answers itself"
+        caption="Local zones"
         rows={zones}
         columns={[
-          { head: "Zone", cell: ({ zone }) => zone, kind: "code", meaning: "What its names end with." },
-          { head: "Names", cell: ({ names }) => names.toLocaleString(), kind: "number", meaning: "That have records." },
+          { head: "Zone", cell: ({ zone }) => zone, kind: "code", meaning: "The zone's domain suffix." },
+          { head: "Names", cell: ({ names }) => names.toLocaleString(), kind: "number", meaning: "The number of names that have records." },
           {
             head: "Records",
             cell: ({ records }) => records.toLocaleString(),
             kind: "number",
-            meaning: "Of all types.",
+            meaning: "The number of records of all types.",
           },
         ]}
         keyOf={({ zone }) => zone}
         nameOf={({ zone }) => zone}
         commandOf={COMMANDS.zones}
-        empty="None."
+        empty="No local zones."
       />
       <Table
-        caption="Who is asked about names of others"
+        caption="Forward zones"
         rows={forwarded}
         columns={[
           {
             head: "Zone",
             cell: ({ zone }) => zone,
             kind: "code",
-            meaning: "Names that end so; a dot is all the rest.",
+            meaning: "The domain suffix to forward. A single dot matches all other names.",
           },
           {
             head: "Upstreams",
             cell: ({ upstreams }) => <Upstreams all={upstreams} />,
-            meaning: "Who is asked, and how soon they answer.",
+            meaning: "The upstream resolvers and their latency.",
           },
         ]}
         keyOf={({ zone }) => zone}
         nameOf={({ zone }) => zone}
         commandOf={COMMANDS.zones}
-        empty="Nobody: names of others are refused."
+        empty="No forward zones. Queries for external names are refused."
       />
     </section>
   );
 }
 
 export const NAMES: View = {
-  title: "Names",
+  title: "DNS",
   asks: (address) => [nameIn(address) === "" ? watched("names") : askedName(address)],
   Body,
 };

@@ -9,40 +9,40 @@ import { listQuery } from "./list.ts";
 import { STATUS_CONDITION } from "./node.tsx";
 
 const COLUMNS: readonly Column<NetworkRow>[] = [
-  { head: "Network", cell: ({ name }) => <Said text={name} />, meaning: "The name by which containers join it." },
+  { head: "Network", cell: ({ name }) => <Said text={name} />, meaning: "The name that containers use to join the network." },
   {
     head: "State",
     cell: ({ failing }) =>
-      failing === 0 ? <State is="ok">ok</State> : <State is="failing">fails on {failing.toLocaleString()}</State>,
-    meaning: "On how many nodes it isn't as it should be, as these say themselves.",
+      failing === 0 ? <State is="ok">ok</State> : <State is="failing">{failing.toLocaleString()} failing</State>,
+    meaning: "The number of nodes that report a failure for this network.",
   },
   {
     head: "Range",
-    cell: ({ ranges, kind }) => (kind === "other" ? <span class="none">of its runtime</span> : <Few texts={ranges} />),
+    cell: ({ ranges, kind }) => (kind === "other" ? <span class="none">runtime-managed</span> : <Few texts={ranges} />),
     kind: "code",
-    meaning: "The addresses of the whole network. Those of a runtime's own networks are known to it alone.",
+    meaning: "The network's address range. Not available for networks that a container runtime manages.",
   },
   {
     head: "Nodes",
     cell: ({ nodes, capacity }) =>
       nodes === undefined ? <span class="none">–</span> : <Share used={nodes} of={capacity} />,
-    meaning: "Nodes that hold a part of it, of as many as there are parts.",
+    meaning: "The number of nodes with a subnet, out of the total number of subnets.",
   },
   {
     head: "Tasks",
     cell: ({ tasks }) => tasks.toLocaleString(),
     kind: "number",
-    meaning: "Tasks that have an address in it.",
+    meaning: "The number of tasks with an address in this network.",
   },
   {
     head: "Isolated",
     cell: ({ isolated }) => (isolated ? "yes" : "no"),
     kind: "extra",
-    meaning: "Whether containers of other networks are kept out.",
+    meaning: "Whether traffic from containers on other networks is blocked.",
   },
 ];
 
-/** How much of something is used: a number, and a bar for the eye. */
+/** Shows usage as a number and a meter. */
 export function Share({ used, of }: { readonly used: number; readonly of: number | undefined }) {
   if (of === undefined) return <>{used.toLocaleString()}</>;
   return (
@@ -60,7 +60,7 @@ function ListBody({ answers }: ViewProps) {
     <>
       <h1>Networks</h1>
       <Table
-        caption="Networks that containers are on"
+        caption="Container networks"
         rows={view.networks}
         columns={COLUMNS}
         keyOf={({ name }) => name}
@@ -68,7 +68,7 @@ function ListBody({ answers }: ViewProps) {
         factOf={({ fact }) => fact}
         commandOf={COMMANDS.overlay}
         linkOf={({ name }) => linkTo(["networks", name])}
-        empty="No leader has handed out an overlay yet, and no task is on another network."
+        empty="No overlay subnets have been allocated, and no task uses another network."
       />
     </>
   );
@@ -87,7 +87,7 @@ function Body({ address, answers }: ViewProps) {
   return (
     <>
       <h1>
-        <Said text={name} /> {network === undefined && <State is="unknown">nothing is on it now</State>}
+        <Said text={name} /> {network === undefined && <State is="unknown">not in use</State>}
       </h1>
       <p class="summary">
         {network !== undefined && network.ranges.length > 0 && (
@@ -96,17 +96,17 @@ function Body({ address, answers }: ViewProps) {
           </span>
         )}
         <a href={linkTo(["tasks"], { network: name })}>
-          {(network?.tasks ?? 0).toLocaleString()} tasks with an address in it
+          {(network?.tasks ?? 0).toLocaleString()} tasks in this network
         </a>
       </p>
       {network?.kind === "overlay" && (
         <>
           <Pager rows={view} path={["networks", name]} query={address.query} noun="nodes" />
           <Table
-            caption="Nodes that hold a part of it"
+            caption="Subnets by node"
             rows={view.rows}
             columns={[
-              { head: "Node", cell: ({ node }) => <Said text={node} />, meaning: "Who holds the part." },
+              { head: "Node", cell: ({ node }) => <Said text={node} />, meaning: "The node that owns the subnet." },
               {
                 head: "State",
                 cell: ({ status, error, state }) =>
@@ -117,18 +117,18 @@ function Body({ address, answers }: ViewProps) {
                       {error === undefined ? status : `${status}: ${error}`}
                     </State>
                   ),
-                meaning: "How the node itself says that it stands in its kernel.",
+                meaning: "The overlay status that the node reports.",
               },
               {
                 head: "Subnets",
                 cell: ({ subnets }) => <Few texts={subnets} />,
                 kind: "code",
-                meaning: "The addresses of its containers, as the overlay's leader gave them.",
+                meaning: "The container subnets that the leader allocated to the node.",
               },
               {
                 head: "Addresses in use",
                 cell: ({ used, size }) => <Share used={used} of={size} />,
-                meaning: "Containers that are attached there, of as many as there are addresses.",
+                meaning: "The number of attached containers, out of the subnet's capacity.",
               },
             ]}
             keyOf={({ nodeId }) => nodeId}
@@ -136,7 +136,7 @@ function Body({ address, answers }: ViewProps) {
             factOf={({ fact }) => fact}
             commandOf={COMMANDS.nodes}
             linkOf={({ nodeId }) => linkTo(["nodes", nodeId])}
-            empty="No node has these words."
+            empty="No matching nodes."
           />
         </>
       )}

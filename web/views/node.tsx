@@ -30,17 +30,17 @@ function Body({ address, answers }: ViewProps) {
   if (view.node === undefined)
     return (
       <p class="empty">
-        No node has the id <Said text={idOf(address)} />. <a href={linkTo(["nodes"])}>All nodes</a>
+        No node has the ID <Said text={idOf(address)} />. <a href={linkTo(["nodes"])}>All nodes</a>
       </p>
     );
   return (
     <>
       <Head {...view} />
       <Table
-        caption="Its part of each overlay"
+        caption="Overlays on this node"
         rows={view.overlays}
         columns={[
-          { head: "Overlay", cell: ({ name }) => <Said text={name} />, meaning: "Its name." },
+          { head: "Overlay", cell: ({ name }) => <Said text={name} />, meaning: "The overlay name." },
           {
             head: "State",
             cell: ({ state, error }) => (
@@ -48,19 +48,19 @@ function Body({ address, answers }: ViewProps) {
                 {error === undefined ? state : `${state}: ${error}`}
               </State>
             ),
-            meaning: "How the node itself says that it stands in its kernel.",
+            meaning: "The overlay status that the node reports.",
           },
           {
             head: "Subnets",
             cell: ({ subnets }) => <Few texts={subnets} />,
             kind: "code",
-            meaning: "The addresses of its containers.",
+            meaning: "The node's container subnets.",
           },
           {
             head: "Containers",
             cell: ({ containers }) => containers?.toLocaleString() ?? <span class="none">–</span>,
             kind: "number",
-            meaning: "Interfaces of containers that are attached there.",
+            meaning: "The number of attached container interfaces.",
           },
         ]}
         keyOf={({ name }) => name}
@@ -68,7 +68,7 @@ function Body({ address, answers }: ViewProps) {
         factOf={() => view.assignment}
         commandOf={COMMANDS.nodes}
         linkOf={({ name }) => linkTo(["networks", name])}
-        empty="It has no part of any overlay."
+        empty="This node has no overlay subnets."
       />
       {tasks !== undefined && (
         <>
@@ -99,16 +99,16 @@ function Head({ node, addresses, versions }: NodeView) {
       <dl class="facts">
         <dt>Role</dt>
         <dd>
-          <Value explanation={explained("Role", "Masters hand out subnets when they lead; agents run containers.")}>
+          <Value explanation={explained("Role", "The leading master allocates subnets. Agents run containers.")}>
             {role}
-            {leader && ", leads the overlay"}
+            {leader && ", overlay leader"}
           </Value>
         </dd>
         {since !== undefined && (
           <>
             <dt>{state} for</dt>
             <dd>
-              <Value explanation={explained("Since when", "When this node saw it become so.")}>
+              <Value explanation={explained("State duration", "The time since the last observed state change.")}>
                 <Age at={since} />
               </Value>
             </dd>
@@ -116,7 +116,7 @@ function Head({ node, addresses, versions }: NodeView) {
         )}
         <dt>Addresses</dt>
         <dd class="code">
-          <Value explanation={explained("Addresses", "On the underlay, best first.")}>
+          <Value explanation={explained("Addresses", "The node's underlay addresses, in order of preference.")}>
             <Few texts={addresses} most={6} />
           </Value>
         </dd>
@@ -125,7 +125,7 @@ function Head({ node, addresses, versions }: NodeView) {
             <dt>Tunnel endpoint</dt>
             <dd class="code">
               <Value
-                explanation={explained("Tunnel endpoint", "Where the other nodes' VXLAN devices send its packets.")}
+                explanation={explained("Tunnel endpoint", "The node's address in the VXLAN tunnel (VTEP).")}
               >
                 {tunnel}
               </Value>
@@ -137,22 +137,22 @@ function Head({ node, addresses, versions }: NodeView) {
             <dt>Drained for</dt>
             <dd>
               <Value
-                explanation={{ ...explained("Drained", "No new connections go there."), command: COMMANDS.drains() }}
+                explanation={{ ...explained("Drain", "The node receives no new connections."), command: COMMANDS.drains() }}
               >
                 <Age at={drained} />
               </Value>
             </dd>
           </>
         )}
-        <dt>Runs</dt>
+        <dt>Versions</dt>
         <dd>
-          <Value explanation={explained("Versions", "Of the programs that matter here.")}>
+          <Value explanation={explained("Versions", "The software versions that the node reports.")}>
             {Object.entries(versions)
               .map(([program, version]) => `${program} ${version}`)
               .join(", ")}
           </Value>
         </dd>
-        <dt>Id</dt>
+        <dt>ID</dt>
         <dd class="code">{id}</dd>
       </dl>
     </>

@@ -22,11 +22,11 @@ const COLUMNS: readonly Column<NodeRow>[] = [
     cell: ({ name, self, leader }) => (
       <>
         <Said text={name} />
-        {leader && <span class="tag">leads</span>}
+        {leader && <span class="tag">leader</span>}
         {self && <span class="tag">this node</span>}
       </>
     ),
-    meaning: "The name that the node gives itself.",
+    meaning: "The name that the node reports.",
   },
   {
     head: "State",
@@ -42,42 +42,42 @@ const COLUMNS: readonly Column<NodeRow>[] = [
       </State>
     ),
     meaning:
-      "Whether gossip reaches the node. Remembered: known from before this agent's restart, not heard since. Left: it said so itself.",
+      "The node's gossip state. A remembered node has not been contacted since this agent restarted. A node that left announced its departure.",
   },
-  { head: "Address", cell: ({ address }) => address, kind: "code", meaning: "Its first address on the underlay." },
+  { head: "Address", cell: ({ address }) => address, kind: "code", meaning: "The primary underlay address." },
   {
     head: "Subnets",
     cell: ({ subnets }) => <Few texts={subnets} most={2} />,
     kind: "extra code",
-    meaning: "Its part of each overlay, as the overlay's leader gave it.",
+    meaning: "The overlay subnets that the leader allocated to the node.",
     fact: ({ assignment }) => assignment,
   },
   {
     head: "Tasks",
     cell: ({ tasks }) => tasks.toLocaleString(),
     kind: "number",
-    meaning: "Tasks that run there, whoever told of them.",
+    meaning: "The number of tasks on the node, from all sources.",
     command: ({ id }) => COMMANDS.tasksOfNode(id),
   },
   {
     head: "Tunnel",
     cell: ({ path }) => <Path {...path} />,
     meaning:
-      "The tunnel from this node to that one, by the last probes: loss, the time there and back, and whether packets of full size pass.",
+      "Recent tunnel probe results: packet loss, round-trip time, and whether full-size packets are delivered.",
     command: COMMANDS.nodes,
   },
   {
     head: "Drained",
     cell: ({ drained }) => (drained === undefined ? <span class="none">–</span> : <Age at={drained} />),
     kind: "extra",
-    meaning: "Since when virtual IPs send no new connections there, because an operator asked for it.",
+    meaning: "The time since an operator drained the node. Virtual IPs send no new connections to a drained node.",
     command: COMMANDS.drains,
   },
   {
     head: "Version",
     cell: ({ version }) => version,
     kind: "extra",
-    meaning: "The version of dcos-net that runs there.",
+    meaning: "The node's dcos-net version.",
   },
 ];
 
@@ -86,14 +86,14 @@ function Path({ condition, sent = 0, lost = 0, delayMs, full, silentSince }: Par
   if (silentSince !== undefined)
     return (
       <State is={condition}>
-        silent for <Age at={silentSince} />
+        no reply for <Age at={silentSince} />
       </State>
     );
-  const loss = lost === 0 ? "" : `${Math.round((100 * lost) / sent)} % lost`;
-  const size = full?.passes === false ? `${full.bytes} bytes don't pass` : "";
+  const loss = lost === 0 ? "" : `${Math.round((100 * lost) / sent)}% loss`;
+  const size = full?.passes === false ? `${full.bytes}-byte packets dropped` : "";
   return (
     <State is={condition}>
-      {[loss, size, delayMs === undefined ? "" : `${delayMs} ms`].filter(Boolean).join(", ") || "passes"}
+      {[loss, size, delayMs === undefined ? "" : `${delayMs} ms`].filter(Boolean).join(", ") || "ok"}
     </State>
   );
 }
@@ -120,7 +120,7 @@ function Body({ address, answers }: ViewProps) {
       </h1>
       <Pager rows={nodes} path={["nodes"]} query={address.query} noun="nodes" />
       <Table
-        caption="Nodes of the cluster, those that need a look first"
+        caption="Cluster nodes, problems first"
         rows={nodes.rows}
         columns={COLUMNS}
         keyOf={({ id }) => id}
@@ -128,7 +128,7 @@ function Body({ address, answers }: ViewProps) {
         factOf={({ fact }) => fact}
         commandOf={COMMANDS.nodes}
         linkOf={nodeLink}
-        empty="No node has these words."
+        empty="No matching nodes."
       />
     </>
   );

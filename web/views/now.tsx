@@ -34,7 +34,7 @@ function Body({ answers }: ViewProps) {
       <div class="beside">
         {needs.length > 0 && (
           <section>
-            <h2>Needs a look</h2>
+            <h2>Needs attention</h2>
             <ol class="needs">
               {needs.map((need) => (
                 <OneNeed key={need.link} {...need} />
@@ -44,7 +44,7 @@ function Body({ answers }: ViewProps) {
         )}
         <section>
           <h2>
-            <a href={linkTo(["history"])}>Lately</a>
+            <a href={linkTo(["history"])}>Recent changes</a>
           </h2>
           <Changes entries={recent} />
         </section>
@@ -53,25 +53,25 @@ function Body({ answers }: ViewProps) {
   );
 }
 
-/** Everything in one line: how much is wrong, or that nothing is. */
+/** Summarizes the cluster's health in one line. */
 function Verdict({ problems, needs, leader, newsAt }: NowView) {
   const countOf = (severity: Problem["severity"]): number =>
     problems.filter((problem) => problem.severity === severity).length;
   const [failing, degraded] = [countOf("failing"), countOf("degraded")];
-  const looks = needs.length === 1 ? "1 thing needs a look" : `${needs.length} things need a look`;
+  const looks = needs.length === 1 ? "1 item needs attention" : `${needs.length} items need attention`;
   const condition = failing > 0 ? "failing" : degraded + needs.length > 0 ? "degraded" : "ok";
   const said = [failing > 0 ? `${failing} failing` : "", degraded > 0 ? `${degraded} degraded` : ""].filter(Boolean);
   return (
     <div>
       <h1 class={`verdict ${condition}`}>
         <Shape condition={condition} />
-        {said.join(", ") || (needs.length > 0 ? looks : "All is well")}
+        {said.join(", ") || (needs.length > 0 ? looks : "No problems detected")}
       </h1>
       <p class="summary faint">
-        <span>{leader === undefined ? "Nobody leads the overlay" : <Leader {...leader} />}</span>
+        <span>{leader === undefined ? "No overlay leader" : <Leader {...leader} />}</span>
         {newsAt !== undefined && (
           <Value explanation={NEWS}>
-            newest word <Age at={newsAt} /> ago
+            Last update <Age at={newsAt} /> ago
           </Value>
         )}
       </p>
@@ -102,7 +102,7 @@ function Leader({ id, name }: NonNullable<NowView["leader"]>) {
       <a href={nodeLink({ id })}>
         <Said text={name} />
       </a>{" "}
-      leads the overlay
+      is the overlay leader
     </>
   );
 }
@@ -129,7 +129,7 @@ function OneProblem({ severity, object, cause, remedy, impact, since }: Problem)
   );
 }
 
-/** What stands between backquotes can be typed as it is. */
+/** Renders text in backticks as copyable commands. */
 function Remedy({ text }: { readonly text: string }) {
   return (
     <p class="remedy">
@@ -138,20 +138,20 @@ function Remedy({ text }: { readonly text: string }) {
   );
 }
 
-/** How much there is of everything, each a way to its view. */
+/** Shows totals as tiles that link to their views. */
 function Numbers({ nodes, tasks, vips, dns, networks, sources }: NowView) {
   const troubled = sources.filter(({ problem }) => problem !== undefined).length;
   return (
     <ul class="numbers">
       <Tile label="Nodes" link={["nodes"]} number={nodes.alive} word="alive">
         <Wrong is="failing" number={nodes.unreachable + nodes.unknown} word="unreachable" />
-        <Wrong is="unknown" number={nodes.remembered} word="not heard yet" />
+        <Wrong is="unknown" number={nodes.remembered} word="not contacted yet" />
         <Wrong is="unknown" number={nodes.left} word="left" />
       </Tile>
       <Tile label="Tasks" link={["tasks"]} number={tasks.running} word="running">
         <Wrong is="failing" number={tasks.unhealthy} word="unhealthy" />
-        <Wrong is="unknown" number={tasks.lost} word="out of reach" />
-        <Wrong is="degraded" number={troubled} word="sources in trouble" />
+        <Wrong is="unknown" number={tasks.lost} word="unreachable" />
+        <Wrong is="degraded" number={troubled} word="sources failing" />
       </Tile>
       {vips !== undefined && (
         <Tile label="Virtual IPs" link={["vips"]} number={vips.ok} word="ok">
@@ -161,8 +161,8 @@ function Numbers({ nodes, tasks, vips, dns, networks, sources }: NowView) {
       )}
       <Tile label="Networks" link={["networks"]} number={networks} word="in use" />
       {dns !== undefined && (
-        <Tile label="Names" link={["names"]} number={dns.names} word="answered here">
-          <Wrong is="degraded" number={dns.waiting} word="addresses not served" />
+        <Tile label="DNS" link={["names"]} number={dns.names} word="names">
+          <Wrong is="degraded" number={dns.waiting} word="addresses not bound" />
         </Tile>
       )}
     </ul>
@@ -170,9 +170,9 @@ function Numbers({ nodes, tasks, vips, dns, networks, sources }: NowView) {
 }
 
 const NEWS: Explanation = {
-  title: "Newest word",
-  of: "any node",
-  meaning: "When a fact that is new to this node came last. In a quiet cluster that is long ago.",
+  title: "Last update",
+  of: "the cluster view",
+  meaning: "The time since this node last received a new fact. A long time is normal in an idle cluster.",
   command: COMMANDS.status(),
 };
 
@@ -205,4 +205,4 @@ function Wrong({ is, number, word }: { readonly is: Condition; readonly number: 
   );
 }
 
-export const NOW: View = { title: "Now", asks: () => [watched("now")], Body };
+export const NOW: View = { title: "Overview", asks: () => [watched("now")], Body };

@@ -18,7 +18,7 @@ const asked = ({ query }: Address) => watched("search", listQuery(query));
 function Body({ address, answers }: ViewProps) {
   const view = answers.of(asked(address));
   const text = address.query.get("search") ?? "";
-  if (text.trim() === "") return <h1>Type an address, or the name of a task, a node or a virtual IP</h1>;
+  if (text.trim() === "") return <h1>Search for an address, task, node or virtual IP</h1>;
   if (view === undefined) return null;
   const { found, total } = view;
   return (
@@ -27,7 +27,7 @@ function Body({ address, answers }: ViewProps) {
         <span>
           {total === 0 ? "Nothing" : total.toLocaleString()} found for <Said text={text} />
         </span>
-        {/[a-z]\.[a-z]/i.test(text) && <a href={linkTo(["names"], { name: text })}>Ask DNS for it</a>}
+        {/[a-z]\.[a-z]/i.test(text) && <a href={linkTo(["names"], { name: text })}>Look up in DNS</a>}
       </h1>
       <ol class="found">
         {found.map(({ kind, name, text: about, link }) => (

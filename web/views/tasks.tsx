@@ -7,33 +7,33 @@ import { type Column, Pager, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
-/** The state of a task in a word. */
+/** Returns the label for a task's state. */
 function wordOf({ lost, health, state }: TaskRow): string {
-  if (lost) return "out of reach";
+  if (lost) return "node unreachable";
   if (state === "running") return health === "unknown" ? "running" : health;
-  return state === "killing" ? "ending" : "starting";
+  return state === "killing" ? "stopping" : "starting";
 }
 
 const COLUMNS: readonly Column<TaskRow>[] = [
-  { head: "Task", cell: ({ name }) => <Said text={name} />, meaning: "The name that its framework gave it." },
+  { head: "Task", cell: ({ name }) => <Said text={name} />, meaning: "The task name assigned by the framework." },
   {
     head: "State",
     cell: (task) => <State is={task.condition}>{wordOf(task)}</State>,
     meaning:
-      "What its runtime and its own health check say. Out of reach: it may run still, but its node doesn't answer.",
+      "The state reported by the runtime and the health check. A task on an unreachable node may still be running.",
   },
   {
     head: "Node",
     cell: ({ node }) => <Said text={node} />,
     link: ({ nodeId }) => linkTo(["nodes", nodeId]),
-    meaning: "Where it runs.",
+    meaning: "The node that runs the task.",
   },
   {
     head: "Addresses",
     cell: ({ addresses }) =>
-      addresses.length === 0 ? <span class="none">the node's</span> : <Few texts={addresses} most={2} />,
+      addresses.length === 0 ? <span class="none">host network</span> : <Few texts={addresses} most={2} />,
     kind: "code",
-    meaning: "Of its container, as the runtime reports them. Without any it shares the network of its node.",
+    meaning: "The container addresses reported by the runtime. A task without addresses uses the host network.",
     command: ({ addresses: [address], name }) =>
       address === undefined ? COMMANDS.tasks(name) : COMMANDS.address(address),
   },
@@ -41,19 +41,19 @@ const COLUMNS: readonly Column<TaskRow>[] = [
     head: "Ports",
     cell: ({ ports }) => <Few texts={ports} most={2} />,
     kind: "extra code",
-    meaning: "Port of the node → port of the container, and the port's name. One number: nothing is mapped.",
+    meaning: "Host port → container port, followed by the port name. A single number means that the port is not mapped.",
   },
   {
     head: "Virtual IPs",
     cell: ({ vips }) => <Few texts={vips} most={2} />,
     kind: "extra code",
-    meaning: "Labels by which it wants to be a backend.",
+    meaning: "The virtual IP labels that register the task as a backend.",
     command: COMMANDS.vips,
   },
-  { head: "Framework", cell: ({ framework }) => <Said text={framework} />, kind: "extra", meaning: "Who started it." },
+  { head: "Framework", cell: ({ framework }) => <Said text={framework} />, kind: "extra", meaning: "The framework that started the task." },
 ];
 
-/** `without`: the column that is the same in all rows. */
+/** `without` names a column to hide because all rows have the same value. */
 export function TaskTable({
   tasks,
   caption,
@@ -92,12 +92,12 @@ function Body({ address, answers }: ViewProps) {
   const [only] = tasks.rows;
   if (key !== undefined) return only === undefined ? <Ended /> : <OneTask task={only} />;
   const network = networkIn(address);
-  const of = network === undefined ? "of the whole cluster" : `with an address in network ${network}`;
+  const of = network === undefined ? "in the cluster" : `in network ${network}`;
   return (
     <>
       <h1>Tasks</h1>
       <Pager rows={tasks} path={["tasks"]} query={address.query} noun="tasks" />
-      <TaskTable tasks={tasks} caption={`Tasks ${of}, those that need a look first`} />
+      <TaskTable tasks={tasks} caption={`Tasks ${of}, problems first`} />
     </>
   );
 }
@@ -105,7 +105,7 @@ function Body({ address, answers }: ViewProps) {
 function Ended() {
   return (
     <p class="empty">
-      This task has ended, or nobody has told of it yet. <a href={linkTo(["history"])}>What has changed lately</a>
+      This task has ended or has not been reported yet. <a href={linkTo(["history"])}>Recent changes</a>
     </p>
   );
 }
@@ -117,7 +117,7 @@ function OneTask({ task }: { readonly task: TaskRow }) {
       <h1>
         <Said text={name} /> <State is={condition}>{wordOf(task)}</State>
       </h1>
-      <TaskTable tasks={{ rows: [task], from: 0, total: 1 }} caption="What is known of the task" />
+      <TaskTable tasks={{ rows: [task], from: 0, total: 1 }} caption="Task details" />
       <p class="links">
         {networks.map((network) => (
           <a key={network} href={linkTo(["networks", network])}>

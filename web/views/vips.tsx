@@ -11,7 +11,7 @@ import { listQuery } from "./list.ts";
 const CONDITION_TEXT: Readonly<Record<Condition, string>> = {
   failing: "failing",
   degraded: "degraded",
-  unknown: "not compared yet",
+  unknown: "not reconciled yet",
   ok: "ok",
 };
 
@@ -24,13 +24,13 @@ const COLUMNS: readonly Column<VipRowView>[] = [
         {protocol !== "tcp" && <span class="tag">{protocol}</span>}
       </>
     ),
-    meaning: "Its name in DNS, below l4lb.thisdcos.directory, or its address; and its port.",
+    meaning: "The DNS name (under l4lb.thisdcos.directory) or address, followed by the port.",
     command: ({ vip }) => COMMANDS.vip(vip),
   },
   {
     head: "State",
     cell: ({ condition, state }) => <State is={condition}>{state}</State>,
-    meaning: "The worst that is true of it: in this node's kernel, in its DNS server, among its backends.",
+    meaning: "The most severe condition found in the local kernel, the local DNS server or the backends.",
     command: ({ vip }) => COMMANDS.trace(vip),
   },
   {
@@ -41,25 +41,25 @@ const COLUMNS: readonly Column<VipRowView>[] = [
       </>
     ),
     kind: "number",
-    meaning: "Those that get new connections, of all.",
+    meaning: "The number of backends that accept new connections, out of the total.",
   },
   {
     head: "Connections",
     cell: ({ connections }) => connections?.toLocaleString() ?? <span class="none">–</span>,
     kind: "extra number",
-    meaning: "Open now, as this node sees them: those of its own clients.",
+    meaning: "The number of active connections from clients on this node.",
   },
   {
     head: "Address",
     cell: ({ addresses }) => <Few texts={addresses} most={1} />,
     kind: "extra code",
-    meaning: "What its name stands for; the same on all nodes.",
+    meaning: "The address that the name resolves to on every node.",
   },
 ];
 
 const ZONE = ".l4lb.thisdcos.directory";
 
-/** Without the zone that all of them share. */
+/** Shows a virtual IP name without the common zone suffix. */
 function ShortName({ name }: { readonly name: string }) {
   const [before, port] = name.split(ZONE);
   if (port === undefined) return <Said text={name} />;
@@ -92,23 +92,23 @@ function ListBody({ address, answers }: ViewProps) {
           explanation={{
             title: "Data plane",
             of: "this node",
-            meaning: `What balances virtual IPs in this node's kernel, and why that one: ${dataplane}.`,
+            meaning: `The kernel mechanism that implements virtual IPs. This node uses ${dataplane}.`,
             command: COMMANDS.status(),
           }}
         >
-          <span class="faint">balanced by {dataplane.split(":")[0]}</span>
+          <span class="faint">data plane: {dataplane.split(":")[0]}</span>
         </Value>
       </h1>
       <Pager rows={vips} path={["vips"]} query={address.query} noun="virtual IPs" />
       <Table
-        caption="Virtual IPs as this node serves them, those that need a look first"
+        caption="Virtual IPs on this node, problems first"
         rows={vips.rows}
         columns={COLUMNS}
         keyOf={({ vip, protocol }) => `${protocol} ${vip}`}
         nameOf={({ vip }) => vip}
         commandOf={({ vip }) => COMMANDS.vip(vip)}
         linkOf={({ vip, protocol }) => linkTo(["vips", vip, protocol])}
-        empty="No task has a label for a virtual IP, or none with these words."
+        empty="No matching virtual IPs."
       />
     </>
   );
@@ -119,7 +119,7 @@ export const VIPS: View = { title: "Virtual IPs", asks: (address) => [askedList(
 const askedOne = ({ parts: [vip = "", protocol = "tcp"] }: Address) => watched("vip", { vip, protocol });
 
 const BACKEND_COLUMNS: readonly Column<BackendRow>[] = [
-  { head: "Backend", cell: ({ address }) => address, kind: "code", meaning: "Where connections are sent." },
+  { head: "Backend", cell: ({ address }) => address, kind: "code", meaning: "The backend's address and port." },
   {
     head: "State",
     cell: ({ tasks: [task], weight }) => {
@@ -129,26 +129,26 @@ const BACKEND_COLUMNS: readonly Column<BackendRow>[] = [
         return <State is={task.drain === "unhealthy" ? "failing" : "degraded"}>{task.drain}, no new connections</State>;
       return <State is={weight > 0 ? "ok" : "degraded"}>{task.health === "unknown" ? task.state : task.health}</State>;
     },
-    meaning: "What its task's health check says, and why it gets no new connections if it gets none.",
+    meaning: "The task's health, or the reason it receives no new connections.",
   },
-  { head: "Weight", cell: ({ weight }) => weight, kind: "number", meaning: "Its share of new connections." },
+  { head: "Weight", cell: ({ weight }) => weight, kind: "number", meaning: "The relative share of new connections." },
   {
     head: "Connections",
     cell: ({ connections }) => connections?.toLocaleString() ?? <span class="none">–</span>,
     kind: "number",
-    meaning: "Open now, as this node sees them.",
+    meaning: "The number of active connections through this node.",
   },
   {
     head: "Task",
     cell: ({ tasks }) => <Few texts={tasks.map(({ name }) => name)} most={1} />,
     link: ({ tasks: [task] }) => linkTo(["tasks", task?.key ?? ""]),
-    meaning: "Whose port it is.",
+    meaning: "The task that provides the backend.",
   },
   {
     head: "Node",
     cell: ({ tasks }) => <Few texts={tasks.map(({ node }) => node)} most={1} />,
     link: ({ tasks: [task] }) => linkTo(["nodes", task?.nodeId ?? ""]),
-    meaning: "Where the task runs.",
+    meaning: "The node that runs the task.",
   },
 ];
 
@@ -163,7 +163,7 @@ function OneBody({ address, answers }: ViewProps) {
         <span>
           <ShortName name={name} />
         </span>
-        {vip === undefined ? <State is="failing">not there</State> : <State is={vip.condition}>{vip.state}</State>}
+        {vip === undefined ? <State is="failing">not found</State> : <State is={vip.condition}>{vip.state}</State>}
       </h1>
       {problems.map((problem) => (
         <p class="trouble" key={problem}>
@@ -172,44 +172,44 @@ function OneBody({ address, answers }: ViewProps) {
       ))}
       <Chain hops={hops} name={name} />
       <Table
-        caption={`Backends, balanced by ${scheduler || "nothing"}${affinity > 0 ? `, a client stays ${affinity} s` : ""}`}
+        caption={`Backends (scheduler: ${scheduler || "none"}${affinity > 0 ? `, client affinity: ${affinity} s` : ""})`}
         rows={backends}
         columns={BACKEND_COLUMNS}
         keyOf={(backend) => backend.address}
         nameOf={(backend) => backend.address}
         factOf={({ tasks: [task] }) => task?.fact}
         commandOf={() => COMMANDS.vip(name)}
-        empty="It has no backends."
+        empty="No backends."
       />
       <Table
-        caption="Its addresses"
+        caption="Addresses"
         rows={addresses}
         columns={[
-          { head: "Address", cell: ({ ip }) => ip, kind: "code", meaning: "The same on all nodes." },
+          { head: "Address", cell: ({ ip }) => ip, kind: "code", meaning: "The virtual IP address on every node." },
           {
             head: "Kernel",
             cell: ({ kernel, refusal }) => (
               <State is={kernel === "ok" ? "ok" : "failing"}>
-                {refusal ?? (kernel === "ok" ? "as it should be" : kernel)}
+                {refusal ?? (kernel === "ok" ? "in sync" : kernel)}
               </State>
             ),
-            meaning: "What this node's kernel has of it.",
+            meaning: "Whether the local kernel matches the desired state.",
           },
           {
             head: "DNS",
             cell: ({ inDns }) =>
               inDns === undefined ? (
-                <span class="none">has no name</span>
+                <span class="none">unnamed</span>
               ) : (
-                <State is={inDns ? "ok" : "failing"}>{inDns ? "answers with it" : "doesn't know it"}</State>
+                <State is={inDns ? "ok" : "failing"}>{inDns ? "published" : "missing"}</State>
               ),
-            meaning: "Whether this node's DNS server answers with it.",
+            meaning: "Whether the local DNS server returns this address.",
           },
         ]}
         keyOf={({ ip }) => ip}
         nameOf={({ ip }) => ip}
         commandOf={() => COMMANDS.vip(name)}
-        empty="It has no address."
+        empty="No addresses."
       />
     </>
   );
@@ -217,12 +217,12 @@ function OneBody({ address, answers }: ViewProps) {
 
 const HOPS = ["label", "task", "address", "name", "kernel", "route", "backend"];
 
-/** The walk from a label to a backend: what is looked at, in its order, with the first that is broken. */
+/** Shows the trace from label to backend and highlights the first failing hop. */
 function Chain({ hops, name }: { readonly hops: readonly Hop[]; readonly name: string }) {
   const broken = hops.find(({ ok }) => !ok);
   return (
     <section class="chain">
-      <h2>{broken === undefined ? "From its label to a backend" : `Broken at the ${broken.hop}`}</h2>
+      <h2>{broken === undefined ? "Trace from label to backend" : `Trace failed at the ${broken.hop} hop`}</h2>
       <ol>
         {HOPS.map((hop) => {
           const all = hops.filter((each) => each.hop === hop);
@@ -234,7 +234,7 @@ function Chain({ hops, name }: { readonly hops: readonly Hop[]; readonly name: s
             <li key={hop} class={first === broken && broken !== undefined ? "broken" : undefined}>
               <State is={condition}>{hop}</State>
               <div>
-                <Said text={first?.text ?? "not looked at"} />
+                <Said text={first?.text ?? "not checked"} />
                 {others.length > 0 && (
                   <details>
                     <summary>{others.length} more</summary>
