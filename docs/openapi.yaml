@@ -2,52 +2,52 @@ openapi: 3.1.0
 info:
   title: dcos-net
   version: "1"
-  summary: What the agent of a node knows, and the few things that it can be asked to do.
-  description: docs/api.md explains each route, with examples. Objects may have more keys than stand here.
+  summary: The HTTP API of the dcos-net agent
+  description: See docs/api.md for details and examples. Responses may contain fields that are not listed here.
   license: { name: Apache-2.0, identifier: Apache-2.0 }
 servers:
-  - { url: "http://127.0.0.1:62080", description: on the node itself }
-  - { url: "https://{cluster}/net", description: "behind DC/OS' Admin Router", variables: { cluster: { default: dcos.example.com } } }
+  - { url: "http://127.0.0.1:62080", description: Local access }
+  - { url: "https://{cluster}/net", description: Access through the DC/OS Admin Router, variables: { cluster: { default: dcos.example.com } } }
 paths:
   /overlay-master/state:
-    get: { operationId: overlayMasterState, summary: The overlays and what each node holds, responses: { "200": { $ref: "#/components/responses/OverlayState" }, default: { $ref: "#/components/responses/Error" } } }
+    get: { operationId: overlayMasterState, summary: Get the overlay configuration and all assignments, responses: { "200": { $ref: "#/components/responses/OverlayState" }, default: { $ref: "#/components/responses/Error" } } }
   /overlay-agent/overlay:
-    get: { operationId: overlayAgentOverlay, summary: This node's part of the overlays, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
+    get: { operationId: overlayAgentOverlay, summary: Get this node's overlay assignment, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
   /overlay-master/agents/delete:
     post:
       operationId: deleteAgents
-      summary: Forget nodes by address
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [agents], properties: { agents: { type: array, items: { type: string } } } } } } }
+      summary: Remove nodes by address
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [agents], properties: { agents: { type: array, items: { type: string } } } } } } }
       responses: { "200": { $ref: "#/components/responses/OverlayState" }, default: { $ref: "#/components/responses/Error" } }
   /v1/nodes:
     get:
       operationId: nodes
-      summary: The nodes, how they are, what they hold
-      parameters: [{ name: force, in: query, schema: { type: string }, description: taken for DC/OS' sake }]
-      responses: { "200": { description: by host name, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Node" } } } } }, default: { $ref: "#/components/responses/Error" } }
+      summary: List nodes
+      parameters: [{ name: force, in: query, schema: { type: string }, description: Accepted for DC/OS compatibility and ignored }]
+      responses: { "200": { description: Nodes sorted by hostname, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Node" } } } } }, default: { $ref: "#/components/responses/Error" } }
   /v1/nodes/forget:
     post:
       operationId: forgetNodes
-      summary: Forget nodes by id
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [nodes], properties: { nodes: { type: array, minItems: 1, maxItems: 1000, items: { type: string } } } } } } }
+      summary: Remove nodes by ID
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [nodes], properties: { nodes: { type: array, minItems: 1, maxItems: 1000, items: { type: string } } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/vips:
     get:
       operationId: vips
-      summary: The virtual IPs, and what the kernel has of them
+      summary: List virtual IPs
       parameters: [{ name: vip, in: query, schema: { type: string } }, { name: counters, in: query, schema: { enum: ["yes", "no"] } }]
-      responses: { "200": { description: by name, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Vip" } } } } }, default: { $ref: "#/components/responses/Error" } }
+      responses: { "200": { description: Virtual IPs sorted by name, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Vip" } } } } }, default: { $ref: "#/components/responses/Error" } }
   /v1/vips/trace:
     get:
       operationId: traceVip
-      summary: Where a virtual IP is broken
+      summary: Trace a virtual IP
       parameters:
         - { name: name, in: query, required: true, schema: { type: string }, example: web.lab }
         - { name: port, in: query, schema: { type: integer, minimum: 1, maximum: 65535 } }
         - { name: protocol, in: query, schema: { enum: [tcp, udp] } }
       responses:
         "200":
-          description: from the label to the kernel
+          description: The hops from the label to the kernel
           content:
             application/json:
               schema:
@@ -58,34 +58,41 @@ paths:
                   services: { type: array, items: { type: object, required: [protocol, ip, port, backends] } }
         default: { $ref: "#/components/responses/Error" }
   /v1/l7:
-    get: { operationId: l7, summary: "The balancers of layer 7 of this node", responses: { "200": { $ref: "#/components/responses/List" }, default: { $ref: "#/components/responses/Error" } } }
+    get: { operationId: l7, summary: List local layer 7 load balancers, responses: { "200": { $ref: "#/components/responses/List" }, default: { $ref: "#/components/responses/Error" } } }
   /v1/l7/trace:
     get:
       operationId: traceL7
-      summary: The way of a request through the balancers
+      summary: Trace a URL through the load balancers
       parameters: [{ name: url, in: query, required: true, schema: { type: string }, example: "http://shop.example/cart" }]
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/pools:
-    get: { operationId: pools, summary: The pools of layer 7 that documents define, responses: { "200": { $ref: "#/components/responses/List" }, default: { $ref: "#/components/responses/Error" } } }
+    get: { operationId: pools, summary: List pool definitions, responses: { "200": { $ref: "#/components/responses/List" }, default: { $ref: "#/components/responses/Error" } } }
     post:
       operationId: writePool
-      summary: Define a pool, or remove one
-      requestBody: { required: true, content: { application/json: { schema: { type: object } } } }
+      summary: Create, update or delete a pool
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              oneOf:
+                - { type: object, additionalProperties: false, required: [action, pool], properties: { action: { enum: [create, update] }, pool: { type: object }, dryRun: { type: boolean } } }
+                - { type: object, additionalProperties: false, required: [action, name], properties: { action: { const: delete }, name: { type: string }, dryRun: { type: boolean } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/drains:
     get:
       operationId: drains
-      summary: What gets no new connections
-      responses: { "200": { description: by kind and id, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Drain" } } } } }, default: { $ref: "#/components/responses/Error" } }
+      summary: List drained nodes and tasks
+      responses: { "200": { description: Active drains, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Drain" } } } } }, default: { $ref: "#/components/responses/Error" } }
     post:
       operationId: drain
-      summary: Drain a node or a task, or call it off
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [target, id, drain], properties: { target: { enum: [node, task] }, id: { type: string }, drain: { type: boolean } } } } } }
-      responses: { "200": { description: the drain, content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } } }, default: { $ref: "#/components/responses/Error" } }
+      summary: Create or cancel a drain
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [target, id, drain], properties: { target: { enum: [node, task] }, id: { type: string }, drain: { type: boolean } } } } } }
+      responses: { "200": { description: The created or canceled drain, content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } } }, default: { $ref: "#/components/responses/Error" } }
   /v1/tasks:
     get:
       operationId: tasks
-      summary: What runs in the cluster
+      summary: List tasks
       parameters:
         - { name: framework, in: query, schema: { type: string } }
         - { name: name, in: query, schema: { type: string } }
@@ -94,7 +101,7 @@ paths:
         - { $ref: "#/components/parameters/after" }
       responses:
         "200":
-          description: a page
+          description: One page of tasks
           content:
             application/json:
               schema: { type: object, required: [generation, total, tasks], properties: { generation: { type: integer }, total: { type: integer }, next: { type: string }, tasks: { type: array, items: { $ref: "#/components/schemas/Task" } } } }
@@ -102,7 +109,7 @@ paths:
   /v1/facts:
     get:
       operationId: facts
-      summary: What the nodes tell each other
+      summary: List replicated facts
       parameters:
         - { name: kind, in: query, schema: { type: string } }
         - { name: owner, in: query, schema: { type: string } }
@@ -110,7 +117,7 @@ paths:
         - { $ref: "#/components/parameters/after" }
       responses:
         "200":
-          description: a page
+          description: One page of facts
           content:
             application/json:
               schema: { type: object, required: [generation, total, facts], properties: { generation: { type: integer }, total: { type: integer }, next: { type: string }, facts: { type: array, items: { $ref: "#/components/schemas/Fact" } } } }
@@ -118,65 +125,65 @@ paths:
   /v1/version:
     get:
       operationId: version
-      summary: Which program answers
-      responses: { "200": { description: as DC/OS, content: { application/json: { schema: { type: object, required: [Service, Version], properties: { Service: { const: dcos-net }, Version: { type: string } } } } } } }
+      summary: Get the agent version
+      responses: { "200": { description: The version in the DC/OS format, content: { application/json: { schema: { type: object, required: [Service, Version], properties: { Service: { const: dcos-net }, Version: { type: string } } } } } } }
   /v1/hosts/{name}:
     get:
       operationId: hosts
-      summary: Addresses of a name
+      summary: Resolve a hostname
       parameters: [{ $ref: "#/components/parameters/name" }]
-      responses: { "200": { description: IPv4 first, content: { application/json: { schema: { type: array, items: { type: object, required: [host, ip], properties: { host: { type: string }, ip: { type: string } } } } } } }, default: { $ref: "#/components/responses/Error" } }
+      responses: { "200": { description: IPv4 addresses followed by IPv6 addresses, content: { application/json: { schema: { type: array, items: { type: object, required: [host, ip], properties: { host: { type: string }, ip: { type: string } } } } } } }, default: { $ref: "#/components/responses/Error" } }
   /v1/services/{name}:
     get:
       operationId: services
-      summary: Ports and addresses of a service
+      summary: Resolve an SRV name
       parameters: [{ $ref: "#/components/parameters/name" }]
-      responses: { "200": { description: a list, content: { application/json: { schema: { type: array, items: { type: object, required: [service, host, port], properties: { service: { type: string }, host: { type: string }, port: { type: integer }, ip: { type: string } } } } } } }, default: { $ref: "#/components/responses/Error" } }
+      responses: { "200": { description: One entry per SRV record and target address, content: { application/json: { schema: { type: array, items: { type: object, required: [service, host, port], properties: { service: { type: string }, host: { type: string }, port: { type: integer }, ip: { type: string } } } } } } }, default: { $ref: "#/components/responses/Error" } }
   /v1/records:
     get:
       operationId: records
-      summary: Every name there is
-      responses: { "200": { description: a list, content: { application/json: { schema: { type: array, items: { type: object, required: [name, rtype, host], properties: { name: { type: string }, rtype: { enum: [A, AAAA, SRV] }, host: { type: string } } } } } } }, default: { $ref: "#/components/responses/Error" } }
+      summary: List DNS records
+      responses: { "200": { description: All address and SRV records in the local zones, content: { application/json: { schema: { type: array, items: { type: object, required: [name, rtype, host], properties: { name: { type: string }, rtype: { enum: [A, AAAA, SRV] }, host: { type: string } } } } } } }, default: { $ref: "#/components/responses/Error" } }
   /v1/dns/zones:
     get:
       operationId: dnsZones
-      summary: How the DNS server does
-      responses: { "200": { description: zones and upstreams, content: { application/json: { schema: { type: object, required: [listening, waiting, problems, zones, forwarding], properties: { zones: { type: array, items: { type: object, required: [zone, names, records] } } } } } } }, default: { $ref: "#/components/responses/Error" } }
+      summary: Get the DNS server status
+      responses: { "200": { description: Local zones and upstream resolvers, content: { application/json: { schema: { type: object, required: [listening, waiting, problems, zones, forwarding], properties: { zones: { type: array, items: { type: object, required: [zone, names, records] } } } } } } }, default: { $ref: "#/components/responses/Error" } }
   /v1/dns/query:
     get:
       operationId: dnsQuery
-      summary: An answer, and what made it
+      summary: Explain a DNS response
       parameters: [{ name: name, in: query, required: true, schema: { type: string }, example: ready.spartan }, { name: type, in: query, schema: { type: string, default: A } }]
-      responses: { "200": { description: the answer, content: { application/json: { schema: { type: object, required: [asked, type, name, status, records], properties: { status: { type: string }, records: { type: array, items: { type: object, required: [name, type, ttl, data, origins, originCount] } } } } } } }, default: { $ref: "#/components/responses/Error" } }
+      responses: { "200": { description: The records and their origins, content: { application/json: { schema: { type: object, required: [asked, type, name, status, records], properties: { status: { type: string }, records: { type: array, items: { type: object, required: [name, type, ttl, data, origins, originCount] } } } } } } }, default: { $ref: "#/components/responses/Error" } }
   /v1/findings:
     get:
       operationId: findings
-      summary: What is wrong here, why, and what helps
-      responses: { "200": { description: worst first, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Finding" } } } } }, default: { $ref: "#/components/responses/Error" } }
+      summary: List detected problems
+      responses: { "200": { description: Findings in descending order of severity, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Finding" } } } } }, default: { $ref: "#/components/responses/Error" } }
   /v1/events:
     get:
       operationId: events
-      summary: A stream that tells what has changed
-      parameters: [{ name: watch, in: query, description: "a path with its query, up to four times", schema: { type: array, maxItems: 4, items: { type: string } } }]
-      responses: { "200": { description: server-sent events, content: { text/event-stream: { schema: { type: string } } } }, default: { $ref: "#/components/responses/Error" } }
+      summary: Stream changes
+      parameters: [{ name: watch, in: query, description: An API path and query to watch, schema: { type: array, maxItems: 4, items: { type: string } } }]
+      responses: { "200": { description: Server-sent events, content: { text/event-stream: { schema: { type: string } } } }, default: { $ref: "#/components/responses/Error" } }
   /health:
-    get: { operationId: health, summary: Whether this node is well, responses: { "200": { $ref: "#/components/responses/Health" }, "503": { $ref: "#/components/responses/Health" } } }
+    get: { operationId: health, summary: Check node health, responses: { "200": { $ref: "#/components/responses/Health" }, "503": { $ref: "#/components/responses/Health" } } }
   /metrics:
-    get: { operationId: metrics, summary: Numbers for Prometheus, responses: { "200": { description: "Prometheus' text format", content: { text/plain: { schema: { type: string } } } } } }
+    get: { operationId: metrics, summary: Get Prometheus metrics, responses: { "200": { description: Metrics in the Prometheus text format, content: { text/plain: { schema: { type: string } } } } } }
   /ui/:
-    get: { operationId: ui, summary: The network page, responses: { "200": { description: for browsers, content: { text/html: { schema: { type: string } } } } } }
+    get: { operationId: ui, summary: Open the web UI, responses: { "200": { description: The HTML page, content: { text/html: { schema: { type: string } } } } } }
 components:
   parameters:
     name: { name: name, in: path, required: true, schema: { type: string }, example: ready.spartan }
     limit: { name: limit, in: query, schema: { type: integer, minimum: 1, maximum: 1000, default: 100 } }
-    after: { name: after, in: query, description: "`next` of the page before", schema: { type: string } }
+    after: { name: after, in: query, description: The `next` value from the previous page, schema: { type: string } }
   responses:
-    Object: { description: an object, content: { application/json: { schema: { type: object } } } }
-    List: { description: a list, content: { application/json: { schema: { type: array, items: { type: object } } } } }
-    OverlayState: { description: as DC/OS, content: { application/json: { schema: { type: object, required: [network], properties: { network: { type: object, required: [vtep_subnet, vtep_mac_oui] }, agents: { type: array, items: { type: object, required: [ip] } } } } } } }
-    Health: { description: 200 when healthy, content: { application/json: { schema: { type: object, required: [healthy, problems, warnings], properties: { healthy: { type: boolean }, problems: { $ref: "#/components/schemas/Texts" }, warnings: { $ref: "#/components/schemas/Texts" } } } } } }
+    Object: { description: A JSON object, content: { application/json: { schema: { type: object } } } }
+    List: { description: A JSON array, content: { application/json: { schema: { type: array, items: { type: object } } } } }
+    OverlayState: { description: The overlay state in the DC/OS format, content: { application/json: { schema: { type: object, required: [network], properties: { network: { type: object, required: [vtep_subnet, vtep_mac_oui] }, agents: { type: array, items: { type: object, required: [ip] } } } } } } }
+    Health: { description: The health report (status 503 if the node is unhealthy), content: { application/json: { schema: { type: object, required: [healthy, problems, warnings], properties: { healthy: { type: boolean }, problems: { $ref: "#/components/schemas/Texts" }, warnings: { $ref: "#/components/schemas/Texts" } } } } } }
     Error:
-      description: why not, and what to do
+      description: An error with its cause and a suggested fix
       content:
         application/json:
           schema: { type: object, required: [error], properties: { error: { type: object, required: [code, tried], properties: { code: { type: string }, tried: { type: string }, said: { type: string }, remedy: { type: string } } } } }

@@ -12,8 +12,8 @@ interface Asked {
 const NAMES = new Set(["dcos.example.com"]);
 const ADMIN_ROUTER = { Host: "dcos.example.com", "X-Forwarded-For": "10.1.2.3", "X-Real-IP": "10.1.2.3" };
 
-describe("who may change something through the API", () => {
-  /** Undefined when it may; otherwise why not. */
+describe("API write access", () => {
+  /** Returns the reason for denial, or undefined if access is granted. */
   function refusalOf({ owner = 0, headers = {}, access = {} }: Asked): string | undefined {
     const request = new Request("http://127.0.0.1:62080/v1/drains", {
       method: "POST",
@@ -29,31 +29,31 @@ describe("who may change something through the API", () => {
     }
   }
 
-  it("is root, and whom the settings name", () => {
+  it("is granted to root and to configured users", () => {
     expect(refusalOf({})).to.equal(undefined);
     expect(refusalOf({ owner: 1000 })).to.equal("user 1000 may only read");
     expect(refusalOf({ owner: 1000, access: { users: new Set([1000]) } })).to.equal(undefined);
   });
 
-  it("is nobody who hangs up, or whose host is another one", () => {
+  it("is denied to disconnected and remote clients", () => {
     expect(refusalOf({ owner: "gone" })).to.equal("whoever asked has gone");
     expect(refusalOf({ owner: "gone", access: { remoteChanges: true } })).to.equal("whoever asked has gone");
     expect(refusalOf({ owner: "remote" })).to.equal("it comes from another host");
     expect(refusalOf({ owner: "remote", access: { remoteChanges: true } })).to.equal(undefined);
   });
 
-  it("is no proxy, unless a setting says so and its user may", () => {
+  it("is denied to proxies unless remote changes are enabled and the proxy's user is authorized", () => {
     const remoteChanges = { remoteChanges: true };
     expect(refusalOf({ headers: ADMIN_ROUTER })).to.equal("it comes through a proxy");
     expect(refusalOf({ headers: { Host: "dcos.example.com" } })).to.equal("it comes through a proxy");
     expect(refusalOf({ headers: ADMIN_ROUTER, access: remoteChanges })).to.equal(undefined);
-    // These headers can be sent by anybody: they open nothing.
+    // Any client can forge these headers, so they must not grant access.
     expect(refusalOf({ owner: 1000, headers: ADMIN_ROUTER, access: remoteChanges })).to.equal(
       "user 1000 may only read",
     );
   });
 
-  it("is no web page of another site", () => {
+  it("is denied to cross-origin requests", () => {
     const said = "a web page of another site asks for it";
     expect(refusalOf({ headers: { Origin: "https://evil.example" } })).to.equal(said);
     expect(refusalOf({ headers: { Origin: "null" } })).to.equal(said);

@@ -2,8 +2,8 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { Bucket } from "../../../api/bucket.ts";
 
-describe("the bound on requests", () => {
-  it("lets a burst through, then says how long to wait, and lets one through after that", () => {
+describe("the token bucket", () => {
+  it("allows a burst, reports the wait time, and then allows another request", () => {
     const bucket = new Bucket(3, 10, 0);
     expect([0, 0, 0, 0].map(() => bucket.take(0))).to.deep.equal([0, 0, 0, 100]);
     expect(bucket.take(50)).to.equal(50);
@@ -11,7 +11,7 @@ describe("the bound on requests", () => {
     expect(bucket.take(100)).to.equal(100);
   });
 
-  it("never lets through more than the burst and the steady number, whenever they come", () => {
+  it("never exceeds the burst size plus the sustained rate", () => {
     const gaps = fc.array(fc.integer({ min: 0, max: 500 }), { maxLength: 200 });
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 20 }), fc.integer({ min: 1, max: 50 }), gaps, (burst, perSecond, times) => {

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { askApi } from "../../../api/client.ts";
 
-/** What dcos-net of DC/OS 2.1 answers to GET /v1/vips. */
+/** The response of the DC/OS 2.1 daemon to GET /v1/vips. */
 const VIPS = [
   { vip: "web.marathon.l4lb.thisdcos.directory:80", protocol: "tcp", backend: [{ ip: "9.0.1.2", port: 80 }] },
 ];
@@ -18,19 +18,19 @@ async function refusalOf(headers: Record<string, string>): Promise<string> {
   }
 }
 
-describe("asking an agent", () => {
-  it("names DC/OS' own daemon, which has the same port, and the way from it", async () => {
+describe("the API client", () => {
+  it("recognizes the legacy DC/OS daemon and suggests migration", async () => {
     expect(await refusalOf({ server: "Cowboy" })).to.equal(
       "cannot ask the agent at 127.0.0.1: DC/OS' own dcos-net answers there; see with `dcos-net migrate plan` how this " +
         "host changes over, or ask a host that has with --api",
     );
   });
 
-  it("takes no other program for an agent, whatever JSON it answers", async () => {
+  it("rejects JSON responses from other servers", async () => {
     expect(await refusalOf({})).to.match(/that is no dcos-net agent; name the right address with --api/);
   });
 
-  it("takes the answer of an agent", async () => {
+  it("accepts a response from an agent", async () => {
     expect(await refusalOf({ "x-content-type-options": "nosniff" })).to.equal(`answered ${JSON.stringify(VIPS)}`);
   });
 });

@@ -4,8 +4,8 @@ import { NOW, sampleState } from "../../support/api-state.ts";
 import { dnsState, REPORT } from "../../support/dns-state.ts";
 
 const ZONE = "dcos.thisdcos.directory";
-describe("names over HTTP", () => {
-  it("have their addresses, IPv4 first, asked in whatever case and form, and none when they aren't there", () => {
+describe("DNS routes", () => {
+  it("normalize the name, list IPv4 addresses first, and return nothing for unknown names", () => {
     const { dns } = dnsState();
     const host = `app.marathon.containerip.${ZONE}`;
     const both = [
@@ -20,7 +20,7 @@ describe("names over HTTP", () => {
       .with.property("code", "invalid");
   });
 
-  it("have an entry for each service and address, with the port as a number, and without one where there is none", () => {
+  it("return an entry per service address, with a numeric port and an optional IP address", () => {
     const { dns, names } = dnsState();
     const service = `_http._app._tcp.marathon.containerip.${ZONE}`;
     const entries = serviceEntries(dns, service);
@@ -37,13 +37,13 @@ describe("names over HTTP", () => {
     expect(serviceEntries(dns, "nothing.spartan")).to.deep.equal([]);
   });
 
-  it("are counted by zone, beside how the server does", () => {
+  it("report per-zone counts and the server status", () => {
     const { zones, listening } = zonesBody(dnsState().dns);
     expect(listening).to.deep.equal(REPORT.listening);
     expect(zones.find(({ zone }) => zone === "spartan")).to.deep.equal({ zone: "spartan", names: 3, records: 5 });
   });
 
-  it("tell what made them, whose word it is and how old", () => {
+  it("report each record's origin, owner and age", () => {
     const { dns } = dnsState();
     const sample = sampleState();
     const body = queryBody(sample.state, dns, `app.marathon.containerip.${ZONE}`, undefined);
@@ -65,7 +65,7 @@ describe("names over HTTP", () => {
     ]);
   });
 
-  it("tell of what isn't there, of others' names, and refuse what is no type", () => {
+  it("report nonexistent and external names, and reject invalid types", () => {
     const { dns } = dnsState();
     const { state } = sampleState();
     expect(queryBody(state, dns, "nothing.spartan", "srv")).to.deep.include({ type: "SRV", status: "NXDOMAIN" });

@@ -13,8 +13,8 @@ async function refusal(work: Promise<unknown>): Promise<string> {
   return `${error.code}: ${error.message}`;
 }
 
-describe("drains over HTTP", () => {
-  it("begin and are called off", async () => {
+describe("drain routes", () => {
+  it("create and cancel a drain", async () => {
     const { state, learn } = sampleState();
     learn(taskFact("m1", sampleTask()));
     const since = "2027-01-15T08:00:00.000Z";
@@ -29,7 +29,7 @@ describe("drains over HTTP", () => {
     expect(drainEntries(state)).to.deep.equal([one]);
   });
 
-  it("are refused for what there isn't, and for what another node has to call off", async () => {
+  it("reject unknown targets and drains owned by another node", async () => {
     const { state, learn } = sampleState();
     learn(nodeFact("n2"), drainFact("n2", "node", "m1"));
     expect(await refusal(changeDrain(state, { target: "node", id: "n9", drain: true }))).to.match(

@@ -23,19 +23,19 @@ interface Event {
   readonly body: Record<string, unknown>;
 }
 
-/** What the tests need of a stream's reader. */
+/** The subset of a stream reader that these tests use. */
 interface Reader {
   read(): Promise<{ readonly value?: Uint8Array | undefined }>;
   cancel(): Promise<void>;
 }
 
-/** The events in a piece of a stream. */
+/** Parses the events in a chunk. */
 function eventsOf(piece: Uint8Array | undefined): Event[] {
   const text = new TextDecoder().decode(piece);
   return [...text.matchAll(/^data: (.*)$/gm)].map(([, data = ""]) => JSON.parse(data) as Event);
 }
 
-describe("the streams of events", () => {
+describe("event streams", () => {
   let sample: SampleState;
   let clock: FakeClock;
   let events: Events;
@@ -58,14 +58,14 @@ describe("the streams of events", () => {
     return (body as ReadableStream<Uint8Array>).getReader() as Reader;
   }
 
-  /** What comes within `ms`. */
+  /** Returns the data that arrives within `ms`. */
   async function next(reader: Reader, ms = 1000): Promise<Event[]> {
     const read = reader.read();
     await clock.advance(ms);
     return eventsOf((await read).value);
   }
 
-  it("tell the answer to a path, and tell it again when it is another one", async () => {
+  it("send a path's response initially and whenever it changes", async () => {
     const reader = open("/v1/tasks?limit=1");
     const [first] = await next(reader);
     expect(first).to.deep.include({ watch: "/v1/tasks?limit=1", at: NOW, status: 200 });
@@ -76,7 +76,7 @@ describe("the streams of events", () => {
     expect(eventsOf((await news).value)[0]?.body).to.include({ total: 1 });
   });
 
-  it("tell which kinds of facts have changed, and since when", async () => {
+  it("report the generation at which each fact kind changed", async () => {
     const reader = open();
     const [first] = await next(reader);
     sample.learn(taskFact("m1", sampleTask()));
@@ -86,7 +86,7 @@ describe("the streams of events", () => {
     expect(second?.body["changed"]).to.deep.equal({ ...(first?.body["changed"] as object), task: generation });
   });
 
-  it("tell who reads slowly the newest alone", async () => {
+  it("send only the latest event to a slow client", async () => {
     const reader = open("/v1/tasks");
     await next(reader);
     for (let index = 0; index < 20; index++) {
@@ -98,7 +98,7 @@ describe("the streams of events", () => {
     expect(told[0]?.body).to.include({ total: 20 });
   });
 
-  it("ask once for many who watch the same", async () => {
+  it("compute one response for all clients that watch the same path", async () => {
     let asked = 0;
     const { facts } = sample.state;
     const counting = { ...sample.state, facts: () => facts() };
@@ -110,13 +110,13 @@ describe("the streams of events", () => {
     for (const { value } of await Promise.all(reads)) expect(eventsOf(value)[0]?.body).to.deep.equal({ asked: 1 });
   });
 
-  it("tell why something can't be answered", async () => {
+  it("deliver route errors", async () => {
     const [event] = await next(open("/v1/vips"));
     expect(event?.status).to.equal(503);
     expect(event?.body).to.have.nested.property("error.code", "unavailable");
   });
 
-  it("say now and then that they are there", async () => {
+  it("send periodic keepalives", async () => {
     const reader = open("/v1/drains");
     await next(reader);
     const read = reader.read();
@@ -124,7 +124,7 @@ describe("the streams of events", () => {
     expect(new TextDecoder().decode((await read).value)).to.equal(": still here\n\n");
   });
 
-  it("end when nobody reads, and leave nothing that runs", async () => {
+  it("close and cancel their timers if the client stops reading", async () => {
     const [left, hanging] = [open("/v1/nodes"), open("/v1/drains")];
     await next(left);
     await left.cancel();
@@ -135,7 +135,7 @@ describe("the streams of events", () => {
     expect(clock.pending()).to.equal(0);
   });
 
-  it("refuse what can't be watched, and more streams than there may be", () => {
+  it("reject unwatchable paths and enforce the stream limit", () => {
     const refusals = ["/metrics", "/v1/records", "/v1/events", "/no/such/path", `/v1/tasks?name=${"x".repeat(2000)}`];
     for (const path of refusals) expect(() => open(path), path).to.throw(NetError, /can't be watched/);
     expect(() => events.answer(new URLSearchParams("wath=/v1/nodes"), all)).to.throw(NetError, /known is watch/);
@@ -147,7 +147,7 @@ describe("the streams of events", () => {
       .that.includes({ status: 429 });
   });
 
-  it("come over HTTP, and end with the connection of who reads them", async () => {
+  it("work over HTTP and close when the client disconnects", async () => {
     const log = jsonLog(
       "api",
       "error",
@@ -165,7 +165,7 @@ describe("the streams of events", () => {
     });
     try {
       const url = `http://127.0.0.1:${api.port}/v1/events?watch=${encodeURIComponent("/v1/nodes")}`;
-      // More than there may be at the same time.
+      // Open more streams in total than the concurrent limit allows.
       for (let round = 0; round < 80; round++) {
         const aborted = new AbortController();
         let response = await fetch(url, { signal: aborted.signal });

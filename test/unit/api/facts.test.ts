@@ -16,7 +16,7 @@ function sample() {
 }
 
 describe("GET /v1/facts", () => {
-  it("shows every fact that counts as nodes exchange it, also those of one name and two owners", () => {
+  it("lists all facts in the view, including those with the same key and different owners", () => {
     const { facts, total } = sample()("");
     expect(total).to.equal(6);
     expect(facts.map(({ kind, key, owner }) => `${kind}/${key} of ${owner}`)).to.deep.equal([
@@ -37,7 +37,7 @@ describe("GET /v1/facts", () => {
     expect(() => sample()("kind=nodes")).to.throw("must be one of node, assignment, status, task");
   });
 
-  it("comes in pages, which are of one generation as long as nothing changes", () => {
+  it("paginates with a stable generation while the view is unchanged", () => {
     const ask = sample();
     const first = ask("limit=4");
     const second = ask(`limit=4&after=${first.next}`);

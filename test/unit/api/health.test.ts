@@ -12,18 +12,18 @@ function sample() {
 }
 
 describe("GET /health", () => {
-  it("has nothing to say of a node on which all is well", () => {
+  it("reports no problems on a healthy node", () => {
     expect(healthBody(sample().state)).to.deep.equal({ healthy: true, problems: [], warnings: [] });
   });
 
-  it("calls a node unhealthy that doesn't know who is there", () => {
+  it("is unhealthy until the initial sync completes", () => {
     const made = sample();
     made.settled = false;
     expect(healthBody(made.state)).to.include({ healthy: false });
     expect(healthBody(made.state).problems.join()).to.include("doesn't know yet who is there");
   });
 
-  it("calls a node unhealthy whose overlay was never set up, or fails", () => {
+  it("is unhealthy if the overlay is unconfigured or failing", () => {
     const never = sample();
     never.loop = { ...never.loop, lastSuccess: undefined };
     expect(healthBody(never.state).problems).to.deep.equal(["overlay: it has not been set up yet"]);
@@ -32,7 +32,7 @@ describe("GET /health", () => {
     expect(healthBody(failing.state).problems).to.deep.equal(["overlay: it could not be set up 3 times in a row"]);
   });
 
-  it("warns of what is wrong besides, and stays healthy", () => {
+  it("stays healthy and reports less severe findings as warnings", () => {
     const made = sampleState();
     made.master = { network: network(), leading: undefined, problem: "the store is away" };
     made.sources.push(
@@ -55,7 +55,7 @@ describe("GET /health", () => {
     }
   });
 
-  it("warns of what the leader refused to this node", () => {
+  it("warns about rejected allocation requests", () => {
     const made = sampleState();
     const { body, ...head } = assignmentFact("m1", "m1", 1);
     made.learn({ ...head, body: { node: "m1", epoch: 1, overlays: [], refusal: "vtep_subnet is used up" } });
@@ -72,7 +72,7 @@ describe("GET /health", () => {
     ]);
   });
 
-  it("tells of addresses of the DNS server that can't be had, of what is wrong with it, and of upstreams that are down", () => {
+  it("reports unbound DNS addresses, DNS errors and failed upstream resolvers", () => {
     const made = sample();
     const upstream = {
       upstream: "10.0.0.53:53",

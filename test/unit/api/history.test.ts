@@ -6,7 +6,7 @@ import { drainFact, nodeFact, sampleTask, taskFact } from "../../support/facts.t
 const MINUTE = 60_000;
 const START = 1_800_000_000_000;
 
-describe("the last hour of changes", () => {
+describe("the change history", () => {
   let now: number;
   let view: FactView;
   let history: History;
@@ -27,7 +27,7 @@ describe("the last hour of changes", () => {
       .view(until, 100, () => true)
       .entries.map(({ object, text, where }) => [object, text, where].join(" ").trim());
 
-  it("tells what became of a task, newest first", () => {
+  it("lists task changes, newest first", () => {
     const task = sampleTask({ agent: { id: "n1", addresses: ["10.0.0.1"] } });
     view.apply([{ type: "put", fact: taskFact("n1", task) }]);
     view.apply([{ type: "put", fact: taskFact("n1", { ...task, health: "unhealthy" }, 2) }]);
@@ -37,7 +37,7 @@ describe("the last hour of changes", () => {
     expect(told()).to.deep.equal(changes.map((change) => `app ${change} n1.example`));
   });
 
-  it("tells apart what ended and what can't be reached", () => {
+  it("distinguishes ended tasks from unreachable ones", () => {
     const task = sampleTask({ agent: { id: "n2", addresses: ["10.0.0.2"] } });
     view.apply([{ type: "put", fact: taskFact("n2", task) }]);
     view.apply([{ type: "owner", owner: "n2", liveness: "unreachable" }]);
@@ -51,7 +51,7 @@ describe("the last hour of changes", () => {
     ]);
   });
 
-  it("tells of drains and findings, and when they are over", () => {
+  it("records the start and end of drains and findings", () => {
     view.apply([{ type: "put", fact: drainFact("n1", "node", "n2") }]);
     const finding = {
       kind: "disk",
@@ -67,7 +67,7 @@ describe("the last hour of changes", () => {
     expect(told()).to.deep.equal(["/var over: it is full", "/var it is full", "n2.example drained"]);
   });
 
-  it("answers what happened at a time", () => {
+  it("returns the changes up to a given time", () => {
     view.apply([{ type: "put", fact: taskFact("n1", sampleTask()) }]);
     now += 5 * MINUTE;
     view.apply([{ type: "owner", owner: "n2", liveness: "unreachable" }]);
@@ -79,7 +79,7 @@ describe("the last hour of changes", () => {
     ]);
   });
 
-  it("keeps an hour, and takes no more room however much changes", () => {
+  it("retains one hour with a bounded number of entries", () => {
     for (let minute = 0; minute < 90; minute++) {
       for (let index = 0; index < 200; index++)
         view.apply([{ type: "put", fact: taskFact("n1", sampleTask({ id: `${minute}.${index}` })) }]);
@@ -90,7 +90,7 @@ describe("the last hour of changes", () => {
     expect(minutes).to.have.lengthOf(61);
     expect(total).to.be.at.most(61 * 60);
     expect(total + omitted).to.equal(61 * 200 + 1);
-    // Much that is routine doesn't hide what matters.
+    // Routine changes must not displace notable ones.
     expect(entries.filter(({ kind }) => kind === "node").map(({ text }) => text)).to.deep.equal(["unreachable"]);
   });
 });

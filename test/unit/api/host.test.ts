@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { checkHost } from "../../../api/host.ts";
 import { HttpError } from "../../../api/http-error.ts";
 
-describe("the check of Host", () => {
+describe("Host header validation", () => {
   for (const host of [
     "127.0.0.1",
     "127.0.0.1:62080",
@@ -12,7 +12,7 @@ describe("the check of Host", () => {
     "LocalHost:80",
     "DCOS.example.com",
   ]) {
-    it(`takes ${host}`, () => expect(() => checkHost(host, new Set(["dcos.example.com"]))).not.to.throw());
+    it(`accepts ${host}`, () => expect(() => checkHost(host, new Set(["dcos.example.com"]))).not.to.throw());
   }
 
   for (const host of [
@@ -30,7 +30,7 @@ describe("the check of Host", () => {
     "[evil.example]",
     "127.0.0.1, evil.example",
   ]) {
-    it(`refuses ${host ?? "its absence"}`, () => {
+    it(`rejects ${host ?? "a missing header"}`, () => {
       expect(() => checkHost(host, new Set(["dcos.example.com"])))
         .to.throw(HttpError)
         .that.includes({ status: 421, code: "permission" });

@@ -2,8 +2,8 @@ import { expect } from "chai";
 import { loopDelays, watchLoop } from "../../../api/loop-delay.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
-describe("the delay of the event loop", () => {
-  it("is what something held the loop beyond the time that was due", async () => {
+describe("event loop delay", () => {
+  it("measures how late a timer fires", async () => {
     const clock = fakeClock();
     const delays = loopDelays();
     const stop = watchLoop(clock, delays);

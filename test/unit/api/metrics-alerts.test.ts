@@ -6,7 +6,7 @@ import { firing, RULES, withScrapeTime } from "../../support/alert-rules.ts";
 /** Scrape time, Unix time in seconds. */
 const NOW = 1_800_000_000;
 
-/** For each alert, a series that is well, and what it is when the alert is due. Undefined: the agent doesn't answer. */
+/** A healthy and an alerting value of one series for each alert. Undefined means that the agent is down. */
 const CASES: Readonly<Record<string, readonly [series: string, well: number, fault: number | undefined]>> = {
   DcosNetAgentDown: ["dcos_net_overlay_peers", 2, undefined],
   DcosNetClientsSuffer: ['dcos_net_findings{severity="failing"}', 0, 1],
@@ -35,7 +35,7 @@ const CASES: Readonly<Record<string, readonly [series: string, well: number, fau
   DcosNetUpstreamDown: ['dcos_net_dns_worker_up{upstream_address="10.0.0.53:53"}', 1, 0],
   DcosNetNamesFailing: ['dcos_net_dns_forwarder_failures_total{zone="."}', 2, 3],
 };
-/** What is there in any case: a pool of a hundred, and a thousand looks at the event loop that were in time. */
+/** Baseline series: a pool of size 100, and 1,000 event loop samples without delay. */
 const ALWAYS = `dcos_net_overlay_pool_size{pool="a"} 100
 dcos_net_event_loop_delay_seconds_bucket{le="0.5"} 1000
 `;
@@ -47,18 +47,18 @@ interface RuleFile {
 const title = "the alerts for Prometheus";
 if (Bun.which("promtool") === null) {
   describe(title, () => {
-    it("fire when they are due (skipped: promtool is not installed)");
+    it("fire under their conditions (skipped: promtool is not installed)");
   });
 } else {
   describe(title, () => {
     const { groups } = parse(readFileSync(RULES, "utf8")) as RuleFile;
     const alerts = groups.flatMap(({ rules }) => rules.map(({ alert }) => alert));
 
-    it("each have an example here", () => {
+    it("each have a test case", () => {
       expect(alerts.toSorted()).to.deep.equal(Object.keys(CASES).sort());
     });
 
-    it("fire when they are due, and only then", async () => {
+    it("fire only under their conditions", async () => {
       const plays = Object.entries(CASES).map(([alert, [series, well, fault]]) => {
         const page = (value: number) => ({ n1: withScrapeTime(`${ALWAYS}${series} ${value}\n`, NOW) });
         return { alert, well: page(well), fault: fault === undefined ? { n1: undefined } : page(fault) };

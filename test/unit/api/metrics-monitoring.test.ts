@@ -9,7 +9,7 @@ describe("the metrics", () => {
   const names = new Set(METRICS.map(({ name }) => name));
 
   for (const file of ["dcos-net.rules.yaml", "dcos-net.dashboard.json"]) {
-    it(`have all that ${file} asks for`, () => {
+    it(`include every metric used in ${file}`, () => {
       const used = [...read(file).matchAll(/\b(?:dcos_net|process)_\w+/g)].map(([name]) =>
         name.replace(/_(?:bucket|sum|count)$/, ""),
       );

@@ -13,7 +13,7 @@ import { sampleTask, statusFact, taskFact } from "../../support/facts.ts";
 import { METRICS } from "../../support/features.ts";
 import { network, node } from "../overlay/leader/fixture.ts";
 
-/** Lines of the page without the comments, as name with labels to value. */
+/** Parses the output into a map from series to value. */
 async function render(sample: SampleState, traffic = new Traffic()): Promise<Map<string, number>> {
   const text = await metricsPage(METRICS, { state: sample.state, traffic, loopDelays: loopDelays() }).render();
   const lines = text.split("\n").filter((line) => line !== "" && !line.startsWith("#"));
@@ -25,8 +25,8 @@ async function render(sample: SampleState, traffic = new Traffic()): Promise<Map
   );
 }
 
-describe("the metrics page", () => {
-  it("counts members by status, those of which there are none included", async () => {
+describe("GET /metrics", () => {
+  it("counts members by status, including zero counts", async () => {
     const sample = sampleState();
     sample.members.push(member("a"), member("b", "unreachable"), member("c", "forgotten"));
     const page = await render(sample);
@@ -39,7 +39,7 @@ describe("the metrics page", () => {
     });
   });
 
-  it("has what gossip, facts, sources and overlay count", async () => {
+  it("reports gossip, fact, source and overlay metrics", async () => {
     const used = process.cpuUsage();
     const sample = sampleState();
     sample.learn(taskFact("m1", sampleTask()), statusFact("m1", "dcos"));
@@ -68,7 +68,7 @@ describe("the metrics page", () => {
     expect(page.get("process_cpu_seconds_total")).to.be.at.least((used.user + used.system) / 1e6);
   });
 
-  it("has the pools on the leader only, with how full they are", async () => {
+  it("reports pool usage only on the leader", async () => {
     const sample = sampleState();
     const draft = draftOf(registryOf(network(), []));
     register(draft, node("m1", "10.0.0.1"), () => undefined);
@@ -81,7 +81,7 @@ describe("the metrics page", () => {
     expect(page.get('dcos_net_overlay_pool_size{pool="overlay dcos subnet"}')).to.equal(65_536);
   });
 
-  it("reads everything anew each time, and forgets what isn't there any more", async () => {
+  it("reads current values on each scrape and drops stale series", async () => {
     const sample = sampleState();
     const traffic = new Traffic();
     const page = metricsPage(METRICS, { state: sample.state, traffic, loopDelays: loopDelays() });
@@ -95,7 +95,7 @@ describe("the metrics page", () => {
     expect(second).not.to.include('source="file"');
   });
 
-  it("is what Prometheus' own client library writes, strange labels included", async () => {
+  it("matches the Prometheus client library's output, including label escaping", async () => {
     const sample = sampleState();
     sample.learn(taskFact("m1", sampleTask()), statusFact("m1", "dcos"));
     sample.sources.push({ name: 'a "quoted" \\ name\nof two lines', tasks: 4, problem: undefined });
@@ -104,7 +104,7 @@ describe("the metrics page", () => {
     sample.dns = dnsState().dns;
     const sources = { state: sample.state, traffic, loopDelays: loopDelays() };
     const registry = new Registry();
-    // Prometheus' own histograms can't be given counts, only durations: they have a test of their own.
+    // The library's histograms accept only observations, not bucket counts, so a separate test covers them.
     const plain = METRICS.filter(({ type }) => type !== "histogram");
     const histograms = METRICS.flatMap(({ type, name }) => (type === "histogram" ? name : []));
     for (const { name, type, help, labels, read } of plain) {
@@ -113,7 +113,7 @@ describe("the metrics page", () => {
       metric.reset();
       for (const { labels: of, value } of read(sources)) metric.inc(of, value);
     }
-    // What the process itself uses changes between two readings.
+    // Process resource usage changes between scrapes.
     const lines = (text: string) =>
       text.split("\n").filter((line) => {
         return (
@@ -126,7 +126,7 @@ describe("the metrics page", () => {
     expect(METRICS_TYPE).to.equal(registry.contentType);
   });
 
-  it("has histograms as Prometheus' own client library writes them", async () => {
+  it("formats histograms like the Prometheus client library", async () => {
     const sample = sampleState();
     const durations = new Histogram([0.001, 0.5]);
     const registry = new Registry();
@@ -154,11 +154,11 @@ describe("the metrics page", () => {
     expect(text).to.include('dcos_net_dns_forwarder_failures_total{zone="."} 1');
   });
 
-  it("has no value of DNS where that is switched off", async () => {
+  it("omits DNS samples if DNS is disabled", async () => {
     expect([...(await render(sampleState())).keys()].filter((name) => name.includes("dns"))).to.deep.equal([]);
   });
 
-  it("has names as Prometheus wants them: counters end in _total, gauges don't", async () => {
+  it("uses the _total suffix for counters only", async () => {
     for (const { name, type } of METRICS) {
       expect(name).to.match(/^(?:dcos_net|process)_[a-z0-9_]+$/);
       expect(name.endsWith("_total"), name).to.equal(type === "counter");
@@ -166,7 +166,7 @@ describe("the metrics page", () => {
     expect(new Set(METRICS.map(({ name }) => name)).size).to.equal(METRICS.length);
   });
 
-  it("is what docs/metrics.md explains, metric for metric and label for label", async () => {
+  it("matches the metrics and labels in docs/metrics.md", async () => {
     const text = readFileSync(new URL("../../../docs/metrics.md", import.meta.url), "utf8");
     const rows = [
       ...text.matchAll(/^\| `((?:dcos_net|process)_\w+)(?:\{([\w, ]+)\})?` \| (counter|gauge|histogram) \|/gm),

@@ -6,7 +6,7 @@ import { assignmentFact, nodeFact } from "../../support/facts.ts";
 import { network } from "../overlay/leader/fixture.ts";
 
 describe("GET /v1/nodes", () => {
-  it("shows a node with the keys of DC/OS, what it says, how it is and what it was given", () => {
+  it("returns the DC/OS keys and the node's details, status and assignment", () => {
     const { state, learn } = sampleState();
     learn(assignmentFact("m1", "m1", 4));
     expect(nodeEntries(state)).to.deep.equal([
@@ -29,7 +29,7 @@ describe("GET /v1/nodes", () => {
     ]);
   });
 
-  it("shows a member that has said nothing yet, by the address of gossip", () => {
+  it("uses the gossip address if the node's fact has not arrived", () => {
     const sample = sampleState();
     sample.members.push({ ...member("n2", "remembered"), address: "[fd00::2]:62501" });
     expect(nodeEntries(sample.state)[0]).to.deep.include({
@@ -40,7 +40,7 @@ describe("GET /v1/nodes", () => {
     });
   });
 
-  it("shows who holds an assignment although gossip has forgotten it, and no other that is forgotten", () => {
+  it("lists a forgotten node only if it still has an assignment", () => {
     const sample = sampleState();
     sample.members.push(member("gone", "forgotten"));
     sample.learn(assignmentFact("m1", "holder", 4));
@@ -49,7 +49,7 @@ describe("GET /v1/nodes", () => {
     expect(holder).to.include({ status: "unknown", private_ip: "" }).and.not.to.have.any.keys("since", "age");
   });
 
-  it("shows why a node goes without an overlay, or without all", () => {
+  it("explains partly and fully rejected allocation requests", () => {
     const { state, learn } = sampleState();
     const { body, ...head } = assignmentFact("m1", "m1", 4);
     const { subnet: _, ...overlay } = body.overlays[0] ?? { name: "", isolated: false };
@@ -60,15 +60,15 @@ describe("GET /v1/nodes", () => {
     expect(n2).to.deep.include({ refusal: "no endpoint left" }).and.not.to.have.any.keys("vtep", "refused");
   });
 
-  it("sorts by host name, then id", () => {
+  it("sorts by hostname, then by ID", () => {
     const { state, learn } = sampleState();
     learn(nodeFact("b"), nodeFact("a"));
     expect(nodeEntries(state).map(({ id }) => id)).to.deep.equal(["a", "b", "m1"]);
   });
 });
 
-describe("the leader, as a node knows it", () => {
-  it("is this node when it leads", () => {
+describe("leader lookup", () => {
+  it("returns this node if it is the leader", () => {
     const sample = sampleState();
     sample.master = {
       network: network(),
@@ -80,7 +80,7 @@ describe("the leader, as a node knows it", () => {
     expect(nodeEntries(sample.state).find(({ id }) => id === "m1")).to.include({ leader: true });
   });
 
-  it("is the one with the highest epoch, as long as it isn't gone", () => {
+  it("returns the node with the highest epoch if it may be alive", () => {
     const sample = sampleState();
     sample.learn(nodeFact("m2", { overlayEpoch: 2 }), nodeFact("m3", { overlayEpoch: 3 }));
     sample.members.push(member("m2"), member("m3"));
@@ -89,15 +89,15 @@ describe("the leader, as a node knows it", () => {
     expect(leaderOf(sample.state)).to.equal(undefined);
   });
 
-  it("is nobody when only this node's own old claim is there", () => {
+  it("ignores this node's own stale epoch", () => {
     const sample = sampleState();
     sample.learn(nodeFact("m1", { overlayEpoch: 2 }, 2));
     expect(leaderOf(sample.state)).to.equal(undefined);
   });
 });
 
-describe("whether a node may be alive", () => {
-  it("is denied only of those seen leaving or dying, and of strangers", () => {
+describe("mayBeAlive", () => {
+  it("is false only for departed, unreachable and unknown nodes", () => {
     const sample = sampleState();
     const statuses = ["alive", "remembered", "unreachable", "left", "forgotten"] as const;
     sample.members = statuses.map((status) => member(status, status));

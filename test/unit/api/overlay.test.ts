@@ -13,7 +13,7 @@ import { member, type SampleState, sampleState } from "../../support/api-state.t
 import { nodeFact, statusFact } from "../../support/facts.ts";
 import { network, node, rejectionOf } from "../overlay/leader/fixture.ts";
 
-/** The allocations of the documentation's example, in the order in which its nodes registered. */
+/** The allocations from the DC/OS documentation's example, in registration order. */
 function example(): Registry {
   const draft = draftOf(registryOf(network(), []));
   const master = { allocateSubnet: true, mesosBridge: false, dockerBridge: false };
@@ -23,7 +23,7 @@ function example(): Registry {
   return draft;
 }
 
-/** The leading master, on which everything is well. */
+/** Creates the state of a healthy leader. */
 function leading(): SampleState {
   const sample = sampleState();
   sample.master = { network: network(), leading: { epoch: 5, registry: example() }, problem: undefined };
@@ -32,7 +32,7 @@ function leading(): SampleState {
   return sample;
 }
 
-/** What the leader's `registry` gave to `id`, as it is published. */
+/** Returns the published form of node `id`'s assignment in `registry`. */
 function published(registry: Registry, id: string, owner: string): Fact {
   const record = registry.records.get(id);
   const assignment = assignmentOf(id, record, registry.refusals.get(id) ?? [], registry.network, 5);
@@ -44,7 +44,7 @@ function published(registry: Registry, id: string, owner: string): Fact {
 const FIXTURES = process.env["DCOS_NET_FIXTURES"];
 const RECORDED = FIXTURES === undefined ? "" : join(FIXTURES, "overlay/overlay-master-state.json");
 
-/** The documentation's example is older than the key `enabled`, and lists agents as they came. */
+/** The DC/OS example predates the `enabled` key and lists agents in registration order. */
 function asDocumented(state: object): unknown {
   const text = JSON.stringify(state, (key, value: unknown) => (key === "enabled" ? undefined : value));
   return withAgentsSorted(JSON.parse(text));
@@ -62,16 +62,16 @@ describe("GET /overlay-master/state", () => {
       expect(asDocumented(overlayMasterState(leading().state))).to.deep.equal(recorded);
     });
   } else {
-    it(`${title} (skipped: DCOS_NET_FIXTURES names no folder with overlay/overlay-master-state.json)`);
+    it(`${title} (skipped: DCOS_NET_FIXTURES does not contain overlay/overlay-master-state.json)`);
   }
 
-  it("is only the configuration on a master that doesn't lead, as in the reference", () => {
+  it("returns only the configuration on a follower, as DC/OS does", () => {
     const sample = leading();
     sample.master = { network: network(), leading: undefined, problem: undefined };
     expect(overlayMasterState(sample.state)).to.have.all.keys("network");
   });
 
-  it("isn't there on a node that is no master, which names the masters", () => {
+  it("fails on a non-master node and lists the masters", () => {
     const sample = sampleState();
     const { body, ...head } = nodeFact("m2");
     sample.learn({ ...head, body: { ...body, role: "master" } });
@@ -82,7 +82,7 @@ describe("GET /overlay-master/state", () => {
 });
 
 describe("GET /overlay-agent/overlay", () => {
-  it("is the master's record of the node, with the number of attempts", () => {
+  it("returns the master's record of the node and the attempt count", () => {
     const sample = leading();
     sample.learn(published(example(), "a4", "m1"));
     const state = { ...sample.state, self: { ...sample.state.self, id: "a4", address: "172.17.0.4" } };
@@ -91,11 +91,11 @@ describe("GET /overlay-agent/overlay", () => {
     expect(overlayAgentOverlay(state)).to.deep.equal({ configuration_attempts: 3, ...record });
   });
 
-  it("has no overlays before the leader has spoken", () => {
+  it("omits overlays until the node has an assignment", () => {
     expect(overlayAgentOverlay(sampleState().state)).to.deep.equal({ configuration_attempts: 3, ip: "10.0.0.1" });
   });
 
-  it("shows an overlay that was refused as failed, with the reason", () => {
+  it("reports a rejected overlay as failed, with the reason", () => {
     const sample = sampleState();
     const subnet = { name: "dcos", subnet: "9.0.0.0/24", prefix: 24 };
     const draft = draftOf(registryOf(network({ overlays: [subnet] }), []));
@@ -107,7 +107,7 @@ describe("GET /overlay-agent/overlay", () => {
     expect(overlays[0]?.state).to.have.property("error").that.includes("overlay dcos subnet");
   });
 
-  it("says why the leader gave it nothing", () => {
+  it("explains a fully rejected allocation request", () => {
     const sample = sampleState();
     const body = { node: "m1", epoch: 1, overlays: [], refusal: "vtep_subnet is used up" };
     sample.learn({ kind: "assignment", owner: "m2", key: "m1", version: 1, observedAt: 1, body });
@@ -116,7 +116,7 @@ describe("GET /overlay-agent/overlay", () => {
 });
 
 describe("POST /overlay-master/agents/delete", () => {
-  it("forgets the node that is gone, and answers with the state after that", async () => {
+  it("removes a dead node and returns the new state", async () => {
     const sample = leading();
     sample.forget = async () => {
       const records = [...example().records.values()].filter(({ id }) => id !== "a3");
@@ -129,7 +129,7 @@ describe("POST /overlay-master/agents/delete", () => {
     expect(agents.map(({ ip }) => ip)).to.deep.equal(["172.17.0.2", "172.17.0.4"]);
   });
 
-  it("does nothing for addresses that nobody has", async () => {
+  it("ignores unknown addresses", async () => {
     const sample = leading();
     await deleteAgents(sample.state, { agents: ["172.17.0.77"] });
     expect(sample.forgotten).to.deep.equal([]);
@@ -141,25 +141,25 @@ describe("POST /overlay-master/agents/delete", () => {
     return error;
   };
 
-  it("refuses a live node with 409, and with it the whole request", async () => {
+  it("rejects the whole request with 409 if a node is alive", async () => {
     const error = await refused(leading(), { agents: ["172.17.0.3", "172.17.0.4"] });
     expect(error).to.be.instanceOf(HttpError).and.to.include({ status: 409, code: "busy" });
     expect(error.said).to.include("172.17.0.4 (a4)");
   });
 
-  it("refuses a body of another shape with 400", async () => {
+  it("rejects a malformed body with 400", async () => {
     for (const body of [undefined, [], { agents: "172.17.0.3" }, { agents: ["fd00::1"] }, { agents: [5] }]) {
       expect(await refused(leading(), body)).to.include({ status: 400, code: "invalid" });
     }
   });
 
-  it("answers 503 before it is known who is alive", async () => {
+  it("returns 503 until the initial sync completes", async () => {
     const sample = leading();
     sample.settled = false;
     expect(await refused(sample, { agents: ["172.17.0.3"] })).to.include({ code: "unavailable" });
   });
 
-  it("says who leads, when it is another master", async () => {
+  it("names the leader if another master leads", async () => {
     const sample = leading();
     sample.master = { network: network(), leading: undefined, problem: undefined };
     sample.learn(nodeFact("m2", { overlayEpoch: 6 }));
@@ -168,13 +168,13 @@ describe("POST /overlay-master/agents/delete", () => {
     expect({ code, remedy }).to.deep.equal({ code: "unavailable", remedy: "ask there: m2.example (10.0.0.1)" });
   });
 
-  it("says why nobody leads, as far as it knows", async () => {
+  it("explains why the overlay has no leader", async () => {
     const sample = leading();
     sample.master = { network: network(), leading: undefined, problem: "the store is away" };
     expect((await refused(sample, { agents: ["172.17.0.3"] })).said).to.include("the store is away");
   });
 
-  it("passes on that the store failed", async () => {
+  it("propagates store errors", async () => {
     const sample = leading();
     sample.forget = () => Promise.reject(new NetError("unavailable", { tried: "store", said: "it broke" }));
     const error = await rejectionOf(deleteAgents(sample.state, { agents: ["172.17.0.3"] }));
@@ -189,40 +189,40 @@ describe("POST /v1/nodes/forget", () => {
     return error;
   };
 
-  it("forgets the nodes that are named, each once", async () => {
+  it("removes each listed node once", async () => {
     const sample = leading();
     const answer = await forgetNodes(sample.state, { nodes: ["a3", "a3"] });
     expect(answer).to.deep.equal({ forgotten: ["a3"] });
     expect(sample.forgotten).to.deep.equal([["a3"]]);
   });
 
-  it("forgets a node that is only in the allocations, or only in gossip", async () => {
+  it("removes a node known only from its allocation or only from gossip", async () => {
     const sample = leading();
     sample.members = [member("m1"), member("left", "left")];
     await forgetNodes(sample.state, { nodes: ["a4", "left"] });
     expect(sample.forgotten).to.deep.equal([["a4", "left"]]);
   });
 
-  it("refuses a live node, and with it the whole request", async () => {
+  it("rejects the whole request if a node is alive", async () => {
     const error = await refused(leading(), { nodes: ["a3", "a4"] });
     expect(error).to.include({ code: "busy" });
     expect(error.said).to.match(/^a4 may be alive/);
     expect(await refused(leading(), { nodes: ["m1"] })).to.include({ code: "busy" });
   });
 
-  it("refuses a node that nobody knows", async () => {
+  it("rejects an unknown node", async () => {
     const error = await refused(leading(), { nodes: ["a3", "a33"] });
     expect(error).to.include({ code: "not-found", said: "no node is known as a33" });
   });
 
-  it("refuses a body of another shape", async () => {
+  it("rejects a malformed body", async () => {
     const many = Array.from({ length: 1001 }, (_, index) => `n${index}`);
     for (const body of [undefined, [], {}, { nodes: [] }, { nodes: [1] }, { nodes: ["../x"] }, { nodes: many }]) {
       expect(await refused(leading(), body)).to.include({ code: "invalid" });
     }
   });
 
-  it("answers as agents/delete where that isn't to be had", async () => {
+  it("fails like agents/delete if this node cannot change allocations", async () => {
     const agent = leading();
     agent.master = undefined;
     expect(await refused(agent, { nodes: ["a3"] })).to.include({ code: "not-found" });

@@ -2,13 +2,13 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { once, pageOf, readPage } from "../../../api/page.ts";
 
-describe("a page", () => {
-  it("has 100 entries unless 1 to 1000 are asked for", () => {
+describe("pagination", () => {
+  it("defaults to 100 entries and accepts limits from 1 to 1000", () => {
     expect(readPage(undefined, undefined)).to.deep.equal({ limit: 100, after: "" });
     expect(() => readPage("1001", undefined)).to.throw("from 1 to 1000");
   });
 
-  it("has, page after page, every entry that matches once and in order, and their number on each", () => {
+  it("returns each match once, in order, with the total on every page", () => {
     const keys = fc.uniqueArray(fc.string({ minLength: 1, maxLength: 4 }), { maxLength: 60 });
     fc.assert(
       fc.property(keys, fc.integer({ min: 1, max: 9 }), fc.nat(3), (unsorted, limit, modulus) => {
@@ -28,13 +28,13 @@ describe("a page", () => {
     );
   });
 
-  it("neither skips nor repeats an entry when others come and go between two pages", () => {
+  it("neither skips nor repeats entries if the list changes between pages", () => {
     const first = pageOf(["a", "c", "e"], (key) => key, { limit: 2, after: "" });
     expect(first).to.deep.equal({ entries: ["a", "c"], total: 3, next: "c" });
     expect(pageOf(["b", "d", "e"], (key) => key, { limit: 2, after: "c" }).entries).to.deep.equal(["d", "e"]);
   });
 
-  it("ends before it is too large, but never empty", () => {
+  it("limits the page size but returns at least one entry", () => {
     const large = "x".repeat(1_500_000);
     const page = pageOf(["a", "b"], () => large, { limit: 10, after: "" });
     expect(page.entries).to.have.lengthOf(1);
@@ -43,8 +43,8 @@ describe("a page", () => {
   });
 });
 
-describe("once", () => {
-  it("computes for each object one time", () => {
+describe("memoization by object", () => {
+  it("computes the value once per object", () => {
     let computed = 0;
     const size = once((list: readonly string[]) => {
       computed += 1;

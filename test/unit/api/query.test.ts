@@ -4,8 +4,8 @@ import { NetError } from "../../../lib/error.ts";
 
 const read = (text: string) => readQuery(new URLSearchParams(text), ["name", "limit"]);
 
-describe("a query", () => {
-  it("gives the parameters that are there, decoded", () => {
+describe("query parsing", () => {
+  it("returns decoded parameters", () => {
     expect(read("name=a%2Fb+c")).to.deep.equal({ name: "a/b c" });
     expect(read("")).to.deep.equal({});
   });
@@ -16,14 +16,14 @@ describe("a query", () => {
     [`name=${"x".repeat(1101)}`, "more than 1100 characters"],
     ["__proto__=x", "not known"],
   ] as const) {
-    it(`refuses ${text.slice(0, 20)}`, () => {
+    it(`rejects ${text.slice(0, 20)}`, () => {
       expect(() => read(text))
         .to.throw(NetError, said)
         .that.includes({ code: "invalid" });
     });
   }
 
-  it("takes a number within bounds, and the fallback without one", () => {
+  it("checks numeric bounds and applies the default", () => {
     const bounds = { least: 1, most: 10, fallback: 5 };
     expect(readNumber("limit", "10", bounds)).to.equal(10);
     expect(readNumber("limit", undefined, bounds)).to.equal(5);
@@ -32,7 +32,7 @@ describe("a query", () => {
     }
   });
 
-  it("takes one of the choices", () => {
+  it("accepts only the listed choices", () => {
     expect(readChoice("kind", "b", ["a", "b"])).to.equal("b");
     expect(() => readChoice("kind", "c", ["a", "b"])).to.throw(NetError, "must be one of a, b");
   });

@@ -11,8 +11,8 @@ function streamOf(records: Iterable<DnsRecord>): ReadableStream<Uint8Array> {
 
 const address = (name: string): DnsRecord => ({ name, ttl: 5, data: { type: "A", address: "9.0.0.1" } });
 
-describe("the list of records", () => {
-  it("has all addresses and services, and nothing else, one a line", async () => {
+describe("the DNS record stream", () => {
+  it("contains only address and SRV records, one per line", async () => {
     const { dns } = dnsState(700);
     const text = await new Response(recordStream(dns.records())).text();
     const lines = JSON.parse(text) as Line[];
@@ -28,11 +28,11 @@ describe("the list of records", () => {
     expect(text.split("\n").slice(0, -1).every(isLine)).to.equal(true);
   });
 
-  it("is empty where there are none", async () => {
+  it("is an empty array if no records exist", async () => {
     expect(await new Response(streamOf([])).json()).to.deep.equal([]);
   });
 
-  it("is made only as far as it is read, and others have their turns between the pieces", async () => {
+  it("is generated on demand and yields between chunks", async () => {
     let made = 0;
     function* endless() {
       for (;;) yield address(`t${made++}.dcos.thisdcos.directory`);
@@ -50,7 +50,7 @@ describe("the list of records", () => {
     expect(made).to.equal(before);
   });
 
-  it("holds names that need quoting, however long these are", async () => {
+  it("escapes names of any valid length", async () => {
     const long = Array.from({ length: 4 }, () => "\\\\255".repeat(62)).join(".");
     const names = ['a"b.zk', "a\\\\b.zk", long];
     const services = names.map((target): DnsRecord => {

@@ -11,7 +11,7 @@ import { fakeClock } from "../../support/fake-clock.ts";
 import { METRICS } from "../../support/features.ts";
 import { OpenApi } from "../../support/open-api.ts";
 
-describe("the routes", () => {
+describe("API routes", () => {
   const { state } = sampleState();
   const events = new Events({ state, clock: fakeClock(), onIdle: () => {} });
   const all = routes(
@@ -22,7 +22,7 @@ describe("the routes", () => {
   );
   const names = all.map(({ method, path }) => `${method} ${path}`);
 
-  it("are those that docs/api.md explains, each in a section and in the table", () => {
+  it("match the sections and table in docs/api.md", () => {
     const text = readFileSync(new URL("../../../docs/api.md", import.meta.url), "utf8");
     const sections = [...text.matchAll(/^## ((?:GET|POST) .+)$/gm)].map(([, name]) => name);
     const rows = [...text.matchAll(/^\| \[`([^`]+)`\]/gm)].map(([, name]) => name);
@@ -31,12 +31,12 @@ describe("the routes", () => {
     expect(rows).to.deep.equal(sections);
   });
 
-  it("are those that docs/openapi.yaml describes", () => {
+  it("match docs/openapi.yaml", () => {
     const others = names.filter((name) => name !== "GET /" && !/^GET \/ui(?:$|\/.)/.test(name));
     expect(new OpenApi().routes()).to.have.members(others);
   });
 
-  it("take only the parameters that they know", async () => {
+  it("reject unknown parameters", async () => {
     for (const { path, answer } of all) {
       const question = {
         name: path.startsWith("/ui/data/") ? "nodes" : "web",

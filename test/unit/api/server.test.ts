@@ -25,7 +25,7 @@ interface Asked {
 
 const JSON_TYPE = { "Content-Type": "application/json" };
 
-/** A connection to the API that a test writes to by hand, and what it has been told. */
+/** A raw connection to the API that records the received data. */
 function talk(port: number) {
   const socket = connect(port, "127.0.0.1");
   const { promise: closed, resolve } = Promise.withResolvers<void>();
@@ -97,7 +97,7 @@ describe("the HTTP API on a loopback port", () => {
     return { status, headers, error: (JSON.parse(text) as { error: Record<string, string> }).error };
   }
 
-  it("answers every route that it lists", async () => {
+  it("serves every listed route", async () => {
     const { routes } = (await askApi(at(), "/")) as { routes: string[] };
     expect(routes).to.include("GET /health");
     sample.dns = dnsState().dns;
@@ -109,7 +109,7 @@ describe("the HTTP API on a loopback port", () => {
       const web = '{"action": "create", "pool": {"name": "web", "haproxy": {"frontends": [], "backends": []}}}';
       const bodies = { "/v1/nodes/forget": '{"nodes": ["n9"]}', "/v1/drains": drain, "/v1/pools": web };
       const body = Object.entries(bodies).find(([end]) => path.endsWith(end))?.[1] ?? '{"agents": []}';
-      // A stream has no end that one could wait for.
+      // The event stream never ends.
       const reading = path === "/v1/events" ? { method: "HEAD" } : {};
       const asked = method === "GET" ? reading : { method, headers: JSON_TYPE, body };
       if (path.endsWith("forget")) sample.members.push(member("n9", "left"));
@@ -117,7 +117,7 @@ describe("the HTTP API on a loopback port", () => {
     }
   });
 
-  it("takes a name from the path, as one segment, and counts all such requests as one route", async () => {
+  it("matches one path segment as the name and counts all names under one route", async () => {
     sample.dns = dnsState().dns;
     expect((await ask("/v1/hosts/ready%2Espartan")).text).to.equal('[{"host":"ready.spartan","ip":"127.0.0.1"}]');
     expect((await ask("/v1/hosts/a/b")).status).to.equal(404);
@@ -128,20 +128,20 @@ describe("the HTTP API on a loopback port", () => {
     expect(text).to.include('dcos_net_http_requests_total{route="/v1/hosts/{name}",status="200"} 1');
   });
 
-  it("says where names are asked for that DNS is switched off", async () => {
+  it("returns an error from DNS routes if DNS is disabled", async () => {
     sample.dns = undefined;
     const { status, error } = await errorOf("/v1/records");
     expect([status, error["code"]]).to.deep.equal([503, "unavailable"]);
     expect(error["said"]).to.include("setting dns");
   });
 
-  it("tells its version as DC/OS does", async () => {
+  it("reports its version in the DC/OS format", async () => {
     const { text, headers } = await ask("/v1/version");
     expect(text).to.equal(`{"Service":"dcos-net","Version":"${VERSION}"}`);
     expect(headers["content-type"]).to.equal("application/json; charset=utf-8");
   });
 
-  it("answers /health with 503 when the node isn't healthy", async () => {
+  it("returns 503 from /health if the node is unhealthy", async () => {
     expect((await ask("/health")).status).to.equal(200);
     sample.settled = false;
     const { status, text } = await ask("/health");
@@ -149,7 +149,7 @@ describe("the HTTP API on a loopback port", () => {
     expect(JSON.parse(text)).to.include({ healthy: false });
   });
 
-  it("gives Prometheus its page, with the requests before it counted by route", async () => {
+  it("serves metrics that count earlier requests by route", async () => {
     await ask("/v1/nodes");
     await ask("/no/such/path");
     const { text, headers } = await ask("/metrics");
@@ -158,7 +158,7 @@ describe("the HTTP API on a loopback port", () => {
     expect(text).to.include('dcos_net_http_requests_total{route="none",status="404"} 1');
   });
 
-  it("refuses a Host that is a name, whatever is asked", async () => {
+  it("rejects an unlisted Host on every route", async () => {
     for (const path of ["/v1/nodes", "/no/such/path"]) {
       const { status, error } = await errorOf(path, { headers: { Host: `evil.example:${api.port}` } });
       expect(status).to.equal(421);
@@ -167,7 +167,7 @@ describe("the HTTP API on a loopback port", () => {
     expect((await ask("/v1/nodes", { headers: { Host: `localhost:${api.port}` } })).status).to.equal(200);
   });
 
-  it("refuses what a web page can make a browser send", async () => {
+  it("rejects cross-site browser requests", async () => {
     const body = '{"agents": []}';
     for (const type of ["application/x-www-form-urlencoded", "text/plain", "multipart/form-data; boundary=x", ""]) {
       const { status, error } = await errorOf("/overlay-master/agents/delete", {
@@ -187,7 +187,7 @@ describe("the HTTP API on a loopback port", () => {
     expect(sample.forgotten).to.deep.equal([]);
   });
 
-  it("refuses other methods and names the right ones", async () => {
+  it("rejects unsupported methods and lists the allowed ones", async () => {
     for (const [path, method, allow] of [
       ["/v1/nodes", "POST", "GET, HEAD"],
       ["/v1/nodes", "DELETE", "GET, HEAD"],
@@ -208,7 +208,7 @@ describe("the HTTP API on a loopback port", () => {
     ["a name that is no id", { body: '{"nodes": [""]}' }, "with ids that GET /v1/nodes gives", {}],
     ["too much", { body: `{"nodes": ["n2"]}${" ".repeat(1 << 20)}` }, "ask for it in several requests", {}],
   ] as const) {
-    it(`refuses a body with ${what}, and takes what it says to send instead`, async () => {
+    it(`rejects a body with ${what} and accepts the suggested correction`, async () => {
       sample.learn(nodeFact("n2"));
       sample.members.push(member("n2", "unreachable"));
       const send = ({ type = "application/json", body = '{"nodes": ["n2"]}' }) => {
@@ -221,7 +221,7 @@ describe("the HTTP API on a loopback port", () => {
     });
   }
 
-  it("refuses paths and parameters that don't exist", async () => {
+  it("rejects unknown paths and parameters", async () => {
     const unknown = await errorOf("/v1/node");
     expect(unknown.status).to.equal(404);
     expect(unknown.error).to.deep.equal({
@@ -235,7 +235,7 @@ describe("the HTTP API on a loopback port", () => {
     expect((await errorOf("/V1/nodes")).status).to.equal(404);
   });
 
-  it("refuses a body that isn't JSON, is too large, or is compressed", async () => {
+  it("rejects malformed, oversized and compressed bodies", async () => {
     const send = (body: string, headers = {}) =>
       errorOf("/v1/nodes/forget", { method: "POST", headers: { ...JSON_TYPE, ...headers }, body });
     expect((await send("{")).status).to.equal(400);
@@ -246,13 +246,13 @@ describe("the HTTP API on a loopback port", () => {
     expect(sample.forgotten).to.deep.equal([]);
   });
 
-  it("notes in the log who asked for a change, and what came of it", async () => {
+  it("logs the client and outcome of each write request", async () => {
     await ask("/overlay-master/agents/delete", { method: "POST", headers: JSON_TYPE, body: '{"agents": []}' });
     const line = logged.map((each) => JSON.parse(each)).find(({ event }) => event === "asked for a change");
     expect(line).to.include({ asked: "POST /overlay-master/agents/delete", from: "127.0.0.1", user: 0, status: 200 });
   });
 
-  it("answers 429 to too many requests, and goes on when time has passed", async () => {
+  it("returns 429 above the rate limit and then recovers", async () => {
     const statuses: number[] = [];
     for (let count = 0; count < 101; count++) statuses.push((await ask("/v1/version")).status);
     expect(statuses.filter((status) => status === 200)).to.have.lengthOf(100);
@@ -262,7 +262,7 @@ describe("the HTTP API on a loopback port", () => {
     expect((await ask("/v1/version")).status).to.equal(200);
   });
 
-  it("answers 504 when the store doesn't", async () => {
+  it("returns 504 if the store hangs", async () => {
     sample.members.push(member("n9", "left"));
     const { promise: asked, resolve } = Promise.withResolvers<void>();
     sample.forget = () => {
@@ -277,7 +277,7 @@ describe("the HTTP API on a loopback port", () => {
     expect(error).to.include({ code: "timeout" });
   });
 
-  it("cuts off who is too slow to send", async () => {
+  it("disconnects a client that sends too slowly", async () => {
     const { socket, said, closed } = talk(api.port);
     socket.write("POST /v1/nodes/forget HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n");
     socket.write("Content-Length: 100\r\n\r\n{");
@@ -289,7 +289,7 @@ describe("the HTTP API on a loopback port", () => {
       .and.to.include('"code":"timeout"');
   });
 
-  it("answers 64 requests at the same time, and goes on when these are done", async () => {
+  it("limits concurrency to 64 requests and then recovers", async () => {
     sample.members.push(member("n9", "left"));
     const { promise: stored, resolve } = Promise.withResolvers<void>();
     let asked = 0;
@@ -306,7 +306,7 @@ describe("the HTTP API on a loopback port", () => {
     expect(await ask("/v1/version")).to.have.property("status", 200);
   });
 
-  it("closes a connection whose request is more than it takes, however its size is told", async () => {
+  it("closes the connection after an oversized request, with or without Content-Length", async () => {
     const { socket, said, closed } = talk(api.port);
     socket.write("POST /v1/nodes/forget HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n");
     socket.write("Transfer-Encoding: chunked\r\n\r\n");
@@ -317,7 +317,7 @@ describe("the HTTP API on a loopback port", () => {
     expect(sample.forgotten).to.deep.equal([]);
   });
 
-  it("hides its own mistakes from the asker, and shows them in the log", async () => {
+  it("logs internal errors without exposing them to the client", async () => {
     sample.forget = () => Promise.reject(new TypeError("secret detail"));
     sample.members.push(member("n9", "left"));
     const { status, error } = await errorOf("/v1/nodes/forget", {
@@ -330,7 +330,7 @@ describe("the HTTP API on a loopback port", () => {
     expect(logged.join("")).to.include("secret detail");
   });
 
-  it("listens on its address only, and gives the port back", async () => {
+  it("binds only its configured address and releases the port on stop", async () => {
     const { port } = api;
     const elsewhere = rejectionOf(askApi({ address: "127.0.0.2", port }, "/v1/version"));
     expect((await elsewhere).said).to.equal("nothing listens there");
@@ -355,7 +355,7 @@ describe("the HTTP API on a loopback port", () => {
     expect(api.port).to.equal(port);
   });
 
-  it("says who can be asked when the port is taken", async () => {
+  it("suggests how to find the process if the port is in use", async () => {
     const log = jsonLog(
       "api",
       "error",
@@ -374,15 +374,15 @@ describe("the HTTP API on a loopback port", () => {
     expect(await rejectionOf(again)).to.include({ code: "io", remedy: "see who has the port with: ss -lntp" });
   });
 
-  describe("and the client", () => {
-    it("gives the answer, and throws the error that the API answered with", async () => {
+  describe("with the API client", () => {
+    it("returns responses and rethrows API errors", async () => {
       expect(await askApi(at(), "/v1/version")).to.deep.equal({ Service: "dcos-net", Version: VERSION });
       const error = await rejectionOf(askApi(at(), "/v1/nodes/forget", { nodes: ["nobody"] }));
       expect(error).to.be.instanceOf(NetError);
       expect(error).to.include({ code: "not-found", tried: "forget nodes", said: "no node is known as nobody" });
     });
 
-    it("puts pages together", async () => {
+    it("concatenates pages", async () => {
       const facts = Array.from({ length: 1500 }, (_, index) => taskFact("m1", sampleTask({ id: `t${index}` })));
       sample.learn(...facts);
       const filters = { framework: "marathon", name: undefined };
@@ -391,7 +391,7 @@ describe("the HTTP API on a loopback port", () => {
       expect(tasks).to.have.lengthOf(1500);
     });
 
-    it("doesn't go through a proxy", async () => {
+    it("ignores proxy settings", async () => {
       const before = process.env["http_proxy"];
       process.env["http_proxy"] = "http://127.0.0.1:1";
       try {
@@ -402,7 +402,7 @@ describe("the HTTP API on a loopback port", () => {
       }
     });
 
-    it("says so when something else answers", async () => {
+    it("detects a server that is not an agent", async () => {
       const other = Bun.serve({ port: 0, hostname: "127.0.0.1", fetch: () => new Response("<html>") });
       try {
         const { port = 0 } = other;
@@ -416,7 +416,7 @@ describe("the HTTP API on a loopback port", () => {
   });
 });
 
-it("the API keeps real time without being told", async () => {
+it("the API works with the system clock", async () => {
   const log = jsonLog(
     "api",
     "error",

@@ -17,7 +17,7 @@ function sample() {
 }
 
 describe("GET /v1/tasks", () => {
-  it("shows each task with the node whose word it is and the time", () => {
+  it("lists each task with its owner and observation time", () => {
     const { tasks, total, next } = sample()("framework=kafka");
     expect({ total, next }).to.deep.equal({ total: 1, next: undefined });
     const task = sampleTask({
@@ -37,7 +37,7 @@ describe("GET /v1/tasks", () => {
     ["node=n2.example", ["F-0001/a"]],
     ["node=S2", ["F-0001/a"]],
     ["node=10.0.0.2", ["F-0001/a"]],
-    // The master that told of a task isn't the task's node.
+    // The master that reported a task is not the task's node.
     ["node=m1", ["F-0000/a", "F-0000/b"]],
     ["node=S9", ["F-0000/c"]],
     ["name=nothing", []],
@@ -48,14 +48,14 @@ describe("GET /v1/tasks", () => {
     });
   }
 
-  it("comes in pages", () => {
+  it("paginates", () => {
     const ask = sample();
     const first = ask("limit=3");
     expect(first).to.include({ total: 4, next: "F-0000/c" });
     expect(ask(`limit=3&after=${first.next}`).tasks.map(({ id }) => id)).to.deep.equal(["a"]);
   });
 
-  it("refuses a filter that it doesn't know", () => {
+  it("rejects an unknown filter", () => {
     expect(() => sample()("frame=x")).to.throw("known are framework, name, node, limit, after");
   });
 });

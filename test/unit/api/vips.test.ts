@@ -21,7 +21,7 @@ async function ask(made: VipNode, query = "") {
 }
 
 describe("GET /v1/vips", () => {
-  it("shows each as DC/OS does, with weight, tasks and the state in the kernel besides", async () => {
+  it("returns the DC/OS format plus weights, tasks and kernel state", async () => {
     const made = await node(task(1, "/app:80"), task(2, "/app:80", { health: "unhealthy" }), task(3, "10.1.2.3:443"));
     expect(await ask(made)).to.deep.equal([
       {
@@ -64,13 +64,13 @@ describe("GET /v1/vips", () => {
     expect(await found("nobody")).to.deep.equal([]);
   });
 
-  it("adds what backends carry when asked", async () => {
+  it("includes backend counters on request", async () => {
     const made = await node(task(1, "/app:80"));
     expect((await ask(made, "counters=yes"))[0]?.backend[0]?.counters).to.deep.equal({ active: 1, total: 2 });
     expect((await ask(made))[0]?.backend[0]).not.to.have.property("counters");
   });
 
-  it("says what the kernel lacks, and why", async () => {
+  it("explains why a service is missing from the kernel", async () => {
     const made = await node();
     made.dataplane.refuses.add("tcp 11.0.0.189:80");
     made.say({ type: "put", fact: task(1, "/app:80") });
@@ -86,7 +86,7 @@ describe("GET /v1/vips", () => {
     ]);
   });
 
-  it("says that there are none where they are off", async () => {
+  it("fails if the load balancer is disabled", async () => {
     const refused = await vipEntries(undefined, 0, new URLSearchParams()).catch(String);
     expect(refused).to.include("the setting l4lb is off");
   });

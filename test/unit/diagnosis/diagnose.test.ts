@@ -14,8 +14,8 @@ function one(object: string): { object: string; cause: string; remedy: string; s
 
 const kindsOf = (rows: readonly Row[]) => diagnose({}, () => NOW, rows).map(({ kind }) => kind);
 
-describe("a diagnosis", () => {
-  it("tells the worst first, and of equals the oldest", () => {
+describe("diagnose", () => {
+  it("sorts by severity, then by age", () => {
     const rows = [
       row("late", {}),
       row("early", { since: NOW - 1000 }),
@@ -25,7 +25,7 @@ describe("a diagnosis", () => {
     expect(kindsOf(rows)).to.deep.equal(["worst", "early", "late", "minor"]);
   });
 
-  it("tells a cause without its consequences, but those of other things", () => {
+  it("suppresses consequences only within the cause's scope", () => {
     const cause = row("cut", { scope: "n2" }, { hides: ["lossy"] });
     expect(kindsOf([row("lossy", { scope: "n2" }), cause])).to.deep.equal(["cut"]);
     expect(kindsOf([row("lossy", { scope: "n3" }), cause])).to.deep.equal(["lossy", "cut"]);
@@ -33,7 +33,7 @@ describe("a diagnosis", () => {
     expect(kindsOf([row("lossy", { scope: "n3" }), general])).to.deep.equal(["cut"]);
   });
 
-  it("has what a finding needs, and nothing that only the table needs", () => {
+  it("omits internal rule fields from findings", () => {
     const [finding] = diagnose({}, () => NOW, [row("cut", { scope: "n2" })]);
     expect(finding).to.deep.equal({
       kind: "cut",

@@ -5,18 +5,18 @@ import { findingsPage } from "../../../scripts/findings-page.ts";
 import { EXAMPLES, SEEN_AT, WELL } from "../../support/diagnosis-examples.ts";
 import { ROWS } from "../../support/features.ts";
 
-describe("the table of findings", () => {
-  it("finds nothing on a node on which all is well, and nothing where nothing was seen", () => {
+describe("the diagnosis rule set", () => {
+  it("finds nothing on a healthy node or without observations", () => {
     expect(diagnose(WELL, () => SEEN_AT, ROWS)).to.deep.equal([]);
     expect(diagnose({}, () => SEEN_AT, ROWS)).to.deep.equal([]);
   });
 
-  it("has an example of each row", () => {
+  it("has an example for each rule", () => {
     expect(Object.keys(EXAMPLES)).to.have.members(ROWS.map(({ kind }) => kind));
   });
 
   for (const [kind, examples] of Object.entries(EXAMPLES)) {
-    it(`finds ${kind}, alone, with a cause and a remedy, and says what clients notice when they suffer`, () => {
+    it(`reports only ${kind}, with a cause, a fix and, if failing, an impact`, () => {
       for (const seen of examples) {
         const findings = diagnose({ ...WELL, ...seen }, () => SEEN_AT, ROWS);
         expect(findings.map((finding) => finding.kind)).to.deep.equal([kind]);
@@ -31,7 +31,7 @@ describe("the table of findings", () => {
     });
   }
 
-  it("is what docs/symptoms/findings.md shows: `bun scripts/findings-page.ts` writes it", () => {
+  it("matches docs/symptoms/findings.md (regenerate with `make docs`)", () => {
     const page = readFileSync(new URL("../../../docs/symptoms/findings.md", import.meta.url), "utf8");
     expect(page).to.equal(findingsPage());
   });

@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { linkTo, readAddress } from "../../../web/address.ts";
 
-describe("the address of a view", () => {
-  it("brings back what it was made of, whatever the names are", () => {
+describe("web UI URLs", () => {
+  it("round-trip arbitrary names", () => {
     const names = ["a/b?c#d&e", "q\"'<script>", "שלום", "100%", "x".repeat(200), "..", " "];
     for (const name of names) {
       const { view, parts, query } = readAddress(linkTo(["vips", name, "tcp"], { search: name, from: 100 }));
@@ -12,7 +12,7 @@ describe("the address of a view", () => {
     }
   });
 
-  it("may be typed by hand", () => {
+  it("tolerate manually entered input", () => {
     expect(readAddress("").view).to.equal("");
     expect(readAddress("#nodes")).to.deep.include({ view: "nodes", parts: [] });
     expect(readAddress("#/vips/100%/tcp").parts).to.deep.equal(["100%", "tcp"]);

@@ -5,22 +5,22 @@ import { COMMANDS } from "../../../web/commands.ts";
 
 const NAMES = ["web", "web.marathon:80", "it's", 'a "b" $(date) `id`', "-x", "--json", "שלום", "<script>"];
 
-/** The words that a shell makes of a line. */
+/** Splits a command line as a shell would. */
 async function wordsOf(line: string): Promise<string[]> {
   const shell = Bun.spawn(["sh", "-c", `for word in ${line}; do printf '%s\\0' "$word"; done`]);
   return (await shell.stdout.text()).split("\0").slice(0, -1);
 }
 
-describe("the commands that the page names", () => {
+describe("commands shown in the web UI", () => {
   for (const [what, commandOf] of Object.entries(COMMANDS)) {
-    it(`are there, with each of their options: ${what}`, async () => {
+    it(`exist and accept their options: ${what}`, async () => {
       for (const name of NAMES) {
         const line = (commandOf as (...names: readonly string[]) => string)(what === "facts" ? "task" : name, name);
         const [program, ...words] = await wordsOf(line);
         expect(program).to.equal("dcos-net");
         const parsed: string[] = [];
         const tree = commandTree(createApp({ line: () => {}, note: (text) => parsed.push(text) }, {}), words);
-        // What follows the commands of the tree is left to the last of them, which isn't run.
+        // The leaf command parses the remaining arguments but is not run.
         let command = tree;
         while (command.commands.some((each) => each.name() === words[0])) {
           const next = command.commands.find((each) => each.name() === words[0]);

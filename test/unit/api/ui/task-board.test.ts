@@ -23,8 +23,8 @@ function changeOf(each: Step, version: number): FactChange {
   return { type: "put", fact: taskFact(owner, sampleTask({ id: String(task), health, ...said }), version, version) };
 }
 
-describe("the board of tasks", () => {
-  it("is after any changes what it would be from the beginning", () => {
+describe("the task index", () => {
+  it("matches a full rebuild after any sequence of changes", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const view = new FactView();

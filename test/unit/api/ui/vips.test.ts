@@ -9,7 +9,7 @@ import { VipNode } from "../../../support/vip-node.ts";
 
 const VIP = "app.marathon.l4lb.thisdcos.directory:80";
 
-/** The instance `number` of an app on node `n2`. */
+/** Creates instance `number` of an application on node `n2`. */
 function put(number: number, said: Partial<Task> = {}, version = 1): FactChange {
   const agent = { id: "n2", addresses: ["10.0.0.2"] };
   const addresses = [{ address: `9.0.2.${number}` }];
@@ -20,7 +20,7 @@ function put(number: number, said: Partial<Task> = {}, version = 1): FactChange 
 const balance = (said: object) =>
   ({ ports: [{ protocol: "tcp", container: 80, vips: ["/app:80"], balance: said }] }) as const;
 
-/** What may be wrong, what the list says of it, and the hop that is named as broken. */
+/** Each case has a fault, the expected list state and the expected failing hop. */
 const FAULTS: readonly [fault: string, readonly FactChange[], state: string, hop: string | undefined][] = [
   ["nothing", [], "ok", undefined],
   ["one of two instances is unhealthy", [put(2, { health: "unhealthy" }, 2)], "1 backend unhealthy", undefined],
@@ -62,7 +62,7 @@ const FAULTS: readonly [fault: string, readonly FactChange[], state: string, hop
   ],
 ];
 
-describe("the page's virtual IPs", () => {
+describe("virtual IP views", () => {
   async function seen(changes: readonly FactChange[], damage: (node: VipNode) => void = () => {}) {
     const node = new VipNode();
     const nodes = ["n1", "n2"].map((id): FactChange => ({ type: "put", fact: nodeFact(id, { agents: [id] }) }));
@@ -79,7 +79,7 @@ describe("the page's virtual IPs", () => {
   }
 
   for (const [fault, changes, state, hop] of FAULTS) {
-    it(`say how they are when this is wrong: ${fault}`, async () => {
+    it(`report the state for this fault: ${fault}`, async () => {
       const found = await seen(changes);
       expect(found.row?.state).to.equal(state);
       expect(found.hop).to.equal(hop);
@@ -87,7 +87,7 @@ describe("the page's virtual IPs", () => {
     });
   }
 
-  it("say so when the kernel refuses them", async () => {
+  it("report a service that the kernel rejected", async () => {
     const refused = await seen([put(3)], ({ dataplane, vips }) => {
       for (const { service } of vips.rows()) dataplane.refuses.add(serviceName(service));
     });
@@ -95,7 +95,7 @@ describe("the page's virtual IPs", () => {
     expect(refused.hop).to.equal("kernel");
   });
 
-  it("say so when there is none of that name", async () => {
+  it("report an unknown name", async () => {
     const { state } = sampleState();
     const node = new VipNode();
     await node.clock.advance(1000);

@@ -6,7 +6,7 @@ const TUNNEL: Flow = { hook: "input", incoming: "eth0", from: "10.0.0.2", protoc
 const OUT: Flow = { hook: "forward", incoming: "m-dcos", outgoing: "vtep1024", from: "9.0.0.2", protocol: "tcp" };
 
 let handle = 0;
-/** A rule by its statements, as nft's JSON has them. */
+/** Builds a rule from nft JSON statements. */
 function rule(text: string, ...statements: unknown[]): Rule {
   handle += 1;
   return { handle, text, statements };
@@ -35,8 +35,8 @@ function suspects(chains: readonly Chain[], flow: Flow): string[] {
   return verdictOf({ chains }, flow).suspects.map(({ text }) => text);
 }
 
-describe("what other programs' firewall rules do with a packet", () => {
-  it("is nothing without rules, and with those that don't fit it", () => {
+describe("firewall ruleset evaluation", () => {
+  it("accepts a packet if no rule matches", () => {
     expect(droppedBy([], TUNNEL)).to.equal(undefined);
     const others = [
       rule("tcp dport 64000 drop", match(port("tcp"), 64_000), DROP),
@@ -48,13 +48,13 @@ describe("what other programs' firewall rules do with a packet", () => {
   });
 
   for (const right of [64_000, { set: [53, 64_000] }, { range: [60_000, 65_535] }, { set: [{ range: [1, 65_535] }] }]) {
-    it(`is to drop it where its port is ${JSON.stringify(right)}`, () => {
+    it(`drops a packet whose port matches ${JSON.stringify(right)}`, () => {
       const rules = [rule("here", COUNTER, match(port("th"), right), DROP)];
       expect(droppedBy([chain("input", rules, INPUT)], TUNNEL)).to.equal("here");
     });
   }
 
-  it("is the policy, unless a rule accepts it before", () => {
+  it("applies the chain policy unless a rule accepts the packet", () => {
     const drops = { ...FORWARD, drops: true };
     const established = rule("ct state established,related accept", ESTABLISHED, ACCEPT);
     expect(droppedBy([chain("FORWARD", [established], drops)], OUT)).to.equal("policy drop");
@@ -62,7 +62,7 @@ describe("what other programs' firewall rules do with a packet", () => {
     expect(droppedBy([chain("FORWARD", [established, ours], drops)], OUT)).to.equal(undefined);
   });
 
-  it("is that of each base chain: who accepts ends only his own", () => {
+  it("continues with the next base chain after accept", () => {
     const first = chain("early", [rule("accept", ACCEPT)], { ...INPUT, priority: -10 });
     const second = chain("late", [rule("drop", DROP)], { ...INPUT, table: "other" });
     expect(droppedBy([second, first], TUNNEL)).to.equal("drop");
@@ -79,7 +79,7 @@ describe("what other programs' firewall rules do with a packet", () => {
     expect(droppedBy(chains(to("jump", "returns")), TUNNEL)).to.equal("end");
     expect(droppedBy(chains(to("jump", "allowed")), TUNNEL)).to.equal(undefined);
     expect(droppedBy(chains(to("jump", "zone")), TUNNEL)).to.equal("reject");
-    // Nobody comes back from a goto: the policy is next.
+    // A goto does not return, so the policy applies next.
     expect(droppedBy(chains(to("goto", "returns")), TUNNEL)).to.equal(undefined);
     const set = [
       ["lo", ACCEPT],
@@ -88,7 +88,7 @@ describe("what other programs' firewall rules do with a packet", () => {
     expect(droppedBy(chains({ vmap: { key: meta("iifname"), data: { set } } }), TUNNEL)).to.equal("reject");
   });
 
-  it("is a suspicion where only the kernel can judge a condition, of that rule and of all after a perhaps", () => {
+  it("marks drops as uncertain at and after a condition that it cannot evaluate", () => {
     const chance = match({ numgen: { mode: "random", mod: 100 } }, 20, "<");
     expect(suspects([chain("input", [rule("chance", chance, DROP)], INPUT)], TUNNEL)).to.deep.equal(["chance"]);
     const rules = [rule("perhaps", match(SOURCE, "@friends"), ACCEPT), rule("the rest", DROP)];
@@ -96,7 +96,7 @@ describe("what other programs' firewall rules do with a packet", () => {
     expect(suspects([chain("input", rules, INPUT)], TUNNEL)).to.deep.equal(["the rest"]);
   });
 
-  it("knows the modules of iptables that everybody uses", () => {
+  it("supports common iptables extensions", () => {
     const xt = (name: string, type = "match") => ({ xt: { type, name } });
     const rules = [
       rule("ct state related,established counter accept", xt("conntrack"), COUNTER, ACCEPT),
@@ -109,7 +109,7 @@ describe("what other programs' firewall rules do with a packet", () => {
     expect(suspects([chain("FORWARD", [limited], FORWARD)], OUT)).to.deep.equal(["statistic"]);
   });
 
-  it("ends where chains go in a circle", () => {
+  it("terminates on cyclic chains", () => {
     const again = chain("again", [rule("", { jump: { target: "again" } })]);
     const base = chain("input", [rule("", { jump: { target: "again" } })], INPUT);
     expect(droppedBy([base, again], TUNNEL)).to.equal(undefined);

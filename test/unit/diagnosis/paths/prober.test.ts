@@ -7,7 +7,7 @@ import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
 
 const FULL = 1450;
 
-/** A network that answers pings as a test wants it. */
+/** A simulated network with configurable ping responses. */
 class FakeNetwork implements EchoPort {
   readonly #clock: FakeClock;
   #came: Echo[] = [];
@@ -50,8 +50,8 @@ function started(peers = 2) {
   return { clock, network, prober };
 }
 
-describe("probes through the tunnel", () => {
-  it("tell delay, and that all sizes pass, for a few hundred bytes a second", async () => {
+describe("tunnel probes", () => {
+  it("measure latency and verify the MTU using a few hundred bytes per second", async () => {
     const { clock, network, prober } = started();
     await clock.advance(20_000);
     const [path] = prober.report();
@@ -64,7 +64,7 @@ describe("probes through the tunnel", () => {
     expect(network.sizes.reduce((sum, bytes) => sum + bytes, 0) / 60).to.be.below(500);
   });
 
-  it("cost the same for any number of peers", async () => {
+  it("use the same bandwidth for any number of peers", async () => {
     const { clock, network } = started(300);
     await clock.advance(300_000);
     network.sizes.length = 0;
@@ -72,7 +72,7 @@ describe("probes through the tunnel", () => {
     expect(network.sizes.reduce((sum, bytes) => sum + bytes, 0) / 60).to.be.below(500);
   });
 
-  it("tell within seconds that nothing passes, since when, and that something does again", async () => {
+  it("detect an outage, its start time and the recovery within seconds", async () => {
     const { clock, network, prober } = started();
     await clock.advance(10_000);
     network.passes = (_, to) => to !== "44.128.0.2";
@@ -92,7 +92,7 @@ describe("probes through the tunnel", () => {
     [10_000, 3000],
     [10_000, 8000],
   ] as const) {
-    it(`report no loss once an outage of ${outageMs} ms is over, which began after ${beforeMs} ms`, async () => {
+    it(`report no loss after a ${outageMs} ms outage that starts at ${beforeMs} ms`, async () => {
       const { clock, network, prober } = started();
       await clock.advance(beforeMs);
       network.passes = () => false;
@@ -106,7 +106,7 @@ describe("probes through the tunnel", () => {
     });
   }
 
-  it("ask more often where some are lost, so that the share is known within seconds", async () => {
+  it("speed up on a lossy path to measure the loss ratio within seconds", async () => {
     const { clock, network, prober } = started();
     let count = 0;
     network.passes = (_, to) => to !== "44.128.0.2" || ++count % 5 !== 0;
@@ -117,7 +117,7 @@ describe("probes through the tunnel", () => {
     expect(path).to.not.have.property("silentMs");
   });
 
-  it("find the longest packet that passes, where full ones don't", async () => {
+  it("find the path MTU if full-size packets are lost", async () => {
     const { clock, network, prober } = started();
     network.passes = (bytes) => bytes <= 1350;
     await clock.advance(8000);
@@ -127,7 +127,7 @@ describe("probes through the tunnel", () => {
     expect(prober.report()[0]?.full).to.deep.equal({ bytes: FULL, passes: true });
   });
 
-  it("tell when the peer's own probes came, and how far its clock is away", async () => {
+  it("report the peer's last probe and clock skew", async () => {
     const { clock, network, prober } = started();
     network.request("44.128.0.3", 86_400_000);
     network.request("9.9.9.9", 1);
@@ -139,8 +139,8 @@ describe("probes through the tunnel", () => {
   });
 });
 
-describe("the word in a probe", () => {
-  it("is read as it was written, and anybody else's ping has none", () => {
+describe("the probe payload", () => {
+  it("round-trips and is not confused with other pings", () => {
     const word = { session: 2 ** 32 - 1, sequence: 7, bytes: 1450, at: 1_800_000_000_000.25 };
     expect(decodeWord(encodeWord(word))).to.deep.equal(word);
     expect(decodeWord(new Uint8Array(56))).to.equal(undefined);
