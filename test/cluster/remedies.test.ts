@@ -68,14 +68,14 @@ describeLab("what messages say to do in a cluster", function () {
   }
 
   it("names types that can be asked for", async () => {
-    const wrong = await fails(onHost(["dns", "query", "leader.mesos", "FOO"]), "ask for A, AAAA, SRV");
+    const wrong = await fails(onHost(["dns", "query", "leader.mesos", "FOO"]), "use A, AAAA, SRV");
     expect(wrong.status).to.equal(2);
-    const types = /ask for ([A-Z, ]+) or/.exec(wrong.stderr)?.[1]?.split(", ") ?? [];
+    const types = /use ([A-Z, ]+) or/.exec(wrong.stderr)?.[1]?.split(", ") ?? [];
     for (const type of types) expect((await onHost(["dns", "query", "thisdcos.directory", type])).stderr).to.equal("");
   });
 
   it("finds the API where the settings say, and switches it on", async () => {
-    await fails(onHost(["node", "ls", "--api", "127.0.0.1:1"]), "see with `dcos-net status` whether an agent runs");
+    await fails(onHost(["node", "ls", "--api", "127.0.0.1:1"]), "check that the agent is running with `dcos-net status`");
     await fails(onHost(["node", "ls"], "DCOS_NET_API_ADDRESS="), "set api_address, 127.0.0.1 for instance");
     expect((await onHost(["node", "ls"], "DCOS_NET_API_ADDRESS=127.0.0.1")).status).to.equal(0);
   });

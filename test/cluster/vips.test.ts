@@ -223,7 +223,7 @@ describeLab("virtual IPs of three hosts", function () {
       const client = await lab.addressOf("client");
       lab.tell(1, "trial", { ...TRIAL, addresses: [client] });
       await named(
-        /^backend: backend 9\.0\.\d\.\d:80 \(trial\): nothing listens on any tcp port in its container/,
+        /^backend: backend 9\.0\.\d\.\d:80 \(trial\): the container is not listening on any tcp port/,
         "trial.lab",
       );
     });
@@ -278,7 +278,7 @@ describeLab("virtual IPs of three hosts", function () {
       lab.configure(2, { ...config, l4lb: "ipvs" });
       await lab.start(2);
       const ask = () => lab.labs.run("lab", "exec", "--node", "2", "--", "dcos-net", "trace", "vip", "web.lab");
-      await eventually(SOON_MS, ask, ({ stderr }) => /virtual IPs of this node: .*(?:IPVS|ipvs|ip_vs)/.test(stderr));
+      await eventually(SOON_MS, ask, ({ stderr }) => /this node's virtual IPs: .*(?:IPVS|ipvs|ip_vs)/.test(stderr));
       await lab.signal(2, "SIGTERM");
       lab.configure(2, { ...config, l4lb: "off" });
       await lab.start(2);
@@ -291,7 +291,7 @@ describeLab("virtual IPs of three hosts", function () {
 
     it("an agent that doesn't run", async () => {
       await lab.signal(1, "SIGKILL");
-      expect(await broken("web.lab")).to.include("nothing listens there");
+      expect(await broken("web.lab")).to.include("connection refused");
       await lab.start(1);
       await isBackedBy(3);
     });

@@ -31,30 +31,30 @@ describe("API write access", () => {
 
   it("is granted to root and to configured users", () => {
     expect(refusalOf({})).to.equal(undefined);
-    expect(refusalOf({ owner: 1000 })).to.equal("user 1000 may only read");
+    expect(refusalOf({ owner: 1000 })).to.equal("user 1000 has read-only access");
     expect(refusalOf({ owner: 1000, access: { users: new Set([1000]) } })).to.equal(undefined);
   });
 
   it("is denied to disconnected and remote clients", () => {
-    expect(refusalOf({ owner: "gone" })).to.equal("whoever asked has gone");
-    expect(refusalOf({ owner: "gone", access: { remoteChanges: true } })).to.equal("whoever asked has gone");
-    expect(refusalOf({ owner: "remote" })).to.equal("it comes from another host");
+    expect(refusalOf({ owner: "gone" })).to.equal("the client has disconnected");
+    expect(refusalOf({ owner: "gone", access: { remoteChanges: true } })).to.equal("the client has disconnected");
+    expect(refusalOf({ owner: "remote" })).to.equal("the request came from another host");
     expect(refusalOf({ owner: "remote", access: { remoteChanges: true } })).to.equal(undefined);
   });
 
   it("is denied to proxies unless remote changes are enabled and the proxy's user is authorized", () => {
     const remoteChanges = { remoteChanges: true };
-    expect(refusalOf({ headers: ADMIN_ROUTER })).to.equal("it comes through a proxy");
-    expect(refusalOf({ headers: { Host: "dcos.example.com" } })).to.equal("it comes through a proxy");
+    expect(refusalOf({ headers: ADMIN_ROUTER })).to.equal("the request came through a proxy");
+    expect(refusalOf({ headers: { Host: "dcos.example.com" } })).to.equal("the request came through a proxy");
     expect(refusalOf({ headers: ADMIN_ROUTER, access: remoteChanges })).to.equal(undefined);
     // Any client can forge these headers, so they must not grant access.
     expect(refusalOf({ owner: 1000, headers: ADMIN_ROUTER, access: remoteChanges })).to.equal(
-      "user 1000 may only read",
+      "user 1000 has read-only access",
     );
   });
 
   it("is denied to cross-origin requests", () => {
-    const said = "a web page of another site asks for it";
+    const said = "cross-origin requests cannot make changes";
     expect(refusalOf({ headers: { Origin: "https://evil.example" } })).to.equal(said);
     expect(refusalOf({ headers: { Origin: "null" } })).to.equal(said);
     expect(refusalOf({ headers: { "Sec-Fetch-Site": "cross-site" } })).to.equal(said);

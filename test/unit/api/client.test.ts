@@ -21,13 +21,13 @@ async function refusalOf(headers: Record<string, string>): Promise<string> {
 describe("the API client", () => {
   it("recognizes the legacy DC/OS daemon and suggests migration", async () => {
     expect(await refusalOf({ server: "Cowboy" })).to.equal(
-      "cannot ask the agent at 127.0.0.1: DC/OS' own dcos-net answers there; see with `dcos-net migrate plan` how this " +
-        "host changes over, or ask a host that has with --api",
+      "cannot query the agent at 127.0.0.1: the server is the legacy DC/OS dcos-net daemon; " +
+        "run `dcos-net migrate plan` to plan this host's migration, or use --api to query a migrated host",
     );
   });
 
   it("rejects JSON responses from other servers", async () => {
-    expect(await refusalOf({})).to.match(/that is no dcos-net agent; name the right address with --api/);
+    expect(await refusalOf({})).to.match(/the server is not a dcos-net agent; specify the agent's address with --api/);
   });
 
   it("accepts a response from an agent", async () => {

@@ -16,7 +16,7 @@ describe("DNS routes", () => {
     expect(hostEntries(dns, `app.marathon.containerip.dcos.thisdcos.global`).map(({ ip }) => ip)).to.have.length(2);
     for (const asked of ["nothing.spartan", "www.example.org"]) expect(hostEntries(dns, asked)).to.deep.equal([]);
     expect(() => hostEntries(dns, "a..b"))
-      .to.throw("is no name")
+      .to.throw("is not a valid DNS name")
       .with.property("code", "invalid");
   });
 
@@ -73,7 +73,7 @@ describe("DNS routes", () => {
     expect(queryBody(state, dns, "www.example.org", "A")).to.deep.include({ status: "REFUSED" });
     for (const type of ["B", "TYPE0", "TYPE65536", ""])
       expect(() => queryBody(state, dns, "a.spartan", type))
-        .to.throw("is no type")
+        .to.throw("is not a valid record type")
         .with.property("code", "invalid");
   });
 });

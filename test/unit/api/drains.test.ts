@@ -39,7 +39,7 @@ describe("drain routes", () => {
       /^not-found: .*not drained/,
     );
     expect(await refusal(changeDrain(state, { target: "node", id: "m1", drain: false }))).to.match(
-      /^conflict: .*there: n2.example/,
+      /^conflict: .*cancel the drain on n2.example/,
     );
     expect(await refusal(changeDrain(state, { target: "rack", id: "1", drain: true }))).to.match(/^invalid: /);
     expect(await refusal(changeDrain(state, []))).to.match(/^invalid: /);

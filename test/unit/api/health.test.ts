@@ -20,16 +20,16 @@ describe("GET /health", () => {
     const made = sample();
     made.settled = false;
     expect(healthBody(made.state)).to.include({ healthy: false });
-    expect(healthBody(made.state).problems.join()).to.include("doesn't know yet who is there");
+    expect(healthBody(made.state).problems.join()).to.include("still discovering other nodes");
   });
 
   it("is unhealthy if the overlay is unconfigured or failing", () => {
     const never = sample();
     never.loop = { ...never.loop, lastSuccess: undefined };
-    expect(healthBody(never.state).problems).to.deep.equal(["overlay: it has not been set up yet"]);
+    expect(healthBody(never.state).problems).to.deep.equal(["overlay: the overlay has not been configured yet"]);
     const failing = sample();
     failing.loop = { ...failing.loop, failuresInARow: 3 };
-    expect(healthBody(failing.state).problems).to.deep.equal(["overlay: it could not be set up 3 times in a row"]);
+    expect(healthBody(failing.state).problems).to.deep.equal(["overlay: reconciliation failed 3 times in a row"]);
   });
 
   it("stays healthy and reports less severe findings as warnings", () => {
@@ -45,11 +45,11 @@ describe("GET /health", () => {
     expect(healthy).to.equal(true);
     expect(warnings).to.have.lengthOf(5);
     for (const said of [
-      "no leader has given",
+      "waiting for a leader",
       "2 kernel objects",
       "store is away",
       "docker: no socket",
-      "this node's id",
+      "this node's ID",
     ]) {
       expect(warnings.join("\n")).to.include(said);
     }
@@ -60,7 +60,7 @@ describe("GET /health", () => {
     const { body, ...head } = assignmentFact("m1", "m1", 1);
     made.learn({ ...head, body: { node: "m1", epoch: 1, overlays: [], refusal: "vtep_subnet is used up" } });
     expect(healthBody(made.state).warnings).to.deep.equal([
-      "overlay: the leader gave this node nothing: vtep_subnet is used up",
+      "overlay: the leader rejected this node's allocation request: vtep_subnet is used up",
     ]);
     made.learn({
       ...head,
@@ -68,7 +68,7 @@ describe("GET /health", () => {
       body: { ...body, overlays: body.overlays.map((overlay) => ({ ...overlay, refusal: "used up" })) },
     });
     expect(healthBody(made.state).warnings).to.deep.equal([
-      "overlay dcos: the leader gave this node no part of it: used up",
+      "overlay dcos: the leader rejected this node's subnet request: used up",
     ]);
   });
 
@@ -93,9 +93,9 @@ describe("GET /health", () => {
     expect(healthBody(made.state)).to.deep.equal({
       healthy: false,
       problems: [
-        "DNS at 198.51.100.2:53: the server can't listen there",
-        "DNS upstreams: none of those asked for names outside the cluster answers: 10.0.0.53:53 (x)",
-        "DNS upstreams of corp.example: none of those asked for names of zone corp.example answers: 10.0.0.53:53 (x)",
+        "DNS at 198.51.100.2:53: the DNS server cannot bind this address",
+        "DNS upstreams: all resolvers for external names are failing: 10.0.0.53:53 (x)",
+        "DNS upstreams of corp.example: all resolvers for names in zone corp.example are failing: 10.0.0.53:53 (x)",
       ],
       warnings: ["DNS: no rules"],
     });

@@ -43,9 +43,9 @@ describe("the change history", () => {
     view.apply([{ type: "owner", owner: "n2", liveness: "unreachable" }]);
     view.apply([{ type: "owner", owner: "n2", liveness: "alive" }]);
     expect(told()).to.deep.equal([
-      "app reached again n2.example",
-      "n2.example reached again",
-      "app out of reach n2.example",
+      "app reachable again n2.example",
+      "n2.example reachable again",
+      "app unreachable n2.example",
       "n2.example unreachable",
       "app started n2.example",
     ]);
@@ -64,7 +64,7 @@ describe("the change history", () => {
     history.noteFindings([finding]);
     history.noteFindings([finding]);
     history.noteFindings([]);
-    expect(told()).to.deep.equal(["/var over: it is full", "/var it is full", "n2.example drained"]);
+    expect(told()).to.deep.equal(["/var resolved: it is full", "/var it is full", "n2.example drained"]);
   });
 
   it("returns the changes up to a given time", () => {

@@ -165,7 +165,7 @@ describe("POST /overlay-master/agents/delete", () => {
     sample.learn(nodeFact("m2", { overlayEpoch: 6 }));
     sample.members.push(member("m2"));
     const { code, remedy } = await refused(sample, { agents: ["172.17.0.3"] });
-    expect({ code, remedy }).to.deep.equal({ code: "unavailable", remedy: "ask there: m2.example (10.0.0.1)" });
+    expect({ code, remedy }).to.deep.equal({ code: "unavailable", remedy: "retry on m2.example (10.0.0.1)" });
   });
 
   it("explains why the overlay has no leader", async () => {
@@ -212,7 +212,7 @@ describe("POST /v1/nodes/forget", () => {
 
   it("rejects an unknown node", async () => {
     const error = await refused(leading(), { nodes: ["a3", "a33"] });
-    expect(error).to.include({ code: "not-found", said: "no node is known as a33" });
+    expect(error).to.include({ code: "not-found", said: "unknown node ID a33" });
   });
 
   it("rejects a malformed body", async () => {

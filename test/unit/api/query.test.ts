@@ -11,10 +11,10 @@ describe("query parsing", () => {
   });
 
   for (const [text, said] of [
-    ["nmae=x", "known are name, limit"],
-    ["name=a&name=b", "there twice"],
-    [`name=${"x".repeat(1101)}`, "more than 1100 characters"],
-    ["__proto__=x", "not known"],
+    ["nmae=x", "use one of name, limit"],
+    ["name=a&name=b", "is repeated"],
+    [`name=${"x".repeat(1101)}`, "exceeds 1100 characters"],
+    ["__proto__=x", "is unknown"],
   ] as const) {
     it(`rejects ${text.slice(0, 20)}`, () => {
       expect(() => read(text))

@@ -132,7 +132,7 @@ describe("the HTTP API on a loopback port", () => {
     sample.dns = undefined;
     const { status, error } = await errorOf("/v1/records");
     expect([status, error["code"]]).to.deep.equal([503, "unavailable"]);
-    expect(error["said"]).to.include("setting dns");
+    expect(error["said"]).to.include("DNS is disabled");
   });
 
   it("reports its version in the DC/OS format", async () => {
@@ -202,11 +202,11 @@ describe("the HTTP API on a loopback port", () => {
   });
 
   for (const [what, wrong, remedy, right] of [
-    ["no JSON", { body: "{'nodes': [n2]}" }, "names and text in double quotes", { body: '{"nodes": ["n2"]}' }],
-    ["another encoding", { type: "application/json; charset=latin1" }, "send it in UTF-8", {}],
-    ["nobody's name", { body: "{}" }, 'send {"nodes": ["ID"]} with ids that GET /v1/nodes gives', {}],
-    ["a name that is no id", { body: '{"nodes": [""]}' }, "with ids that GET /v1/nodes gives", {}],
-    ["too much", { body: `{"nodes": ["n2"]}${" ".repeat(1 << 20)}` }, "ask for it in several requests", {}],
+    ["malformed JSON", { body: "{'nodes': [n2]}" }, "keys and strings in double quotes", { body: '{"nodes": ["n2"]}' }],
+    ["another encoding", { type: "application/json; charset=latin1" }, "encode it as UTF-8", {}],
+    ["a missing field", { body: "{}" }, 'send {"nodes": ["ID"]} with IDs from GET /v1/nodes', {}],
+    ["an invalid node ID", { body: '{"nodes": [""]}' }, "with IDs from GET /v1/nodes", {}],
+    ["too many bytes", { body: `{"nodes": ["n2"]}${" ".repeat(1 << 20)}` }, "split it into several requests", {}],
   ] as const) {
     it(`rejects a body with ${what} and accepts the suggested correction`, async () => {
       sample.learn(nodeFact("n2"));
@@ -228,7 +228,7 @@ describe("the HTTP API on a loopback port", () => {
       code: "not-found",
       tried: "GET /v1/node",
       said: "there is no such path",
-      remedy: "GET / lists what there is",
+      remedy: "use GET / to list the routes",
     });
     expect((await errorOf("/v1/tasks?nmae=x")).status).to.equal(400);
     expect((await errorOf("/metrics?x=1")).status).to.equal(400);
@@ -333,7 +333,7 @@ describe("the HTTP API on a loopback port", () => {
   it("binds only its configured address and releases the port on stop", async () => {
     const { port } = api;
     const elsewhere = rejectionOf(askApi({ address: "127.0.0.2", port }, "/v1/version"));
-    expect((await elsewhere).said).to.equal("nothing listens there");
+    expect((await elsewhere).said).to.equal("connection refused");
     await api.stop();
     expect(await rejectionOf(askApi({ address: "127.0.0.1", port }, "/v1/version"))).to.include({
       code: "unavailable",
@@ -371,7 +371,7 @@ describe("the HTTP API on a loopback port", () => {
       clock,
       log,
     });
-    expect(await rejectionOf(again)).to.include({ code: "io", remedy: "see who has the port with: ss -lntp" });
+    expect(await rejectionOf(again)).to.include({ code: "io", remedy: "find the process that is using the port: ss -lntp" });
   });
 
   describe("with the API client", () => {
@@ -379,7 +379,7 @@ describe("the HTTP API on a loopback port", () => {
       expect(await askApi(at(), "/v1/version")).to.deep.equal({ Service: "dcos-net", Version: VERSION });
       const error = await rejectionOf(askApi(at(), "/v1/nodes/forget", { nodes: ["nobody"] }));
       expect(error).to.be.instanceOf(NetError);
-      expect(error).to.include({ code: "not-found", tried: "forget nodes", said: "no node is known as nobody" });
+      expect(error).to.include({ code: "not-found", tried: "forget nodes", said: "unknown node ID nobody" });
     });
 
     it("concatenates pages", async () => {
@@ -408,7 +408,7 @@ describe("the HTTP API on a loopback port", () => {
         const { port = 0 } = other;
         const error = await rejectionOf(askApi({ address: "127.0.0.1", port }, "/v1/nodes"));
         expect(error).to.include({ code: "unsupported" });
-        expect(error.said).to.include("no dcos-net agent");
+        expect(error.said).to.include("not a dcos-net agent");
       } finally {
         await other.stop(true);
       }

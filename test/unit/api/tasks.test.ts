@@ -56,6 +56,6 @@ describe("GET /v1/tasks", () => {
   });
 
   it("rejects an unknown filter", () => {
-    expect(() => sample()("frame=x")).to.throw("known are framework, name, node, limit, after");
+    expect(() => sample()("frame=x")).to.throw("use one of framework, name, node, limit, after");
   });
 });

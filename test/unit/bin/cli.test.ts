@@ -217,7 +217,7 @@ describe("the command line", () => {
     const { status, output } = await run(["status", "--run-dir", directory]);
     expect(status).to.equal(1);
     expect(output).to.include("NOT HEALTHY");
-    expect(output).to.include("no agent has run here");
+    expect(output).to.include("no agent has run on this host");
   });
 
   it("prints sample CNI configurations that are JSON of the form each reader wants", async () => {

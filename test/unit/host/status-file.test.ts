@@ -63,10 +63,10 @@ describe("the status of an agent", () => {
     const failing = { failure: "no room", failuresInARow: 3, clusterProblem: "not JSON", warnings: ["minor"] };
     const { healthy, isReady, news } = judge({ process: ended, ...failing });
     expect([healthy, isReady]).to.deep.equal([false, false]);
-    expect(news[0]).to.include("has ended");
+    expect(news[0]).to.include("has exited");
     expect(news.slice(1)).to.deep.equal([
       "cluster: not JSON",
-      "overlay: it could not be set up 3 times in a row: no room",
+      "overlay: reconciliation failed 3 times in a row: no room",
       "overlay: minor",
     ]);
   });
@@ -82,7 +82,7 @@ describe("the status of an agent", () => {
     expect(healthy).to.equal(false);
     expect(findings[0]).to.include({
       kind: "agent-hung",
-      remedy: `end it, and systemd starts another: \`kill -KILL ${process.pid}\``,
+      remedy: `kill the process so that systemd restarts it: \`kill -KILL ${process.pid}\``,
     });
   });
 

@@ -33,31 +33,31 @@ const FAULTS: readonly [fault: string, readonly FactChange[], state: string, hop
   [
     "all are ended",
     [put(1, { state: "killing" }, 2), put(2, { state: "killing" }, 2)],
-    "no backend takes connections",
+    "no available backends",
     "task",
   ],
   [
     "an operator drains their node",
     [{ type: "put", fact: drainFact("n1", "node", "n2") }],
-    "no backend takes connections",
+    "no available backends",
     "task",
   ],
   [
     "their node can't be reached",
     [{ type: "owner", owner: "n2", liveness: "unreachable" }],
-    "its nodes are unreachable",
+    "backend nodes unreachable",
     "task",
   ],
   [
     "their weight is 0",
     [put(1, balance({ weight: "0" }), 2), put(2, balance({ weight: "0" }), 2)],
-    "no backend takes connections",
+    "no available backends",
     "task",
   ],
   [
     "their labels contradict each other",
     [put(1, balance({ scheduler: "rr" }), 2), put(2, balance({ scheduler: "sh" }), 2)],
-    "labels contradict each other",
+    "conflicting labels",
     undefined,
   ],
 ];
@@ -91,7 +91,7 @@ describe("virtual IP views", () => {
     const refused = await seen([put(3)], ({ dataplane, vips }) => {
       for (const { service } of vips.rows()) dataplane.refuses.add(serviceName(service));
     });
-    expect(refused.row).to.include({ condition: "failing", state: "refused by the kernel" });
+    expect(refused.row).to.include({ condition: "failing", state: "rejected by the kernel" });
     expect(refused.hop).to.equal("kernel");
   });
 

@@ -83,7 +83,7 @@ describe("dcos-net node", () => {
     const gone = await run("ls");
     expect(gone.status).to.equal(1);
     expect(gone.notes).to.equal(
-      `dcos-net: cannot ask the agent at 127.0.0.1:${api.port}: nothing listens there; see with \`dcos-net status\` whether an agent runs, and with \`config show\` where its API is`,
+      `dcos-net: cannot query the agent at 127.0.0.1:${api.port}: connection refused; check that the agent is running with \`dcos-net status\`, and check its API address with \`dcos-net config show\``,
     );
     const off = await runCommand(["node", "ls"], { DCOS_NET_API_ADDRESS: "" });
     expect(off.status).to.equal(1);

@@ -82,7 +82,7 @@ describe("the commands of virtual IPs", () => {
       const { status, notes } = await run(...command);
       expect([status, notes]).to.deep.equal([
         1,
-        "dcos-net: cannot look at the virtual IPs of this node: the setting l4lb is off; set l4lb to auto and restart the agent",
+        "dcos-net: cannot read this node's virtual IPs: the setting l4lb is off; set l4lb to auto and restart the agent",
       ]);
     }
   });
@@ -100,7 +100,7 @@ describe("the commands of virtual IPs", () => {
   it("tell where a drain has to be called off", async () => {
     sample.learn(drainFact("n2", "node", "m1"));
     expect((await run("drain", "node", "m1", "--off")).notes).to.match(
-      /asked for on another node; call it off there: n2\.example/,
+      /created on another node; cancel the drain on n2\.example/,
     );
   });
 });
