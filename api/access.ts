@@ -32,8 +32,7 @@ export function checkChange({ headers }: Request, peer: Peer | undefined, access
   };
   const host = headers.get("host") ?? "";
   // Prevent cross-site request forgery.
-  if (!isOwnPage(headers, host))
-    refuse("cross-origin requests cannot make changes", "run the command on the node");
+  if (!isOwnPage(headers, host)) refuse("cross-origin requests cannot make changes", "run the command on the node");
   const proxied = FORWARDED.some((name) => headers.has(name)) || access.names.has(hostName(host));
   const remedy = "send the request directly from the node, or set api_remote_changes to yes";
   if (proxied && !access.remoteChanges) refuse("the request came through a proxy", remedy);

@@ -129,7 +129,8 @@ function noAnswer(tried: string, cause: unknown): NetError {
   return new NetError("unavailable", {
     tried,
     said: isRefused ? "connection refused" : messageOf(cause),
-    remedy: "check that the agent is running with `dcos-net status`, and check its API address with `dcos-net config show`",
+    remedy:
+      "check that the agent is running with `dcos-net status`, and check its API address with `dcos-net config show`",
     cause,
   });
 }

@@ -180,7 +180,11 @@ function readName(text: string): Name {
   const name = parseName(text);
   if (name !== undefined) return name;
   const said = `${JSON.stringify(text.slice(0, 100))} is not a valid DNS name`;
-  throw new NetError("invalid", { tried: "look up a name", said, remedy: "use at most 63 bytes per label and 253 in total" });
+  throw new NetError("invalid", {
+    tried: "look up a name",
+    said,
+    remedy: "use at most 63 bytes per label and 253 in total",
+  });
 }
 
 /** Parses a record type such as `AAAA`, `srv` or `TYPE65` (RFC 3597 section 5). */

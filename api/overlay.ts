@@ -93,7 +93,8 @@ function masterOf(state: ApiState, tried: string): MasterState {
   const master = state.master();
   if (master !== undefined) return master;
   if (state.gossip() === undefined) {
-    const remedy = "inspect the overlay with `dcos-net overlay show` or GET /v1/nodes, and edit the nodes file to change it";
+    const remedy =
+      "inspect the overlay with `dcos-net overlay show` or GET /v1/nodes, and edit the nodes file to change it";
     throw new NetError("not-found", { tried, said: "a static cluster has no master", remedy });
   }
   const masters = [...state.facts().nodes.values()].filter(({ fact }) => fact.body.role === "master");

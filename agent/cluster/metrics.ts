@@ -84,12 +84,8 @@ export const FACT_METRICS: readonly Metric[] = [
   labelled("gauge", "dcos_net_source_tasks", "source", "Number of tasks from each local source.", ({ state }) =>
     [...state.sources()].map(({ name, tasks }) => [name, tasks] as const),
   ),
-  labelled(
-    "gauge",
-    "dcos_net_source_up",
-    "source",
-    "1 if the task source is healthy, otherwise 0.",
-    ({ state }) => [...state.sources()].map(({ name, problem }) => [name, problem === undefined ? 1 : 0] as const),
+  labelled("gauge", "dcos_net_source_up", "source", "1 if the task source is healthy, otherwise 0.", ({ state }) =>
+    [...state.sources()].map(({ name, problem }) => [name, problem === undefined ? 1 : 0] as const),
   ),
 ];
 

@@ -27,15 +27,11 @@ export const DIAGNOSIS_METRICS: readonly Metric[] = [
     "Number of tunnel paths to other nodes (narrow: full-size packets are lost; silent: all packets are lost).",
     ({ state }) => countBy(STATES, state.paths().map(stateOf)),
   ),
-  gauge(
-    "dcos_net_tunnel_loss_ratio",
-    "Highest recent probe loss ratio of any tunnel path.",
-    ({ state }) => worst(state.paths().map(lossOf)),
+  gauge("dcos_net_tunnel_loss_ratio", "Highest recent probe loss ratio of any tunnel path.", ({ state }) =>
+    worst(state.paths().map(lossOf)),
   ),
-  gauge(
-    "dcos_net_tunnel_delay_seconds",
-    "Highest smoothed round-trip time of any tunnel path.",
-    ({ state }) => worst(state.paths().flatMap(({ delayMs }) => (delayMs === undefined ? [] : delayMs / 1000))),
+  gauge("dcos_net_tunnel_delay_seconds", "Highest smoothed round-trip time of any tunnel path.", ({ state }) =>
+    worst(state.paths().flatMap(({ delayMs }) => (delayMs === undefined ? [] : delayMs / 1000))),
   ),
 ];
 

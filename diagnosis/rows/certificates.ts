@@ -28,7 +28,12 @@ export const CERTIFICATE_ROWS: readonly Row<TlsObservations>[] = [
       for (const { file, problem, remedy, names = [] } of tls?.problems ?? []) {
         const found = { object: `certificate ${file}`, cause: problem, remedy };
         if (names.length === 0) yield found;
-        else yield { ...found, severity: "failing", impact: `browsers reject connections to ${names.slice(0, 5).join(", ")}` };
+        else
+          yield {
+            ...found,
+            severity: "failing",
+            impact: `browsers reject connections to ${names.slice(0, 5).join(", ")}`,
+          };
       }
     },
   },

@@ -41,8 +41,14 @@ export const DNS_ROWS: readonly Row<DnsObservations>[] = [
       for (const { address, holder } of dns?.waiting ?? []) {
         yield {
           object: `DNS at ${address}`,
-          cause: holder === undefined ? "the DNS server cannot bind this address" : `${holderText(holder)} is using the port`,
-          remedy: holder === undefined ? "find the process that is using the port: `ss -lnptu sport = :53`" : releaseOf(holder),
+          cause:
+            holder === undefined
+              ? "the DNS server cannot bind this address"
+              : `${holderText(holder)} is using the port`,
+          remedy:
+            holder === undefined
+              ? "find the process that is using the port: `ss -lnptu sport = :53`"
+              : releaseOf(holder),
           impact: `queries to ${address} fail or reach a different DNS server`,
           scope: address,
         };
@@ -108,7 +114,9 @@ function holderText({ program, pid }: HolderSeen): string {
 }
 
 function releaseOf({ unit, pid }: HolderSeen): string {
-  return unit === undefined ? `stop the process: \`kill ${pid}\`` : `disable the service: \`systemctl disable --now ${unit}\``;
+  return unit === undefined
+    ? `stop the process: \`kill ${pid}\``
+    : `disable the service: \`systemctl disable --now ${unit}\``;
 }
 
 function* eachUpstream(

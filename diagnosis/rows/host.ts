@@ -69,7 +69,9 @@ export const HOST_ROWS: readonly Row[] = [
       const { name, isUp } = uplink;
       yield {
         object: `link ${name}`,
-        cause: isUp ? "no carrier: the cable is unplugged or the remote port is down" : "the interface is administratively down",
+        cause: isUp
+          ? "no carrier: the cable is unplugged or the remote port is down"
+          : "the interface is administratively down",
         remedy: isUp ? "check the cable and the switch port" : `bring the interface up: \`ip link set ${name} up\``,
         impact: "this node cannot reach any other node",
       };

@@ -21,7 +21,8 @@ export const PATH_ROWS: readonly Row[] = [
       yield {
         object: "this node",
         cause: `all ${others} other nodes are unreachable`,
-        remedy: "check this host's network with `ip -br address` and `ip route`, and run `dcos-net status` on another node",
+        remedy:
+          "check this host's network with `ip -br address` and `ip route`, and run `dcos-net status` on another node",
         impact: "local containers cannot reach other nodes",
       };
     },
@@ -33,7 +34,8 @@ export const PATH_ROWS: readonly Row[] = [
     *find({ missing = [] }) {
       for (const seen of missing) {
         const { node, name, since, tasks } = seen;
-        const lost = tasks === 0 ? "" : `; virtual IPs no longer route to its ${tasks === 1 ? "task" : `${tasks} tasks`}`;
+        const lost =
+          tasks === 0 ? "" : `; virtual IPs no longer route to its ${tasks === 1 ? "task" : `${tasks} tasks`}`;
         yield { object: `node ${name}`, ...whyMissing(seen, lost), since, owner: node, scope: node };
       }
     },
@@ -150,7 +152,10 @@ function withSuspect(found: Pick<Found, "cause" | "remedy">, droppers: readonly 
 
 function whyMissing({ name, address, answersPings, port, gossipPort, node }: MissingSeen, lost: string) {
   if (answersPings === undefined) {
-    return { cause: `the node (${address}) is unreachable by gossip${lost}`, remedy: "wait a few seconds while the agent probes the node" };
+    return {
+      cause: `the node (${address}) is unreachable by gossip${lost}`,
+      remedy: "wait a few seconds while the agent probes the node",
+    };
   }
   if (!answersPings) {
     return {

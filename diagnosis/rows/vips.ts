@@ -77,8 +77,7 @@ function whyIdle({ tasks, unhealthy, drained, lost }: IdleSeen): { readonly caus
   }
   if (drained === tasks)
     return { cause: `${all} drained by an operator`, remedy: "find the drain and cancel it: `dcos-net drain ls`" };
-  if (lost === tasks)
-    return { cause: `${all} on unreachable nodes`, remedy: "identify the nodes: `dcos-net node ls`" };
+  if (lost === tasks) return { cause: `${all} on unreachable nodes`, remedy: "identify the nodes: `dcos-net node ls`" };
   const parts = [`${unhealthy} unhealthy`, `${drained} drained`, `${lost} on unreachable nodes`];
   return {
     cause: `none of the ${tasks} tasks is available: ${parts.filter((part) => !part.startsWith("0")).join(", ")}`,

@@ -127,11 +127,7 @@ describeLab("the network page in a browser", function () {
     await shows("n1");
     await page.keyboard.press("j");
     await page.keyboard.press("e");
-    await page
-      .getByRole("complementary", { name: "Details" })
-      .getByText("dcos-net node ls")
-      .first()
-      .waitFor();
+    await page.getByRole("complementary", { name: "Details" }).getByText("dcos-net node ls").first().waitFor();
     await page.keyboard.press("Escape");
     await page.keyboard.press("Enter");
     await shows("Tunnel endpoint");

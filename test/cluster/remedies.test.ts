@@ -75,7 +75,10 @@ describeLab("what messages say to do in a cluster", function () {
   });
 
   it("finds the API where the settings say, and switches it on", async () => {
-    await fails(onHost(["node", "ls", "--api", "127.0.0.1:1"]), "check that the agent is running with `dcos-net status`");
+    await fails(
+      onHost(["node", "ls", "--api", "127.0.0.1:1"]),
+      "check that the agent is running with `dcos-net status`",
+    );
     await fails(onHost(["node", "ls"], "DCOS_NET_API_ADDRESS="), "set api_address, 127.0.0.1 for instance");
     expect((await onHost(["node", "ls"], "DCOS_NET_API_ADDRESS=127.0.0.1")).status).to.equal(0);
   });

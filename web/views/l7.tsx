@@ -31,7 +31,12 @@ const COLUMNS: readonly Column<L7Row>[] = [
     kind: "number",
     meaning: "The number of tasks that accept new connections, out of the total.",
   },
-  { head: "Tasks", cell: ({ tasks }) => <Few texts={tasks} most={2} />, kind: "extra", meaning: "The tasks that serve requests." },
+  {
+    head: "Tasks",
+    cell: ({ tasks }) => <Few texts={tasks} most={2} />,
+    kind: "extra",
+    meaning: "The tasks that serve requests.",
+  },
   { head: "Pool", cell: ({ pool }) => <Said text={pool} />, kind: "extra", meaning: "The load balancer pool." },
 ];
 
@@ -72,7 +77,11 @@ function Certificates({ certificates }: L7View) {
       caption="TLS certificates"
       rows={certificates}
       columns={[
-        { head: "Names", cell: ({ names }) => <Few texts={names} />, meaning: "The hostnames that the certificate covers." },
+        {
+          head: "Names",
+          cell: ({ names }) => <Few texts={names} />,
+          meaning: "The hostnames that the certificate covers.",
+        },
         {
           head: "Expires",
           cell: ({ until, condition }) => <State is={condition}>{dateText(until)}</State>,

@@ -34,7 +34,12 @@ const COLUMNS: readonly Column<Answered>[] = [
     cell: ({ origins: [origin] }) => origin?.fact?.ownerName ?? <span class="none">this node</span>,
     meaning: "The node that published the underlying fact.",
   },
-  { head: "TTL", cell: ({ ttl }) => `${ttl} s`, kind: "extra number", meaning: "How long clients may cache the record." },
+  {
+    head: "TTL",
+    cell: ({ ttl }) => `${ttl} s`,
+    kind: "extra number",
+    meaning: "How long clients may cache the record.",
+  },
 ];
 
 function Body({ address, answers }: ViewProps) {
@@ -153,7 +158,12 @@ function Server({ listening, waiting, problems, zones, forwarded }: NamesView) {
         rows={zones}
         columns={[
           { head: "Zone", cell: ({ zone }) => zone, kind: "code", meaning: "The zone's domain suffix." },
-          { head: "Names", cell: ({ names }) => names.toLocaleString(), kind: "number", meaning: "The number of names that have records." },
+          {
+            head: "Names",
+            cell: ({ names }) => names.toLocaleString(),
+            kind: "number",
+            meaning: "The number of names that have records.",
+          },
           {
             head: "Records",
             cell: ({ records }) => records.toLocaleString(),

@@ -9,7 +9,11 @@ import { listQuery } from "./list.ts";
 import { STATUS_CONDITION } from "./node.tsx";
 
 const COLUMNS: readonly Column<NetworkRow>[] = [
-  { head: "Network", cell: ({ name }) => <Said text={name} />, meaning: "The name that containers use to join the network." },
+  {
+    head: "Network",
+    cell: ({ name }) => <Said text={name} />,
+    meaning: "The name that containers use to join the network.",
+  },
   {
     head: "State",
     cell: ({ failing }) =>

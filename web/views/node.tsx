@@ -124,9 +124,7 @@ function Head({ node, addresses, versions }: NodeView) {
           <>
             <dt>Tunnel endpoint</dt>
             <dd class="code">
-              <Value
-                explanation={explained("Tunnel endpoint", "The node's address in the VXLAN tunnel (VTEP).")}
-              >
+              <Value explanation={explained("Tunnel endpoint", "The node's address in the VXLAN tunnel (VTEP).")}>
                 {tunnel}
               </Value>
             </dd>
@@ -137,7 +135,10 @@ function Head({ node, addresses, versions }: NodeView) {
             <dt>Drained for</dt>
             <dd>
               <Value
-                explanation={{ ...explained("Drain", "The node receives no new connections."), command: COMMANDS.drains() }}
+                explanation={{
+                  ...explained("Drain", "The node receives no new connections."),
+                  command: COMMANDS.drains(),
+                }}
               >
                 <Age at={drained} />
               </Value>

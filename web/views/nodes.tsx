@@ -62,8 +62,7 @@ const COLUMNS: readonly Column<NodeRow>[] = [
   {
     head: "Tunnel",
     cell: ({ path }) => <Path {...path} />,
-    meaning:
-      "Recent tunnel probe results: packet loss, round-trip time, and whether full-size packets are delivered.",
+    meaning: "Recent tunnel probe results: packet loss, round-trip time, and whether full-size packets are delivered.",
     command: COMMANDS.nodes,
   },
   {

@@ -41,7 +41,8 @@ const COLUMNS: readonly Column<TaskRow>[] = [
     head: "Ports",
     cell: ({ ports }) => <Few texts={ports} most={2} />,
     kind: "extra code",
-    meaning: "Host port → container port, followed by the port name. A single number means that the port is not mapped.",
+    meaning:
+      "Host port → container port, followed by the port name. A single number means that the port is not mapped.",
   },
   {
     head: "Virtual IPs",
@@ -50,7 +51,12 @@ const COLUMNS: readonly Column<TaskRow>[] = [
     meaning: "The virtual IP labels that register the task as a backend.",
     command: COMMANDS.vips,
   },
-  { head: "Framework", cell: ({ framework }) => <Said text={framework} />, kind: "extra", meaning: "The framework that started the task." },
+  {
+    head: "Framework",
+    cell: ({ framework }) => <Said text={framework} />,
+    kind: "extra",
+    meaning: "The framework that started the task.",
+  },
 ];
 
 /** `without` names a column to hide because all rows have the same value. */

@@ -189,9 +189,7 @@ function OneBody({ address, answers }: ViewProps) {
           {
             head: "Kernel",
             cell: ({ kernel, refusal }) => (
-              <State is={kernel === "ok" ? "ok" : "failing"}>
-                {refusal ?? (kernel === "ok" ? "in sync" : kernel)}
-              </State>
+              <State is={kernel === "ok" ? "ok" : "failing"}>{refusal ?? (kernel === "ok" ? "in sync" : kernel)}</State>
             ),
             meaning: "Whether the local kernel matches the desired state.",
           },

@@ -138,7 +138,10 @@ describe("event streams", () => {
   it("reject unwatchable paths and enforce the stream limit", () => {
     const refusals = ["/metrics", "/v1/records", "/v1/events", "/no/such/path", `/v1/tasks?name=${"x".repeat(2000)}`];
     for (const path of refusals) expect(() => open(path), path).to.throw(NetError, /cannot be watched/);
-    expect(() => events.answer(new URLSearchParams("wath=/v1/nodes"), all)).to.throw(NetError, /use only the watch parameter/);
+    expect(() => events.answer(new URLSearchParams("wath=/v1/nodes"), all)).to.throw(
+      NetError,
+      /use only the watch parameter/,
+    );
     expect(() => open("/v1/nodes", "/v1/vips", "/v1/tasks", "/v1/facts", "/v1/drains")).to.throw(NetError, /at most 4/);
     const streams = Array.from({ length: 64 }, () => open());
     expect(streams).to.have.lengthOf(events.open);

@@ -371,7 +371,10 @@ describe("the HTTP API on a loopback port", () => {
       clock,
       log,
     });
-    expect(await rejectionOf(again)).to.include({ code: "io", remedy: "find the process that is using the port: ss -lntp" });
+    expect(await rejectionOf(again)).to.include({
+      code: "io",
+      remedy: "find the process that is using the port: ss -lntp",
+    });
   });
 
   describe("with the API client", () => {
