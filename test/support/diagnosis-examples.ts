@@ -53,8 +53,8 @@ const IDLE = { vip: "web.marathon:80", tasks: 2, unhealthy: 2, drained: 0, lost:
 const NO_KEY = "there is no private key for its certificate";
 const EXPIRED = {
   file: "shop.pem",
-  problem: "it has expired on 2025-12-31: clients refuse it",
-  remedy: "renew it; the new file is taken at once",
+  problem: "the certificate expired on 2025-12-31",
+  remedy: "renew the certificate; the agent loads the new file automatically",
 };
 
 /** A node on which all is well. */
@@ -100,7 +100,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { uplink: { name: "eth0", isUp: false, isRunning: false } },
   ],
   starting: [{ cluster: { ...CLUSTER, isSettled: false }, overlay: { ...OVERLAY, hasSucceeded: false } }],
-  "cluster-problem": [{ cluster: { ...CLUSTER, problem: "the overlay's leader has not answered" } }],
+  "cluster-problem": [{ cluster: { ...CLUSTER, problem: "the overlay leader has not responded" } }],
   "overlay-failing": [
     {
       overlay: {
@@ -114,8 +114,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   unassigned: [{ cluster: { ...CLUSTER, hasAssignment: false } }],
   "overlay-missing": [{ overlay: { ...OVERLAY, hasSucceeded: false } }],
   "overlay-refused": [
-    { overlay: { ...OVERLAY, refusals: [{ overlay: "dcos", said: "its pool is used up" }] } },
-    { overlay: { ...OVERLAY, refusals: [{ said: "vtep_subnet is used up" }] } },
+    { overlay: { ...OVERLAY, refusals: [{ overlay: "dcos", said: "the address pool is exhausted" }] } },
+    { overlay: { ...OVERLAY, refusals: [{ said: "vtep_subnet is exhausted" }] } },
   ],
   "overlay-limited": [{ overlay: { ...OVERLAY, warnings: ["IPv6 is left out: this kernel has none"] } }],
   "changed-by-others": [
@@ -127,7 +127,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     { overlay: { ...OVERLAY, repairs: [{ object: "add link vtep1024", times: 4 }] } },
   ],
-  leadership: [{ cluster: { ...CLUSTER, leadership: "the store doesn't answer" } }],
+  leadership: [{ cluster: { ...CLUSTER, leadership: "the store is not responding" } }],
   "node-copied": [{ cluster: { ...CLUSTER, hasDouble: true } }],
   dropped: [
     { droppers: [DROPPER], paths: [{ ...PATH, silentMs: 9000 }] },
@@ -283,7 +283,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { dns: { ...DNS, zones: [{ zone: "", upstreams: [{ ...UPSTREAM, invents: true }] }] } },
   ],
   certificate: [
-    { tls: { problems: [{ file: "shop.pem", problem: NO_KEY, remedy: "put the key beside it" }], refusals: [] } },
+    { tls: { problems: [{ file: "shop.pem", problem: NO_KEY, remedy: "add the private key" }], refusals: [] } },
     {
       tls: {
         problems: [{ ...EXPIRED, names: ["shop.example.com"] }],
@@ -297,14 +297,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "admin-router": [
     { tls: { problems: [], refusals: [], adminRouter: "port 443 of this node belongs to another program" } },
   ],
-  "l7-failing": [{ balancers: [{ pool: "external", refused: [], problem: "cannot start HAProxy: it isn't there" }] }],
+  "l7-failing": [
+    { balancers: [{ pool: "external", refused: [], problem: "cannot start HAProxy: executable not found" }] },
+  ],
   "l7-refused": [
     {
       balancers: [
         {
           pool: "external",
           refused: [
-            { object: "/shop", cause: 'HAPROXY_0_PORT "http" is no number', remedy: "write one, such as 10101" },
+            { object: "/shop", cause: 'HAPROXY_0_PORT "http" is not a number', remedy: "use a port such as 10101" },
           ],
         },
       ],
