@@ -1,14 +1,14 @@
 # dcos-net: container networking for Mesos, Docker and CNI hosts.
 #
-# Every target first installs what it needs and is missing: npm packages from package-lock.json, Debian packages from the
-# lists in scripts/packages (as root; without root it says which are missing and goes on where that makes sense).
+# Each target first installs its missing dependencies: npm packages from package-lock.json and Debian packages from
+# scripts/packages. Without root, it lists the missing Debian packages and continues if possible.
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
 MAKEFLAGS += --no-builtin-rules
 
 BUN := node_modules/.bin/bun
-# What is built from: every TypeScript file but tests and scripts.
+# Build inputs: the web UI and all TypeScript files except tests, scripts and packaging.
 SOURCES := $(shell find * \( -path node_modules -o -path dist -o -path test -o -path scripts -o -path packaging \) -prune -o -name '*.ts' -print -o -path 'web/*' -type f -print)
 BUILD_SCRIPTS := $(addprefix scripts/,build.ts build-options.ts compile.ts page.ts relay.ts) packaging/notices.ts
 
@@ -26,18 +26,18 @@ BENCH ?=
 RUNS ?=
 # Seconds that `make fuzz` spends on each target.
 FUZZ_SECONDS ?= 60
-# Hosts of `make lab-up`.
+# The number of hosts for `make lab-up`.
 NODES ?= 3
-# The Debian of `make fresh`: bookworm is 12, trixie 13. FULL=1 runs all tests there, too.
+# The Debian release for `make fresh`: bookworm (12) or trixie (13). FULL=1 also runs the tests.
 SUITE ?= bookworm
 FULL ?=
 ALL ?=
 
-# 3 is the status of install-packages for "missing, and can't be installed here": what then can't run says so itself.
+# Status 3 means that packages cannot be installed here. Continue; the steps that need them report the problem.
 install = scripts/install-packages $(1) || [ $$? -eq 3 ]
 
 .PHONY: help
-help: ## say what the targets do (this is the default)
+help: ## list the targets (default)
 	@sed -n 's/^\([a-z-]*\):[^#]*## \(.*\)/  make \1|\2/p' Makefile | awk -F'|' '{ printf "%-17s %s\n", $$1, $$2 }'
 
 .PHONY: npm
@@ -45,7 +45,7 @@ npm:
 	@scripts/install-npm
 
 .PHONY: build
-build: npm dist/dcos-net ## build dist/dcos-net and the CNI links to it in dist/cni
+build: npm dist/dcos-net ## build dist/dcos-net and the CNI plugin links in dist/cni
 
 dist/dcos-net: $(SOURCES) cni/relay/relay.c $(BUILD_SCRIPTS) package.json package-lock.json tsconfig.json $(BUILD_STAMP) | npm
 	@$(BUN) scripts/build.ts
@@ -54,7 +54,7 @@ $(BUILD_STAMP):
 	@mkdir -p dist && rm -f dist/.built-* && touch $@
 
 .PHONY: check
-check: npm ## types, format, lint and the rules of the tree
+check: npm ## check types, formatting, lint rules and repository rules
 	@$(call install,build)
 	node_modules/.bin/tsc -p .
 	node_modules/.bin/tsc -p web
@@ -90,23 +90,23 @@ fuzz: test-setup ## run all fuzz, property and seeded tests with a random seed; 
 	@SEED=$${SEED:-$$(shuf -i 1-2000000000 -n 1)} FUZZ_SECONDS=$(FUZZ_SECONDS) $(RUN_TESTS) --seeded
 
 .PHONY: sim
-sim: npm ## simulate a cluster with mishaps; SEED=7, SIM_NODES=30, SIM_SECONDS=60, SIM_RUNS=1
+sim: npm ## simulate a cluster with injected faults; SEED=7, SIM_NODES=30, SIM_SECONDS=60, SIM_RUNS=1
 	@$(BUN) test/runner/sim.ts $(if $(SEED),--seed '$(SEED)') $(if $(SIM_NODES),--nodes '$(SIM_NODES)') \
 	  $(if $(SIM_SECONDS),--seconds '$(SIM_SECONDS)') $(if $(SIM_RUNS),--runs '$(SIM_RUNS)')
 
 .PHONY: demo
-demo: npm ## three hosts on this machine, containers on them, traffic between them (as root)
+demo: npm ## start a three-node cluster on this machine, send traffic, and clean up (as root)
 	@scripts/install-packages demo
 	@$(MAKE) --no-print-directory build
 	@$(BUN) scripts/demo.ts
 
 .PHONY: fresh
-fresh: ## the README's demo on a minimal Debian 12, in a root of its own; SUITE=trixie, FULL=1 for the tests too (as root)
+fresh: ## run the demo in a minimal Debian 12 chroot; SUITE=trixie, FULL=1 also runs the tests (as root)
 	@scripts/install-packages fresh
 	@TIER='$(TIER)' TEST='$(TEST)' scripts/fresh '$(SUITE)' demo $(if $(FULL),test)
 
 .PHONY: userspace
-userspace: npm ## tests of the kernel with the libraries of another Debian: SUITE=bullseye, bookworm or trixie (as root)
+userspace: npm ## run the kernel tests with another Debian release's libraries; SUITE=bullseye, bookworm or trixie (as root)
 	@scripts/install-packages fresh
 	@$(MAKE) --no-print-directory build
 	@scripts/userspace '$(SUITE)' $(TEST)
@@ -116,23 +116,23 @@ docs: npm ## regenerate the CLI reference and the list of findings
 	@$(BUN) scripts/docs.ts
 
 .PHONY: screenshots
-screenshots: npm ## pictures of the network page for the manual; ALL=1 all views into dist/screenshots
+screenshots: npm ## update the manual's web UI screenshots; ALL=1 saves every view in dist/screenshots
 	@scripts/install-packages test
 	@$(MAKE) --no-print-directory build
 	@$(BUN) scripts/screenshots.ts $(if $(ALL),--all)
 
 .PHONY: lab-up
-lab-up: npm ## bring up a cluster on this machine and leave it running; NODES=3
+lab-up: npm ## start a test cluster on this machine and leave it running; NODES=3
 	@scripts/install-packages demo
 	@$(MAKE) --no-print-directory build
 	@dist/dcos-net lab up --nodes $(NODES)
 
 .PHONY: lab-down
-lab-down: build ## take down what lab-up brought up
+lab-down: build ## stop and remove the test cluster
 	@dist/dcos-net lab down
 
 .PHONY: bench
-bench: npm ## measure ours against the reference; BENCH=name, RUNS=200; PAGE=1 writes docs/performance.md (as root)
+bench: npm ## benchmark against reference implementations; BENCH=name, RUNS=200; PAGE=1 writes docs/performance.md (as root)
 	@scripts/install-packages bench
 	@scripts/install-beside docker || [ $$? -eq 3 ]
 	@$(MAKE) --no-print-directory build
@@ -140,15 +140,15 @@ bench: npm ## measure ours against the reference; BENCH=name, RUNS=200; PAGE=1 w
 	  $(if $(PAGE),--page)
 
 .PHONY: dist
-dist: build ## pack executable, CNI links, systemd unit and manual into dist/*.tar.gz
+dist: build ## pack the executable, CNI links, systemd unit and manual into dist/*.tar.gz
 	@$(BUN) packaging/archive.ts
 
 .PHONY: packages
-packages: npm ## .deb and .rpm for x86-64 and ARM64, and the archive, into dist
+packages: npm ## build the archive and the .deb and .rpm packages for x86-64 and ARM64 in dist
 	@scripts/install-packages packages
 	@$(MAKE) --no-print-directory dist
 	@$(BUN) packaging/packages.ts
 
 .PHONY: clean
-clean: ## remove what was built and measured; node_modules stays
+clean: ## remove build output, benchmark results and test logs, but keep node_modules
 	rm -rf dist bench-results test-logs

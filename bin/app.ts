@@ -7,27 +7,26 @@ import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { readTextFile } from "../lib/text-file.ts";
 
-/** Exit status of the command line, documented in its help. */
+/** Exit statuses, as documented in the help text. */
 export const EXIT = { good: 0, bad: 1, usage: 2 } as const;
 
-/** Names the configuration file where `--config` doesn't. */
+/** The environment variable that selects the configuration file if `--config` is absent. */
 export const CONFIG_VARIABLE = "DCOS_NET_CONFIG";
 
-/** What every command is handed. */
+/** The dependencies and state shared by all commands. */
 export interface App {
   readonly out: Output;
   readonly files: Files;
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Opened at first use. */
   readonly kernel: Kernel;
-  /** File named by `--config`; undefined when the default one is meant. */
+  /** The value of `--config`, if given. */
   configFile: string | undefined;
   /** Exit status when the command ends without throwing. */
   exitCode: number;
-  /** The settings, read at first use. Throws a NetError that lists every problem with them. */
+  /** Loads the settings on first use. Throws a NetError that lists every invalid setting. */
   settings(): Settings;
-  /** The same with what is wrong with them, for who wants to see them all the same. Throws only when the file can't be
-   *  read. */
+  /** Returns the settings together with any validation errors. Throws only if the file cannot be read. */
   judgedSettings(): Settings;
 }
 
@@ -54,7 +53,7 @@ export function createApp(out: Output, env: App["env"]): App {
   };
 }
 
-/** `--config`, else the variable DCOS_NET_CONFIG, else the usual place, where no file needs to be. */
+/** Uses `--config`, then DCOS_NET_CONFIG, then the default path. Only the default file may be missing. */
 function sourcesOf(option: string | undefined, env: App["env"]): ConfigSources {
   const named = option ?? env[CONFIG_VARIABLE];
   const file = named ?? DEFAULT_CONFIG_FILE;
@@ -62,8 +61,8 @@ function sourcesOf(option: string | undefined, env: App["env"]): ConfigSources {
   if (text === undefined && named !== undefined) {
     throw new NetError("not-found", {
       tried: `read configuration file ${named}`,
-      said: "there is no such file",
-      remedy: `write it, or name another with ${option === undefined ? CONFIG_VARIABLE : "--config"}`,
+      said: "the file does not exist",
+      remedy: `create the file, or select another one with ${option === undefined ? CONFIG_VARIABLE : "--config"}`,
     });
   }
   return { text, file, env };

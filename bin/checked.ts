@@ -1,11 +1,10 @@
 import { InvalidArgumentError } from "commander";
 import { NetError } from "../lib/error.ts";
 
-/** A refusal of what was typed, for which the exit status is that of wrong usage. */
+/** Invalid command-line input. The command exits with the usage status. */
 export class UsageError extends NetError {}
 
-/** A parser for an option or argument of a command, made of one that throws NetErrors: a value that it refuses is wrong
- *  usage. */
+/** Wraps an option or argument parser so that its NetErrors are reported as usage errors. */
 export function checked<T>(parse: (text: string) => T): (text: string) => T {
   return (text) => {
     try {
@@ -17,16 +16,16 @@ export function checked<T>(parse: (text: string) => T): (text: string) => T {
   };
 }
 
-/** A parser for a whole number within bounds, both included. */
+/** Returns a parser for an integer in an inclusive range. */
 export function numberFrom(least: number, most: number): (text: string) => number {
   return (text) => {
     const number = Number(text);
     if (/^\d{1,9}$/.test(text) && number >= least && number <= most) return number;
-    throw new InvalidArgumentError(`a whole number from ${least} to ${most} is needed`);
+    throw new InvalidArgumentError(`expected an integer from ${least} to ${most}`);
   };
 }
 
-/** The same as {@link checked} for an option that may be given several times. */
+/** Like {@link checked}, for a repeatable option. */
 export function many<T>(parse: (text: string) => T): (text: string, before: readonly T[] | undefined) => readonly T[] {
   return (text, before) => [...(before ?? []), checked(parse)(text)];
 }

@@ -38,32 +38,34 @@ import { wantsJson, withAdvice } from "./usage.ts";
 import { addCommonWords } from "./verbs.ts";
 
 const AFTER_HELP = `
-Exit status: 0 good; 1 failed, or not healthy; 2 wrong usage.
-Settings: --config FILE (or DCOS_NET_CONFIG; JSON, or YAML by its name), then environment DCOS_NET_<KEY>; see
-\`dcos-net config show\`.
+Exit status: 0 success; 1 failure or unhealthy; 2 usage error.
+Settings are read from the JSON or YAML file given by --config or DCOS_NET_CONFIG. Environment
+variables (DCOS_NET_<KEY>) override the file. To list the settings, run \`dcos-net config show\`.
 
 Examples:
-  dcos-net preflight                      can this machine do it all?
-  dcos-net init                           a cluster, with this host as its first
-  dcos-net lab up --nodes 3               a cluster on this machine
+  dcos-net preflight                      check the system requirements
+  dcos-net init                           create a cluster on this host
+  dcos-net lab up --nodes 3               start a test cluster on this machine
   dcos-net lab run --node 1 --name web -- dcos-net lab serve --port 80
-  dcos-net agent --nodes nodes.json       the daemon of a node
-  dcos-net status                         how is it doing?
-  dcos-net ui                             the cluster in a browser
-  dcos-net node ls                        who is in the cluster?
-  dcos-net vip ls                         which virtual IPs are there?
-  dcos-net trace vip web.marathon:80      why doesn't it answer?
-  dcos-net overlay explain 9.0.2.5        whose address is that, and how is it reached?
-  dcos-net cni install --dir /opt/cni/bin the plugins for podman, containerd, Mesos`;
+  dcos-net agent --nodes nodes.json       run the agent in a static cluster
+  dcos-net status                         show this node's health
+  dcos-net ui                             print the web UI address
+  dcos-net node ls                        list the nodes
+  dcos-net vip ls                         list the virtual IPs
+  dcos-net trace vip web.marathon:80      troubleshoot a virtual IP
+  dcos-net overlay explain 9.0.2.5        show the owner of an address and the route to it
+  dcos-net cni install --dir /opt/cni/bin install the plugins for Podman, containerd or Mesos`;
 
-/** The whole command line, as a tree that commander parses and completion scripts are made from. `args` are what it is
- *  about to parse: refusals depend on them. */
+/**
+ * Builds the command tree used for parsing and shell completion. `args` are the arguments about to be parsed; they
+ * determine the format of usage errors and the suggestions in them.
+ */
 export function commandTree(app: App, args: readonly string[] = []): Command {
   const isJson = wantsJson(args);
   const program = new Command("dcos-net")
     .description("Container networking for Mesos, Docker and CNI hosts.")
     .version(VERSION, "-v, --version", "print the version")
-    .helpOption("-h, --help", "explain a command")
+    .helpOption("-h, --help", "show help")
     .option("--config <file>", "read settings from this file")
     .on("option:config", (file: string) => {
       app.configFile = file;
@@ -71,11 +73,11 @@ export function commandTree(app: App, args: readonly string[] = []): Command {
     .exitOverride()
     .configureOutput({
       writeOut: (text) => app.out.line(text.trimEnd()),
-      // In JSON the refusal is one document, made of what is thrown.
+      // In JSON mode, runCommandLine prints the thrown error as a single document instead.
       writeErr: (text) => (isJson ? undefined : app.out.note(text.trimEnd())),
       outputError: (text, write) => write(withAdvice(text, args)),
     })
-    .showHelpAfterError("(add --help for an explanation)")
+    .showHelpAfterError("(add --help for usage information)")
     .addHelpText("after", AFTER_HELP);
   addInit(program, app);
   addJoin(program, app);
@@ -121,15 +123,15 @@ export async function runCommandLine(args: readonly string[], app: App): Promise
     if (error instanceof CommanderError && error.exitCode === 0) return EXIT.good;
     const isUsage = error instanceof CommanderError || error instanceof UsageError;
     if (wantsJson(args)) app.out.note(JSON.stringify(errorJson(error, args)));
-    // Commander has printed its refusals by itself.
+    // Commander has already printed its own errors.
     else if (!(error instanceof CommanderError)) app.out.note(failureText(error));
     return isUsage ? EXIT.usage : EXIT.bad;
   }
 }
 
-/** The command line as a process: arguments and environment from the operating system. */
+/** Runs the CLI with this process's arguments and environment. */
 export async function main(): Promise<void> {
-  // The executable starts with the policy of a plugin call, in which nothing is worth compiling.
+  // The executable starts with a JIT policy tuned for short plugin calls. Restore the normal policy.
   Bun.unsafe.setJITPolicy(1);
   guardOutput();
   const status = await runCommandLine(process.argv.slice(2), createApp(terminal, process.env));

@@ -6,7 +6,7 @@ import { messageOf } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { readTextFile } from "../lib/text-file.ts";
 
-/** What the CNI configuration files of a directory say of one network's addresses. */
+/** A network's IPAM settings, read from its CNI configuration file. */
 export interface ConfiguredNetwork {
   readonly name: string;
   readonly dataDir: string;
@@ -14,13 +14,13 @@ export interface ConfiguredNetwork {
 }
 
 export interface ConfiguredNetworks {
-  /** By network name; of several files for one network the first in alphabetical order counts. */
+  /** Keyed by network name. If several files define a network, the first in alphabetical order wins. */
   readonly networks: ReadonlyMap<string, ConfiguredNetwork>;
-  /** Files that can't be used, in sentences. */
+  /** One error message per invalid file. */
   readonly problems: readonly string[];
 }
 
-/** Reads every network configuration in a directory whose addresses come from host-local or from our own IPAM. */
+/** Reads the network configurations in `dir` that use host-local or dcos-ipam. */
 export function configuredNetworks(files: Files, dir: string): ConfiguredNetworks {
   const networks = new Map<string, ConfiguredNetwork>();
   const problems: string[] = [];
@@ -39,18 +39,18 @@ export function configuredNetworks(files: Files, dir: string): ConfiguredNetwork
 function readNetwork(path: string): ConfiguredNetwork | undefined {
   const bytes = readTextFile(path);
   if (bytes === undefined) return undefined;
-  // Says where a mistake is, which a plugin has no use for.
+  // Parse with readDocument first, because the plugin's parser does not report the position of syntax errors.
   readDocument(bytes, "json");
   const { config } = parseConfig(bytes);
   const name = config.fields["name"];
   const plugin = pluginsOf(config).find(hasHostLocal);
   if (typeof name !== "string" || plugin === undefined) return undefined;
-  // Ranges are read as the newest version reads them: what an older result has no room for is no concern here.
+  // Parse as CNI 1.0.0. The limits of older result formats do not matter here.
   const { dataDir, sets } = readHostLocalConfig(plugin, "1.0.0", "");
   return { name, dataDir, sets };
 }
 
-/** The plugins of a configuration list; a file for a single plugin is that plugin. */
+/** Accepts both a configuration list and a single-plugin configuration. */
 function pluginsOf(config: ConfigObject): ConfigObject[] {
   const { plugins } = config.fields;
   return Array.isArray(plugins) ? plugins.map((plugin, index) => asObject(plugin, `plugins[${index}]`)) : [config];

@@ -5,10 +5,10 @@ import type { Files } from "../lib/files.ts";
 import { bridgeName } from "../overlay/subnet.ts";
 import { configuredNetworks } from "./cni-networks.ts";
 
-/** The first of the networks that samples get: outside those that podman, Docker and Kubernetes take by default. */
+/** The first candidate subnet. It avoids the default ranges of Podman, Docker and Kubernetes. */
 const FIRST = parsePrefix("10.91.0.0/24");
 const LIMIT = 256;
-/** Wider routes lead to a site or to everywhere; they say little about single addresses in them. */
+/** Shorter prefixes are aggregate or default routes, which do not show that a particular subnet is in use. */
 const WIDEST_ROUTE = 13;
 
 export interface Place {
@@ -16,11 +16,11 @@ export interface Place {
   readonly kernel: Pick<Kernel, "routes">;
   /** Directory with the CNI configurations of this host. */
   readonly cniDir: string;
-  /** What else is in use, though no route leads there. */
+  /** Additional subnets that are in use but have no route. */
   readonly others?: readonly Prefix[];
 }
 
-/** Addresses in use on this host, with who has them; those of the network called `name` aside, which may be made anew. */
+/** Lists the subnets in use on this host and their users. Excludes network `name`, which may be recreated. */
 function takenBeside(
   name: string,
   { files, kernel, cniDir, others = [] }: Place,
@@ -32,8 +32,8 @@ function takenBeside(
   const routed = kernel
     .routes()
     .filter(({ dst, dev }) => dst.length >= WIDEST_ROUTE && dev !== bridgeOf(name) && dev !== bridgeName("p", name))
-    .map(({ dst, dev }) => [dst, `a route${dev === undefined ? "" : ` by ${dev}`}`] as const);
-  return [...configured, ...routed, ...others.map((subnet) => [subnet, "another network of podman"] as const)];
+    .map(({ dst, dev }) => [dst, `a route${dev === undefined ? "" : ` on ${dev}`}`] as const);
+  return [...configured, ...routed, ...others.map((subnet) => [subnet, "another Podman network"] as const)];
 }
 
 /** The bridge of a sample network. */
@@ -41,8 +41,10 @@ export function bridgeOf(name: string): string {
   return `cni-${name}`.slice(0, 15);
 }
 
-/** Addresses for a new network that nothing on this host uses. A network that is configured already keeps its own.
- *  Throws a NetError `exhausted`. */
+/**
+ * Returns a subnet that is unused on this host. If the network is already configured, returns its current subnet.
+ * Throws a NetError `exhausted` if none is free.
+ */
 export function freeSubnet(name: string, place: Place): Prefix {
   const before = configuredNetworks(place.files, place.cniDir).networks.get(name)?.sets[0]?.[0].subnet;
   if (before?.ip.family === 4) return before;
@@ -53,13 +55,13 @@ export function freeSubnet(name: string, place: Place): Prefix {
     if (!taken.some(([other]) => overlaps(other, subnet))) return subnet;
   }
   throw new NetError("exhausted", {
-    tried: `find addresses for network ${name}`,
-    said: `all of ${formatPrefix(FIRST)} and the ${LIMIT - 1} after it are in use`,
-    remedy: "name some with --subnet",
+    tried: `find a free subnet for network ${name}`,
+    said: `${formatPrefix(FIRST)} and the next ${LIMIT - 1} subnets are in use`,
+    remedy: "specify a subnet with --subnet",
   });
 }
 
-/** Who else uses some of these addresses, in sentences. */
+/** Returns a message for each subnet that overlaps one already in use. */
 export function sharedSubnets(name: string, subnets: readonly Prefix[], place: Place): string[] {
   const taken = takenBeside(name, place);
   return subnets.flatMap((subnet) => {

@@ -6,26 +6,26 @@ interface Word {
   readonly doc: string;
 }
 
-/** What can follow a sequence of command words. */
+/** The completion candidates for one command. */
 export interface CompletionNode {
-  /** Command words up to here, separated by spaces; empty for the program itself. */
+  /** The command path, separated by spaces. Empty for the top level. */
   readonly path: string;
-  /** Commands, arguments that are known by name, and options. */
+  /** Subcommands, argument choices and options. */
   readonly words: readonly Word[];
-  /** Names of the commands among the words. */
+  /** Subcommand names. */
   readonly commands: readonly string[];
-  /** The options among the words that take a value, each with the values there are; none when it may be anything. */
+  /** The choices for each option that takes a value. An empty list means any value. */
   readonly values: ReadonlyMap<string, readonly string[]>;
 }
 
-/** Arguments that the command itself checks, so that the tree doesn't know what there is. */
+/** Choices that are missing from the command tree because the command validates them itself. */
 const ARGUMENTS: Readonly<Record<string, readonly Word[]>> = {
   "config explain": KEYS.map((key) => ({ word: key, doc: SCHEMA[key].doc })),
 };
 
 const nameOf = (option: Option): string => option.long ?? option.short ?? "";
 
-/** Every command of the tree with what can follow it. */
+/** Returns the candidates for `command` and all its descendants. */
 export function completionNodes(command: Command, path = ""): CompletionNode[] {
   const help = command.createHelp();
   const commands = help.visibleCommands(command).filter((child) => child.name() !== "help");
@@ -47,7 +47,7 @@ export function completionNodes(command: Command, path = ""): CompletionNode[] {
   return [{ path, words, commands: names, values: new Map(values) }, ...children];
 }
 
-/** A bash completion script for the tree; file names are offered where nothing else fits. */
+/** Generates the bash script. It falls back to file names if no candidate matches. */
 export function bashCompletion(command: Command): string {
   const nodes = completionNodes(command);
   const cases = nodes.map(
@@ -55,7 +55,7 @@ export function bashCompletion(command: Command): string {
   );
   const values = valuesOf(nodes).map(([at, words]) => `    ${at}) words=${quote(words.join(" "))} ;;`);
   const steps = stepsOf(nodes).map(quote).join(" | ");
-  return `# bash completion of dcos-net: source it, or store it in /etc/bash_completion.d
+  return `# bash completion for dcos-net: source it, or store it in /etc/bash_completion.d
 _dcos_net() {
   local path="" words="" word i
   for ((i = 1; i < COMP_CWORD; i++)); do
@@ -76,7 +76,7 @@ ${values.join("\n")}
 complete -o default -F _dcos_net dcos-net`;
 }
 
-/** A zsh completion script for the tree, with the explanation of each word. */
+/** Generates the zsh script, with a description for each candidate. */
 export function zshCompletion(command: Command): string {
   const nodes = completionNodes(command);
   const cases = nodes.map(({ path, words }) => {
@@ -86,7 +86,7 @@ export function zshCompletion(command: Command): string {
   const values = valuesOf(nodes).map(([at, words]) => `    ${at}) candidates=(${words.map(quote).join(" ")}) ;;`);
   const steps = stepsOf(nodes).map(quote).join(" | ");
   return `#compdef dcos-net
-# zsh completion of dcos-net: store it as _dcos-net in a directory of $fpath, or source it
+# zsh completion for dcos-net: store it as _dcos-net in a directory of $fpath, or source it
 _dcos_net() {
   local route="" word
   local -a candidates
@@ -107,7 +107,7 @@ ${values.join("\n")}
 compdef _dcos_net dcos-net`;
 }
 
-/** A fish completion script for the tree, with the explanation of each word. */
+/** Generates the fish script, with a description for each candidate. */
 export function fishCompletion(command: Command): string {
   const nodes = completionNodes(command);
   const lines = nodes.flatMap(({ path, words, values }) =>
@@ -116,7 +116,7 @@ export function fishCompletion(command: Command): string {
       return `complete -c dcos-net -n ${fishQuote(`__dcos_net_at ${fishQuote(path)}`)} ${what} -d ${fishQuote(doc)}`;
     }),
   );
-  return `# fish completion of dcos-net: store it as dcos-net.fish in ~/.config/fish/completions, or source it
+  return `# fish completion for dcos-net: store it as dcos-net.fish in ~/.config/fish/completions, or source it
 function __dcos_net_at
   set -l path ""
   for word in (commandline -opc)[2..-1]
@@ -131,7 +131,7 @@ end
 ${lines.join("\n")}`;
 }
 
-/** `values` is undefined for a switch. Where anything may follow, fish offers files. */
+/** `values` is undefined for a Boolean flag. If it is empty, fish completes file names. */
 function fishOption(name: string, values: readonly string[] | undefined): string {
   if (values === undefined) return `-l ${name}`;
   return values.length === 0 ? `-l ${name} -r` : `-l ${name} -x -a ${fishQuote(values.join(" "))}`;
@@ -141,14 +141,14 @@ function fishQuote(text: string): string {
   return `'${text.replaceAll("\\", "\\\\").replaceAll("'", "\\'")}'`;
 }
 
-/** For each option that takes a value: the pattern of "path, option" and the values there are. */
+/** Returns a "PATH OPTION" case pattern and the choices for each option that takes a value. */
 function valuesOf(nodes: readonly CompletionNode[]): [at: string, words: readonly string[]][] {
   return nodes.flatMap(({ path, values }) =>
     [...values].map(([option, words]): [string, readonly string[]] => [quote(`${path} ${option}`), words]),
   );
 }
 
-/** Every "path so far, next command" that leads one step down the tree. */
+/** Returns a "PATH SUBCOMMAND" case pattern for each edge of the command tree. */
 function stepsOf(nodes: readonly CompletionNode[]): string[] {
   return nodes.flatMap(({ path, commands }) => commands.map((name) => `${path} ${name}`));
 }

@@ -32,9 +32,11 @@ function servePlugin(name: PluginName): never {
   return exitNow(status);
 }
 
-/** The one executable under its many names. netavark calls `dcos` with a verb as its argument. Called by the name of a
- *  CNI plugin, or with CNI_COMMAND set, it is that plugin and loads nothing else: a container waits for it. Otherwise
- *  it is the agent's CNI server, or the command line. */
+/**
+ * This is a multi-call executable. netavark runs it as `dcos` with a verb. If it is run under a CNI plugin name or with
+ * CNI_COMMAND set, it loads only that plugin, to keep container startup fast. Otherwise it runs the agent's CNI server
+ * or the CLI.
+ */
 const name = process.argv0.slice(process.argv0.lastIndexOf("/") + 1);
 const [, , verb, netns] = process.argv;
 if (name === "dcos" && verb !== undefined && process.env["CNI_COMMAND"] === undefined) {

@@ -1,7 +1,6 @@
 import type { Command } from "commander";
 
-/** What `--help` shows of each command in use, by its words. A group that isn't here shows the first of each of its
- *  commands. */
+/** The `--help` examples by command path. A group without an entry shows the first example of each subcommand. */
 const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   init: ["dcos-net init", "dcos-net init --advertise-addr 10.0.0.1", "dcos-net init --dry-run"],
   join: ["dcos-net join 10.0.0.1", "dcos-net join 10.0.0.1 <token-file", "dcos-net join 10.0.0.1 --dry-run"],
@@ -75,7 +74,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "dns zones": ["dcos-net dns zones", "dcos-net dns zones --json | jq '.forwarding.zones'"],
   "dns resolvconf": ["dcos-net dns resolvconf", "dcos-net dns resolvconf --apply", "dcos-net dns resolvconf --restore"],
   "dns remove": ["dcos-net dns remove"],
-  "dns linger": ["dcos-net dns linger --run-dir /run/dcos-net <handed-over"],
+  "dns linger": ["dcos-net dns linger --run-dir /run/dcos-net <records"],
   "mesos-dns": ["dcos-net mesos-dns --config /etc/mesos-dns/config.json"],
   "ipam show": ["dcos-net ipam show", "dcos-net ipam show --network dcos --json"],
   "ipam check": ["dcos-net ipam check", "dcos-net ipam check --network dcos"],
@@ -132,12 +131,12 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** Gives every command of the tree below `program` its examples. */
+/** Adds examples to the help text of every subcommand. */
 export function addExamples(program: Command): void {
   for (const command of program.commands) addTo(command, command.name());
 }
 
-/** Returns what stands for the command in the examples of its group. */
+/** Returns the command's examples, so that its parent can reuse the first one. */
 function addTo(command: Command, path: string): readonly string[] {
   const shown = new Set(command.createHelp().visibleCommands(command));
   const below = command.commands.flatMap((child) =>

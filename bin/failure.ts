@@ -2,15 +2,14 @@ import { CommanderError } from "commander";
 import { messageOf, NetError } from "../lib/error.ts";
 import { withAdvice } from "./usage.ts";
 
-/** What a command line that failed says: a sentence for failures of the outside world, and for our own mistakes the
- *  stack, which a report needs. */
+/** Formats an expected failure as one message, and a bug as a stack trace for the bug report. */
 export function failureText(error: unknown): string {
   const known = asNetError(error);
   if (known !== undefined) return `dcos-net: ${known.message}`;
-  return `dcos-net has a fault of its own; please report this:\n${stackOf(error)}`;
+  return `dcos-net: internal error; please report this:\n${stackOf(error)}`;
 }
 
-/** The same for programs; `args` are the command line. */
+/** Formats a failure for `--json`. `args` are the command-line arguments. */
 export function errorJson(error: unknown, args: readonly string[]): object {
   if (error instanceof CommanderError) {
     const isIncomplete = error.code === "commander.help";
@@ -19,7 +18,7 @@ export function errorJson(error: unknown, args: readonly string[]): object {
       .trim()
       .replace(/^error: /, "")
       .replaceAll("\n", " ");
-    return { error: { code: "invalid", tried: "understand the command line", said, remedy: "see --help" } };
+    return { error: { code: "invalid", tried: "parse the command line", said, remedy: "see --help" } };
   }
   const known = asNetError(error);
   if (known === undefined) return { error: { code: "internal", tried: "run the command", said: stackOf(error) } };
@@ -27,12 +26,12 @@ export function errorJson(error: unknown, args: readonly string[]): object {
   return { error: { code, tried, said, remedy, errno } };
 }
 
-/** Undefined for our own mistakes. */
+/** Returns undefined for unexpected errors, which indicate a bug. */
 function asNetError(error: unknown): NetError | undefined {
   const known = error instanceof NetError ? error : systemError(error);
   if (known === undefined || known.remedy !== undefined || !isDenied(known)) return known;
-  const { code, tried, said = "this user may not do it", errno } = known;
-  const remedy = process.getuid?.() === 0 ? "see whether a container or a security module restricts root" : SUDO;
+  const { code, tried, said = "permission denied", errno } = known;
+  const remedy = process.getuid?.() === 0 ? "check whether a container or a security module restricts root" : SUDO;
   return new NetError(code, { tried, said, remedy, ...(errno !== undefined && { errno }) });
 }
 
@@ -42,17 +41,16 @@ function isDenied({ code, errno }: NetError): boolean {
   return code === "permission" || errno === "EACCES" || errno === "EPERM";
 }
 
-/** What to do about refusals of the operating system. */
+/** Suggested fixes by errno name. */
 const REMEDIES: Readonly<Record<string, string>> = {
   ENOSPC: "free some space on that file system",
-  EROFS: "that file system can only be read: name another place",
-  ENOTDIR: "name a folder",
-  EISDIR: "name a file",
-  ENOENT: "see whether the path is right",
+  EROFS: "choose a path on a writable file system",
+  ENOTDIR: "specify a directory",
+  EISDIR: "specify a file",
+  ENOENT: "check the path",
 };
 
-/** What node:fs throws when the operating system refuses: the message has the errno name, the reason, the call and the
- *  path. */
+/** Converts a node:fs system error. Its message contains the errno name, reason, system call and path. */
 function systemError(error: unknown): NetError | undefined {
   if (!(error instanceof Error && "syscall" in error && "code" in error)) return undefined;
   const errno = String(error.code);

@@ -8,17 +8,16 @@ import { type Plan, planOverlay } from "../overlay/plan.ts";
 import { type DesiredState, tableOf } from "../overlay/table.ts";
 import { tableInputOf } from "../overlay/table-input.ts";
 
-/** One node's overlay as the cluster wants it, and what its kernel is short of. Read without changing anything. */
+/** A read-only comparison of a node's desired overlay state with its kernel. */
 export interface OverlayView {
   readonly cluster: Cluster;
   readonly self: ClusterNode;
   readonly desired: DesiredState;
-  /** What an agent would do now. */
+  /** The changes that a reconciliation pass would make. */
   readonly plan: Plan;
 }
 
-/** Compares the cluster with the kernel of its node called `node`. Throws a NetError when it has no node of this
- *  name. */
+/** Compares the desired state of `node` with the kernel. Throws a NetError if the node is not in the cluster. */
 export function overlayView(kernel: Kernel, cluster: Cluster, node: string): OverlayView {
   const around = surroundings(kernel);
   const input = tableInputOf(cluster, node, around);
@@ -27,14 +26,13 @@ export function overlayView(kernel: Kernel, cluster: Cluster, node: string): Ove
   return { cluster, self: input.self, desired, plan };
 }
 
-/** Only the agent that wrote the table can tell whether it is unchanged; from outside, a table that is there counts
- *  as right. */
+/** Assumes that an existing table is correct, because only the agent that wrote it can detect drift. */
 function isolationState(kernel: Kernel, desired: DesiredState): "absent" | "fits" {
   if (desired.isolation.length === 0) return "absent";
   return kernel.nftables.table("inet", ISOLATION_TABLE) === undefined ? "absent" : "fits";
 }
 
-/** A node of the cluster and how far this node's kernel leads to it. */
+/** A peer and the state of the local kernel objects needed to reach it. */
 export interface PeerView {
   readonly node: string;
   readonly address: string;
@@ -42,15 +40,15 @@ export interface PeerView {
   readonly endpoint: string;
   readonly endpoint6: string | undefined;
   readonly mac: string;
-  /** Its part of each overlay, both families. */
+  /** The peer's IPv4 and IPv6 subnets by overlay. */
   readonly subnets: Readonly<Record<string, readonly string[]>>;
-  /** Kernel objects that lead to it, as wanted. */
+  /** The number of kernel objects required for this peer. */
   readonly objects: number;
-  /** Those that an agent would have to make or correct. */
+  /** The required objects that are missing or incorrect. */
   readonly missing: readonly string[];
 }
 
-/** Every other node, those with something missing first. Linear in the number of kernel objects. */
+/** Lists the peers, sorted by most missing objects. Runs in time linear in the number of kernel objects. */
 export function peerViews({ cluster, self, desired, plan }: OverlayView): PeerView[] {
   const objects = objectsByPeer(desired, plan);
   const views = cluster.nodes
@@ -88,11 +86,10 @@ interface PeerObject {
   readonly present: boolean;
 }
 
-/** The wanted objects by what tells a peer: hardware address of a forwarding entry, endpoint of a neighbour, gateway of
- *  a route. */
+/** Groups the desired objects by peer: FDB entries by MAC address, neighbors by IP address and routes by gateway. */
 function objectsByPeer({ fdb, neighbors, routes }: DesiredState, { peers, links }: Plan): Map<string, PeerObject[]> {
   const planned = plannedKeys(peers);
-  // A device that has to be made has no entries, whatever the plan for them says.
+  // If the VXLAN device must be created, all its entries are missing, regardless of the plan.
   const anew = links.some((operation) => operation.do === "link.add" && operation.link.kind === "vxlan");
   const objects = new Map<string, PeerObject[]>();
   const add = (peer: string, key: string, text: string) => {

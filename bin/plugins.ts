@@ -1,4 +1,4 @@
-/** What CNI calls other than VERSION load: one part of the executable. */
+/** The bundle chunk that is loaded for every CNI command except VERSION. */
 export { answer } from "../cni/answer.ts";
 export { afterInterruption, pluginFor } from "../cni/plugins.ts";
 export { openLinux } from "../kernel/linux.ts";

@@ -11,24 +11,24 @@ import { parseIp, parsePrefix } from "../lib/address.ts";
 import { systemClock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 
-/** Something that the program asks of the machine. */
+/** A test of one system feature. */
 interface Check {
   readonly name: string;
-  /** What doesn't work without it. */
+  /** The functionality that depends on the feature. */
   readonly needed: string;
   readonly required: boolean;
   readonly remedy: string;
-  /** Does it for real in a namespace that is thrown away; throws when it can't be done. */
+  /** Exercises the feature in a temporary namespace. Throws on failure. */
   readonly attempt: (kernel: Kernel) => void;
 }
 
 export interface CheckResult extends Omit<Check, "attempt"> {
   readonly works: boolean;
-  /** Why it doesn't. */
+  /** The error message if the check failed. */
   readonly problem: string | undefined;
 }
 
-/** A host port as a container has it. */
+/** Returns the nftables commands that publish a container's host port. */
 function hostPort(number: number, address: string, more: Partial<HostPortsRequest>): string[] {
   const entries = hostPortsEntries({
     owner: { network: "preflight", containerId: `preflight-${number}`, ifname: "eth0" },
@@ -40,13 +40,13 @@ function hostPort(number: number, address: string, more: Partial<HostPortsReques
   return entries.flatMap((entry) => additionCommands(entry, undefined));
 }
 
-/** What containers on DC/OS' bridges can't start without. */
+/** Containers on DC/OS bridges cannot start unless this check passes. */
 export const CONDITIONS_OF_HOST_PORTS = "conditions of host ports";
 
 const CHECKS: readonly Check[] = [
   {
     name: "veth pairs",
-    needed: "every container's link to its host",
+    needed: "links between containers and their host",
     required: true,
     remedy: "load or build the kernel module veth",
     attempt: (kernel) =>
@@ -54,7 +54,7 @@ const CHECKS: readonly Check[] = [
   },
   {
     name: "bridges",
-    needed: "containers of one host and overlay",
+    needed: "traffic between containers on one host",
     required: true,
     remedy: "load or build the kernel module bridge",
     attempt: (kernel) => kernel.apply([{ do: "link.add", link: { kind: "bridge", name: "pf-bridge", up: true } }]),
@@ -68,7 +68,7 @@ const CHECKS: readonly Check[] = [
   },
   {
     name: "policy routing",
-    needed: "containers reaching other hosts' own addresses through the tunnel",
+    needed: "tunneled traffic from containers to other hosts' addresses",
     required: true,
     remedy: "use a kernel with CONFIG_IP_MULTIPLE_TABLES",
     attempt: (kernel) =>
@@ -76,7 +76,7 @@ const CHECKS: readonly Check[] = [
   },
   {
     name: "IPv4 forwarding",
-    needed: "any traffic of containers beyond their bridge",
+    needed: "container traffic beyond the bridge",
     required: true,
     remedy: "allow writing net.ipv4.ip_forward; in a container, run it privileged",
     attempt: (kernel) => kernel.setSysctl("net/ipv4/ip_forward", "1"),
@@ -90,7 +90,7 @@ const CHECKS: readonly Check[] = [
   },
   {
     name: "masquerade",
-    needed: "containers reaching addresses outside the overlays",
+    needed: "container traffic that leaves the overlays",
     required: true,
     remedy: "load or build the kernel modules nft_masq and nf_nat",
     attempt: withPackets(tryMasquerade),
@@ -104,21 +104,21 @@ const CHECKS: readonly Check[] = [
   },
   {
     name: CONDITIONS_OF_HOST_PORTS,
-    needed: "host ports on networks of Mesos' port mapper",
+    needed: "host ports with the Mesos port mapper",
     required: false,
     remedy: "install libnftables 1.0.6 or newer",
     attempt: (kernel) => kernel.nftables.run(hostPort(8081, "198.18.0.2/24", { excludeDevices: ["pf-bridge"] })),
   },
   {
     name: "conditions in the language of nft",
-    needed: "the keys conditionsV4 and conditionsV6",
+    needed: "the CNI keys conditionsV4 and conditionsV6",
     required: false,
     remedy: "install libnftables 1.0.6 or newer",
     attempt: withPackets((network) => tryHostPort(network, { conditions: { 4: "ip ttl > 1", 6: undefined } })),
   },
   {
     name: "connection tracking list",
-    needed: "UDP host ports that follow their container at once",
+    needed: "immediate redirection of UDP host ports to a new container",
     required: false,
     remedy: "load or build the kernel module nf_conntrack_netlink",
     attempt: (kernel) => void kernel.conntrack.list(4),
@@ -149,9 +149,9 @@ const CHECKS: readonly Check[] = [
   },
   {
     name: "bridge filter tables",
-    needed: "the key macspoofchk",
+    needed: "the CNI key macspoofchk",
     required: false,
-    remedy: "load or build the kernel module nft_meta_bridge, or do without macspoofchk",
+    remedy: "load or build the kernel module nft_meta_bridge, or do not use macspoofchk",
     attempt: (kernel) =>
       kernel.nftables.run([
         "add table bridge pf_mac",
@@ -161,9 +161,9 @@ const CHECKS: readonly Check[] = [
   },
   {
     name: "bridge VLAN filtering",
-    needed: "the key vlan",
+    needed: "the CNI key vlan",
     required: false,
-    remedy: "use a kernel with CONFIG_BRIDGE_VLAN_FILTERING, or do without vlan",
+    remedy: "use a kernel with CONFIG_BRIDGE_VLAN_FILTERING, or do not use vlan",
     attempt: (kernel) =>
       kernel.apply([
         { do: "link.add", link: { kind: "bridge", name: "pf-vlans", vlanFiltering: true } },
@@ -172,7 +172,7 @@ const CHECKS: readonly Check[] = [
   },
 ];
 
-/** For what isn't proved by the kernel's taking it. */
+/** Wraps a check that needs real traffic, because the kernel may accept a configuration that does not work. */
 function withPackets(attempt: (network: TrialNetwork) => void): Check["attempt"] {
   return (kernel) => {
     using scratch = new Scratch(kernel);
@@ -196,7 +196,7 @@ function tryTunnel(network: TrialNetwork): void {
 }
 
 function tryMasquerade(network: TrialNetwork): void {
-  // So that it can answer the host alone.
+  // Without a default route, the server can reply only if the source address was masqueraded.
   network.server.apply([{ do: "route.delete", route: { dst: parsePrefix("0.0.0.0/0") } }]);
   const owner = { network: "preflight", containerId: "client", ifname: "eth0" };
   const entries = masqueradeEntries({ owner, addresses: [parsePrefix(`${CLIENT}/24`)], excludes: [] });
@@ -209,28 +209,30 @@ function tryHostPort(network: TrialNetwork, more: Partial<HostPortsRequest> = {}
   network.connect(GATEWAY, 8080);
 }
 
-/** Tries everything in a namespace made for it, and says of each whether it works. Throws a NetError when not even a
- *  namespace can be made. The machine is left as it was. */
+/**
+ * Runs all checks in temporary namespaces without changing the host. Throws a NetError if a namespace cannot be
+ * created.
+ */
 export function preflight(kernel: Kernel): CheckResult[] {
   using scratch = new Scratch(kernel);
   const inside = scratch.namespace().kernel;
   return CHECKS.map((check) => judge(check, inside));
 }
 
-/** What this host's own firewall does to containers. It is only read. */
+/** Checks whether the host firewall blocks container traffic. Does not modify the firewall. */
 export function checkFirewall(kernel: Kernel, isAgentOpening: boolean): CheckResult {
   const closed = closedChains(kernel, isAgentOpening);
   return {
     name: "this host's firewall",
-    needed: "containers reaching this host, its other bridges, and other hosts",
+    needed: "container traffic to this host, its other bridges and other hosts",
     required: true,
     works: closed.length === 0,
     problem:
       closed.length === 0
         ? undefined
-        : `what no rule accepts is dropped by ${closed.map(({ family, table, chain }) => `chain ${chain} of table ${family} ${table}`).join(" and ")}`,
+        : `traffic is dropped by default in ${closed.map(({ family, table, chain }) => `chain ${chain} of table ${family} ${table}`).join(" and ")}`,
     remedy: [
-      "put rules like these there, and into the file that they are loaded from:",
+      "add rules like these to the running firewall and to its configuration file:",
       ...closed.flatMap(openingCommands),
     ].join("\n           "),
   };

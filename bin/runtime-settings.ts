@@ -1,17 +1,19 @@
-/** How the runtime manages the memory of an agent. It reads these from the environment alone, when it starts. Reasons
- *  are in docs/decisions/012-memory-of-the-agent.md. */
+/**
+ * Memory tuning for the agent. Bun reads these values only from the environment at startup. For the rationale, see
+ * docs/decisions/012-memory-of-the-agent.md.
+ */
 export const RUNTIME_SETTINGS: Readonly<Record<string, string>> = {
-  // No limit, but what the collector plans with: on a large host it would let the heap triple between collections.
+  // A hint for the collector, not a limit. On a large host, the heap would otherwise triple between collections.
   BUN_JSC_forceRAMSize: String(64 << 20),
   BUN_JSC_largeHeapGrowthFactor: "1.12",
-  // Below that growth, or every collection would be a full one.
+  // Must be below the growth rate above, or every collection would be a full one.
   BUN_JSC_minEdenToOldGenerationRatio: "0.04",
-  // Milliseconds between collections, and between the allocator's searches for free pages, while nothing happens.
+  // Idle intervals in milliseconds for garbage collection and for the allocator's scan for free pages.
   BUN_GC_TIMER_INTERVAL: "10000",
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "2000",
 };
 
-/** Starts the executable again in this process, unless it has all the settings. Those of the operator stay. */
+/** Re-executes the process if any runtime setting is missing. Values set by the operator take precedence. */
 export function restartWithRuntimeSettings(): void {
   if (!Bun.isStandaloneExecutable || Object.keys(RUNTIME_SETTINGS).every((name) => name in process.env)) return;
   try {
@@ -20,6 +22,6 @@ export function restartWithRuntimeSettings(): void {
       ...process.env,
     });
   } catch {
-    // As under an emulator. The agent then works the same, in more memory.
+    // execve can fail, for example under an emulator. The agent still works but uses more memory.
   }
 }

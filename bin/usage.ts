@@ -1,5 +1,7 @@
-/** Commands of other tools, or words for what people look for, and where that is here. The first word that fits counts.
- *  Words that ask for a list say nothing by themselves. */
+/**
+ * Maps other tools' commands and common guesses to dcos-net commands. The first match wins. After a generic verb such
+ * as `get`, the next word is looked up instead.
+ */
 const MEANT: readonly (readonly [words: readonly string[], meant: string])[] = [
   [["node", "nodes", "no", "members", "hosts", "peers"], "`dcos-net node ls`"],
   [["task", "tasks", "ps", "pod", "pods", "po", "containers", "container"], "`dcos-net task ls`"],
@@ -19,7 +21,7 @@ const MEANT: readonly (readonly [words: readonly string[], meant: string])[] = [
 ];
 const ASKING = new Set(["get", "list", "ls", "show", "describe", "inspect"]);
 
-/** What `--json` or `-o json` says of the answer, before the command line has been understood. */
+/** Detects `--json` or `-o json` before parsing, so that usage errors can be printed as JSON too. */
 export function wantsJson(args: readonly string[]): boolean {
   const own = ownPart(args);
   return own.some((word, index) => {
@@ -28,12 +30,12 @@ export function wantsJson(args: readonly string[]): boolean {
   });
 }
 
-/** Without what follows `--`, which is for another program. */
+/** Drops the arguments after `--`, which belong to another program. */
 function ownPart(args: readonly string[]): readonly string[] {
   return args.includes("--") ? args.slice(0, args.indexOf("--")) : args;
 }
 
-/** The words of commander's refusal, with a better suggestion where the first word is known from other tools. */
+/** Adds a suggestion to commander's "unknown command" error if the command is known from other tools. */
 export function withAdvice(refusal: string, args: readonly string[]): string {
   const word = /^error: unknown command '(.*)'/.exec(refusal)?.[1];
   const own = ownPart(args);
@@ -45,7 +47,7 @@ export function withAdvice(refusal: string, args: readonly string[]): string {
   return meant === undefined ? refusal : `error: unknown command '${word}'\n(Did you mean ${meant}?)\n`;
 }
 
-/** Before it there are only options of the program itself. */
+/** Returns true if only global options precede `position`. */
 function isFirstCommand(args: readonly string[], position: number): boolean {
   const before = args.slice(0, position);
   return before.every((word, index) => word.startsWith("-") || before[index - 1] === "--config");

@@ -1,11 +1,11 @@
 import { type Command, Option } from "commander";
 
-/** Words by which commands list or show things. Tools differ in which they use, so each group takes them all. */
+/** Tools differ in their verb for listing, so every command group accepts all of these. */
 const VERBS = ["ls", "list", "show"];
-/** Commands that the words stand for in a group which has none of them. */
+/** The subcommands that a missing verb can be an alias for, in order of preference. */
 const SHOWING = [...VERBS, "zones"];
 
-/** Lets every group of commands take the usual verbs, and every command with `--json` take `-o json`, too. */
+/** Adds the listing aliases to every command group, and `-o json` to every command that has `--json`. */
 export function addCommonWords(program: Command): void {
   for (const group of program.commands) {
     const shows = SHOWING.map((verb) => group.commands.find((command) => command.name() === verb)).find(Boolean);
@@ -20,6 +20,6 @@ function addOutputOption(command: Command): void {
   const isTaken = command.options.some(({ short, long }) => short === "-o" || long === "--output");
   if (isTaken || !command.options.some(({ long }) => long === "--json")) return;
   command
-    .addOption(new Option("-o, --output <format>", "text, or json as --json").choices(["text", "json"]))
+    .addOption(new Option("-o, --output <format>", "output format").choices(["text", "json"]))
     .on("option:output", (format: string) => command.setOptionValue("json", format === "json"));
 }

@@ -15,9 +15,8 @@ import type { Files } from "../lib/files.ts";
 import { readText } from "../lib/text-file.ts";
 import { processOf } from "./process.ts";
 
-/** Where container runtimes look for plugins. */
 export const DEFAULT_PLUGIN_DIR = "/opt/cni/bin";
-/** The plugins that the executable is under its own names. */
+/** The plugin names that are always installed. */
 export const OWN_PLUGINS = [
   "dcos",
   "dcos-ipam",
@@ -26,39 +25,40 @@ export const OWN_PLUGINS = [
   "mesos-cni-port-mapper",
   "loopback",
 ] as const;
-/** Names of reference plugins that it can stand in for. */
+/** The reference plugins that dcos-net can replace. */
 export const REFERENCE_PLUGINS = ["bridge", "host-local", "portmap"] as const;
 
-/** What an installation put into a directory: enough to undo exactly that. */
+/** Records an installation, so that it can be undone. */
 interface Manifest {
   readonly version: 1;
-  /** Inode number of the file that all our names share: it tells our files from what was put in their
-   *  place. */
+  /** The inode shared by all installed hard links. A different inode means that the plugin was replaced. */
   readonly inode: number;
   readonly entries: readonly { readonly name: string; readonly saved: boolean }[];
 }
 
-/** What became of one name. */
+/** The result for one plugin name. */
 export interface InstallStep {
   readonly name: string;
   readonly did: "installed" | "installed, original saved" | "removed" | "original put back" | "left alone";
 }
 
 const MANIFEST = ".dcos-net.json";
-/** Where cni/relay/relay.c looks for the executable. */
+/** The executable name that cni/relay/relay.c expects. */
 const PROGRAM = ".dcos-net-program";
 
-/** The compiled relay in base64, which the build puts here where it finds a C compiler. */
+/** The compiled relay in base64. The build defines it only if a C compiler is available. */
 declare const DCOS_NET_RELAY: string | undefined;
 
 export function builtInRelay(): Uint8Array | undefined {
   return typeof DCOS_NET_RELAY === "string" ? Uint8Array.fromBase64(DCOS_NET_RELAY) : undefined;
 }
 
-/** Installs the relay under plugin names, hard-linked, with one hidden copy of the executable beside it; without a
- *  relay the executable has the names itself. A file that has such a name is saved beside it and comes back with
- *  {@link uninstallPlugins}. Each name changes in one step, so that a runtime that calls it meanwhile gets the old or
- *  the new plugin. Installing again replaces our own files and leaves what was saved. */
+/**
+ * Hard-links the relay under each plugin name and installs one hidden copy of the executable. If the build has no
+ * relay, links the executable instead.
+ * Existing plugins are backed up for {@link uninstallPlugins}, and reinstalling keeps those backups. Each link is
+ * replaced atomically, so a concurrent call runs either the old or the new plugin.
+ */
 export function installPlugins(files: Files, executable: string, dir: string, names: readonly string[]): InstallStep[] {
   const relay = builtInRelay();
   mkdirSync(dir, { recursive: true });
@@ -76,7 +76,7 @@ export function installPlugins(files: Files, executable: string, dir: string, na
     const { ino: inode } = statSync(body);
     const entries = names.map((name) => ({ name, saved: saveOriginal(dir, name, before) }));
     const others = before?.entries.filter(({ name }) => !names.includes(name)) ?? [];
-    // Written before the first name changes, so that an installation that is broken off can be undone.
+    // Write the manifest first, so that an interrupted installation can be undone.
     writeManifest(files, dir, { version: 1, inode, entries: [...entries, ...others] });
     for (const { name } of [...entries, ...others]) placeLink(body, join(dir, name));
     return entries.map(({ name, saved }) => ({ name, did: saved ? "installed, original saved" : "installed" }));
@@ -85,20 +85,21 @@ export function installPlugins(files: Files, executable: string, dir: string, na
   }
 }
 
-/** True when {@link installPlugins} has put something there. */
 export function isInstalled(dir: string): boolean {
   return existsSync(join(dir, MANIFEST));
 }
 
-/** Undoes {@link installPlugins}: saved originals come back, our other names go. A name that has been replaced
- *  since is left alone. Throws a NetError `not-found` when nothing of ours is installed there. */
+/**
+ * Removes the installed plugins and restores the backups. Skips plugins that another program has since replaced. Throws
+ * a NetError `not-found` if `dir` has no installation.
+ */
 export function uninstallPlugins(dir: string): InstallStep[] {
   const manifest = readManifest(dir);
   if (manifest === undefined) {
     throw new NetError("not-found", {
       tried: `uninstall from ${dir}`,
-      said: `there is no ${MANIFEST}`,
-      remedy: "name the directory of the installation with --dir",
+      said: `the manifest ${MANIFEST} does not exist`,
+      remedy: "specify the installation directory with --dir",
     });
   }
   const steps = manifest.entries.map(({ name, saved }): InstallStep => {
@@ -110,7 +111,7 @@ export function uninstallPlugins(dir: string): InstallStep[] {
     }
     if (saved) {
       renameSync(savedPath(dir, name), path);
-      // rename(2) does nothing when both names are one file: the original, where the installation was broken off.
+      // After an interrupted installation, both names may refer to the original. rename(2) then does nothing.
       rmSync(savedPath(dir, name), { force: true });
       return { name, did: "original put back" };
     }
@@ -123,7 +124,7 @@ export function uninstallPlugins(dir: string): InstallStep[] {
   return steps;
 }
 
-/** Removes the temporary files of installations that were killed; one is as large as the executable. */
+/** Removes temporary files left by killed installations. Each can be as large as the executable. */
 function removeUnfinished(dir: string): void {
   const ours: readonly string[] = [".dcos-net", MANIFEST, ...OWN_PLUGINS, ...REFERENCE_PLUGINS];
   for (const file of readdirSync(dir)) {
@@ -132,8 +133,7 @@ function removeUnfinished(dir: string): void {
   }
 }
 
-/** Keeps what stands under a name that isn't ours, by a second link to it. True when there is an original to come
- *  back. */
+/** Backs up another program's plugin with a hard link. Returns true if a backup exists. */
 function saveOriginal(dir: string, name: string, before: Manifest | undefined): boolean {
   const path = join(dir, name);
   const entry = before?.entries.find((candidate) => candidate.name === name);
@@ -149,7 +149,7 @@ function isOriginal(dir: string, name: string): boolean {
   return existsSync(saved) && statSync(saved).ino === statSync(join(dir, name)).ino;
 }
 
-/** Hidden, so that no runtime takes it for a plugin. */
+/** Backups are hidden files, so that runtimes do not treat them as plugins. */
 function savedPath(dir: string, name: string): string {
   return join(dir, `.${name}.dcos-net-saved`);
 }
@@ -167,12 +167,12 @@ function readManifest(dir: string): Manifest | undefined {
   try {
     const manifest = JSON.parse(readText(path) ?? "") as Manifest;
     if (manifest.version === 1 && Array.isArray(manifest.entries)) return manifest;
-    throw new Error("it has an unknown form");
+    throw new Error("unknown manifest format");
   } catch (error) {
     throw new NetError("invalid", {
       tried: `read ${path}`,
       said: messageOf(error),
-      remedy: "remove our plugins and this file by hand; saved originals are called .NAME.dcos-net-saved",
+      remedy: "remove the dcos-net plugins and this file manually; the originals are saved as .NAME.dcos-net-saved",
     });
   }
 }

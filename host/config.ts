@@ -13,12 +13,12 @@ import { OVERLAY_SETTINGS } from "./settings/overlay.ts";
 import { TASKS_SETTINGS } from "./settings/tasks.ts";
 import { VIPS_SETTINGS } from "./settings/vips.ts";
 
-/** Where settings are read from when `--config` names no other file. The file may be missing. */
+/** Used if `--config` is absent. The file is optional. */
 export const DEFAULT_CONFIG_FILE = "/etc/dcos-net/config.json";
 const ENVIRONMENT_PREFIX = "DCOS_NET_";
 const DEFAULT_PREFIX = `${ENVIRONMENT_PREFIX}DEFAULT_`;
 
-/** Every setting there is. */
+/** The definitions of all settings. */
 export const SCHEMA = {
   ...NODE_SETTINGS,
   ...CLUSTER_SETTINGS,
@@ -31,26 +31,26 @@ export const SCHEMA = {
 } as const satisfies Readonly<Record<string, Setting>>;
 
 export type Key = keyof typeof SCHEMA;
-/** A checked value for every key. */
+/** A validated value for every key. */
 export type Config = { readonly [K in Key]: (typeof SCHEMA)[K]["fallback"] };
-/** Where a value came from: `default`, the file's path, or the name of an environment variable. */
+/** The source of each value: `default`, the file path or an environment variable name. */
 export type Origins = Readonly<Record<Key, string>>;
 
 export interface ConfigSources {
-  /** Content of the configuration file; undefined when there is none. */
+  /** The content of the configuration file, or undefined if it does not exist. */
   readonly text: Uint8Array | string | undefined;
-  /** Its path, for messages. */
+  /** The file path, for messages. */
   readonly file: string;
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-/** The settings with what is wrong with them: what can't be used has its default. */
+/** The loaded settings and their validation results. Invalid values are replaced with defaults. */
 export interface Settings {
   readonly config: Config;
   readonly origins: Origins;
-  /** In sentences that begin with the place. */
+  /** Error messages, each starting with its location. */
   readonly problems: readonly string[];
-  /** What is odd in the file, but has always been taken: the same. */
+  /** Warnings in the same format, for input that is accepted for backward compatibility. */
   readonly oddities: readonly string[];
 }
 
@@ -61,7 +61,7 @@ export function variableOf(key: Key): string {
   return `${ENVIRONMENT_PREFIX}${key.toUpperCase()}`;
 }
 
-/** Environment variable by which a systemd unit brings a default of its own, which the file overrides. */
+/** The variable with which a systemd unit can change a default. The configuration file overrides it. */
 function defaultVariableOf(key: Key): string {
   return `${DEFAULT_PREFIX}${key.toUpperCase()}`;
 }
@@ -70,8 +70,10 @@ export function isKey(word: string): word is Key {
   return Object.hasOwn(SCHEMA, word);
 }
 
-/** The settings in force. Throws a NetError `invalid` that lists every problem: keys that don't exist, with the nearest
- *  that does, and values of the wrong type. */
+/**
+ * Returns the effective settings. Throws a NetError `invalid` that lists every invalid value and unknown key, with
+ * spelling suggestions.
+ */
 export function readConfig(sources: ConfigSources): Settings {
   const settings = judgeConfig(sources);
   const { problems } = settings;
@@ -79,11 +81,11 @@ export function readConfig(sources: ConfigSources): Settings {
   throw new NetError("invalid", { tried: "read the configuration", said: problems.join("; "), remedy: REMEDY });
 }
 
-/** Default (that of the service before ours), then file, then environment, each overriding the one before. */
+/** Merges the sources in increasing precedence: built-in defaults, unit defaults, the file and the environment. */
 export function judgeConfig({ text, file, env }: ConfigSources): Settings {
   const { given, placeOf, problems, oddities = [] } = openFile(text, file);
   for (const key of Object.keys(given)) {
-    if (!isKey(key)) problems.push(`${placeOf(key)}: there is no key ${JSON.stringify(key)}${hint(key)}`);
+    if (!isKey(key)) problems.push(`${placeOf(key)}: unknown setting ${JSON.stringify(key)}${hint(key)}`);
   }
   const values: Partial<Record<Key, string | number>> = {};
   const origins: Partial<Record<Key, string>> = {};
@@ -100,7 +102,7 @@ export function judgeConfig({ text, file, env }: ConfigSources): Settings {
   return { config: values as Config, origins: origins as Origins, problems, oddities };
 }
 
-/** What is set for a key and where; an undefined value when nothing is. */
+/** Returns a key's raw value and its source. The value is undefined if the key is not set. */
 function givenValue(
   key: Key,
   given: Readonly<Record<string, unknown>>,
@@ -114,9 +116,9 @@ function givenValue(
   return [env[ofService], ofService];
 }
 
-const REMEDY = "see `dcos-net config show` for the keys and `dcos-net config explain KEY` for one of them";
+const REMEDY = "list the settings with `dcos-net config show`, or look one up with `dcos-net config explain KEY`";
 
-/** The nearest key in words that follow a refusal; empty when none is near. */
+/** Returns a "did you mean" suffix for an error message, or an empty string if no key is similar. */
 export function hint(key: string): string {
   const meant = nearest(key, KEYS);
   return meant === undefined ? "" : `, did you mean "${meant}"?`;
@@ -128,7 +130,7 @@ function withArticle({ article, type }: (typeof SCHEMA)[Key]): string {
 
 interface OpenedFile {
   readonly given: Readonly<Record<string, unknown>>;
-  /** The file with the place of a key in it. */
+  /** Returns the file name and position of a key. */
   readonly placeOf: (key: string) => string;
   readonly problems: string[];
   readonly oddities?: readonly string[];
@@ -150,12 +152,12 @@ function openFile(content: ConfigSources["text"], file: string): OpenedFile {
   }
 }
 
-/** Files that people name in the place of this one, by a key that they have. */
+/** Files that users may confuse with the configuration file, each recognized by a characteristic key. */
 const OTHER_FILES: readonly (readonly [key: string, what: string])[] = [
-  ["nodes", "a nodes file: name it by the setting nodes_file, or with `dcos-net agent --nodes`"],
-  ["overlays", "a list of overlays: name it by the setting overlay_network_file"],
-  ["cniVersion", "a CNI configuration, which belongs into cni_dir"],
-  ["tasks", "a file of tasks: put it into the folder of the setting task_dir"],
-  ["masters", "a configuration of Mesos-DNS: name it by the setting mesos_dns_file"],
-  ["resolvers", "a configuration of Mesos-DNS: name it by the setting mesos_dns_file"],
+  ["nodes", "a nodes file: use it with the nodes_file setting or `dcos-net agent --nodes`"],
+  ["overlays", "a list of overlays: use it with the overlay_network_file setting"],
+  ["cniVersion", "a CNI configuration: move it to cni_dir"],
+  ["tasks", "a task file: move it to task_dir"],
+  ["masters", "a Mesos-DNS configuration: use it with the mesos_dns_file setting"],
+  ["resolvers", "a Mesos-DNS configuration: use it with the mesos_dns_file setting"],
 ];

@@ -1,26 +1,28 @@
 export { age } from "../lib/age.ts";
 export { count } from "../lib/count.ts";
 
-/** Where a command writes: the terminal, or a test's list. */
+/** A command's output streams. Tests substitute an in-memory implementation. */
 export interface Output {
-  /** A line of the answer. */
+  /** Writes a line of the result to standard output. */
   line(text: string): void;
-  /** Progress and warnings: not part of the answer. */
+  /** Writes progress or a warning to standard error. */
   note(text: string): void;
-  /** True when the reader has gone: what only prints may end. */
+  /** Returns true once the output is closed, so that a command that only prints can stop early. */
   readonly isClosed?: () => boolean;
 }
 
-/** Why what we write to takes no more, once that is so. */
+/** The first write error on standard output. */
 let lost: NodeJS.ErrnoException | undefined;
 
-/** Prepares this process for readers that stop at any time, as `head` does: that is no failure, and whatever the
- *  command does goes on. A full disk is one. */
+/**
+ * Handles write errors. If a reader such as `head` closes the pipe, the command continues normally. Any other error,
+ * such as a full disk, is a failure.
+ */
 export function guardOutput(): void {
   process.stdout.on("error", (error: NodeJS.ErrnoException) => {
     if (lost === undefined && error.code !== "EPIPE") {
       terminal.note(`dcos-net: cannot write the output: ${error.message}`);
-      // It may come when the command has ended.
+      // The error may arrive after the command has returned.
       process.exitCode = 1;
     }
     lost ??= error;
@@ -29,7 +31,7 @@ export function guardOutput(): void {
   process.stderr.on("error", () => {});
 }
 
-/** True when some of the answer was lost, other than by a reader who had enough. */
+/** Returns true if a write failed for any reason other than a closed pipe. */
 export function hasLostOutput(): boolean {
   return lost !== undefined && lost.code !== "EPIPE";
 }
@@ -40,21 +42,20 @@ export const terminal: Output = {
   isClosed: () => lost !== undefined,
 };
 
-/** Shows one value in the form the user asked for: `--json` as one JSON document, else the lines made by `lines`. */
+/** Prints `value` as one JSON document, or as the text that `lines` returns. */
 export function show<T>(out: Output, json: boolean, value: T, lines: (value: T) => readonly string[]): void {
   if (json) out.line(JSON.stringify(value, null, 2));
   else for (const line of lines(value)) out.line(line);
 }
 
-/** Lines `  name  value`, without those that have no value. */
+/** Formats aligned `  name  value` lines, omitting empty values. */
 export function fields(values: Readonly<Record<string, string | undefined>>): string[] {
   const rows = Object.entries(values).filter(([, value]) => value !== undefined && value !== "");
   const width = Math.max(...rows.map(([name]) => name.length));
   return rows.map(([name, value]) => `  ${name.padEnd(width)}  ${value}`);
 }
 
-/** Columns wide enough for their longest cell, two spaces apart. `right` are the numbers of columns that hold
- *  numbers. */
+/** Formats a table with two spaces between columns. `right` lists the indexes of right-aligned columns. */
 export function table(header: readonly string[], rows: readonly (readonly string[])[], right: readonly number[] = []) {
   const all = [header, ...rows];
   const widths = header.map((_, column) => Math.max(...all.map((row) => row[column]?.length ?? 0)));

@@ -1,21 +1,22 @@
 import { readdirSync, readFileSync, statSync } from "node:fs";
 
-/** A process that can't be mistaken for a later one of the same number. */
+/** Identifies a process even if its PID is later reused. */
 export interface ProcessId {
   readonly pid: number;
-  /** When it was started, clock ticks since boot: field 22 of /proc/<pid>/stat (proc(5)). */
+  /** The start time in clock ticks since boot: field 22 of /proc/<pid>/stat (proc(5)). */
   readonly start: string;
 }
 
-/** The process that now has this number; undefined when there is none, or when it has ended and only waits for its
- *  parent. */
+/** Returns the process with this PID, or undefined if it does not exist or is a zombie. */
 export function processOf(pid: number): ProcessId | undefined {
   const { start } = statOf(pid) ?? {};
   return start === undefined ? undefined : { pid, start };
 }
 
-/** What a process does, as proc_pid_stat(5) has it: `R` runs, `S` sleeps, `D` waits for a disk, `T` is stopped by a
- *  signal. Undefined when it has ended. */
+/**
+ * Returns the state from proc_pid_stat(5): `R` running, `S` sleeping, `D` disk wait or `T` stopped. Returns undefined
+ * if the process has exited.
+ */
 export function stateOf({ pid, start }: ProcessId): string | undefined {
   const found = statOf(pid);
   return found?.start === start ? found.state : undefined;
@@ -37,7 +38,7 @@ export function isAlive({ pid, start }: ProcessId): boolean {
   return processOf(pid)?.start === start;
 }
 
-/** Processes that live in one of the namespaces, given as identities by {@link netnsIdentity}. */
+/** Lists the processes in the given network namespaces, identified by {@link netnsIdentity}. */
 export function processesIn(namespaces: ReadonlySet<string>): ProcessId[] {
   return readdirSync("/proc").flatMap((name) => {
     if (!/^\d+$/.test(name)) return [];
@@ -48,11 +49,13 @@ export function processesIn(namespaces: ReadonlySet<string>): ProcessId[] {
   });
 }
 
-/** A JVM has hundreds. */
+/** Only a sample is inspected, because a JVM can have hundreds of threads. */
 const THREADS_ASKED = 7;
 
-/** The network namespace of most threads of a process. `/proc/<pid>/ns/net` is that of the main thread alone, and an
- *  agent, a plugin or a runtime sends its main thread into containers now and then. */
+/**
+ * Returns the network namespace that most of a process's threads are in. `/proc/<pid>/ns/net` covers only the main
+ * thread, which agents, plugins and runtimes temporarily move into containers.
+ */
 export function homeNetnsOf(pid: number): string | undefined {
   try {
     const threads = readdirSync(`/proc/${pid}/task`).slice(0, THREADS_ASKED);
@@ -64,7 +67,7 @@ export function homeNetnsOf(pid: number): string | undefined {
   }
 }
 
-/** Each network namespace that has a process, with one that lives in it. */
+/** Yields one process for each network namespace that has any. */
 export function* inhabitedNetns(): Generator<{ identity: string; pid: number; path: string }> {
   const seen = new Set<string>();
   for (const name of readdirSync("/proc")) {
@@ -76,7 +79,7 @@ export function* inhabitedNetns(): Generator<{ identity: string; pid: number; pa
   }
 }
 
-/** Device and inode of a namespace file; undefined when it is missing. Equal for all files of one namespace. */
+/** Returns the device and inode that uniquely identify a namespace, or undefined if the file is missing. */
 export function netnsIdentity(path: string): string | undefined {
   try {
     const { dev, ino } = statSync(path, { bigint: true });
@@ -89,9 +92,10 @@ export function netnsIdentity(path: string): string | undefined {
 /** A killed process needs CPU time to exit, which can take seconds on a busy machine. */
 const MAX_KILL_MS = 30_000;
 
-/** Asks processes to end, and ends those that have not after `graceMs` milliseconds. `find` is asked again each time,
- *  so that children born meanwhile are included. Returns when none is left, or false when some survive even SIGKILL
- *  for {@link MAX_KILL_MS}. */
+/**
+ * Sends SIGTERM, then SIGKILL after `graceMs`. Calls `find` on every poll to include new child processes. Returns false
+ * if any process survives SIGKILL for {@link MAX_KILL_MS}.
+ */
 export async function endProcesses(find: () => readonly ProcessId[], graceMs: number): Promise<boolean> {
   if (await signalUntilGone(find, "SIGTERM", graceMs)) return true;
   return signalUntilGone(find, "SIGKILL", MAX_KILL_MS);
@@ -121,11 +125,11 @@ function send(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch {
-    // It ended by itself in the meantime.
+    // The process has already exited.
   }
 }
 
-/** What tells this boot of the machine from every other. */
+/** Returns the kernel's unique ID for the current boot. */
 export function bootId(): string {
   return readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
 }

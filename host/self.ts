@@ -1,16 +1,20 @@
 import { existsSync } from "node:fs";
 import { NetError } from "../lib/error.ts";
 
-/** Where the entry of a compiled program lies, as the program itself sees it. */
+/** The virtual directory that contains the entry point of a compiled Bun program. */
 const COMPILED_ROOT = "/$bunfs/";
 
-/** Path of the running executable, for starting more of it: lab agents, plugins, installed links. Throws a NetError
- *  `unsupported` when the program runs from source, where the only executable is Bun. */
+/**
+ * Returns the path of the running executable, for spawning subprocesses and installing plugins. Throws a NetError
+ * `unsupported` when running from source, where the executable is Bun itself.
+ */
 export function executable(): string {
   if (Bun.main.startsWith(COMPILED_ROOT) && existsSync(process.execPath)) return process.execPath;
   throw new NetError("unsupported", {
     tried: "find the dcos-net executable",
-    said: Bun.main.startsWith(COMPILED_ROOT) ? `${process.execPath} is gone` : "this one runs from source",
+    said: Bun.main.startsWith(COMPILED_ROOT)
+      ? `${process.execPath} no longer exists`
+      : "dcos-net is running from source",
     remedy: "build it with `make build` and run dist/dcos-net",
   });
 }

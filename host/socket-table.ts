@@ -1,15 +1,15 @@
 import { type Ip, ipFromBytes } from "../lib/address.ts";
 
-/** A line of `/proc/net/tcp`, `udp` and those of IPv6 (proc_net(5)). */
+/** A row of `/proc/net/tcp`, `udp`, `tcp6` or `udp6` (proc_net(5)). */
 export interface SocketRow {
   readonly ip: Ip;
   readonly port: number;
-  /** 0: it has no peer. */
+  /** 0 if the socket is not connected. */
   readonly peerPort: number;
-  /** Number of net/tcp_states.h, hexadecimal: `0A` listens. */
+  /** The hexadecimal state from net/tcp_states.h. `0A` is LISTEN. */
   readonly state: string;
   readonly user: number;
-  /** `0`: no process has it any more. */
+  /** `0` if no process has the socket open. */
   readonly inode: string;
 }
 
@@ -24,7 +24,7 @@ export function socketRows(lines: readonly string[]): SocketRow[] {
   });
 }
 
-/** Words of 32 bits, each in the machine's order. */
+/** The kernel prints an address as 32-bit words in host byte order. */
 function ipOf(digits: string): Ip {
   const bytes = Uint8Array.fromHex(digits);
   for (let at = 0; at < bytes.length; at += 4) bytes.subarray(at, at + 4).reverse();

@@ -1,12 +1,12 @@
 import type { Files } from "../lib/files.ts";
 import { isAlive, type ProcessId } from "./process.ts";
 
-/** Where the standby writes which process it is. */
+/** Returns the path of the file that identifies the standby responder's process. */
 export function standbyPath(runDir: string): string {
   return `${runDir}/dns-linger.json`;
 }
 
-/** The process that answers DNS while no agent runs; undefined when there is none. */
+/** Returns the standby responder, which answers DNS queries while the agent restarts, if it is running. */
 export function findStandby(files: Files, runDir: string): ProcessId | undefined {
   const bytes = files.read(standbyPath(runDir));
   if (bytes === undefined) return undefined;
@@ -14,7 +14,7 @@ export function findStandby(files: Files, runDir: string): ProcessId | undefined
   return isAlive(found) ? found : undefined;
 }
 
-/** Ends the standby, if there is one. */
+/** Sends SIGTERM to the standby responder. Returns false if none is running. */
 export function endStandby(files: Files, runDir: string): boolean {
   const found = findStandby(files, runDir);
   if (found === undefined) return false;
@@ -22,7 +22,7 @@ export function endStandby(files: Files, runDir: string): boolean {
     process.kill(found.pid, "SIGTERM");
     return true;
   } catch {
-    // It ended by itself in the meantime.
+    // The process has already exited.
     return false;
   }
 }

@@ -11,56 +11,53 @@ import { type ProcessId, stateOf } from "./process.ts";
 const VERSION = 2;
 const MAX_FILE = 1 << 20;
 
-/** What an agent says of itself, in `<run_dir>/status.json`, replaced as a whole after each pass. Times are RFC 3339,
- *  UTC. */
+/** The content of `<run_dir>/status.json`, which the agent replaces after each pass. Times are RFC 3339 in UTC. */
 export interface AgentStatus {
   readonly version: typeof VERSION;
   readonly process: ProcessId;
   readonly node: string;
-  /** Where the cluster is known from, human-readable: the nodes file, or gossip. */
+  /** The cluster source, for display: the nodes file or gossip. */
   readonly origin: string;
   readonly startedAt: string;
   readonly writtenAt: string;
-  /** The same by the clock that nobody sets: seconds since the host was started. Absent in former releases. */
+  /** The write time in seconds since boot, which clock changes do not affect. Older releases omit it. */
   readonly uptime?: number;
-  /** End of the last pass in which everything was found or made as it should be. */
+  /** The end of the last successful reconciliation pass. */
   readonly lastSuccess?: string;
-  /** Why the last pass failed; absent when it didn't. */
+  /** The error message if the last pass failed. */
   readonly failure?: string;
   readonly failuresInARow: number;
-  /** What is wrong with the cluster, or waited for: the nodes file as it is now can't be used and the one before stays
-   *  in force, or there is no assignment for this node yet. */
+  /** Set if this node has no assignment yet, or if the nodes file is invalid and the previous version is in use. */
   readonly clusterProblem?: string;
-  /** The members; absent when the cluster is static. */
+  /** The membership summary. Absent in a static cluster. */
   readonly cluster?: ClusterSummary;
-  /** The virtual IPs; absent where they are off. */
+  /** Absent if virtual IPs are disabled. */
   readonly vips?: VipStatus;
-  /** What the agent has found wrong, worst first. */
+  /** Sorted by severity, most severe first. */
   readonly findings?: readonly Finding[];
-  /** What of the cluster's definition this node can't have, and what stands in the way, in sentences. */
+  /** Messages about conflicts and about parts of the cluster definition that this node cannot apply. */
   readonly warnings: readonly string[];
   readonly mtu?: { readonly bytes: number; readonly reason: string };
   readonly overlays: readonly string[];
   readonly counts: {
     readonly peers: number;
     readonly passes: number;
-    /** Kernel objects and CNI files made, corrected or removed. */
+    /** The number of kernel objects and CNI files created, updated or removed. */
     readonly changes: number;
-    /** Of these, the ones that put back what another program had removed or altered. */
+    /** The number of changes that corrected drift. */
     readonly repairs: number;
   };
   /** The last repairs, newest first. */
   readonly repaired: readonly { readonly at: string; readonly objects: readonly string[] }[];
 }
 
-/** The virtual IPs of the node. */
 export interface VipStatus {
-  /** What balances them in the kernel; absent when nothing does. */
+  /** The active data plane, if any. */
   readonly dataplane?: { readonly kind: string; readonly reason: string };
-  /** Why they aren't as they should be; absent when they are. */
+  /** The error message if the virtual IPs are out of sync. */
   readonly failure?: string;
   readonly services: number;
-  /** What is wrong with labels, and what contradicts each other, in sentences; the first of them. */
+  /** The first few messages about invalid labels and conflicts. */
   readonly problems: readonly string[];
   readonly changes: number;
   readonly repairs: number;
@@ -77,7 +74,7 @@ export function writeStatus(files: Files, runDir: string, status: Omit<AgentStat
   files.replace(statusPath(runDir), `${JSON.stringify(content, null, 2)}\n`, 0o644);
 }
 
-/** The last status written; undefined when there is none or when it is of another version of the program. */
+/** Returns the last status, or undefined if the file is missing, malformed or in another format version. */
 export function readStatus(files: Files, runDir: string): AgentStatus | undefined {
   const bytes = files.read(statusPath(runDir), MAX_FILE);
   if (bytes === undefined) return undefined;
@@ -89,19 +86,21 @@ export function readStatus(files: Files, runDir: string): AgentStatus | undefine
   }
 }
 
-/** How a node is, worst news first. */
+/** A node's health, with the most severe findings first. */
 export interface AgentHealth {
-  /** No client suffers, as far as this node can tell. */
+  /** True if no known problem affects clients. */
   readonly healthy: boolean;
-  /** This node takes part in its cluster: whatever is wrong besides, setting it up is over. */
+  /** True if the node has completed its setup and participates in the cluster, even if it has other problems. */
   readonly isReady: boolean;
-  /** The findings in one line each. */
+  /** A one-line summary of each finding. */
   readonly news: readonly string[];
   readonly findings: readonly Finding[];
 }
 
-/** Judges a status: what its agent has found, and what can only be seen from outside, such as that it hangs. `seen`:
- *  what the caller has looked at besides. */
+/**
+ * Combines the agent's findings with problems that are visible only from outside, such as a hung agent. `seen` contains
+ * additional observations from the caller.
+ */
 export function healthOf(
   status: AgentStatus | undefined,
   runDir: string,
@@ -136,7 +135,7 @@ function agentSeen(status: AgentStatus | undefined, runDir: string, now: number)
   };
 }
 
-/** What the agent says in other words than findings, as one of an older release does that still runs. */
+/** Derives observations from the status of an older agent that does not report findings. */
 function seenIn({ findings, failure, failuresInARow, lastSuccess, warnings, clusterProblem, vips }: AgentStatus) {
   if (findings !== undefined) return {};
   return {

@@ -7,14 +7,14 @@ import { parseIp, parsePrefix } from "../lib/address.ts";
 export const CLIENT = "192.0.2.2";
 export const SERVER = "198.18.0.2";
 export const SERVER_PORT = 80;
-/** The host, as the client sees it. */
+/** The host's address on the client's network. */
 export const GATEWAY = "192.0.2.1";
 const SERVER_GATEWAY = "198.18.0.1";
 const VIRTUAL_IP = "11.0.0.1";
-/** The first packet is sent again after 1 s and after 3 s. */
+/** Allows for SYN retransmissions after 1 s and 3 s. */
 const ANSWER_MS = 5000;
 
-/** Namespaces without a name, which end with this process at the latest. */
+/** Anonymous network namespaces that disappear on disposal or when this process exits. */
 export class Scratch implements Disposable {
   readonly #machine: Kernel;
   readonly #open = new DisposableStack();
@@ -35,7 +35,7 @@ export class Scratch implements Disposable {
   }
 }
 
-/** A host that forwards between a client and a server, for trying with real packets what a kernel can do. */
+/** A client, a server and a host that routes between them, for testing kernel features with real packets. */
 export class TrialNetwork {
   readonly host: Kernel;
   readonly client: Kernel;
@@ -55,10 +55,11 @@ export class TrialNetwork {
     for (let waited = 0; waited < ANSWER_MS && connecting.outcome() === undefined; waited++) Bun.sleepSync(1);
     const outcome = connecting.outcome() ?? "no answer";
     connecting.close();
-    if (outcome !== "connected") throw new Error(`the kernel takes it, but a trial connection fails: ${outcome}`);
+    if (outcome !== "connected")
+      throw new Error(`the kernel accepted the configuration, but a test connection failed: ${outcome}`);
   }
 
-  /** Throws unless a data plane leads the client to the server. */
+  /** Throws unless the data plane forwards a virtual IP connection from the client to the server. */
   balance(open: (kernel: Kernel) => Dataplane): void {
     const dataplane = open(this.host);
     try {

@@ -2,7 +2,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-/** What the Docker part of the demo takes, with the Debian package of each. */
+/** The programs required for the Docker demo, with their Debian packages. */
 const PROGRAMS = {
   dockerd: "docker.io",
   docker: "docker.io",
@@ -13,7 +13,7 @@ const PROGRAMS = {
 const APPLETS = ["sh", "mkdir", "hostname", "httpd", "wget", "nslookup"];
 const CGROUPS = "/sys/fs/cgroup";
 
-/** Why there can be no Docker container on this machine; undefined when there can. */
+/** Describes the missing programs, or returns undefined if Docker can run. */
 export function dockerProblem(): string | undefined {
   const missing = Object.entries(PROGRAMS).filter(([program]) => Bun.which(program) === null);
   if (missing.length === 0) return undefined;
@@ -21,8 +21,7 @@ export function dockerProblem(): string | undefined {
   return `${missing.map(([program]) => program).join(", ")} missing (Debian: ${packages})`;
 }
 
-/** Makes an image of busybox and nothing else, so that nothing needs to be fetched, as a tar that is there while `take`
- *  runs. */
+/** Builds a BusyBox image locally to avoid a download. The tar file is deleted when the callback completes. */
 export async function withImage<T>(take: (tar: string) => Promise<T>): Promise<T> {
   const folder = mkdtempSync(join(tmpdir(), "dcos-net-demo-"));
   try {
@@ -38,7 +37,7 @@ export async function withImage<T>(take: (tar: string) => Promise<T>): Promise<T
   }
 }
 
-/** Control groups of a lab's Docker containers that are still there. */
+/** Lists the remaining cgroups of a lab's Docker containers. */
 export function controlGroupsOf(lab: string): string[] {
   const all = readdirSync(CGROUPS, { withFileTypes: true }).filter((entry) => entry.isDirectory());
   const paths = [CGROUPS, ...all.map(({ name }) => join(CGROUPS, name))];

@@ -2,26 +2,26 @@ import { writeFileSync } from "node:fs";
 import { selfSigned } from "../l7lb/tls/make.ts";
 import { countAnswers, type DemoTools, LABELS, whileAsking } from "./demo-vip.ts";
 
-/** The virtual IP over the balancers of all hosts. */
+/** The virtual IP in front of all hosts' load balancers. */
 const POOL = "external.dcos-net.l4lb.thisdcos.directory";
 
-/** A HAProxy on each host leads requests to the instances of the virtual IP, of which one is replaced meanwhile. */
+/** Sends HTTPS requests through HAProxy while one backend is replaced. */
 export async function showL7(tools: DemoTools, certificates: string): Promise<void> {
   const { say, run, step, lab, inside, fetch } = tools;
-  say("Layer 7: a HAProxy on each host leads host names to the same instances over HTTPS, by labels of theirs");
+  say("Layer 7 load balancing: HAProxy on each host routes HTTPS requests to the same instances, using their labels");
   const certificate = `${certificates}/pool.pem`;
   writeFileSync(certificate, selfSigned(POOL, Date.now()), { mode: 0o600 });
-  console.log(`  a certificate for ${POOL} is put into ${certificates}; the client trusts no other`);
+  console.log(`  saved a certificate for ${POOL} in ${certificates}; the client trusts only this certificate`);
   const target = ["--cacert", certificate, `https://${POOL}/`];
   const ask = inside("client", ...fetch("--resolver", "198.51.100.1", "--count", "30", ...target));
   const end = performance.now() + tools.limitMs;
   for (let asked = await run(ask, false); asked.status !== 0; asked = await run(ask, false)) {
-    if (performance.now() > end) tools.fail(`no balancer answers: ${asked.output}`);
+    if (performance.now() > end) tools.fail(`no load balancer responded: ${asked.output}`);
     await Bun.sleep(200);
   }
   await step(lab("exec", "--node", "2", "--", "dcos-net", "l7", "ls"), /^shop|:shop/m);
 
-  say("The client asks 500 times, and meanwhile the instance on host 3 is replaced by one on host 2");
+  say("Send 500 requests while replacing the instance on host 3 with one on host 2");
   const asked = await whileAsking(
     tools,
     500,

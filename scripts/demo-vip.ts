@@ -1,15 +1,15 @@
-/** The tools of the demo: see demo.ts. */
+/** The helpers that demo.ts passes to each part of the demo. */
 export interface DemoTools {
   readonly executable: string;
   readonly environment: Readonly<Record<string, string>>;
   readonly limitMs: number;
   readonly say: (text: string) => void;
-  /** Runs a command of dcos-net; `shown`: tells of it. */
+  /** Runs a dcos-net command. If `shown` is true, prints the command and its output. */
   readonly run: (
     args: readonly string[],
     shown: boolean,
   ) => Promise<{ readonly status: number; readonly output: string }>;
-  /** Runs a step, and fails unless it succeeds and its output has `wanted`. */
+  /** Runs a command, and fails unless it exits 0 and its output matches `wanted`. */
   readonly step: (args: readonly string[], wanted: RegExp) => Promise<string>;
   readonly fail: (reason: string) => never;
   readonly lab: (verb: string, ...args: string[]) => string[];
@@ -18,13 +18,13 @@ export interface DemoTools {
 }
 
 const URL_OF_VIP = "http://web.lab.l4lb.thisdcos.directory/";
-/** What balancers of layer 7 are to lead to them. */
+/** Labels that expose the instances through the layer 7 load balancer. */
 export const LABELS = ["HAPROXY_GROUP=external", "HAPROXY_0_VHOST=*"].flatMap((label) => ["--label", label]);
 
-/** Three instances behind one virtual IP, of which one ends while requests come. */
+/** Load balances across three instances, and stops one of them under load. */
 export async function showVip(tools: DemoTools): Promise<void> {
   const { say, run, step, lab, inside, fetch } = tools;
-  say("A virtual IP: three instances on three hosts behind one name, from a label of theirs");
+  say("Layer 4 load balancing: a label puts three instances on three hosts behind one virtual IP");
   for (const number of ["1", "2", "3"]) {
     const named = ["--node", number, "--name", `shop${number}`, "--task", "shop", "--vip", "web:80", ...LABELS];
     const serve = ["dcos-net", "lab", "serve", "--port", "80", "--text", `shop${number}`];
@@ -34,23 +34,23 @@ export async function showVip(tools: DemoTools): Promise<void> {
   const onHost2 = (...command: string[]) => lab("exec", "--node", "2", "--", "dcos-net", ...command);
   await until(tools, onHost2("vip", "ls"), /web\.lab\.l4lb\.thisdcos\.directory:80 +tcp .* 6\/6 .*ok$/m);
 
-  say("The client asks the name 30 times: each request goes to some instance, chosen on the client's own host");
+  say("Send 30 requests to the virtual IP; the client's host selects an instance for each");
   const ask = (count: number) =>
     inside("client", ...fetch("--resolver", "198.51.100.1", "--count", String(count), URL_OF_VIP));
   countAnswers(tools, (await run(ask(30), false)).output, 30, ["shop1", "shop2", "shop3"]);
 
-  say("It asks 1000 times more, and meanwhile the instance on host 2 is ended");
+  say("Send 1000 more requests while stopping the instance on host 2");
   const asked = await whileAsking(tools, 1000, "shop2", async () => {
     await step(lab("stop", "--name", "shop2"), /^shop2 is stopped$/);
   });
   countAnswers(tools, asked, 1000, ["shop1", "shop2", "shop3"]);
   countAnswers(tools, (await run(ask(30), false)).output, 30, ["shop1", "shop3"]);
 
-  say("From the label to the instances, hop by hop; after a firewall has come into the way, the trace names it");
-  await step(onHost2("trace", "vip", "web.lab"), /all hops are as they should be$/);
+  say("Trace the virtual IP, then block one instance with a firewall and trace again");
+  await step(onHost2("trace", "vip", "web.lab"), /all hops are ok$/);
   const firewall = "add table inet t; add chain inet t c { type filter hook input priority 0; policy drop; }";
   await step(lab("exec", "--name", "shop3", "--", "nft", firewall), /^$/);
-  await fails(tools, onHost2("trace", "vip", "web.lab"), /first broken hop: backend: .*shop3.* doesn't answer/);
+  await fails(tools, onHost2("trace", "vip", "web.lab"), /first broken hop: backend: .*shop3.* does not respond/);
   await step(lab("exec", "--name", "shop3", "--", "nft", "delete table inet t"), /^$/);
 }
 
@@ -64,7 +64,7 @@ export async function whileAsking(
 ): Promise<string> {
   const { executable, environment, inside, fetch } = tools;
   const args = inside("client", ...fetch("--resolver", "198.51.100.1", "--count", String(count), ...target));
-  // Each request has its own time limit; all together take as long as the machine needs.
+  // Each request has its own timeout. The total is unlimited, so that slow machines pass.
   const child = Bun.spawn([executable, ...args], { env: environment, stdio: ["ignore", "pipe", "inherit"] });
   const decoder = new TextDecoder();
   let output = "";
@@ -77,7 +77,7 @@ export async function whileAsking(
   return output;
 }
 
-/** Fails unless all requests were answered, by these servers. */
+/** Fails unless every request succeeded and the responses came from exactly these servers. */
 export function countAnswers({ fail }: DemoTools, output: string, count: number, servers: readonly string[]): void {
   const good = output.match(/^200 /gm)?.length ?? 0;
   const counts = servers.map((server) => [server, output.match(new RegExp(`^${server}$`, "gm"))?.length ?? 0] as const);
@@ -85,12 +85,12 @@ export function countAnswers({ fail }: DemoTools, output: string, count: number,
     `  ${good} of ${count} requests answered: ${counts.map(([server, times]) => `${times} by ${server}`).join(", ")}`,
   );
   if (good !== count) fail(`${count - good} requests failed: ${output.slice(-500)}`);
-  if (counts.some(([, times]) => times === 0)) fail("not all instances have answered");
+  if (counts.some(([, times]) => times === 0)) fail("some instances received no requests");
   const others = counts.reduce((sum, [, times]) => sum + times, 0);
-  if (others !== count) fail("others have answered");
+  if (others !== count) fail("an unexpected instance responded");
 }
 
-/** Repeats a step until its output has `wanted`. */
+/** Repeats a command until its output matches `wanted`. */
 async function until({ run, step, limitMs }: DemoTools, args: readonly string[], wanted: RegExp): Promise<void> {
   const start = performance.now();
   while (!wanted.test((await run(args, false)).output)) {
@@ -100,9 +100,9 @@ async function until({ run, step, limitMs }: DemoTools, args: readonly string[],
   await step(args, wanted);
 }
 
-/** Runs a step that ends with status 1, and fails unless its output has `wanted`. */
+/** Runs a command that must exit 1 with output that matches `wanted`. */
 async function fails({ run, fail }: DemoTools, args: readonly string[], wanted: RegExp): Promise<void> {
   const { status: code, output } = await run(args, true);
-  if (code !== 1) fail(`it ended with status ${code} instead of 1`);
-  if (!wanted.test(output)) fail(`the output should have had ${wanted}`);
+  if (code !== 1) fail(`the command exited with status ${code} instead of 1`);
+  if (!wanted.test(output)) fail(`the output does not match ${wanted}`);
 }

@@ -5,28 +5,29 @@ import type { Finding, Severity } from "../diagnosis/finding.ts";
 import { EXAMPLES, SEEN_AT, WELL } from "../test/support/diagnosis-examples.ts";
 import { ROWS } from "../test/support/features.ts";
 
-// Writes docs/symptoms/findings.md from the table of findings: `bun scripts/findings-page.ts`.
+// Generates docs/symptoms/findings.md from the diagnosis rules. Run `make docs`.
 
-const HEAD = `# What \`dcos-net status\` says
+const HEAD = `# Findings reference
 
-Everything that the agent can find wrong, with the words that it finds for it. The same is in \`GET /v1/findings\`,
-\`/health\` and \`dcos-net trace\`. Commands between backquotes can be typed as they are.
+This page lists every kind of problem that the agent detects, with example messages. Findings appear in
+\`dcos-net status\`, \`dcos-net trace\`, \`GET /v1/findings\` and \`/health\`.
+In that output, suggested commands are ready to run.
 `;
 
 const PARTS: readonly (readonly [severity: Severity, title: string])[] = [
-  ["failing", "Clients suffer: the exit status is 1"],
-  ["degraded", "Slower, or less safe, than it should be"],
-  ["notice", "Good to know"],
+  ["failing", "Failing: clients are affected (exit status 1)"],
+  ["degraded", "Degraded: reduced performance or safety"],
+  ["notice", "Notices"],
 ];
 
-/** The page, made of the examples of each row. */
+/** Renders the page by diagnosing the example observations for each rule. */
 export function findingsPage(): string {
   const findings = Object.values(EXAMPLES).flatMap((examples) =>
     examples.flatMap((seen) => diagnose({ ...WELL, ...seen }, () => SEEN_AT, ROWS)),
   );
   const parts = PARTS.map(([severity, title]) => {
     const rows = findings.filter((finding) => finding.severity === severity).map(rowOf);
-    return `\n## ${title}\n| kind | it says | what helps |\n|---|---|---|\n${[...new Set(rows)].join("")}`;
+    return `\n## ${title}\n| Kind | Example message | Suggested fix |\n|---|---|---|\n${[...new Set(rows)].join("")}`;
   });
   return `${HEAD}${parts.join("")}`;
 }

@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 
-// The network page as the executable holds it: one script, one style sheet, the page and its icon, each compressed.
+// The executable embeds the web UI as four compressed files: the script, style sheet, HTML page and icon.
 
 const ROOT = join(import.meta.dir, "..");
 const TARGET = join(ROOT, "dist/ui");

@@ -10,7 +10,7 @@ const CROSS_COMPILERS: Readonly<Record<string, string>> = {
 };
 const OPTIONS = ["-Os", "-Wall", "-Wextra", "-static", "-nostdlib", "-ffreestanding", "-fno-stack-protector", "-s"];
 
-/** The CNI relay for an architecture; undefined where there is no C compiler for it. */
+/** Compiles the CNI relay. Returns undefined if no C compiler is available for `arch`. */
 export function compileRelay(arch: string): Buffer | undefined {
   const names = [CROSS_COMPILERS[arch] ?? "", ...(arch === process.arch ? ["cc"] : [])];
   const compiler = names.find((name) => Bun.which(name) !== null);

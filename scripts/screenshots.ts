@@ -8,12 +8,12 @@ import { ANYONE } from "../test/support/api-state.ts";
 import { openBrowser } from "../test/support/browser.ts";
 import { PageCluster } from "../test/support/page-cluster.ts";
 
-// Takes pictures of the network page in a browser, of a made-up shop in which a few things are broken:
+// Takes web UI screenshots of a simulated cluster with a few failures:
 //
-//   bun scripts/screenshots.ts          those of the manual, into docs/images
+//   bun scripts/screenshots.ts          the manual's images, into docs/images
 //   bun scripts/screenshots.ts --all    every view, light and dark, wide and on a phone, into dist/screenshots
 //
-// They are there to be looked at: no test compares them.
+// The images are for manual review. No test compares them.
 
 const ROOT = join(import.meta.dir, "..");
 const WIDE = { width: 1280, height: 760 };
@@ -54,7 +54,7 @@ function everyPicture(): Picture[] {
   );
 }
 
-/** Breaks what a page is opened for, and lets a few things happen. */
+/** Injects failures and task changes, so that the UI has findings and history to show. */
 async function live(cluster: PageCluster): Promise<void> {
   cluster.lose("a5");
   cluster.change(3, "unhealthy");
@@ -64,7 +64,7 @@ async function live(cluster: PageCluster): Promise<void> {
     await Bun.sleep(300);
     cluster.change(index);
   }
-  // Backends that fail are drained first.
+  // Wait for the unhealthy backends to drain.
   await Bun.sleep(6000);
 }
 

@@ -17,26 +17,26 @@ interface Options {
   readonly runDir?: string;
 }
 
-/** `dcos-net agent`: the daemon of a node. */
 export function addAgent(program: Command, app: App): void {
   program
     .command("agent")
-    .description("the daemon of a node: keeps tunnel, bridges, routes and CNI configuration as its cluster demands")
-    .addOption(new Option("--role <role>", "what this node is for (setting role)").choices(ROLES))
-    .option("--join <addresses>", "nodes to join through, separated by commas (setting join)")
-    .option("--secret-file <file>", "file with the cluster's secret (setting cluster_secret_file)")
-    .option("--nodes <file>", "a static cluster, described in this file (setting nodes_file)")
+    .description("run the node daemon, which manages the tunnel, bridges, routes and CNI configuration")
+    .addOption(new Option("--role <role>", "node role (setting role)").choices(ROLES))
+    .option("--join <addresses>", "comma-separated addresses of existing nodes (setting join)")
+    .option("--secret-file <file>", "cluster secret file (setting cluster_secret_file)")
+    .option("--nodes <file>", "nodes file of a static cluster (setting nodes_file)")
     .option("--node <name>", "name of this node (setting node)")
-    .option("--run-dir <dir>", "where status and lock go (setting run_dir)")
+    .option("--run-dir <dir>", "directory for the status and lock files (setting run_dir)")
     .addHelpText(
       "after",
       `
-With a secret file the node finds the others of its cluster by gossip, through those named with --join. Without one, or
-with --nodes, the cluster is what the nodes file says.
+With a secret file, the agent contacts the --join addresses and discovers other nodes by gossip.
+Without a secret file, or with --nodes, the agent reads the membership from the nodes file.
 
-Logs one JSON object a line on standard output. SIGTERM and SIGINT end it and leave the kernel as it is: containers
-go on talking, and the other nodes wait for it to come back. SIGUSR1 does, too, and tells the others that it leaves.
-SIGHUP reads nodes file, secrets and overlay configuration again; the nodes file is also read when it changes.`,
+The agent logs JSON lines to standard output. SIGTERM and SIGINT stop it without changing the kernel:
+container traffic continues, and other nodes wait for the agent to return. SIGUSR1 also stops the
+agent, but notifies the other nodes that it is leaving. SIGHUP reloads the nodes file, secrets and
+overlay configuration. The nodes file is also reloaded automatically when it changes.`,
     )
     .action((options: Options) => run(app, options));
 }

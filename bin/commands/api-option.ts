@@ -6,7 +6,7 @@ import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
 import { checked, UsageError } from "../checked.ts";
 
-/** What commands that ask the agent have in common. */
+/** Options shared by all commands that query the agent. */
 export interface ApiOptions {
   readonly api?: ApiAddress;
   readonly json?: boolean;
@@ -14,18 +14,18 @@ export interface ApiOptions {
 
 export function withApi(command: Command): Command {
   return command
-    .option("--api <address>", "the agent's API (settings api_address, api_port)", checked(parseApiAddress))
+    .option("--api <address>", "agent API address (settings api_address, api_port)", checked(parseApiAddress))
     .option("--json", "print JSON");
 }
 
-/** Asks the agent that is meant; see {@link askApi}. What it refuses as invalid was typed wrongly. */
+/** Sends a request to the selected agent; see {@link askApi}. A request rejected as invalid is a usage error. */
 export function askAgent(app: App, options: ApiOptions, path: string, body?: object): Promise<unknown> {
   return askApi(apiMeant(app, options), path, body).catch((error: unknown) => {
     throw inWordsOfCommands(error);
   });
 }
 
-/** The same for a list that comes in pages; see {@link askPages}. */
+/** Fetches a paginated list from the selected agent; see {@link askPages}. */
 export function askAgentPages<P extends { readonly next?: string }, T>(
   app: App,
   options: ApiOptions,
@@ -44,26 +44,25 @@ function inWordsOfCommands(error: unknown): unknown {
   if (code === "invalid") return new UsageError(code, { tried, ...(said && { said }), ...(remedy && { remedy }) });
   if (classifyApiError(error) !== "unknown-path") return error;
   return new NetError("unsupported", {
-    tried: "ask this node's agent",
-    said: "it has nothing of this, because its cluster is static (a nodes file), or because it is an older version",
-    remedy: "`dcos-net overlay peers` shows the nodes of a static cluster, `dcos-net status` how this one is doing",
+    tried: "query this node's agent",
+    said: "the agent does not support this request, because its cluster is static (a nodes file) or it is an older version",
+    remedy: "in a static cluster, use `dcos-net overlay peers` to list nodes and `dcos-net status` to check this node",
   });
 }
 
-/** The agent that is meant: the one that `--api` names, or this node's by its settings. Throws a NetError when its API
- *  is switched off. */
+/** Returns the `--api` address, or else the local agent's. Throws a NetError if the local API is disabled. */
 export function apiMeant(app: App, { api }: ApiOptions): ApiAddress {
   if (api !== undefined) return api;
   const { api_address, api_port } = app.settings().config;
   if (api_address !== "") return { address: api_address, port: api_port };
   throw new NetError("unavailable", {
-    tried: "ask the agent",
-    said: "its API is switched off (setting api_address)",
-    remedy: "set api_address, 127.0.0.1 for instance, and start the agent again",
+    tried: "query the agent",
+    said: "the API is disabled (setting api_address)",
+    remedy: "set api_address, for example to 127.0.0.1, and restart the agent",
   });
 }
 
-/** The API's address in `127.0.0.1:62080`, `[::1]:62080`. Throws a NetError for anything else. */
+/** Parses `127.0.0.1:62080` or `[::1]:62080`. Throws a NetError for any other format. */
 function parseApiAddress(text: string): ApiAddress {
   const [, bracketed, plain, digits] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];
   const address = bracketed ?? plain ?? "";
@@ -71,8 +70,8 @@ function parseApiAddress(text: string): ApiAddress {
   const fits = bracketed === undefined ? 4 : 6;
   if (tryParseIp(address)?.family === fits && port >= 1 && port <= 65_535) return { address, port };
   throw new NetError("invalid", {
-    tried: `use ${JSON.stringify(text.slice(0, 100))} as the address of an API`,
-    said: "an IP address and a port are needed",
-    remedy: "give for example 127.0.0.1:62080 or [::1]:62080",
+    tried: `use ${JSON.stringify(text.slice(0, 100))} as the API address`,
+    said: "expected an IP address and a port",
+    remedy: "use the format 127.0.0.1:62080 or [::1]:62080",
   });
 }

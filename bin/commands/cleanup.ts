@@ -9,10 +9,10 @@ import { requireRoot } from "../../host/self.ts";
 import { jsonLog, type Log } from "../../lib/log.ts";
 import { type App, EXIT } from "../app.ts";
 
-/** What `--state` means on a master with a store of its own. */
+/** The warning for `--state` on a master that keeps its allocations in a local file. */
 const LAST_STORE =
-  "note: --state also removes the only store of what this cluster's overlay has handed out. A master that is started " +
-  "here again learns it from the other nodes; if none of them will run then, keep it first: dcos-net overlay backup FILE";
+  "note: --state also removes the only store of this cluster's overlay allocations. A new master can recover them " +
+  "from running nodes. If no other node will be running, first run: dcos-net overlay backup FILE";
 
 interface Options {
   readonly dryRun?: boolean;
@@ -22,23 +22,24 @@ interface Options {
   readonly json?: boolean;
 }
 
-/** `dcos-net cleanup`: the host as if there had never been an agent. */
 export function addCleanup(program: Command, app: App): void {
   program
     .command("cleanup")
-    .description("remove all that dcos-net has made on this host; exit status 1 when something is left")
-    .option("--dry-run", "only list what there is")
-    .option("--force", "also what containers still use: they lose their network")
-    .option("--state", "also what this node remembers: its id, allocations and records")
-    .option("--cni-bin-dir <dir>", "where `cni install` has put the plugins", DEFAULT_PLUGIN_DIR)
+    .description("remove all resources that dcos-net created on this host; exits 1 if any remain")
+    .option("--dry-run", "list the resources without removing them")
+    .option("--force", "also remove resources in use, which disconnects containers")
+    .option("--state", "also remove the node's saved state: ID, allocations and records")
+    .option("--cni-bin-dir <dir>", "plugin directory used by `cni install`", DEFAULT_PLUGIN_DIR)
     .option("--json", "print JSON")
     .addHelpText(
       "after",
       `
-Stop the agent first: systemctl disable --now dcos-net-agent. This removes links, rules, routes, addresses, nftables
-tables, virtual IPs of every data plane, Docker networks, CNI configurations and plugins, and restores resolv.conf.
-It leaves logs, leases, settings in /etc/dcos-net, bridges of other CNI networks, labs, and sysctls (ip_forward).
-What can't be removed is named, with the reason; run it again once that no longer holds.`,
+Stop the agent first: systemctl disable --now dcos-net-agent
+
+This command removes links, rules, routes, addresses, nftables tables, virtual IPs in all data planes,
+Docker networks, CNI configurations and plugins, and restores resolv.conf. It keeps logs, leases,
+settings in /etc/dcos-net, bridges of other CNI networks, labs and sysctls (ip_forward).
+If a resource cannot be removed, fix the reported cause and run the command again.`,
     )
     .action((options: Options) => cleanup(app, options));
 }
@@ -49,10 +50,10 @@ async function cleanup(app: App, options: Options): Promise<void> {
   const { config } = app.settings();
   const lock = holdRunDir(files, config.run_dir, process.pid, {
     tried: "clean up this host",
-    remedy: "stop it first, or it puts everything back",
+    remedy: "stop the agent first, or it will recreate the resources",
   });
   try {
-    // Only this command needs the parts of all features.
+    // Imported lazily because it loads every feature.
     const { cleanHost } = await import("../../agent/clean-host.ts");
     const { dryRun = false, force = false, state = false, cniBinDir } = options;
     const plugins = resolve(cniBinDir);
@@ -65,7 +66,7 @@ async function cleanup(app: App, options: Options): Promise<void> {
   }
 }
 
-/** Beside the answer, which may be JSON. */
+/** Logs to standard error, so that JSON on standard output stays valid. */
 export function cleanupLog(app: App): Log {
   return jsonLog(
     "cleanup",

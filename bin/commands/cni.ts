@@ -24,16 +24,15 @@ interface InstallOptions {
   readonly json?: boolean;
 }
 
-/** `dcos-net cni`: the plugins where container runtimes look for them. */
 export function addCni(program: Command, app: App): void {
-  const cni = program.command("cni").description("install the CNI plugins, and sample configurations for them");
+  const cni = program.command("cni").description("install the CNI plugins and generate sample configurations");
   cni
     .command("install")
-    .description("put the plugins into a directory, each name in one step")
-    .option("--dir <dir>", "where the runtime looks for plugins", DEFAULT_PLUGIN_DIR)
-    .option("--as <names>", "also under names of reference plugins: bridge,host-local,portmap", checked(referenceNames))
+    .description("install the plugins in a directory, replacing each file atomically")
+    .option("--dir <dir>", "the runtime's plugin directory", DEFAULT_PLUGIN_DIR)
+    .option("--as <names>", "also replace these reference plugins: bridge,host-local,portmap", checked(referenceNames))
     .option("--json", "print JSON")
-    .addHelpText("after", "\nFiles of the same name are saved and come back with `dcos-net cni uninstall`.")
+    .addHelpText("after", "\nExisting files are backed up. To restore them, run `dcos-net cni uninstall`.")
     .action(({ dir, as = [], json = false }: InstallOptions) => {
       const names = [...OWN_PLUGINS, ...as];
       const steps = installPlugins(app.files, executable(), resolve(dir), names);
@@ -41,8 +40,8 @@ export function addCni(program: Command, app: App): void {
     });
   cni
     .command("uninstall")
-    .description("undo exactly what `cni install` did")
-    .option("--dir <dir>", "the directory", DEFAULT_PLUGIN_DIR)
+    .description("remove the plugins and restore the files that they replaced")
+    .option("--dir <dir>", "the runtime's plugin directory", DEFAULT_PLUGIN_DIR)
     .option("--json", "print JSON")
     .action(({ dir, json = false }: InstallOptions) => {
       show(app.out, json, uninstallPlugins(resolve(dir)), stepLines);
@@ -60,21 +59,21 @@ function addConfig(cni: Command, app: App): void {
   cni
     .command("config")
     .description("print a sample network configuration")
-    .addArgument(new Argument("<for>", "who is to read it").choices(CONSUMERS))
-    .option("--name <name>", "name of the network", checked(networkName), "mynet")
+    .addArgument(new Argument("<for>", "container runtime").choices(CONSUMERS))
+    .option("--name <name>", "network name", checked(networkName), "mynet")
     .option(
       "--subnet <prefix>",
-      "addresses of its containers; once or twice, IPv4 and IPv6 (default: some that nothing here uses)",
+      "container subnet; repeat for IPv4 and IPv6 (default: an unused subnet)",
       many(parsePrefix),
     )
-    .option("--json", "print JSON with the text and where it goes")
+    .option("--json", "print the configuration and its path as JSON")
     .action((consumer: Consumer, { name, subnet, json = false }: ConfigOptions) => {
       const { files, kernel } = app;
       const place = { files, kernel, cniDir: app.judgedSettings().config.cni_dir };
       const sample = sampleConfig(consumer, name, subnet ?? [freeSubnet(name, place)]);
       for (const problem of sharedSubnets(name, subnet ?? [], place)) app.out.note(`! ${problem}`);
-      // The text alone goes to standard output, so that it can be written to a file as it is.
-      if (!json) app.out.note(`for ${sample.path}`);
+      // Standard output contains only the configuration, so that it can be redirected to a file.
+      if (!json) app.out.note(`save as ${sample.path}`);
       show(app.out, json, sample, ({ text }) => [text]);
     });
 }
@@ -82,9 +81,9 @@ function addConfig(cni: Command, app: App): void {
 function networkName(name: string): string {
   if (/^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$/.test(name)) return name;
   throw new NetError("invalid", {
-    tried: `use ${JSON.stringify(name.slice(0, 80))} as the name of a network`,
-    said: "a name is a letter or digit, then letters, digits, _, . and -, at most 63 together",
-    remedy: "give for example web-1",
+    tried: `use ${JSON.stringify(name.slice(0, 80))} as a network name`,
+    said: "a name must start with a letter or digit and contain at most 63 letters, digits, _, . and -",
+    remedy: "use a name such as web-1",
   });
 }
 
@@ -95,8 +94,8 @@ function referenceNames(list: string): string[] {
     const meant = nearest(name, REFERENCE_PLUGINS);
     throw new NetError("invalid", {
       tried: `install as ${JSON.stringify(name.slice(0, 60))}`,
-      said: `it can stand in for ${REFERENCE_PLUGINS.join(", ")}`,
-      remedy: meant === undefined ? "name some of these" : `did you mean "${meant}"?`,
+      said: `the supported names are ${REFERENCE_PLUGINS.join(", ")}`,
+      remedy: meant === undefined ? "use a supported name" : `did you mean "${meant}"?`,
     });
   }
   return names;

@@ -5,15 +5,14 @@ import { withoutPasswords } from "../../lib/zookeeper-url.ts";
 import { type App, EXIT } from "../app.ts";
 import { UsageError } from "../checked.ts";
 
-/** `dcos-net config`: what is set, where it comes from, what a key means. */
 export function addConfig(program: Command, app: App): void {
-  const config = program.command("config").description("settings: what is in force, and what each key means");
+  const config = program.command("config").description("show and explain settings");
   config
     .command("show")
-    .description("every setting with its value and where that comes from")
+    .description("list all settings with their values and sources")
     .option("--json", "print JSON")
     .action(({ json = false }: { json?: boolean }) => {
-      // Also where something is wrong, which is what people look for here.
+      // Tolerate invalid settings, because users run this command to diagnose them.
       const { config: values, origins, problems, oddities } = app.judgedSettings();
       for (const problem of [...problems, ...oddities]) app.out.note(`! ${problem}`);
       const settings = KEYS.map((key) => ({
@@ -32,15 +31,15 @@ export function addConfig(program: Command, app: App): void {
     });
   config
     .command("explain")
-    .description("type, unit, default and meaning of one key")
+    .description("show a setting's description, type, unit and default")
     .argument("<key>", "a key that `config show` lists")
     .option("--json", "print JSON")
     .action((key: string, { json = false }: { json?: boolean }) => {
       if (!isKey(key)) {
         throw new UsageError("not-found", {
           tried: `explain ${JSON.stringify(key)}`,
-          said: `there is no such key${hint(key)}`,
-          remedy: "`dcos-net config show` lists them",
+          said: `unknown setting${hint(key)}`,
+          remedy: "run `dcos-net config show` to list the settings",
         });
       }
       show(app.out, json, explanation(key), ({ doc, type, unit, fallback, variable }) => [
@@ -52,7 +51,7 @@ export function addConfig(program: Command, app: App): void {
     });
 }
 
-/** What is printed may end up in a ticket: `zk://user:…@host` keeps its user and loses its password. */
+/** Redacts the password in a URL such as `zk://user:…@host`, because output may be pasted into a bug report. */
 export function withoutPassword(value: string | number): string | number {
   return typeof value === "string" ? withoutPasswords(value) : value;
 }
@@ -62,12 +61,12 @@ function explanation(key: Key) {
   return { key, doc, type, unit, fallback, variable: variableOf(key) };
 }
 
-/** What a unit is called beside a number; a port or a count is a number alone. */
+/** Returns the unit suffix. Ports and counts have none. */
 function unitText(unit: string | undefined): string {
   return unit === undefined || unit === "port" || unit === "number" ? "" : ` ${unit}`;
 }
 
-/** `300000 ms (5 min)`: as it is written in the file, and as people say it. */
+/** Formats the raw value followed by a readable equivalent: `300000 ms (5 min)`. */
 function valueText(value: string | number, unit: string | undefined): string {
   if (value === "") return "(empty)";
   const said = typeof value === "number" ? inWords(value, unit) : undefined;
@@ -86,7 +85,7 @@ const LARGER: Readonly<Record<string, readonly (readonly [size: number, name: st
   ],
 };
 
-/** In the largest unit in which it is a whole number; undefined when that is its own. */
+/** Converts to the largest unit that gives an integer. Returns undefined if no larger unit does. */
 function inWords(value: number, unit = ""): string | undefined {
   const larger = LARGER[unit]?.find(([size]) => value >= size && value % size === 0);
   return larger && `${value / larger[0]} ${larger[1]}`;

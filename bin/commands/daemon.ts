@@ -12,7 +12,7 @@ export function daemonLog(app: App, component: string): Log {
   );
 }
 
-/** Resolves when somebody asks the process to end. */
+/** Resolves on SIGTERM or SIGINT. */
 export function endSignal(): Promise<void> {
   return new Promise((end) => {
     process.once("SIGTERM", () => end());

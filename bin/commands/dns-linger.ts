@@ -12,21 +12,21 @@ import { waitAtMost } from "../../lib/time-limit.ts";
 import type { App } from "../app.ts";
 import { daemonLog, endSignal } from "./daemon.ts";
 
-/** Longest time without an agent, milliseconds: what is said of names by then is old. */
+/** How long to serve without an agent. After that, the records are too stale. */
 const LINGER_MS = 30_000;
 const POLL_INTERVAL_MS = 5;
-/** Addresses that can't be had within this time are missing, and the others serve, milliseconds. */
+/** How long to wait for all addresses to bind before continuing with the bound ones. */
 const BIND_MS = 1000;
 
-/** `dns linger`: answers in the place of an agent that has ended, until the next one does. */
+/** `dns linger` is the standby responder, which answers DNS queries while the agent restarts. */
 export function addDnsLinger(dns: Command, app: App): void {
   dns
     .command("linger", { hidden: true })
-    .description("stand in for an agent that ends, with the names that it hands over; agents start this by themselves")
+    .description("answer DNS queries while the agent restarts; the agent starts this command automatically")
     .requiredOption("--run-dir <dir>", "run directory of the agent")
     .addHelpText(
       "after",
-      `\nReads the names on standard input. Ends when an agent answers, or after ${LINGER_MS / 1000} s.`,
+      `\nReads the records from standard input. Exits when an agent takes over, or after ${LINGER_MS / 1000} s.`,
     )
     .action(({ runDir }: { readonly runDir: string }) => linger(app, resolve(runDir)));
 }
@@ -54,7 +54,7 @@ async function linger(app: App, runDir: string): Promise<void> {
   const ended = endSignal();
   app.files.replace(path, `${JSON.stringify(processOf(process.pid))}\n`, 0o644);
   await waitAtMost(LINGER_MS, ended);
-  // It may be the next standby's by now.
+  // A newer standby may have replaced the file.
   if (findStandby(app.files, runDir)?.pid === process.pid) app.files.remove(path);
   await server.stop();
   forwarder.stop();

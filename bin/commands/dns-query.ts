@@ -6,17 +6,15 @@ import { age, count, show, table } from "../../host/output.ts";
 import { type App, EXIT } from "../app.ts";
 import { type ApiOptions, askAgent, withApi } from "./api-option.ts";
 
-/** `dns query` and `dns zones`: what this node's agent answers, and why. */
+/** Registers `dns query` and `dns zones`. */
 export function addDnsQueries(dns: Command, app: App): void {
   withApi(dns.command("query"))
-    .description(
-      "the answer to a question, and what made each record; exit status 1 when there is no such name or type",
-    )
-    .argument("<name>", "the name")
-    .argument("[type]", "A, AAAA, SRV, PTR, ANY …", "A")
+    .description("look up a name and show the source of each record; exits 1 if the name or type does not exist")
+    .argument("<name>", "DNS name")
+    .argument("[type]", "record type, such as A, AAAA, SRV, PTR or ANY", "A")
     .action((name: string, type: string, options: ApiOptions) => query(app, name, type, options));
   withApi(dns.command("zones"))
-    .description("the zones that this node answers for, where it listens, and who is asked about other names")
+    .description("list this node's zones, listen addresses and upstream resolvers")
     .action((options: ApiOptions) => zones(app, options));
 }
 
@@ -30,20 +28,20 @@ async function query(app: App, name: string, type: string, options: ApiOptions):
 function queryLines({ asked, name, type, status, zone, records, reason, forwarded }: QueryBody): string[] {
   return [
     `${asked} ${type}: ${status}${reason === undefined ? "" : `, ${reason}`}`,
-    ...(name === asked ? [] : [`  is another name for ${name}`]),
-    ...(zone === undefined ? ["  in none of this node's zones"] : [`  in zone ${zone}`]),
+    ...(name === asked ? [] : [`  is an alias for ${name}`]),
+    ...(zone === undefined ? ["  not in a local zone"] : [`  in zone ${zone}`]),
     ...records.flatMap(recordLines),
     ...(forwarded === undefined ? [] : forwardedLines(forwarded)),
   ];
 }
 
 function forwardedLines({ zone, kept, upstreams }: Explained): string[] {
-  const state = kept?.expired === true ? "too old, used only while nobody answers" : "used";
+  const state = kept?.expired === true ? "expired, served only if no upstream responds" : "cached";
   return [
-    `  asked of others, as all names of zone ${zone === "" ? "." : zone}`,
+    `  forwarded to the upstreams for zone ${zone === "" ? "." : zone}`,
     kept === undefined
-      ? "  no answer is kept"
-      : `  ${kept.from} answered ${age(kept.ageSeconds * 1000)} ago, for ${kept.lifetimeSeconds} s; ${state}`,
+      ? "  no cached answer"
+      : `  ${kept.from} answered ${age(kept.ageSeconds * 1000)} ago, TTL ${kept.lifetimeSeconds} s; ${state}`,
     ...upstreamLines(upstreams).map((line) => `  ${line}`),
   ];
 }
@@ -57,7 +55,7 @@ function upstreamLines(upstreams: readonly UpstreamStatus[]): string[] {
     String(answered),
     lastFailure ?? "",
   ]);
-  return table(["UPSTREAM", "HEALTH", "LATENCY", "ASKED", "ANSWERED", "LAST FAILURE"], rows, [2, 3, 4]);
+  return table(["UPSTREAM", "HEALTH", "LATENCY", "QUERIES", "ANSWERS", "LAST FAILURE"], rows, [2, 3, 4]);
 }
 
 function recordLines({ name, type, ttl, data, origins, originCount }: TracedEntry): string[] {
@@ -65,14 +63,14 @@ function recordLines({ name, type, ttl, data, origins, originCount }: TracedEntr
   return [
     `${name}  ${ttl}  ${type}  ${data}`,
     ...origins.map((origin) => `  ${originText(origin)}`),
-    ...(originCount === 0 ? ["  belongs to the zone itself"] : []),
-    ...(more > 0 ? [`  and ${count(more, "other")} of the same`] : []),
+    ...(originCount === 0 ? ["  defined by the zone"] : []),
+    ...(more > 0 ? [`  and ${count(more, "more source")}`] : []),
   ];
 }
 
 function originText({ rule, form, of, fact }: OriginEntry): string {
   const made = `by rule ${rule} (${form}) from ${of}`;
-  return fact === undefined ? made : `${made}: ${fact.kind} fact of ${fact.ownerName}, ${age(fact.age * 1000)} old`;
+  return fact === undefined ? made : `${made}: ${fact.kind} fact from ${fact.ownerName}, ${age(fact.age * 1000)} old`;
 }
 
 async function zones(app: App, options: ApiOptions): Promise<void> {
@@ -87,11 +85,11 @@ function zonesLines({ zones: list, aliases, listening, waiting, problems, ...ser
     ...problems.map((problem) => `! ${problem}`),
     ...waiting.map((endpoint) => `! not yet listening on ${endpoint}`),
     `listening on ${listening.join(", ") || "nothing"}, ${count(server.workers, "worker")}`,
-    `${count(server.fastNames, "name")} answered by the workers alone, ${server.fastAnswers} times so far`,
+    `${count(server.fastNames, "name")} on the fast path, ${server.fastAnswers} queries answered`,
     ...table(["ZONE", "NAMES", "RECORDS"], rows, [1, 2]),
-    ...aliases.map(({ from, to }) => `${from} is another name for ${to}`),
+    ...aliases.map(({ from, to }) => `${from} is an alias for ${to}`),
     ...server.forwarding.zones.flatMap(({ zone, upstreams }) => [
-      `names of ${zone === "" ? "all other zones" : zone} are asked of ${upstreams.length === 0 ? "nobody" : "these"}`,
+      `upstreams for ${zone === "" ? "all other zones" : zone}:${upstreams.length === 0 ? " none" : ""}`,
       ...(upstreams.length === 0 ? [] : upstreamLines(upstreams).map((line) => `  ${line}`)),
     ]),
   ];

@@ -17,32 +17,30 @@ interface Options {
   readonly json?: boolean;
 }
 
-/** `dns resolvconf` and `dns remove`: what the DNS server needs on this host beside itself. */
+/** Registers `dns resolvconf` and `dns remove`, which manage the host's DNS configuration. */
 export function addDnsHost(dns: Command, app: App): void {
   dns
     .command("resolvconf")
-    .description(
-      "point this host's programs at its DNS server, or back; without an option only show what would be written",
-    )
-    .option("--apply", "write it, and keep what was there")
-    .option("--restore", "bring back what was there before")
-    .option("--file <file>", `the file (setting dns_resolv_conf, or ${DEFAULT_RESOLV_CONF})`)
+    .description("point resolv.conf at this node's DNS server, or restore it; previews the change by default")
+    .option("--apply", "back up the file and write the new one")
+    .option("--restore", "restore the original file")
+    .option("--file <file>", `path to resolv.conf (setting dns_resolv_conf, or ${DEFAULT_RESOLV_CONF})`)
     .option("--json", "print JSON")
     .addHelpText(
       "after",
       `
-A running agent with dns_resolv_conf keeps the file by itself. A link to a file that another program keeps below /run is
-replaced, and comes back; any other link stays.`,
+If dns_resolv_conf is set, the agent manages the file automatically. A symbolic link to another
+program's file under /run is replaced, and --restore recreates it. Other symbolic links are kept.`,
     )
     .action((options: Options, self: Command) => {
-      if (options.apply === true && options.restore === true) self.error("error: give either --apply or --restore");
+      if (options.apply === true && options.restore === true) self.error("error: specify either --apply or --restore");
       resolvConf(app, options);
     });
   dns
     .command("remove")
-    .description("take away what the agent made for DNS on this host: addresses, rules, resolv.conf")
+    .description("remove the DNS server's addresses and rules, and restore resolv.conf")
     .option("--json", "print JSON")
-    .addHelpText("after", "\nStop the agent first, or it puts everything back.")
+    .addHelpText("after", "\nStop the agent first, or it will recreate the resources.")
     .action(({ json = false }: { json?: boolean }) => remove(app, json));
 }
 
@@ -66,10 +64,10 @@ function resolvConf(app: App, options: Options): void {
     wanted: wanted(file, settings),
   };
   show(app.out, options.json === true, shown, ({ own, servers, upstreams, wanted: text }) => [
-    `${path} ${own ? "leads to this node's DNS server" : "is not ours"}: ${servers.join(" ") || "no name server"}`,
+    `${path} ${own ? "points to this node's DNS server" : "is not managed by dcos-net"}: ${servers.join(" ") || "no name server"}`,
     ...(did === "nothing" ? [] : [did]),
-    `other names are asked of: ${upstreams.join(" ") || "nobody, none was named there"}`,
-    ...(did === "nothing" && !own ? ["with --apply it would be:", ...text.trimEnd().split("\n")] : []),
+    `upstream resolvers: ${upstreams.join(" ") || "none listed in the original file"}`,
+    ...(did === "nothing" && !own ? ["--apply would write:", ...text.trimEnd().split("\n")] : []),
   ]);
 }
 

@@ -33,28 +33,23 @@ interface Options {
   readonly workers: number;
 }
 
-/** `dcos-net dns`: names of tasks. */
 export function addDns(program: Command, app: App): void {
-  const dns = program.command("dns").description("names of tasks and virtual IPs");
+  const dns = program.command("dns").description("query and manage the DNS server");
   dns
     .command("serve")
-    .description("answer for the tasks that a directory of files defines, without a cluster")
-    .requiredOption("--listen <ip:port>", "where to listen over UDP and TCP; may be given again", many(parseEndpoint))
-    .requiredOption("--tasks <dir>", "directory of task definitions: YAML and JSON files")
-    .option("--node <name>", "name of this node (default: the host's)")
-    .option("--address <ip>", "address of this node; may be given again (default: the host's)", many(parseAddress))
-    .option("--upstream <ip[:port]>", "who is asked about other names; may be given again", many(parseUpstream))
-    .option(
-      "--forward <zone=ip[:port],...>",
-      "who is asked about the names of a zone; may be given again",
-      many(parseForwardZone),
-    )
-    .option("--cache <MiB>", "memory for the answers of others", numberFrom(0, 65_536), 64)
-    .option("--workers <n>", "threads that answer over UDP", numberFrom(1, 64), defaultWorkers())
+    .description("run a standalone DNS server for a directory of task files")
+    .requiredOption("--listen <ip:port>", "UDP and TCP listen address; repeatable", many(parseEndpoint))
+    .requiredOption("--tasks <dir>", "directory of YAML and JSON task files")
+    .option("--node <name>", "name of this node (default: the hostname)")
+    .option("--address <ip>", "address of this node; repeatable (default: the host's addresses)", many(parseAddress))
+    .option("--upstream <ip[:port]>", "upstream resolver for external names; repeatable", many(parseUpstream))
+    .option("--forward <zone=ip[:port],...>", "upstream resolvers for one zone; repeatable", many(parseForwardZone))
+    .option("--cache <MiB>", "cache size for upstream responses", numberFrom(0, 65_536), 64)
+    .option("--workers <n>", "number of UDP worker threads", numberFrom(1, 64), defaultWorkers())
     .addHelpText(
       "after",
       `
-Logs one JSON object a line on standard output. SIGTERM and SIGINT end it.`,
+The server logs JSON lines to standard output and stops on SIGTERM or SIGINT.`,
     )
     .action((options: Options) => serve(app, options));
   addDnsQueries(dns, app);
@@ -103,27 +98,27 @@ function forwarderOf({ upstream, forward, cache, listen }: Options, log: Log): F
   return zones.length === 0 ? undefined : startForwarder({ zones, listen, cacheBytes: cache << 20, log });
 }
 
-/** `10.1.0.5:53`, `[fd01::5]:53`. */
+/** Parses `10.1.0.5:53` or `[fd01::5]:53`. */
 export function parseEndpoint(text: string): Endpoint {
   const [, six, four, digits] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];
   const ip = tryParseIp(six ?? four ?? "");
   const port = Number(digits);
   if (ip === undefined || (six !== undefined) !== (ip.family === 6) || port > 65_535)
-    throw new InvalidArgumentError("needed is <IPv4>:<port> or [<IPv6>]:<port>");
+    throw new InvalidArgumentError("expected <IPv4>:<port> or [<IPv6>]:<port>");
   return { ip, port };
 }
 
 const parseAddress = checked((text: string) => formatIp(parseIp(text)));
 
-/** `10.0.0.1:53`, port 53 if none is named. */
+/** Parses `10.0.0.1:53`. The port defaults to 53. */
 function parseUpstream(text: string): Endpoint {
   const upstream = tryParseUpstream(text);
   if (upstream !== undefined) return upstream;
-  throw new InvalidArgumentError("needed is <IP>, <IPv4>:<port> or [<IPv6>]:<port>");
+  throw new InvalidArgumentError("expected <IP>, <IPv4>:<port> or [<IPv6>]:<port>");
 }
 
 function parseForwardZone(text: string): ForwardZone {
   const zone = tryParseForwardZone(text);
   if (zone !== undefined) return zone;
-  throw new InvalidArgumentError("needed is <zone>=<upstream>[,<upstream>...]");
+  throw new InvalidArgumentError("expected <zone>=<upstream>[,<upstream>...]");
 }

@@ -13,28 +13,27 @@ interface Options extends ApiOptions {
   readonly off?: boolean;
 }
 
-/** `dcos-net drain`: no new connections to a node's tasks, or to one task, through virtual IPs. */
 export function addDrain(program: Command, app: App): void {
   const drain = program
     .command("drain")
-    .description("send no new connections to a node or task through virtual IPs")
+    .description("stop sending new virtual IP connections to a node or task")
     .addHelpText(
       "after",
       `
-Connections that stand go on until they end, at most as long as the setting l4lb_drain_ms says; datagrams go elsewhere
-at once. A drain holds, also while agents restart, until it is called off with --off on the node where it was asked
-for.`,
+Established connections continue for up to l4lb_drain_ms. UDP traffic moves to other backends
+immediately. A drain survives agent restarts. To cancel it, repeat the command with --off on the
+node where you requested it.`,
     );
   const command = (name: string, argument: string) =>
-    withApi(drain.command(`${name} <${argument}>`)).option("--off", "call it off");
+    withApi(drain.command(`${name} <${argument}>`)).option("--off", "cancel the drain");
   command("node", "node")
-    .description("drain all tasks of a node, given by id or name")
+    .description("drain all tasks on a node, specified by ID or name")
     .action((node: string, options: Options) => drainNode(app, node, options));
   command("task", "task")
-    .description("drain one task, given by id")
+    .description("drain one task, specified by ID")
     .action((task: string, options: Options) => drainTask(app, task, options));
   withApi(drain.command("ls"))
-    .description("what is drained, since when, and where it was asked for")
+    .description("list active drains with their age and requesting node")
     .action((options: ApiOptions) => list(app, options));
 }
 
@@ -55,7 +54,7 @@ async function change(
 ): Promise<void> {
   const entry = (await askAgent(app, options, "/v1/drains", body)) as DrainEntry;
   show(app.out, options.json === true, entry, ({ target, id }) => [
-    body.drain ? `${target} ${id} is drained` : `${target} ${id} is not drained any more`,
+    body.drain ? `${target} ${id} is drained` : `${target} ${id} is no longer drained`,
   ]);
 }
 
@@ -63,11 +62,11 @@ async function list(app: App, options: ApiOptions): Promise<void> {
   const drains = (await askAgent(app, options, "/v1/drains")) as readonly DrainEntry[];
   show(app.out, options.json === true, drains, (shown) => {
     const rows = shown.map(({ target, id, since, owner }) => [target, id, age(Date.now() - Date.parse(since)), owner]);
-    return rows.length === 0 ? ["nothing is drained"] : table(["DRAINED", "ID", "AGE", "ASKED FOR ON"], rows);
+    return rows.length === 0 ? ["nothing is drained"] : table(["DRAINED", "ID", "AGE", "REQUESTED ON"], rows);
   });
 }
 
-/** The task with this id. Throws a NetError `not-found` when there is none, or when several frameworks have one. */
+/** Finds a task by ID. Throws a NetError `not-found` if the ID is unknown or exists in several frameworks. */
 function taskMeant(meant: string, tasks: readonly TaskEntry[]): TaskRef {
   const found = tasks.filter(
     ({ id, framework }) => id === meant || taskKey({ frameworkId: framework.id, taskId: id }) === meant,
@@ -76,7 +75,7 @@ function taskMeant(meant: string, tasks: readonly TaskEntry[]): TaskRef {
   if (only !== undefined && found.length === 1) return { frameworkId: only.framework.id, taskId: only.id };
   throw new NetError("not-found", {
     tried: `find task ${JSON.stringify(meant.slice(0, 100))}`,
-    said: only === undefined ? "no task has this id" : `${found.length} frameworks have a task with this id`,
-    remedy: "`dcos-net task ls --json` shows ids; <framework id>/<task id> tells them apart",
+    said: only === undefined ? "no task has this ID" : `${found.length} frameworks have a task with this ID`,
+    remedy: "list the IDs with `dcos-net task ls --json`; use <framework id>/<task id> if an ID is ambiguous",
   });
 }

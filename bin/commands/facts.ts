@@ -10,12 +10,11 @@ interface Options extends ApiOptions {
   readonly owner?: string;
 }
 
-/** `dcos-net facts`: what the nodes have told each other, who said it and when. */
 export function addFacts(program: Command, app: App): void {
   withApi(program.command("facts"))
-    .description("what the nodes tell each other: each fact with its owner and age")
-    .addOption(new Option("--kind <kind>", "only facts of this kind").choices(FACT_KINDS))
-    .option("--owner <id>", "only what the node with this id says")
+    .description("list the cluster's replicated facts with their owner and age")
+    .addOption(new Option("--kind <kind>", "filter by kind").choices(FACT_KINDS))
+    .option("--owner <id>", "filter by the owner's node ID")
     .action((options: Options) => list(app, options));
 }
 
@@ -25,7 +24,7 @@ async function list(app: App, options: Options): Promise<void> {
   show(app.out, options.json === true, facts, (shown) => factLines(shown, Date.now()));
 }
 
-/** A line for each fact, and how many there are. `now` in milliseconds since 1970. */
+/** Formats one line per fact, then the total. `now` is Unix time in milliseconds. */
 export function factLines(facts: readonly Fact[], now: number): string[] {
   const rows = facts.map(({ kind, key, owner, version, observedAt }) => [
     kind,

@@ -18,27 +18,26 @@ interface Options {
   readonly json?: boolean;
 }
 
-/** `dcos-net init`: this host is the first of a new cluster. */
 export function addInit(program: Command, app: App): void {
   program
     .command("init")
-    .description("make this host the first of a new cluster, and print what to type on the next")
-    .option("--advertise-addr <address>", "address at which the other hosts reach this one, when it has several")
+    .description("create a cluster on this host and print the join command for other hosts")
+    .option("--advertise-addr <address>", "address that other hosts connect to; required if this host has several")
     .option(
       "--avoid <subnets...>",
-      "networks that other hosts use, which the cluster is to leave alone",
+      "subnets that the cluster must not use, such as networks on other hosts",
       many(parsePrefix),
     )
-    .addOption(lifeOption("how long the printed token works: 30m, 2h, 1d"))
-    .option("--uses <number>", "how many hosts may join with it; any number without this", numberFrom(1, 10_000))
-    .option("--dry-run", "only show what would be written")
+    .addOption(lifeOption("join token lifetime, such as 30m, 2h or 1d"))
+    .option("--uses <number>", "maximum number of token uses (default: unlimited)", numberFrom(1, 10_000))
+    .option("--dry-run", "show the files without writing them")
     .option("--json", "print JSON")
     .addHelpText(
       "after",
       `
-It tries what the kernel can do, makes a secret, writes settings, starts the agent and waits until it is healthy. The
-host is the cluster's master: it hands out addresses, and runs containers as all others do. Settings that are there
-stay; one that contradicts is named. \`dcos-net leave\` takes everything back.`,
+This command checks the kernel, generates the cluster secret, writes the settings, starts the agent
+and waits until it is healthy. The host becomes the master: it allocates subnets and can also run
+containers. Existing settings are kept, and conflicts are reported. To undo, run \`dcos-net leave\`.`,
     )
     .action((options: Options) => init(app, options));
 }
@@ -46,9 +45,9 @@ stay; one that contradicts is named. \`dcos-net leave\` takes everything back.`,
 async function init(app: App, options: Options): Promise<void> {
   const { kernel, files, out } = app;
   const { json = false, dryRun = false } = options;
-  const host = newcomer(app, "make this host the first of a cluster");
+  const host = newcomer(app, "create a cluster");
   const address = advertised(kernel, options.advertiseAddr, "dcos-net init --advertise-addr");
-  const avoided = (options.avoid ?? []).map((prefix) => ({ prefix, by: "a host that --avoid speaks for" }));
+  const avoided = (options.avoid ?? []).map((prefix) => ({ prefix, by: "another host (--avoid)" }));
   const ranges = chooseRanges([...avoided, ...usedRanges(kernel)]);
   for (const reason of ranges.reasons) out.note(reason);
   const secret = secretFile(app, `${host.dir}/secret`);
@@ -70,16 +69,22 @@ async function init(app: App, options: Options): Promise<void> {
     show(out, json, shown, (plan) => fileLines(plan.files));
     return;
   }
-  const status = await startMember(app, host, setUp, 1, "see `dcos-net status`; `dcos-net leave` takes all of it back");
+  const status = await startMember(
+    app,
+    host,
+    setUp,
+    1,
+    "check `dcos-net status`, or undo the setup with `dcos-net leave`",
+  );
   const invitation = invite(app, host.config, address, options.ttl, options.uses);
   show(out, json, { node: status.node, ...shown, invitation }, () => [
-    `${status.node} at ${address} is healthy, the first node of a new cluster.`,
+    `${status.node} at ${address} is healthy and is the first node of a new cluster.`,
     ...invitationLines(invitation),
-    `Between the hosts TCP and UDP port ${host.config.gossip_port} and UDP port ${host.config.vxlan_port} must pass.`,
+    `Allow TCP and UDP port ${host.config.gossip_port} and UDP port ${host.config.vxlan_port} between the hosts.`,
   ]);
 }
 
-/** A secret that somebody has made already is as good. */
+/** Reuses the secret file if it exists. */
 function secretFile({ files }: App, path: string): PlannedFile {
   const present = files.read(path);
   const made = `${crypto.getRandomValues(new Uint8Array(32)).toBase64()}\n`;
@@ -87,5 +92,5 @@ function secretFile({ files }: App, path: string): PlannedFile {
 }
 
 function overlayFile({ files }: App, path: string, content: string): PlannedFile {
-  return planFile(files, { path, content, mode: 0o644 }, "other overlays are defined there");
+  return planFile(files, { path, content, mode: 0o644 }, "the file already defines different overlays");
 }

@@ -25,44 +25,44 @@ interface Options {
   readonly json?: boolean;
 }
 
-/** `dcos-net ipam`: the addresses that containers of this node hold. */
 export function addIpam(program: Command, app: App): void {
-  const ipam = program.command("ipam").description("addresses of this node's containers");
+  const ipam = program.command("ipam").description("inspect and clean up this node's address leases");
   withLeases(withRanges(ipam.command("show")))
-    .description("used, free and orphaned addresses of each network, and who holds most")
+    .description("show each network's used, free and orphaned addresses and its top holders")
     .action((given: Options) => showUsage(app, given));
   withLeases(withRanges(ipam.command("check")))
-    .description("look for leases that are wrong; exit status 1 when there are any")
+    .description("check for invalid leases; exits 1 if any are found")
     .action((given: Options) => check(app, given));
   withLeases(ipam.command("gc"))
-    .description("give back addresses that crashes and earlier boots left")
-    .requiredOption("--network <name>", "the network")
-    .option("--valid <file>", "also give back those of every attachment that isn't in this file")
-    .option("--dry-run", "only say what would be given back")
+    .description("release addresses left by crashes and earlier boots")
+    .requiredOption("--network <name>", "network name")
+    .option("--valid <file>", "also release the addresses of attachments not listed in this file")
+    .option("--dry-run", "list the addresses without releasing them")
     .addHelpText(
       "after",
       `
-FILE is a JSON list as in the CNI specification's cni.dev/valid-attachments: [{"containerID": "…", "ifname": "eth0"}].
-Without it no lease is touched that a container of this boot may hold.`,
+The --valid file is a JSON list in the CNI format cni.dev/valid-attachments:
+  [{"containerID": "…", "ifname": "eth0"}]
+Without --valid, all leases that may belong to a container from the current boot are kept.`,
     )
     .action((given: GcOptions) => collect(app, given));
 }
 
 function withLeases(command: Command): Command {
-  return command.option("--data-dir <dir>", "where the leases are (setting data_dir)").option("--json", "print JSON");
+  return command.option("--data-dir <dir>", "lease directory (setting data_dir)").option("--json", "print JSON");
 }
 
 function withRanges(command: Command): Command {
   return command
-    .option("--network <name>", "only this network")
-    .option("--cni-dir <dir>", "CNI configuration that tells the ranges (setting cni_dir)");
+    .option("--network <name>", "filter by network")
+    .option("--cni-dir <dir>", "CNI configuration directory (setting cni_dir)");
 }
 
-/** A directory of leases with what is configured for it. */
+/** A lease directory and the address ranges configured for its networks. */
 interface Place {
   readonly dataDir: string;
   readonly ranges: ReadonlyMap<string, readonly RangeSet[]>;
-  /** Configuration files that can't be used, in sentences. */
+  /** One error message per invalid configuration file. */
   readonly problems: readonly string[];
 }
 
@@ -78,12 +78,12 @@ function storeOf({ files }: App, dataDir: string, network: string): LeaseStore {
   return openStore(files, { dataDir, network, bootId: bootId(), lockWaitMs: LOCK_WAIT_MS });
 }
 
-/** The networks that are meant: those with leases and those configured; one alone when it is named and known. */
+/** Returns all networks that have leases or a configuration, or just `only`. Throws if `only` is unknown. */
 function networksMeant(app: App, { dataDir, ranges }: Place, only: string | undefined): string[] {
   const all = [...new Set([...networks(app.files, dataDir), ...ranges.keys()])].sort();
   if (only === undefined) return all;
   if (all.includes(only)) return [only];
-  const said = all.length === 0 ? `${dataDir} has none` : `there are: ${all.join(", ")}`;
+  const said = all.length === 0 ? `${dataDir} contains no networks` : `known networks: ${all.join(", ")}`;
   throw new NetError("not-found", {
     tried: `find network ${JSON.stringify(only)}`,
     said,
@@ -91,14 +91,14 @@ function networksMeant(app: App, { dataDir, ranges }: Place, only: string | unde
   });
 }
 
-/** What there is to say of each network. One that can't be looked at is named, and hides no other. */
+/** Inspects each network. An unreadable network is reported and skipped. */
 function ofEach<T>(app: App, names: readonly string[], look: (name: string) => T): T[] {
   return names.flatMap((name) => {
     try {
       return [look(name)];
     } catch (error) {
       if (!(error instanceof NetError)) throw error;
-      app.out.note(`left out: network ${JSON.stringify(name)}: ${error.said ?? error.message}`);
+      app.out.note(`skipped: network ${JSON.stringify(name)}: ${error.said ?? error.message}`);
       return [];
     }
   });
@@ -106,20 +106,20 @@ function ofEach<T>(app: App, names: readonly string[], look: (name: string) => T
 
 function showUsage(app: App, options: Options): void {
   const place = placeOf(app, options);
-  for (const problem of place.problems) app.out.note(`left out: ${problem}`);
+  for (const problem of place.problems) app.out.note(`skipped: ${problem}`);
   const usages = ofEach(app, networksMeant(app, place, options.network), (name) =>
     usage(storeOf(app, place.dataDir, name), place.ranges.get(name)),
   );
   show(app.out, options.json === true, usages.map(plainUsage), () => usageLines(usages));
 }
 
-/** Sizes as text, because JSON has no numbers of that size. */
+/** Converts sizes to strings, because IPv6 range sizes exceed the precision of JSON numbers. */
 function plainUsage({ sets, ...rest }: Usage) {
   return { ...rest, sets: sets.map((set) => ({ ...set, size: String(set.size), free: String(set.free) })) };
 }
 
 function usageLines(usages: readonly Usage[]): string[] {
-  if (usages.length === 0) return ["no network has leases here, and none is configured"];
+  if (usages.length === 0) return ["no leases or configured networks on this node"];
   const rows = usages.flatMap(({ network, used, orphaned, holders, sets }) => {
     if (sets.length === 0) {
       return [[network, "(no configuration)", "?", String(used), String(orphaned), "?", formatHolders(holders)]];
@@ -137,7 +137,7 @@ function usageLines(usages: readonly Usage[]): string[] {
   return table(["NETWORK", "RANGES", "SIZE", "USED", "ORPHANED", "FREE", "HOLDERS"], rows, [2, 3, 4, 5]);
 }
 
-/** One thing that is wrong with the leases of a network. */
+/** A problem with one lease. */
 interface Finding {
   readonly network: string;
   readonly address: string;
@@ -149,10 +149,10 @@ function check(app: App, options: Options): void {
   const names = networksMeant(app, place, options.network);
   const looked = ofEach(app, names, (name) => findingsOf(app, place, name));
   const findings = looked.flat();
-  const every = looked.length < names.length ? "every lease that can be looked at" : "every lease";
+  const every = looked.length < names.length ? "every readable lease" : "every lease";
   show(app.out, options.json === true, findings, (rows) => [
     ...rows.map(({ network, address, problem }) => `${network} ${address}: ${problem}`),
-    rows.length === 0 ? `${every} is as it should be` : `${count(rows.length, "problem")} with leases`,
+    rows.length === 0 ? `${every} is valid` : `${count(rows.length, "problem")} with leases`,
   ]);
   if (findings.length > 0 || looked.length < names.length) app.exitCode = EXIT.bad;
 }
@@ -169,11 +169,11 @@ function findingsOf(app: App, { dataDir, ranges }: Place, network: string): Find
   return [
     ...found(
       earlierBoot,
-      (index) => `held since an earlier boot by ${earlierBoot[index]?.holder.id}: ipam gc frees it`,
+      (index) => `held since an earlier boot by ${earlierBoot[index]?.holder.id}: release it with ipam gc`,
     ),
-    ...found(bare(survey.empty), () => "the file is empty, left by a crash: ipam gc frees it"),
-    ...found(bare(survey.foreign), () => "the name is taken by something that is no lease: remove it"),
-    ...found(outside, (index) => `outside the ranges of the network, held by ${outside[index]?.holder.id}`),
+    ...found(bare(survey.empty), () => "a crash left the lease file empty: release it with ipam gc"),
+    ...found(bare(survey.foreign), () => "the directory entry is not a lease file: remove it"),
+    ...found(outside, (index) => `outside the network's ranges, held by ${outside[index]?.holder.id}`),
   ];
 }
 
@@ -190,7 +190,7 @@ function collect(app: App, options: GcOptions): void {
   if (survey === undefined) {
     throw new NetError("not-found", {
       tried: `find network ${options.network}`,
-      said: `${dataDir} has none of that name`,
+      said: `${dataDir} contains no such network`,
       remedy: "see `dcos-net ipam show`",
     });
   }
@@ -200,15 +200,17 @@ function collect(app: App, options: GcOptions): void {
   const addresses = [...survey.empty, ...[...old, ...unwanted].map(({ ip }) => ip)].map(formatIp);
   const failures = options.dryRun === true ? [] : giveBack(store, valid);
   show(app.out, options.json === true, { network: options.network, addresses, failures }, () => [
-    ...addresses.map((address) => `${options.dryRun === true ? "would give back" : "gave back"} ${address}`),
+    ...addresses.map((address) => `${options.dryRun === true ? "would release" : "released"} ${address}`),
     ...failures.map((failure) => `failed: ${failure}`),
-    `${count(addresses.length, "address")} of ${options.network}`,
+    `${count(addresses.length, "address")} in ${options.network}`,
   ]);
   if (failures.length > 0) app.exitCode = EXIT.bad;
 }
 
-/** Opening the leases gives back those of earlier boots and the empty ones; a list of valid attachments ends the
- *  rest. */
+/**
+ * Opening the store releases empty leases and leases from earlier boots. If `valid` is given, the leases of all other
+ * attachments are released too.
+ */
 function giveBack(store: LeaseStore, valid: readonly Owner[] | undefined): string[] {
   if (valid !== undefined) return collectGarbage(store, valid).failures.map(messageOf);
   store.lockedIfPresent((leases) => leases.all());
@@ -223,14 +225,14 @@ function readValid(path: string): Owner[] {
   const refuse = (said: string) =>
     new NetError("invalid", { tried: `read valid attachments from ${path}`, said, remedy: "see `ipam gc --help`" });
   const text = readTextFile(path);
-  if (text === undefined) throw refuse("there is no such file");
+  if (text === undefined) throw refuse("the file does not exist");
   try {
     const { value: list, placeOf } = readDocument(text, syntaxOf(path));
-    if (!Array.isArray(list)) throw refuse("it isn't a JSON list");
+    if (!Array.isArray(list)) throw refuse("expected a JSON list");
     return list.map((entry: unknown, index) => {
       const { containerID, ifname } = (entry ?? {}) as { containerID?: unknown; ifname?: unknown };
       if (typeof containerID === "string" && typeof ifname === "string") return { id: containerID, ifname };
-      const said = `${JSON.stringify(entry).slice(0, 100)} has no containerID and ifname`;
+      const said = `${JSON.stringify(entry).slice(0, 100)} must have containerID and ifname`;
       throw new Mistake(said, placeOf(`[${index}]`));
     });
   } catch (error) {

@@ -31,28 +31,25 @@ interface Options {
   readonly json?: boolean;
 }
 
-/** `dcos-net join`: this host becomes a node of a cluster that is there. */
 export function addJoin(program: Command, app: App): void {
   program
     .command("join")
-    .description("make this host a node of the cluster that another one is in")
-    .argument("<address>", "the member that made the token: ADDRESS, or ADDRESS:PORT")
-    .option(
-      "--token <token>",
-      "what `init` or `token create` printed there; asked for, or read from standard input, if left out",
-    )
+    .description("add this host to an existing cluster")
+    .argument("<address>", "ADDRESS[:PORT] of the node that created the token")
+    .option("--token <token>", "join token from `init` or `token create` (default: prompt, or read standard input)")
     .option(
       "--advertise-addr <address>",
-      "address at which the other hosts reach this one, if not that towards the member",
+      "address that other hosts connect to (default: the source address used to reach the node)",
     )
-    .option("--dry-run", "only show what would be written")
+    .option("--dry-run", "show the files without writing them")
     .option("--json", "print JSON")
     .addHelpText(
       "after",
       `
-It gets the secret and the settings that all nodes share from the member, sealed with the token, writes them, starts the
-agent and waits until it is healthy and sees the others. Settings that are there stay; one that contradicts is named.
-Until all checks have passed nothing is changed. \`dcos-net leave\` takes everything back.`,
+This command fetches the cluster secret and shared settings, encrypted with the token, and saves
+them. It then starts the agent and waits until it is healthy and connected to other nodes.
+Existing settings are kept, and conflicts are reported. Nothing changes until all checks pass.
+To undo, run \`dcos-net leave\`.`,
     )
     .action((address: string, options: Options) => join(app, address, options));
 }
@@ -74,7 +71,7 @@ async function join(app: App, address: string, options: Options): Promise<void> 
     const question = { release: VERSION, name: host.config.node || hostname(), ...known, trial };
     return askToJoin({ endpoint, key, question, randomBytes, limitMs: ASK_LIMIT_MS });
   };
-  // What is wrong must show before the token is used.
+  // Start with a trial request, so that a failed check does not consume the token.
   const offer = await ask(true);
   const plan = await planned(app, host, endpoint, offer, named);
   const shown = { member: offer.node, files: shownFiles(plan) };
@@ -85,11 +82,11 @@ async function join(app: App, address: string, options: Options): Promise<void> 
   const { secret } = await ask(false);
   const { node, others } = await become(app, host, endpoint, offer, withSecret(plan, secret));
   show(out, json, { node, ...shown, others }, () => [
-    `${node} is healthy, a node of the cluster of ${offer.node}. It sees ${others.join(", ")}.`,
+    `${node} is healthy and has joined the cluster through ${offer.node}. Peers: ${others.join(", ")}.`,
   ]);
 }
 
-/** Checks what the member offers against this host, and plans the files. Throws a NetError when they don't fit. */
+/** Plans the files to write. Throws a NetError if the cluster's settings conflict with this host. */
 async function planned(app: App, host: Newcomer, endpoint: string, offer: Welcome, named: Settings): Promise<SetUp> {
   checkClock(offer.time, Date.now(), parseEndpoint(endpoint).host);
   const shared = sharedSettings(offer);
@@ -102,7 +99,7 @@ async function planned(app: App, host: Newcomer, endpoint: string, offer: Welcom
   return { settings, others: [secretFile(app, path, offer, shared.cluster_identity)] };
 }
 
-/** Makes this host a node, and returns its id and those of the others that it sees. */
+/** Starts this host as a cluster member. Returns its node ID and the IDs of its live peers. */
 async function become(app: App, host: Newcomer, endpoint: string, offer: Welcome, plan: SetUp) {
   const ports = portsOf(offer);
   const remedy = firewallRemedy(`${parseEndpoint(endpoint).host} and on this host`, ports);
@@ -121,30 +118,30 @@ function randomBytes(count: number): Uint8Array {
   return crypto.getRandomValues(new Uint8Array(count));
 }
 
-/** The member to ask, with its port. Throws a NetError for what is no address, or this host's own. */
+/** Returns the member's address and port. Throws a NetError if the address is invalid or local. */
 function memberEndpoint({ kernel }: App, text: string, port: number): string {
   const [endpoint, ...others] = parseSeeds(text, port);
   if (endpoint === undefined || others.length > 0) {
-    const remedy = "give the one that `dcos-net init` has printed";
-    throw new NetError("invalid", { tried: "join", said: "the address of one member is needed", remedy });
+    const remedy = "use the address that `dcos-net init` printed";
+    throw new NetError("invalid", { tried: "join", said: "expected exactly one node address", remedy });
   }
   const ip = parseIp(parseEndpoint(endpoint).host);
   if (!kernel.addresses().some(({ address }) => equalIp(address.ip, ip))) return endpoint;
   throw new NetError("invalid", {
     tried: `join through ${text}`,
-    said: "that is this host itself",
-    remedy: "type it on the new host, or make this one the first of a cluster with `dcos-net init`",
+    said: "the address belongs to this host",
+    remedy: "run the command on the new host, or create a cluster on this host with `dcos-net init`",
   });
 }
 
-/** The file of the secret, without it. Throws a NetError when there is one with another. */
+/** Plans the secret file; {@link withSecret} adds the content. Throws a NetError if a different secret exists. */
 function secretFile({ files }: App, path: string, { fingerprint }: Welcome, identity: string): PlannedFile {
   const isThere = files.stat(path) !== undefined;
   if (isThere && !isSame(readSecret(files, path), fingerprint, identity)) {
     throw new NetError("conflict", {
       tried: "join",
-      said: `the secret of another cluster is in ${path}`,
-      remedy: `move it away: mv ${path} ${path}.old`,
+      said: `${path} contains another cluster's secret`,
+      remedy: `rename the file: mv ${path} ${path}.old`,
     });
   }
   return { path, content: "", mode: 0o600, isSecret: true, isThere };
@@ -154,7 +151,7 @@ function isSame(secret: Uint8Array, fingerprint: string, identity: string): bool
   try {
     return secretFingerprint(secret, identity) === fingerprint;
   } catch (error) {
-    // Too short for any cluster.
+    // The file is too short to be a cluster secret.
     if (error instanceof NetError && error.code === "invalid") return false;
     throw error;
   }

@@ -8,13 +8,10 @@ import { jsonLog } from "../../lib/log.ts";
 import { type App, EXIT } from "../app.ts";
 import { type ApiOptions, askAgent, withApi } from "./api-option.ts";
 
-/** `dcos-net l7`: what the balancers of this node lead where. */
 export function addL7(program: Command, app: App): void {
-  const l7 = program.command("l7").description("balancers of layer 7 on this node: host names and paths to tasks");
+  const l7 = program.command("l7").description("inspect and run layer 7 load balancers");
   withApi(l7.command("ls"))
-    .description(
-      "every service with its tasks, and what HAProxy has of them; exit status 1 when it isn't as it should be",
-    )
+    .description("list services with their tasks and HAProxy state; exits 1 if HAProxy is out of sync")
     .action((options: ApiOptions) => list(app, options));
   addRun(l7, app);
 }
@@ -27,7 +24,7 @@ interface RunOptions {
   readonly sslCerts?: string;
 }
 
-/** Options of marathon-lb that change nothing here: what they ask for is always so, or needs nobody to say it. */
+/** marathon-lb options that are accepted and ignored, because the behavior is always enabled or does not apply. */
 const READ_OVER = [
   ...["-s, --sse", "-H, --health-check", "--haproxy-map", "--group-https-by-vhost", "--skip-validation"],
   ...["--skip-config-cleanup", "-c, --command <command>", "--haproxy-config <file>"],
@@ -39,21 +36,21 @@ const READ_OVER = [
 function addRun(l7: Command, app: App): void {
   const run = l7
     .command("marathon-lb")
-    .description("a balancer in the place of marathon-lb, by its command line and environment, without any cluster")
-    .argument("[how]", "sse or poll, as for marathon-lb; events are always followed")
-    .requiredOption("--group <names...>", "groups (label HAPROXY_GROUP) to balance; *: all")
-    .option("-m, --marathon <urls...>", "where Marathon is", ["http://master.mesos:8080"])
-    .option("--strict-mode", "only ports with the label HAPROXY_0_ENABLED (_1_, …)")
-    .option("--dont-bind-http-https", "no ports 80 and 443 for host names")
-    .option("--ssl-certs <files>", "PEM files with certificate and key, with commas between them");
+    .description("run a standalone load balancer that accepts marathon-lb's options and environment")
+    .argument("[how]", "sse or poll; both modes use the event stream")
+    .requiredOption("--group <names...>", "HAPROXY_GROUP values to serve, or * for all")
+    .option("-m, --marathon <urls...>", "Marathon URLs", ["http://master.mesos:8080"])
+    .option("--strict-mode", "serve only ports with a HAPROXY_<n>_ENABLED label")
+    .option("--dont-bind-http-https", "do not listen on ports 80 and 443 for virtual hosts")
+    .option("--ssl-certs <files>", "comma-separated PEM files, each with a certificate and key");
   for (const option of READ_OVER) run.addOption(new Option(option).hideHelp());
   run.action((_: string | undefined, options: RunOptions) => balance(app, options));
 }
 
-/** Is the balancer until it is told to end; HAProxy ends with it, as with marathon-lb's container. */
+/** Runs until SIGTERM or SIGINT. HAProxy then stops too, as it does in the marathon-lb container. */
 async function balance(app: App, options: RunOptions): Promise<void> {
   const { marathon, group, strictMode, dontBindHttpHttps, sslCerts = "" } = options;
-  requireRoot("start the balancer");
+  requireRoot("start the load balancer");
   const { config } = app.settings();
   const now = () => new Date();
   const log = jsonLog("l7", config.log_level, now, (line) => void process.stdout.write(line));
@@ -76,7 +73,7 @@ async function balance(app: App, options: RunOptions): Promise<void> {
   });
   await new Promise((end) => process.once("SIGTERM", end).once("SIGINT", end));
   await running.stop();
-  // An agent may have balancers here, too.
+  // Remove only this process's pools, because an agent may also run load balancers on this host.
   const own = new Set([...running.pools()].map(({ name }) => name));
   for (const { pool, remove } of balancerResources({ config })) if (own.has(pool)) await remove();
 }
@@ -91,12 +88,12 @@ function isServed({ failure, backends }: PoolEntry): boolean {
   return failure === undefined && backends.every((backend) => stateOf(backend) === "ok");
 }
 
-/** A line for each service, then what can't be served. */
+/** Formats one line per service, followed by the pool's problems. */
 export function poolLines(pools: readonly PoolEntry[]): string[] {
-  if (pools.length === 0) return ["no balancer of layer 7 runs on this node (setting l7)"];
+  if (pools.length === 0) return ["no layer 7 load balancer is running on this node (setting l7)"];
   return pools.flatMap((pool) => {
     const { name, failure, newestEvent, counters, backends, problems } = pool;
-    const event = newestEvent === undefined ? "no event yet" : `newest event ${age(newestEvent * 1000)} ago`;
+    const event = newestEvent === undefined ? "no event yet" : `last event ${age(newestEvent * 1000)} ago`;
     const rows = backends.map((backend) => [
       backend.name,
       backend.mode,
@@ -107,7 +104,7 @@ export function poolLines(pools: readonly PoolEntry[]): string[] {
     return [
       `pool ${name}: ${event}, ${counters.changes} changes without reload, ${counters.reloads} reloads`,
       ...(failure === undefined ? [] : [`! ${failure}`]),
-      ...table(["SERVICE", "MODE", "TASKS", "HAPROXY", "REACHED BY"], rows),
+      ...table(["SERVICE", "MODE", "TASKS", "HAPROXY", "ROUTES"], rows),
       ...problems.map(({ object, at, problem, remedy }) => `! ${object}${at ? `, ${at}` : ""}: ${problem}; ${remedy}`),
     ];
   });

@@ -21,13 +21,13 @@ interface FetchOptions {
   readonly json?: boolean;
 }
 
-/** `lab serve` and `lab fetch`: a server and a client for trying the network, so that a lab needs no other programs. */
+/** Registers `lab serve` and `lab fetch`, an HTTP server and client that let a lab work without other programs. */
 export function addTrafficCommands(lab: Command, app: App): void {
   lab
     .command("serve")
-    .description("a small HTTP server: / says who answers, /bytes/N gives N bytes")
+    .description("run a test HTTP server: / identifies the server, and /bytes/N returns N bytes")
     .option("--port <number>", "port to listen on, IPv4 and IPv6", numberFrom(0, 65_535), 80)
-    .option("--text <text>", "first line of the answer (default: the container's name)")
+    .option("--text <text>", "first line of the response (default: the container's name)")
     .action(async ({ port, text }: ServeOptions) => {
       const server = serve({ port, text: text ?? app.env["DCOS_NET_CONTAINER"] ?? "dcos-net", out: app.out });
       await new Promise<void>((end) => {
@@ -38,14 +38,14 @@ export function addTrafficCommands(lab: Command, app: App): void {
     });
   lab
     .command("fetch")
-    .description("request a URL and print status, size, time and rate; exit status 1 unless every answer is 2xx")
-    .argument("<url>", "http://HOST[:PORT]/PATH, an IPv6 address in brackets", asUrl)
-    .option("--count <number>", "how many times", numberFrom(1, 1_000_000), 1)
-    .option("--timeout <seconds>", "longest time for one answer", numberFrom(1, 3600), 10)
-    .option("--wait <seconds>", "keep trying for this long while the connection is refused", numberFrom(0, 3600), 0)
-    .option("--resolver <address>", "DNS server to ask for a name, instead of the machine's", checked(asAddress))
-    .option("--cacert <file>", "for https://: certificates to trust, instead of the machine's", checked(asContent))
-    .option("--json", "print one line of JSON for each answer")
+    .description("request a URL and print status, size, time and rate; exits 1 unless all responses are 2xx")
+    .argument("<url>", "http://HOST[:PORT]/PATH; enclose an IPv6 address in brackets", asUrl)
+    .option("--count <number>", "number of requests", numberFrom(1, 1_000_000), 1)
+    .option("--timeout <seconds>", "timeout per request", numberFrom(1, 3600), 10)
+    .option("--wait <seconds>", "how long to retry refused connections", numberFrom(0, 3600), 0)
+    .option("--resolver <address>", "DNS server to use instead of the system resolver", checked(asAddress))
+    .option("--cacert <file>", "CA certificates to use instead of the system trust store", checked(asContent))
+    .option("--json", "print one line of JSON per response")
     .action((url: URL, options: FetchOptions) => fetchAll(app, url, options));
 }
 
@@ -70,12 +70,12 @@ function asAddress(text: string): string {
 
 function asContent(path: string): string {
   const text = readText(path);
-  if (text === undefined) throw new InvalidArgumentError("there is no such file");
+  if (text === undefined) throw new InvalidArgumentError("the file does not exist");
   return text;
 }
 
 function asUrl(text: string): URL {
   const url = URL.parse(text);
   if (url !== null && /^https?:$/.test(url.protocol)) return url;
-  throw new InvalidArgumentError("an http:// URL is needed");
+  throw new InvalidArgumentError("expected an http:// or https:// URL");
 }

@@ -23,14 +23,13 @@ const DEFAULT_OVERLAY = "dcos";
 const labName = checked((name) => checkName("lab", name));
 const containerName = checked((name) => checkName("container", name));
 
-/** `dcos-net lab`: a whole cluster on this machine. */
 export function addLab(program: Command, app: App): void {
   const lab = program
     .command("lab")
-    .description("a whole cluster on this machine: hosts as network namespaces, an agent in each")
+    .description("run a test cluster on this machine, with a network namespace and an agent per host")
     .addHelpText(
       "after",
-      "\nNothing is made in the machine's own network namespace, and `lab down` removes everything.",
+      "\nA lab does not change this machine's own network namespace. `lab down` removes the entire lab.",
     );
   addUp(lab, app);
   addRun(lab, app);
@@ -43,7 +42,7 @@ export function addLab(program: Command, app: App): void {
 }
 
 function contextOf(app: App): LabContext {
-  requireRoot("work on a lab");
+  requireRoot("manage a lab");
   const { kernel, files, out } = app;
   return { root: app.settings().config.lab_dir, kernel, files, out, executable: executable() };
 }
@@ -68,35 +67,30 @@ interface UpOptions {
 function addUp(lab: Command, app: App): void {
   lab
     .command("up")
-    .description("bring up a lab and wait until every agent has converged")
-    .option("--nodes <count>", "how many hosts", numberFrom(1, MAX_NODES), 3)
-    .option("--lab <name>", "name of the lab; several can be up at once", labName, DEFAULT_LAB)
+    .description("start a lab and wait until every agent has converged")
+    .option("--nodes <count>", "number of hosts", numberFrom(1, MAX_NODES), 3)
+    .option("--lab <name>", "lab name; several labs can run at once", labName, DEFAULT_LAB)
     .option(
       "--overlay <name=subnet,...>",
-      "an overlay: NAME=SUBNET[,SUBNET6][,isolated]; may be repeated (default dcos=9.0.0.0/8,fd01:b::/64)",
+      "overlay as NAME=SUBNET[,SUBNET6][,isolated]; repeatable (default: dcos=9.0.0.0/8,fd01:b::/64)",
       many(parseOverlay),
     )
-    .option("--ipv4-only", "without any IPv6 address")
+    .option("--ipv4-only", "disable IPv6")
     .addOption(
-      new Option("--underlay <families>", "what the hosts have between them").choices(UNDERLAYS).default("both"),
+      new Option("--underlay <families>", "address families of the underlay").choices(UNDERLAYS).default("both"),
     )
-    .addOption(
-      new Option("--nat", "the last host is behind a router that masquerades, over IPv4").conflicts([
-        "underlay",
-        "docker",
-      ]),
-    )
+    .addOption(new Option("--nat", "put the last host behind an IPv4 NAT router").conflicts(["underlay", "docker"]))
     .option(
       "--mtu <bytes>",
-      "larger packets vanish between the hosts, though their links say 1500",
+      "silently drop larger packets between hosts; their links still report MTU 1500",
       numberFrom(1280, 1500),
     )
-    .option("--delay <ms>", "each packet takes so long from host to host; needs sch_netem", numberFrom(1, 1000))
-    .option("--masters <count>", "how many hosts are masters (default 1; 3 with --zk)", numberFrom(1, MAX_NODES))
-    .option("--zk", "start a real ZooKeeper, in which the masters keep what they hand out")
-    .option("--static", "no gossip and no masters: every agent reads the same nodes file")
-    .option("--docker", "a Docker engine on every host, for `lab exec --node HOST -- docker ...`")
-    .option("--l7", "a balancer of layer 7 (HAProxy) on every host, for `lab run --label`")
+    .option("--delay <ms>", "one-way delay between hosts; requires sch_netem", numberFrom(1, 1000))
+    .option("--masters <count>", "number of masters (default: 1, or 3 with --zk)", numberFrom(1, MAX_NODES))
+    .option("--zk", "start ZooKeeper to store the masters' allocations")
+    .option("--static", "use a nodes file instead of gossip and masters")
+    .option("--docker", "run a Docker engine on every host, for `lab exec --node HOST -- docker ...`")
+    .option("--l7", "run a layer 7 load balancer (HAProxy) on every host, for `lab run --label`")
     .option("--json", "print JSON")
     .action(async (options: UpOptions, self: Command) => {
       const {
@@ -142,21 +136,21 @@ function addRun(lab: Command, app: App): void {
   lab
     .command("run")
     .description("start a container on a host")
-    .requiredOption("--node <host>", "the host: a number or name")
-    .requiredOption("--name <name>", "name of the container", containerName)
-    .option("--lab <name>", "name of the lab", labName, DEFAULT_LAB)
-    .option("--overlay <name>", "the overlay to attach it to", DEFAULT_OVERLAY)
-    .option("--publish <port>", "[ADDRESS:]HOST:CONTAINER[/PROTOCOL]; may be repeated", many(parsePublish))
+    .requiredOption("--node <host>", "host number or name")
+    .requiredOption("--name <name>", "container name", containerName)
+    .option("--lab <name>", "lab name", labName, DEFAULT_LAB)
+    .option("--overlay <name>", "overlay to attach the container to", DEFAULT_OVERLAY)
+    .option("--publish <port>", "host port as [ADDRESS:]HOST:CONTAINER[/PROTOCOL]; repeatable", many(parsePublish))
     .option(
       "--task <name>",
-      "name of its task; several containers may have one (default: the container's name)",
+      "task name, which several containers can share (default: the container name)",
       containerName,
     )
-    .option("--vip <label>", "virtual IP that it serves, NAME:PORT; may be repeated", many(parseVip))
-    .option("--label <name=value>", "label for balancers of layer 7; may be repeated", many(parseLabel))
-    .option("--attach", "show the command's output and stop the container when it ends")
+    .option("--vip <label>", "virtual IP as NAME:PORT; repeatable", many(parseVip))
+    .option("--label <name=value>", "layer 7 load balancer label; repeatable", many(parseLabel))
+    .option("--attach", "show the command's output and stop the container when it exits")
     .option("--json", "print JSON")
-    .argument("<command...>", "what to run in the container, after --")
+    .argument("<command...>", "command to run in the container, after --")
     .action(async (command: string[], options: RunOptions) => {
       const context = contextOf(app);
       const opened = openLab(context.root, options.lab);
@@ -172,26 +166,25 @@ function addRun(lab: Command, app: App): void {
       }
       show(app.out, json, record, ({ addresses = [] }) => [
         `${name} runs on ${node.name} at ${addresses.join(" ")}`,
-        ...publish.map((port) => `${formatPort(port)} of ${node.name} leads to it`),
+        ...publish.map((port) => `${formatPort(port)} is published on ${node.name}`),
       ]);
     });
 }
 
-/** A label such as `/shop:80`; the port is also that of the container. */
+/** Validates a label such as `/shop:80`. The port is also used as the container port. */
 function parseVip(label: string): string {
   const port = Number(/^.+:([1-9]\d{0,4})$/.exec(label)?.[1]);
   if (port <= 65_535) return label;
-  throw new InvalidArgumentError("a name or address and a port are needed, such as shop:80");
+  throw new InvalidArgumentError("expected a name or address and a port, such as shop:80");
 }
 
-/** `HAPROXY_0_VHOST=shop.example`. */
 function parseLabel(text: string): readonly [name: string, value: string] {
   const [, name, value] = /^([^=]+)=(.*)$/.exec(text) ?? [];
   if (name !== undefined && value !== undefined) return [name, value];
-  throw new InvalidArgumentError("a name and a value are needed, such as HAPROXY_0_VHOST=shop.example");
+  throw new InvalidArgumentError("expected NAME=VALUE, such as HAPROXY_0_VHOST=shop.example");
 }
 
-/** The status of a command in the foreground. Ctrl-C is for the command; we stay to clean up after it. */
+/** Waits for a foreground command's exit status. Ignores Ctrl-C, so that this process survives to clean up. */
 async function untilEnd(exited: Promise<number>): Promise<number> {
   const ignore = () => {};
   process.on("SIGINT", ignore);
@@ -211,13 +204,13 @@ interface ExecOptions {
 function addExec(lab: Command, app: App): void {
   lab
     .command("exec")
-    .description("run a command in a container, or on a host, in the foreground; its exit status is ours")
-    .option("--name <name>", "the container", containerName)
-    .option("--node <host>", "the host: a number or name")
-    .option("--lab <name>", "name of the lab", labName, DEFAULT_LAB)
-    .argument("<command...>", "what to run, after --")
+    .description("run a command in a container or on a host, and return its exit status")
+    .option("--name <name>", "container name", containerName)
+    .option("--node <host>", "host number or name")
+    .option("--lab <name>", "lab name", labName, DEFAULT_LAB)
+    .argument("<command...>", "command to run, after --")
     .action(async (command: string[], { lab: labName, name, node }: ExecOptions, self: Command) => {
-      if ((name === undefined) === (node === undefined)) self.error("error: give either --name or --node");
+      if ((name === undefined) === (node === undefined)) self.error("error: specify either --name or --node");
       const context = contextOf(app);
       const opened = openLab(context.root, labName);
       const host = name === undefined ? nodeOf(opened, node ?? "") : undefined;
@@ -229,7 +222,7 @@ function addExec(lab: Command, app: App): void {
             env: {
               ...containerEnvironment(opened.layout, name ?? node ?? ""),
               ...dockerEnvironment(host),
-              // So that commands on a host find its own agent, as they do on a real one.
+              // Lets commands find this lab host's agent, as they would on a real host.
               ...(host && { [CONFIG_VARIABLE]: host.config }),
             },
             stdio: ["inherit", "inherit", "inherit"],
@@ -243,8 +236,8 @@ function addExec(lab: Command, app: App): void {
 function addStatus(lab: Command, app: App): void {
   lab
     .command("status")
-    .description("hosts, agents, containers and tunnel traffic; exit status 1 when a host isn't healthy")
-    .option("--lab <name>", "name of the lab", labName, DEFAULT_LAB)
+    .description("show hosts, agents, containers and tunnel traffic; exits 1 if a host is unhealthy")
+    .option("--lab <name>", "lab name", labName, DEFAULT_LAB)
     .option("--json", "print JSON")
     .action(async ({ lab: name, json = false }: { lab: string; json?: boolean }) => {
       const context = contextOf(app);
@@ -254,7 +247,7 @@ function addStatus(lab: Command, app: App): void {
     });
   lab
     .command("list")
-    .description("names of the labs that are up or half up")
+    .description("list running and partially started labs")
     .option("--json", "print JSON")
     .action(({ json = false }: { json?: boolean }) => {
       const names = labNames(app.settings().config.lab_dir);
@@ -265,9 +258,9 @@ function addStatus(lab: Command, app: App): void {
 function addStop(lab: Command, app: App): void {
   lab
     .command("stop")
-    .description("end a container and give back its addresses and ports")
-    .requiredOption("--name <name>", "the container", containerName)
-    .option("--lab <name>", "name of the lab", labName, DEFAULT_LAB)
+    .description("stop a container and release its addresses and ports")
+    .requiredOption("--name <name>", "container name", containerName)
+    .option("--lab <name>", "lab name", labName, DEFAULT_LAB)
     .option("--json", "print JSON")
     .action(async ({ lab: labName, name, json = false }: { lab: string; name: string; json?: boolean }) => {
       const context = contextOf(app);
@@ -286,10 +279,10 @@ interface UiOptions {
 function addUi(lab: Command, app: App): void {
   lab
     .command("ui")
-    .description("serve the network page of a host's agent for a browser on this machine, until it is interrupted")
-    .option("--node <host>", "the host: a number or name", "1")
-    .option("--port <number>", "port of this machine's loopback address; 0 for any free one", numberFrom(0, 65_535), 0)
-    .option("--lab <name>", "name of the lab", labName, DEFAULT_LAB)
+    .description("serve a lab host's web UI on this machine until interrupted")
+    .option("--node <host>", "host number or name", "1")
+    .option("--port <number>", "loopback port to listen on; 0 selects a free port", numberFrom(0, 65_535), 0)
+    .option("--lab <name>", "lab name", labName, DEFAULT_LAB)
     .option("--json", "print JSON")
     .action(async ({ lab: labName, node, port, json = false }: UiOptions) => {
       const { kernel, root } = contextOf(app);
@@ -310,13 +303,13 @@ function addUi(lab: Command, app: App): void {
 function addDown(lab: Command, app: App): void {
   lab
     .command("down")
-    .description("take a lab down, whole or half made, and leave the machine as it was")
-    .option("--lab <name>", "name of the lab", labName, DEFAULT_LAB)
+    .description("stop a lab and remove all its resources, even after a failed start")
+    .option("--lab <name>", "lab name", labName, DEFAULT_LAB)
     .option("--json", "print JSON")
     .action(async ({ lab: name, json = false }: { lab: string; json?: boolean }) => {
       const { processes, namespaces } = await labDown(contextOf(app), name);
       show(app.out, json, { name, processes, namespaces }, () => [
-        `lab ${name} is down: ${count(processes, "process")} ended, ${count(namespaces, "namespace")} removed`,
+        `lab ${name} is down: ${count(processes, "process")} stopped, ${count(namespaces, "namespace")} removed`,
       ]);
     });
 }

@@ -19,18 +19,17 @@ interface Options {
   readonly json?: boolean;
 }
 
-/** `dcos-net leave`: the reverse of `init` and `join`. */
 export function addLeave(program: Command, app: App): void {
   program
     .command("leave")
-    .description("take this host out of its cluster, and back what `init` or `join` did to it")
-    .option("--force", "also with containers on the overlays, which lose their network, and as the last master")
+    .description("remove this host from the cluster and undo `init` or `join`")
+    .option("--force", "leave even if this is the last master or containers will be disconnected")
     .option("--json", "print JSON")
     .addHelpText(
       "after",
       `
-The others know at once that it goes. What it held of the overlays stays reserved until \`dcos-net node forget\` on the
-master. Settings that were there before stay, as do those that were changed since.`,
+The other nodes are notified immediately. This node's subnets stay reserved until you run
+\`dcos-net node forget\` on the master. Settings that you added or changed yourself are kept.`,
     )
     .action((options: Options) => leave(app, options));
 }
@@ -50,10 +49,10 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   }
   const agent = readStatus(files, config.run_dir);
   await stopService(agent?.process);
-  const lock = holdRunDir(files, config.run_dir, process.pid, { tried, remedy: "stop it first" });
+  const lock = holdRunDir(files, config.run_dir, process.pid, { tried, remedy: "stop the agent first" });
   let steps: CleanupStep[];
   try {
-    // The settings first, so that no agent starts from them again. What was done to the host is remembered to the end.
+    // Remove the settings first, so that no agent can restart with them. The membership record is removed last.
     steps = removeAll(files, membership).map((what) => ({ what, did: "removed" }));
     steps.push(...(await cleanHost({ config, kernel, files }, { ...options, dryRun: false, force })));
   } finally {
@@ -61,20 +60,20 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   }
   if (!isClean(steps)) {
     const said = stepLines(steps.filter(({ did }) => did !== "removed")).join("; ");
-    throw new NetError("busy", { tried, said, remedy: "see to that, then type `dcos-net leave` again" });
+    throw new NetError("busy", { tried, said, remedy: "fix the cause, then run `dcos-net leave` again" });
   }
-  // What the agent last said of itself would look like a failure.
+  // A stale status file would be reported as an agent failure.
   files.remove(statusPath(config.run_dir));
   const left = { node: agent?.node, steps };
   const wasAlone = (agent?.cluster?.alive ?? 2) < 2;
-  const rest = `To give what it held to others type on the master: dcos-net node forget ${agent?.node}`;
+  const rest = `To release its subnets, run this on the master: dcos-net node forget ${agent?.node}`;
   show(app.out, json, left, () => [
     ...stepLines(left.steps),
-    `This host has left its cluster. ${wasAlone ? "It was the only one there." : rest}`,
+    `This host has left its cluster. ${wasAlone ? "It was the only node." : rest}`,
   ]);
 }
 
-/** Nobody else can give addresses to new nodes. */
+/** The last master must stay, because only a master can allocate subnets to new nodes. */
 async function refuseLastMaster(config: Config, tried: string): Promise<void> {
   if (config.role !== "master" || config.api_address === "") return;
   const api = { address: config.api_address, port: config.api_port };
@@ -83,8 +82,8 @@ async function refuseLastMaster(config: Config, tried: string): Promise<void> {
   if (alive.length < 2 || alive.filter(({ role }) => role === "master").length > 1) return;
   throw new NetError("conflict", {
     tried,
-    said: `it is the only master, and ${alive.length - 1} other nodes are alive: no host could join them any more`,
-    remedy: "let those leave first, or give --force",
+    said: `this node is the only master, so no host could join the remaining nodes (${alive.length - 1} alive)`,
+    remedy: "remove the other nodes first, or use --force",
   });
 }
 
@@ -94,17 +93,17 @@ function refuseUsed(steps: readonly CleanupStep[], tried: string): void {
   throw new NetError("busy", {
     tried,
     said: used.map(({ what, reason }) => `${what}: ${reason}`).join("; "),
-    remedy: "remove the containers first, or give --force",
+    remedy: "remove the containers first, or use --force",
   });
 }
 
 function notOurs({ cluster_secret_file }: Config, tried: string): NetError {
   if (cluster_secret_file === "") {
-    return new NetError("not-found", { tried, said: "this host is in none", remedy: "there is nothing to do" });
+    return new NetError("not-found", { tried, said: "this host is not in a cluster", remedy: "no action is needed" });
   }
   return new NetError("unsupported", {
     tried,
-    said: "this host was set up by hand, so it isn't known what was there before",
-    remedy: "stop its agent, type `dcos-net cleanup --state`, and take cluster_secret_file out of the settings",
+    said: "this host was set up manually, so its previous state is unknown",
+    remedy: "stop the agent, run `dcos-net cleanup --state`, and remove the cluster_secret_file setting",
   });
 }

@@ -21,28 +21,27 @@ import type { App } from "../app.ts";
 import { UsageError } from "../checked.ts";
 import { daemonLog, endSignal } from "./daemon.ts";
 
-/** Memory for the answers of others. */
+/** The cache size for upstream responses. */
 const CACHE_BYTES = 64 << 20;
 
 interface Options {
   readonly ipSourceRule: SourceRule;
 }
 
-/** `dcos-net mesos-dns`: stands in for Mesos-DNS. */
 export function addMesosDns(program: Command, app: App): void {
   program
     .command("mesos-dns")
-    .description("stand in for Mesos-DNS: same configuration file, same records, same HTTP API")
+    .description("run a Mesos-DNS replacement with the same configuration file, records and HTTP API")
     .addOption(
-      new Option("--ip-source-rule <rule>", "first: addresses of the first source that has any; together: as DC/OS")
+      new Option("--ip-source-rule <rule>", "use the first IP source with addresses, or combine sources as DC/OS does")
         .choices(["first", "together"])
         .default("first"),
     )
     .addHelpText(
       "after",
       `
-Here --config names Mesos-DNS's own configuration file, which is needed.
-Logs one JSON object a line on standard output. SIGTERM and SIGINT end it.`,
+This command requires --config, which must point to a Mesos-DNS configuration file.
+The server logs JSON lines to standard output and stops on SIGTERM or SIGINT.`,
     )
     .action((options: Options) => run(app, options));
 }
@@ -50,14 +49,14 @@ Logs one JSON object a line on standard output. SIGTERM and SIGINT end it.`,
 async function run(app: App, { ipSourceRule }: Options): Promise<void> {
   const file = app.configFile;
   if (file === undefined) {
-    const said = "it needs the configuration file of Mesos-DNS";
+    const said = "a Mesos-DNS configuration file is required";
     throw new UsageError("invalid", {
-      tried: "stand in for Mesos-DNS",
+      tried: "start the Mesos-DNS replacement",
       said,
-      remedy: "name the file with --config FILE",
+      remedy: "specify the file with --config FILE",
     });
   }
-  // Our own settings come from their usual place: the file that was named is in Mesos-DNS's format.
+  // The --config file is in Mesos-DNS format, so load the dcos-net settings from their default location.
   app.configFile = undefined;
   const log = daemonLog(app, "mesos-dns");
   const config = readConfigFile(file, log);
@@ -72,7 +71,7 @@ async function run(app: App, { ipSourceRule }: Options): Promise<void> {
     onName: (name, records) => void zones.put(`mesos/${name}`, records),
     onRead: () => {
       server?.publish();
-      // As Mesos-DNS, it is silent until it knows the names.
+      // Like Mesos-DNS, do not listen until the records are loaded.
       if (config.DnsOn) server ??= startServer(config, zones, forwarder, log);
     },
   });
@@ -87,15 +86,15 @@ async function run(app: App, { ipSourceRule }: Options): Promise<void> {
 function readConfigFile(file: string, log: Log): MesosDnsConfig {
   const content = readTextFile(file);
   if (content === undefined) {
-    const remedy = "name the configuration file of Mesos-DNS with --config";
-    throw new NetError("not-found", { tried: `read ${file}`, said: "there is no such file", remedy });
+    const remedy = "specify the Mesos-DNS configuration file with --config";
+    throw new NetError("not-found", { tried: `read ${file}`, said: "the file does not exist", remedy });
   }
   const config = readMesosDnsConfig(content, file, Math.floor(Date.now() / 1000));
   for (const problem of repeatedKeys(content, file)) log.warn("odd configuration", { problem });
   return config;
 }
 
-/** Asks the resolvers of the file about other names; undefined when `ExternalOn` is false. */
+/** Starts a forwarder for external names. Returns undefined if `DnsOn` or `ExternalOn` is false. */
 function forwarderOf(config: MesosDnsConfig, files: Files, log: Log): Forwarder | undefined {
   if (!config.DnsOn || !config.ExternalOn) return undefined;
   const listen = listenOf(config);

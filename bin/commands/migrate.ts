@@ -17,35 +17,34 @@ interface Options {
 
 const DCOS_PLUGINS = "/opt/mesosphere/active/cni";
 
-/** `dcos-net migrate`: a host of DC/OS under our agent, with everything that lives on it. */
 export function addMigrate(program: Command, app: App): void {
   const migrate = program
     .command("migrate")
-    .description("change a living host of DC/OS 1.11 to 2.2 over, and back")
+    .description("migrate a running DC/OS 1.11 to 2.2 host, or roll back the migration")
     .addHelpText(
       "after",
       `
-Masters first, then agents, one host after the other. Node, containers and virtual IPs keep their addresses,
-connections go on, and hosts of both kinds reach each other. A call that was broken off is made again and goes on where
-it stopped.`,
+Migrate one host at a time, masters first. The node, its containers and virtual IPs keep their
+addresses, and connections stay open. Migrated and unmigrated hosts can reach each other.
+If a command is interrupted, run it again to resume.`,
     );
   const add = (name: string, about: string, run: (options: Options) => Promise<void>) =>
     migrate
       .command(name)
       .description(about)
-      .option("--cni-bin-dir <dir>", "where Mesos looks for CNI plugins first", DCOS_PLUGINS)
-      .option("--state <file>", "what /overlay-master/state answered, instead of asking the masters")
+      .option("--cni-bin-dir <dir>", "first directory in the Mesos CNI plugin path", DCOS_PLUGINS)
+      .option("--state <file>", "saved /overlay-master/state response to use instead of querying the masters")
       .option("--json", "print JSON")
       .action(run);
-  add("plan", "what would be taken over, what would change, and what can't be; changes nothing", (options) =>
+  add("plan", "preview the migration and list any obstacles, without changing the host", (options) =>
     plan(app, options),
   );
-  add("apply", "change this host over", (options) => apply(app, options));
-  add("undo", "give this host back to DC/OS' own daemon", (options) => undo(app, options));
+  add("apply", "migrate this host", (options) => apply(app, options));
+  add("undo", "roll back to the original DC/OS daemon", (options) => undo(app, options));
 }
 
 async function plan(app: App, options: Options): Promise<void> {
-  requireRoot("read what this host has");
+  requireRoot("inspect this host");
   const { place, found } = await look(app, options);
   const { planLines, planMigration } = await import("../../migrate/plan.ts");
   const made = planMigration(found, place);
@@ -57,16 +56,16 @@ async function plan(app: App, options: Options): Promise<void> {
 }
 
 async function apply(app: App, options: Options): Promise<void> {
-  requireRoot("change this host over");
+  requireRoot("migrate this host");
   const { place, found } = await look(app, options);
   const { planMigration } = await import("../../migrate/plan.ts");
   const { obstacles } = planMigration(found, place);
   const [first] = obstacles;
   if (first !== undefined) {
     throw new NetError("conflict", {
-      tried: "change this host over",
+      tried: "migrate this host",
       said: first.what,
-      remedy: `${first.remedy}; nothing was changed, and \`dcos-net migrate plan\` shows the rest`,
+      remedy: `${first.remedy}; nothing was changed, and \`dcos-net migrate plan\` lists all obstacles`,
     });
   }
   const { Journal } = await import("../../migrate/journal.ts");
@@ -80,21 +79,21 @@ async function apply(app: App, options: Options): Promise<void> {
 }
 
 async function undo(app: App, options: Options): Promise<void> {
-  requireRoot("give this host back");
+  requireRoot("undo the migration");
   const { place, found } = await look(app, options, false);
   const { undoSteps } = await import("../../migrate/steps.ts");
   const { journal } = found;
   if (journal === undefined) {
     throw new NetError("not-found", {
-      tried: "give this host back",
-      said: "it hasn't changed over",
-      remedy: "nothing is to be done",
+      tried: "undo the migration",
+      said: "this host has not been migrated",
+      remedy: "no action is needed",
     });
   }
   await report(app, options, (tell) => undoSteps({ place, found, journal }, tell));
 }
 
-/** Tells each step as it is done, or all of them at the end as JSON. */
+/** Prints each step as it completes. In JSON mode, prints all steps at the end. */
 async function report(
   { out }: App,
   { json = false }: Options,
@@ -106,15 +105,18 @@ async function report(
     if (!json) out.line(text);
   });
   if (json) out.line(JSON.stringify({ done }, null, 2));
-  else if (done.length === 0) out.line("nothing was left to do");
+  else if (done.length === 0) out.line("all steps are already complete");
 }
 
-/** DC/OS runs on older systems than we do: to begin there would leave the host without names and virtual IPs. */
+/** DC/OS supports older systems than dcos-net does. Migrating such a host would break its DNS and virtual IPs. */
 function lacking(results: readonly CheckResult[], alsoNeeded: string): { what: string; remedy: string }[] {
   return results
     .filter(({ works, required, name }) => !works && (required || name === alsoNeeded))
     .map(({ name, needed, problem = "", remedy }) => {
-      return { what: `this machine lacks what is needed for ${needed}: ${name} (${problem.slice(0, 300)})`, remedy };
+      return {
+        what: `this machine lacks a feature required for ${needed}: ${name} (${problem.slice(0, 300)})`,
+        remedy,
+      };
     });
 }
 

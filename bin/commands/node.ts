@@ -6,25 +6,24 @@ import { nearest } from "../../lib/nearest.ts";
 import type { App } from "../app.ts";
 import { type ApiOptions, askAgent, withApi } from "./api-option.ts";
 
-/** `dcos-net node`: the nodes of the cluster, as this node's agent knows them. */
 export function addNode(program: Command, app: App): void {
-  const node = program.command("node").description("the nodes of the cluster");
+  const node = program.command("node").description("inspect and remove cluster nodes");
   withApi(node.command("ls"))
-    .description("every node that this one knows, how it is, and its part of the overlays")
+    .description("list all known nodes with their status and subnets")
     .action((options: ApiOptions) => list(app, options));
   withApi(node.command("show"))
-    .description("one node with its addresses, versions and part of the overlays; without a name, as `node ls`")
-    .argument("[node]", "its id or name")
+    .description("show a node's addresses, versions and subnets, or list all nodes if none is given")
+    .argument("[node]", "node ID or name")
     .action((meant: string | undefined, options: ApiOptions) => showOne(app, meant, options));
   withApi(node.command("forget"))
-    .description("take a node that is gone for good out of the cluster, and give others what it held")
-    .argument("<id>", "its id or name, as `node ls` shows it")
+    .description("remove a decommissioned node from the cluster and release its subnets")
+    .argument("<id>", "node ID or name from `node ls`")
     .addHelpText(
       "after",
       `
-Ask on the master that leads the overlay; any other says which one does. A node that may be alive is refused: its
-containers would go on using addresses that others get. By itself the cluster forgets a node three days after it was
-last seen, but keeps its part of the overlays for it.`,
+Run this command on the leader. On any other master, the error identifies the leader. You cannot
+remove a node that may still be alive, because its containers would keep using released addresses.
+A node is removed automatically three days after it was last seen, but its subnets stay reserved.`,
     )
     .action((id: string, options: ApiOptions) => forget(app, id, options));
 }
@@ -34,7 +33,7 @@ async function list(app: App, options: ApiOptions): Promise<void> {
   show(app.out, options.json === true, nodes, nodeLines);
 }
 
-/** In JSON it is a list, too, so that programs read one form. */
+/** The JSON output is a list, so that it has the same format as `node ls`. */
 async function showOne(app: App, meant: string | undefined, options: ApiOptions): Promise<void> {
   if (meant === undefined) return list(app, options);
   const nodes = (await askAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
@@ -48,7 +47,7 @@ function detailLines(node: NodeEntry): string[] {
   return [
     `${hostname || "?"} (${id})${node.self ? ", this node" : ""}`,
     ...fields({
-      role: node.leader ? "master, leads the overlay" : node.role,
+      role: node.leader ? "master, leader" : node.role,
       status: seconds === undefined ? status : `${status} for ${age(seconds * 1000)}`,
       addresses: node.addresses.join(" "),
       tunnel: node.vtep?.join(" "),
@@ -61,13 +60,13 @@ function detailLines(node: NodeEntry): string[] {
   ];
 }
 
-/** A line for each node, then a line for each that was refused something. */
+/** Formats one line per node, followed by any rejected allocation requests. */
 export function nodeLines(nodes: readonly NodeEntry[]): string[] {
   const hasPaths = nodes.some(({ path }) => path !== undefined);
   const rows = nodes.map((node) => [
     node.hostname === "" ? "?" : node.hostname,
     node.id,
-    node.leader === true ? "master, leads" : (node.role ?? "?"),
+    node.leader === true ? "master, leader" : (node.role ?? "?"),
     node.private_ip,
     node.age === undefined ? node.status : `${node.status} ${age(node.age * 1000)}`,
     node.vtep?.[0] ?? "-",
@@ -81,7 +80,7 @@ export function nodeLines(nodes: readonly NodeEntry[]): string[] {
   return [...table(header, rows), ...nodes.flatMap(refusalLines)];
 }
 
-/** `0.3 ms`, `0.3 ms, 20 % lost`: there and back through the tunnel. */
+/** Formats the tunnel's round-trip time and packet loss: `0.3 ms` or `0.3 ms, 20 % lost`. */
 function pathText({ path }: NodeEntry): string {
   if (path === undefined) return "-";
   const { delayMs, loss } = path;
@@ -92,7 +91,7 @@ function pathText({ path }: NodeEntry): string {
 function refusalLines({ hostname, id, refusal, refused = {} }: NodeEntry): string[] {
   return [
     ...(refusal === undefined ? [] : [`! ${hostname || id}: ${refusal}`]),
-    ...Object.entries(refused).map(([overlay, reason]) => `! ${hostname || id} goes without ${overlay}: ${reason}`),
+    ...Object.entries(refused).map(([overlay, reason]) => `! ${hostname || id} has no subnet in ${overlay}: ${reason}`),
   ];
 }
 
@@ -105,8 +104,10 @@ async function forget(app: App, meant: string, options: ApiOptions): Promise<voi
   show(app.out, options.json === true, answer, ({ forgotten }) => forgotten.map((each) => `forgot ${each}`));
 }
 
-/** The id of the node that `meant` is the id or name of. Throws a NetError when it is nobody's, or the name of several:
- *  a node that was set up anew has the name of its former self. */
+/**
+ * Resolves a node ID or name to an ID. Throws a NetError if the name is unknown or ambiguous. A reinstalled host has
+ * the same name as its old node.
+ */
 export function idOf(meant: string, nodes: readonly NodeEntry[]): string {
   if (nodes.some(({ id }) => id === meant)) return meant;
   const named = nodes.filter(({ hostname }) => hostname === meant).map(({ id }) => id);
@@ -116,7 +117,7 @@ export function idOf(meant: string, nodes: readonly NodeEntry[]): string {
   const hint = near === undefined ? "" : `, did you mean ${JSON.stringify(near)}?`;
   throw new NetError("not-found", {
     tried: `find node ${JSON.stringify(meant)}`,
-    said: named.length > 1 ? `several have this name: ${named.join(", ")}` : `no node has this id or name${hint}`,
-    remedy: "`dcos-net node ls` shows the ids",
+    said: named.length > 1 ? `several nodes have this name: ${named.join(", ")}` : `no node has this ID or name${hint}`,
+    remedy: "run `dcos-net node ls` to list the IDs",
   });
 }

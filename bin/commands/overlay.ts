@@ -23,7 +23,7 @@ import { checked } from "../checked.ts";
 import { type OverlayView, overlayView, peerViews } from "../overlay-view.ts";
 import { askAgentPages } from "./api-option.ts";
 
-/** For a ZooKeeper that doesn't serve. */
+/** Bounds the wait if ZooKeeper is unavailable. */
 const RESTORE_LIMIT_MS = 30_000;
 
 interface Options {
@@ -32,37 +32,36 @@ interface Options {
   readonly json?: boolean;
 }
 
-/** `dcos-net overlay`: what this node's overlay should be, what the kernel has of it, and what the masters have handed
- *  out. Only `restore` changes anything. */
+/** Registers the `overlay` commands. Only `restore` changes cluster state. */
 export function addOverlay(program: Command, app: App): void {
   const overlay = program
     .command("overlay")
-    .description("this node's overlay networks, and what the kernel has of them");
+    .description("inspect overlay networks, and back up or restore their allocations");
   const options = (command: Command) =>
     command
-      .option("--nodes <file>", "a static cluster, described in this file (setting nodes_file)")
+      .option("--nodes <file>", "nodes file of a static cluster (setting nodes_file)")
       .option("--node <name>", "name of this node in the cluster")
       .option("--json", "print JSON");
   options(overlay.command("show"))
-    .description("networks, addresses, tunnel and MTU; exit status 1 when the kernel lacks something")
+    .description("show networks, addresses, tunnel and MTU; exits 1 if the kernel is out of sync")
     .action((given: Options) => showOverlay(app, given));
   options(overlay.command("peers"))
-    .description("the other nodes, and whether this kernel can reach them; exit status 1 when it lacks something")
+    .description("list other nodes and check the kernel objects for each; exits 1 if any are missing")
     .action((given: Options) => showPeers(app, given));
   options(overlay.command("explain"))
-    .description("whose address this is, and each kernel object on the way to it; exit status 1 when one is missing")
+    .description("show an address's owner and the kernel objects on its path; exits 1 if any are missing")
     .argument("<address>", "an IPv4 or IPv6 address", checked(parseIp))
     .action((address: Ip, given: Options) => explain(app, address, given));
   overlay
     .command("backup")
-    .description("write what the overlay's masters have handed out to a file, as this node remembers it; on any node")
-    .argument("<file>", "made anew; - for standard output")
+    .description("save this node's copy of the overlay allocations to a file; works on any node")
+    .argument("<file>", "file to create, or - for standard output")
     .option("--json", "print JSON")
     .action((file: string, given: Options) => backUp(app, file, given));
   overlay
     .command("restore")
-    .description("give a master whose store is lost what a backup holds; its agent must not run")
-    .argument("<file>", "as `overlay backup` wrote it")
+    .description("restore a master's lost allocation store from a backup; stop the agent first")
+    .argument("<file>", "file created by `overlay backup`")
     .option("--json", "print JSON")
     .action((file: string, given: Options) => restore(app, file, given));
 }
@@ -77,11 +76,11 @@ function backUp(app: App, file: string, { json = false }: Options): void {
   }
   const path = resolve(file);
   if (!app.files.create(path, text, 0o600)) {
-    const remedy = "give another name, or remove it first";
-    throw new NetError("already-exists", { tried: `write ${path}`, said: "there is such a file", remedy });
+    const remedy = "choose another name, or remove the file first";
+    throw new NetError("already-exists", { tried: `write ${path}`, said: "the file already exists", remedy });
   }
   show(app.out, json, { file: path, nodes: allocations.records.length }, ({ nodes }) => [
-    `${path} holds the allocations of ${count(nodes, "node")}`,
+    `saved the allocations of ${count(nodes, "node")} to ${path}`,
   ]);
 }
 
@@ -91,8 +90,8 @@ async function restore(app: App, file: string, { json = false }: Options): Promi
   const path = resolve(file);
   const bytes = files.read(path);
   if (bytes === undefined) {
-    const remedy = "make one on any node with: dcos-net overlay backup FILE";
-    throw new NetError("not-found", { tried: `read ${path}`, said: "there is no such file", remedy });
+    const remedy = "create a backup on any node with: dcos-net overlay backup FILE";
+    throw new NetError("not-found", { tried: `read ${path}`, said: "the file does not exist", remedy });
   }
   const allocations = parseBackup(bytes, path);
   const lock = holdStateDir(config, files);
@@ -110,7 +109,7 @@ async function restore(app: App, file: string, { json = false }: Options): Promi
     lock.release();
   }
   show(app.out, json, { nodes: allocations.records.length }, ({ nodes }) => [
-    `the store holds the allocations of ${count(nodes, "node")} again; start the agents of the masters`,
+    `restored the allocations of ${count(nodes, "node")}; start the agent on each master`,
   ]);
 }
 
@@ -127,7 +126,7 @@ async function viewOf(app: App, options: Options): Promise<OverlayView> {
   return overlayView(app.kernel, readCluster(nodesFile, node), node);
 }
 
-/** What the agent knows now; undefined when none answers: then what it saved last has to do. */
+/** Fetches the current facts. Returns undefined if the agent is unreachable; the caller then uses the saved view. */
 async function factsNow(app: App): Promise<readonly Fact[] | undefined> {
   const kinds = ["node", "assignment"].map((kind) =>
     askAgentPages(app, {}, "/v1/facts", { kind }, (page: FactPage) => page.facts),
@@ -179,7 +178,7 @@ function overlayOf(overlay: Overlay, self: ClusterNode) {
   };
 }
 
-/** What the kernel lacks or has wrong, in the words of the operations that would correct it. */
+/** Describes the operations needed to bring the kernel in sync. */
 function missingOf({ isolation, links, sysctls, local, peers }: Plan): string[] {
   return [
     ...(isolation.length > 0 ? ["set up the isolation table"] : []),
@@ -211,7 +210,7 @@ function overlayLines(shown: {
   const more = missing.length - MISSING_SHOWN;
   return [
     ...conflicts.map((line) => `! ${line}`),
-    ...missing.slice(0, MISSING_SHOWN).map((line) => `! the kernel lacks something: ${line}`),
+    ...missing.slice(0, MISSING_SHOWN).map((line) => `! pending kernel change: ${line}`),
     ...(more > 0 ? [`! and ${more} more`] : []),
     `node    ${node}, ${count(peers, "peer")}`,
     ...(tunnel === undefined

@@ -19,19 +19,18 @@ interface Options extends ApiOptions {
   readonly from?: string;
 }
 
-/** One attempt. */
+/** The result of one connection attempt. */
 interface Ping extends Probed {
   readonly ip: string;
   readonly port: number;
 }
 
-/** `dcos-net ping`: connects to a virtual IP again and again. */
 export function addPing(program: Command, app: App): void {
   withApi(program.command("ping"))
-    .description("connect to a virtual IP of tcp again and again; exit status 1 unless every connection stands")
-    .argument("<vip>", "a name, with or without .l4lb.thisdcos.directory, or an address; :PORT may follow")
-    .option("--count <number>", "how many times each service", numberFrom(1, 1000), 5)
-    .option("--from <container>", "from a container: a process number, the path of its namespace, or its CNI id")
+    .description("test a TCP virtual IP by connecting repeatedly; exits 1 if any connection fails")
+    .argument("<vip>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
+    .option("--count <number>", "number of connections per service", numberFrom(1, 1000), 5)
+    .option("--from <container>", "connect from a container, specified by PID, namespace path or CNI ID")
     .action((vip: string, options: Options) => ping(app, vip, options));
 }
 
@@ -54,7 +53,7 @@ async function ping(app: App, meant: string, options: Options): Promise<void> {
   if (kernel !== app.kernel) kernel.close();
   const good = pings.filter(({ result }) => result === "connected");
   if (options.json === true) show(app.out, true, pings, () => []);
-  else app.out.line(`${good.length} of ${pings.length} connections stood`);
+  else app.out.line(`${good.length} of ${pings.length} connections succeeded`);
   if (good.length < pings.length) app.exitCode = EXIT.bad;
 }
 
@@ -63,7 +62,7 @@ async function servicesOf(app: App, meant: string, options: Options): Promise<re
   const query = new URLSearchParams({ name, protocol: "tcp", ...(port === undefined ? {} : { port }) });
   const { hops, services } = (await askAgent(app, options, `/v1/vips/trace?${query}`)) as VipTraceBody;
   if (services.length > 0) return services;
-  const said = hops.find(({ ok }) => !ok)?.text ?? "there is no such virtual IP of tcp";
+  const said = hops.find(({ ok }) => !ok)?.text ?? "no such TCP virtual IP";
   throw new NetError("not-found", { tried: `ping ${meant.slice(0, 100)}`, said, remedy: "see `dcos-net vip ls`" });
 }
 

@@ -14,50 +14,49 @@ interface WriteOptions extends ApiOptions {
   readonly dryRun?: boolean;
 }
 
-/** `dcos-net pool`: balancers by documents of Edge-LB. */
 export function addPool(program: Command, app: App): void {
-  const pool = program.command("pool").description("pools of layer 7 by documents of Edge-LB (V2), for all nodes");
+  const pool = program.command("pool").description("manage cluster-wide layer 7 pools in Edge-LB V2 format");
   const written = (name: "create" | "update", description: string): void => {
     withApi(pool.command(name))
       .description(description)
-      .argument("<file>", "the document, JSON or YAML; - for standard input")
-      .option("--dry-run", "change nothing, and say what would change without a reload and what with one")
+      .argument("<file>", "pool definition in JSON or YAML, or - for standard input")
+      .option("--dry-run", "preview the changes and show which require a reload")
       .action((file: string, options: WriteOptions) => write(app, options, { action: name, pool: documentIn(file) }));
   };
-  written("create", "make a pool; every node with the setting l7 serves it");
-  written("update", "give a pool another document");
+  written("create", "create a pool on all nodes that have l7 enabled");
+  written("update", "replace a pool's definition");
   withApi(pool.command("diff"))
-    .description("what a document would change")
-    .argument("<file>", "the document, JSON or YAML; - for standard input")
+    .description("compare a definition with the current pool")
+    .argument("<file>", "pool definition in JSON or YAML, or - for standard input")
     .action((file: string, options: ApiOptions) => diff(app, options, documentIn(file)));
   withApi(pool.command("delete"))
-    .description("end a pool and its processes")
+    .description("delete a pool and stop its processes")
     .argument("<name>")
-    .option("--dry-run", "change nothing, and say what would change")
+    .option("--dry-run", "preview the changes")
     .action((name: string, options: WriteOptions) => write(app, options, { action: "delete", name }));
   withApi(pool.command("list"))
-    .description("every pool with its ports")
+    .description("list all pools")
     .action((options: ApiOptions) => list(app, options));
   withApi(pool.command("show"))
-    .description("the document of a pool, as it was given")
+    .description("print a pool's definition as it was submitted")
     .argument("<name>")
     .action(async (name: string, options: ApiOptions) => {
       const { pool: document } = await documentOf(app, options, name);
       app.out.line(JSON.stringify(document, null, 2));
     });
   withApi(pool.command("status"))
-    .description("how this node serves a pool; exit status 1 when it isn't as it should be")
+    .description("show a pool's state on this node; exits 1 if the pool has problems")
     .argument("<name>")
     .action((name: string, options: ApiOptions) => status(app, options, name));
   withApi(pool.command("endpoints"))
-    .description("where a pool is reached: the ports and addresses of its balancers, and its virtual IP")
+    .description("show a pool's ports, load balancer addresses and virtual IP")
     .argument("<name>")
     .action((name: string, options: ApiOptions) => endpoints(app, options, name));
 }
 
 function documentIn(file: string): unknown {
   const bytes = readTextFile(file === "-" ? "/dev/stdin" : file);
-  if (bytes === undefined) throw new NetError("not-found", { tried: `read ${file}`, said: "there is no such file" });
+  if (bytes === undefined) throw new NetError("not-found", { tried: `read ${file}`, said: "the file does not exist" });
   // Standard input has no file extension, and the YAML reader also accepts JSON.
   return file === "-" ? parseFileContent(bytes, "standard input", "yaml") : parseFileContent(bytes, file);
 }
@@ -74,7 +73,7 @@ function writtenLines({ name, did, live, reload }: WrittenPool): string[] {
     ...(live.length === 0 ? [] : ["without a reload:", ...live.map((change) => `  ${change}`)]),
     ...(reload.length === 0
       ? []
-      : ["with a reload, which cuts no connection:", ...reload.map((change) => `  ${change}`)]),
+      : ["with a reload (connections stay open):", ...reload.map((change) => `  ${change}`)]),
   ];
 }
 
@@ -100,7 +99,7 @@ async function documentOf(app: App, options: ApiOptions, name: string): Promise<
   const pools = (await askAgent(app, options, "/v1/pools")) as readonly DocumentEntry[];
   const found = pools.find((each) => each.name === name);
   if (found !== undefined) return found;
-  const said = "there is none of this name";
+  const said = "the pool does not exist";
   throw new NetError("not-found", { tried: `show pool ${name}`, said, remedy: "see `dcos-net pool list`" });
 }
 
@@ -108,8 +107,8 @@ async function status(app: App, options: ApiOptions, name: string): Promise<void
   const pools = (await askAgent(app, options, "/v1/l7")) as readonly PoolEntry[];
   const found = pools.filter((each) => each.name === name);
   if (found.length === 0) {
-    const remedy = "see `dcos-net pool list`, and whether the setting l7 is on here";
-    throw new NetError("not-found", { tried: `show pool ${name}`, said: "this node doesn't serve it", remedy });
+    const remedy = "check `dcos-net pool list`, and make sure that l7 is enabled on this node";
+    throw new NetError("not-found", { tried: `show pool ${name}`, said: "this node does not serve the pool", remedy });
   }
   show(app.out, options.json === true, found, poolLines);
   if (found.some(({ failure, problems }) => failure !== undefined || problems.length > 0)) app.exitCode = EXIT.bad;

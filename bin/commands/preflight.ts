@@ -4,14 +4,13 @@ import { requireRoot } from "../../host/self.ts";
 import { type App, EXIT } from "../app.ts";
 import { type CheckResult, checkFirewall, preflight } from "../preflight.ts";
 
-/** `dcos-net preflight`: can this machine do it all? */
 export function addPreflight(program: Command, app: App): void {
   program
     .command("preflight")
-    .description("try for real what this machine must be able to do; exit status 1 when something needed is missing")
+    .description("test this machine's kernel features; exits 1 if a required feature is missing")
     .option("--json", "print JSON")
     .action(({ json = false }: { json?: boolean }) => {
-      requireRoot("try the kernel's features");
+      requireRoot("test the kernel's features");
       const { config } = app.judgedSettings();
       const results = [...preflight(app.kernel), checkFirewall(app.kernel, config.host_firewall === "on")];
       show(app.out, json, results, resultLines);
@@ -19,7 +18,7 @@ export function addPreflight(program: Command, app: App): void {
     });
 }
 
-/** What is missing and needed first, then what is missing, then what works. */
+/** Lists missing required features first, then missing optional ones, then working ones. */
 function resultLines(results: readonly CheckResult[]): string[] {
   const rank = ({ works, required }: CheckResult) => (works ? 2 : required ? 0 : 1);
   return results.toSorted((a, b) => rank(a) - rank(b)).flatMap(lines);

@@ -21,20 +21,19 @@ interface Options {
   readonly json?: boolean;
 }
 
-const ABOUT = `A report of \`dcos-net report\` on one node: what its agent says, what its kernel has, its logs.
+const ABOUT = `This archive was created by \`dcos-net report\`. It contains one node's status, kernel state and logs.
 
-Removed: secrets, names of hosts (node-1, node-2 …) and public addresses (public-address-1 …), each by the same word
-everywhere. Not removed: names of tasks and virtual IPs, private addresses, firewall rules. Look it through before you
-show it to others.
+Secrets are removed. Hostnames and public addresses are replaced with consistent placeholders (node-1,
+public-address-1), unless --full was used. Task names, virtual IP names, private addresses and firewall rules are
+not redacted. Review the files before you share them.
 `;
 
-/** `dcos-net report`: one archive for whoever is to help. */
 export function addReport(program: Command, app: App): void {
   program
     .command("report")
-    .description("write what is known of this node to one archive for a bug report, without secrets")
-    .argument("[file]", "made anew (default: dcos-net-report-TIME.tar.gz here)")
-    .option("--full", "keep names of hosts and public addresses")
+    .description("collect this node's diagnostics into an archive for a bug report, with secrets removed")
+    .argument("[file]", "file to create (default: ./dcos-net-report-TIME.tar.gz)")
+    .option("--full", "do not redact hostnames and public addresses")
     .option("--json", "print JSON")
     .action((file: string | undefined, options: Options) => report(app, file, options));
 }
@@ -60,18 +59,18 @@ async function report(app: App, file: string | undefined, { full = false, json =
   if (!app.files.create(path, archive, 0o600)) {
     throw new NetError("already-exists", {
       tried: `write ${path}`,
-      said: "there is such a file",
-      remedy: "give another name, or remove it first",
+      said: "the file already exists",
+      remedy: "choose another name, or remove the file first",
     });
   }
   show(app.out, json, { file: path, bytes: archive.length, entries: entries.length }, ({ bytes }) => [
-    `${path}: ${count(entries.length, "file")}, ${Math.ceil(bytes / 1024)} KiB; about.txt says what was removed`,
+    `${path}: ${count(entries.length, "file")}, ${Math.ceil(bytes / 1024)} KiB; see about.txt for redaction details`,
   ]);
 }
 
 const EVERYTHING = ["0.0.0.0/0", "::/0"].flatMap((text) => tryParsePrefix(text) ?? []);
 
-/** What the cluster itself uses says nothing of anybody, though it may not be private: DC/OS' 9.0.0.0/8. */
+/** The cluster's internal ranges need no redaction, even if they are public space like the DC/OS 9.0.0.0/8. */
 function rangesOf(nodes: readonly NodeEntry[], pools: readonly string[]): Prefix[] {
   const texts = nodes.flatMap(({ subnets = {}, vtep = [] }) => [...Object.values(subnets).flat(), ...vtep]);
   return [...texts, ...pools, "9.0.0.0/8", "11.0.0.0/8", "44.128.0.0/20"].flatMap((text) => tryParsePrefix(text) ?? []);

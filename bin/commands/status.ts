@@ -16,19 +16,16 @@ interface Shown extends Omit<AgentHealth, "isReady"> {
   readonly beside?: readonly string[];
 }
 
-/** `dcos-net status`: one screen, worst news first, and an exit status for scripts. */
 export function addStatus(program: Command, app: App): void {
   program
     .command("status")
-    .description(
-      "how this node's agent is doing, what is wrong and what helps; exit status 0 healthy, 1 clients suffer",
-    )
-    .option("--run-dir <dir>", "where the agent keeps its status (setting run_dir)")
+    .description("show this node's health, problems and suggested fixes; exits 1 if clients are affected")
+    .option("--run-dir <dir>", "directory of the agent's status file (setting run_dir)")
     .option("--json", "print JSON")
     .action(({ runDir, json = false }: { runDir?: string; json?: boolean }) => {
       const directory = runDir === undefined ? app.settings().config.run_dir : resolve(runDir);
       const agent = readStatus(app.files, directory);
-      // An agent that can't write can't tell of it here.
+      // Check these from outside: an agent that cannot write files cannot report that in its status file.
       const open = agent && descriptors(agent.process.pid);
       const host = { folders: folderTroubles([directory]), ...(open && { descriptors: open }) };
       const { isReady: _, ...health } = healthOf(agent, directory, Date.now(), { host });
@@ -38,8 +35,7 @@ export function addStatus(program: Command, app: App): void {
     });
 }
 
-/** The screen: what clients notice, the findings, then what is in force, then what was repaired lately. `now` in
- *  milliseconds since 1970. */
+/** Formats the client impact, findings, current state and recent repairs. `now` is Unix time in milliseconds. */
 export function statusLines({ healthy, findings, agent, beside = [] }: Omit<Shown, "news">, now: number): string[] {
   const [impact] = findings.flatMap((finding) => finding.impact ?? []);
   const lines = [
@@ -55,7 +51,7 @@ export function statusLines({ healthy, findings, agent, beside = [] }: Omit<Show
     `last good pass  ${lastSuccess === undefined ? "never" : ago(lastSuccess)}`,
     `cluster         ${count(counts.peers, "peer")}, overlays ${overlays.join(", ") || "none"}, from ${origin}`,
     ...(agent.cluster === undefined ? [] : [`members         ${membersText(agent.cluster)}`]),
-    ...(beside.length === 0 ? [] : [`beside          ${beside.join(", ")}`]),
+    ...(beside.length === 0 ? [] : [`other networks  ${beside.join(", ")}`]),
     ...(mtu === undefined ? [] : [`MTU             ${mtu.reason}`]),
     `since start     ${count(counts.passes, "pass")}, ${count(counts.changes, "change")}, ${repairsOf(counts.repairs)}`,
     ...(agent.vips === undefined ? [] : vipLines(agent.vips, ago)),
@@ -63,11 +59,11 @@ export function statusLines({ healthy, findings, agent, beside = [] }: Omit<Show
   ];
 }
 
-/** `! what: why`, then what helps; notices are marked less loudly. */
+/** Formats `! object: cause`, then the suggested fix. Notices use `-` instead of `!`. */
 function findingLines(finding: Finding, now: number): string[] {
   const { severity, remedy, since } = finding;
   const lasted = now - Date.parse(since);
-  const time = lasted < 1000 ? "" : ` (since ${age(lasted)})`;
+  const time = lasted < 1000 ? "" : ` (for ${age(lasted)})`;
   return [`  ${severity === "notice" ? "-" : "!"} ${findingText(finding)}${time}`, `      ${remedy}`];
 }
 
@@ -79,7 +75,7 @@ function vipLines(
   { dataplane, services, changes, repairs, repaired }: VipStatus,
   ago: (at: string) => string,
 ): string[] {
-  const how = dataplane === undefined ? "not served" : `by ${dataplane.kind}: ${dataplane.reason}`;
+  const how = dataplane === undefined ? "not served" : `using ${dataplane.kind}: ${dataplane.reason}`;
   return [
     `virtual IPs     ${count(services, "service")}, ${how}`,
     `                since start ${count(changes, "change")}, ${count(repairs, "repair")}`,
@@ -88,7 +84,7 @@ function vipLines(
 }
 
 function membersText({ alive, unreachable, isSettled, epoch, leader }: ClusterSummary): string {
-  const reached = isSettled ? "" : ", not yet known whether that is all";
-  const word = epoch === undefined ? "no overlay leader has spoken" : `overlay epoch ${epoch}`;
-  return `${alive} alive, ${unreachable} unreachable${reached}; ${word}${leader?.leads ? ", this node leads" : ""}`;
+  const reached = isSettled ? "" : ", initial sync in progress";
+  const word = epoch === undefined ? "no overlay leader seen yet" : `overlay epoch ${epoch}`;
+  return `${alive} alive, ${unreachable} unreachable${reached}; ${word}${leader?.leads ? ", this node is the leader" : ""}`;
 }

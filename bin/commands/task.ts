@@ -13,24 +13,23 @@ interface Options extends ApiOptions {
   readonly node?: string;
 }
 
-/** Why there may be none, though containers run. */
+/** Explains why the task list can be empty while containers are running. */
 const SOURCES = [
-  "tasks are known from Mesos (mesos_agent, mesos_master), from Docker (docker_tasks) and from files (task_dir);",
-  "containers of podman 4 and containerd are tasks only where a file defines them",
+  "the task sources are Mesos (mesos_agent, mesos_master), Docker (docker_tasks) and task files (task_dir);",
+  "Podman 4 and containerd containers appear only if you define them in a task file",
 ].join(" ");
 
-/** `dcos-net task`: what runs in the cluster, as this node's agent knows it. */
 export function addTask(program: Command, app: App): void {
-  const task = program.command("task").description("the tasks of the cluster");
+  const task = program.command("task").description("inspect the cluster's tasks");
   withApi(task.command("ls"))
-    .description("every task with its addresses and ports")
-    .option("--framework <framework>", "only those of the framework with this id or name")
-    .option("--name <name>", "only those with this name, or discovered by it")
-    .option("--node <node>", "only those on the node with this id, name or address")
+    .description("list tasks with their addresses and ports")
+    .option("--framework <framework>", "filter by framework ID or name")
+    .option("--name <name>", "filter by task name or discovery name")
+    .option("--node <node>", "filter by node ID, name or address")
     .action((options: Options) => list(app, options));
   withApi(task.command("show"))
-    .description("a task with its ports, virtual IPs, and who says so; without a name, as `task ls`")
-    .argument("[task]", "its id or name")
+    .description("show a task's ports, virtual IPs and reporting node, or list all tasks if none is given")
+    .argument("[task]", "task ID or name")
     .action((meant: string | undefined, options: ApiOptions) => showMeant(app, meant, options));
 }
 
@@ -40,7 +39,7 @@ async function showMeant(app: App, meant: string | undefined, options: ApiOption
   show(app.out, options.json === true, tasks, (shown) => shown.flatMap(detailLines));
 }
 
-/** The tasks with this id, or if there are none, with this name. Throws a NetError `not-found`. */
+/** Finds tasks by ID, or else by name. Throws a NetError `not-found` if none match. */
 function tasksMeant(meant: string, tasks: readonly TaskEntry[]): readonly TaskEntry[] {
   const hasId = ({ id, framework }: TaskEntry): boolean =>
     id === meant || taskKey({ frameworkId: framework.id, taskId: id }) === meant;
@@ -51,8 +50,8 @@ function tasksMeant(meant: string, tasks: readonly TaskEntry[]): readonly TaskEn
   const near = nearest(meant, new Set(tasks.flatMap(({ id, name }) => [id, name])));
   throw new NetError("not-found", {
     tried: `find task ${JSON.stringify(meant.slice(0, 100))}`,
-    said: `no task has this id or name${near === undefined ? "" : `, did you mean ${JSON.stringify(near)}?`}`,
-    remedy: "`dcos-net task ls` shows them",
+    said: `no task has this ID or name${near === undefined ? "" : `, did you mean ${JSON.stringify(near)}?`}`,
+    remedy: "run `dcos-net task ls` to list the tasks",
   });
 }
 
@@ -68,7 +67,7 @@ function detailLines(task: TaskEntry): string[] {
       network: task.mode,
       runtime: task.runtime,
       ports: ports.map((port) => [portText(port), ...port.vips].join(" ")).join(", "),
-      "said by": `${task.owner}, ${age(Date.now() - Date.parse(task.observedAt))} ago`,
+      owner: `${task.owner}, ${age(Date.now() - Date.parse(task.observedAt))} ago`,
     }),
   ];
 }
@@ -85,7 +84,7 @@ async function list(app: App, options: Options): Promise<void> {
   if (tasks.length === 0 && options.json !== true) app.out.note(SOURCES);
 }
 
-/** A line for each task, and how many there are. */
+/** Formats one line per task, then the total. */
 function taskLines(tasks: readonly TaskEntry[]): string[] {
   const rows = tasks.map((task) => {
     const { id, name, framework, agent, addresses, mode, ports } = task;
@@ -95,7 +94,7 @@ function taskLines(tasks: readonly TaskEntry[]): string[] {
       id,
       stateText(task),
       agent.addresses[0] ?? agent.id,
-      mode === "host" ? "(the node's)" : addresses.map(({ address }) => address).join(" ") || "-",
+      mode === "host" ? "(host mode)" : addresses.map(({ address }) => address).join(" ") || "-",
       ports.map(portText).join(" ") || "-",
     ];
   });
@@ -103,7 +102,7 @@ function taskLines(tasks: readonly TaskEntry[]): string[] {
   return [...(rows.length === 0 ? [] : table(header, rows)), count(tasks.length, "task")];
 }
 
-/** `8080→80/tcp(http)`: port of the node, port of the container. */
+/** Formats a port as `8080→80/tcp(http)`, with the host port first. */
 function portText({ host, container, protocol, name }: TaskPort): string {
   const numbers = [host, container].flatMap((port) => port ?? []).join("→");
   return `${numbers}/${protocol}${name === undefined ? "" : `(${name})`}`;

@@ -15,41 +15,40 @@ const HOUR_MS = 3_600_000;
 const MAX_LIFETIME_MS = 30 * 24 * HOUR_MS;
 const UNITS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: HOUR_MS, d: 24 * HOUR_MS };
 
-/** `dcos-net token`: what lets other hosts into the cluster through this one. */
 export function addToken(program: Command, app: App): void {
-  const token = program.command("token").description("tokens with which other hosts join the cluster through this one");
+  const token = program.command("token").description("manage this node's join tokens");
   token
     .command("create")
-    .description("make a token, and print the line to type on the new host")
-    .addOption(lifeOption("how long it works: 30m, 2h, 1d"))
-    .option("--uses <number>", "how many hosts may join with it; any number without this", numberFrom(1, 10_000))
+    .description("create a token and print the join command for the new host")
+    .addOption(lifeOption("token lifetime, such as 30m, 2h or 1d"))
+    .option("--uses <number>", "maximum number of token uses (default: unlimited)", numberFrom(1, 10_000))
     .option("--json", "print JSON")
     .action((options: { ttl: number; uses?: number; json?: boolean }) => create(app, options));
   token
     .command("ls")
-    .description("the tokens of this node that work, and what became of others in the last week")
+    .description("list this node's valid tokens, and invalid ones from the last week")
     .option("--json", "print JSON")
     .action(({ json = false }: { json?: boolean }) => list(app, json));
   token
     .command("revoke")
-    .description("make a token useless; hosts that have joined with it stay")
-    .argument("[id]", "its id, as `token ls` shows it")
-    .option("--all", "every token of this node")
+    .description("revoke a token; hosts that already joined are not affected")
+    .argument("[id]", "token ID from `token ls`")
+    .option("--all", "revoke all of this node's tokens")
     .option("--json", "print JSON")
     .action(
       (id: string | undefined, { all = false, json = false }: { all?: boolean; json?: boolean }, self: Command) => {
-        if ((id === undefined) !== all) self.error("error: give either an id or --all");
+        if ((id === undefined) !== all) self.error("error: specify either an ID or --all");
         revoke(app, id, json);
       },
     );
 }
 
-/** `--ttl`, in milliseconds for who acts on it. */
+/** Defines `--ttl`. The parsed value is in milliseconds. */
 export function lifeOption(description: string): Option {
   return new Option("--ttl <time>", description).argParser(parseLife).default(HOUR_MS, "1h");
 }
 
-/** A new token, with the line that uses it. */
+/** A new token and its join command. */
 export interface Invitation {
   readonly token: string;
   readonly id: string;
@@ -57,7 +56,7 @@ export interface Invitation {
   readonly command: string;
 }
 
-/** Makes a token of this node, which others reach at `address`. */
+/** Creates a token for joining through this node at `address`. */
 export function invite(
   app: App,
   config: Config,
@@ -74,11 +73,11 @@ export function invite(
 
 export function invitationLines({ command, expires }: Invitation): string[] {
   const time = age(Date.parse(expires) - Date.now());
-  return [`To add a host, type there within ${time}:`, "", `  ${command}`, ""];
+  return [`To add a host, run this command on it within ${time}:`, "", `  ${command}`, ""];
 }
 
 async function create(app: App, { ttl, uses, json = false }: { ttl: number; uses?: number; json?: boolean }) {
-  const config = memberConfig(app, "make a token");
+  const config = memberConfig(app, "create a token");
   const seeds = parseSeeds(config.join, config.gossip_port);
   const { address } = await ownAddresses(app.kernel, addressWish(config, seeds));
   show(app.out, json, invite(app, config, formatIp(address), ttl, uses), invitationLines);
@@ -91,7 +90,7 @@ function list(app: App, json: boolean): void {
     .map(({ key: _, ...record }) => ({ ...record, state: tokens.problemOf(record) ?? "works" }));
   show(app.out, json, shown, (rows) =>
     table(
-      ["ID", "STATE", "EXPIRES", "HOSTS LEFT", "JOINED WITH IT"],
+      ["ID", "STATE", "EXPIRES", "USES LEFT", "USED BY"],
       rows.map(({ id, state, expires, left, joined }) => [
         ...[id, state, whenText(expires), left === undefined ? "any" : String(left), joined.join(" ") || "-"],
       ]),
@@ -105,24 +104,24 @@ function revoke(app: App, id: string | undefined, json: boolean): void {
   if (id !== undefined && revoked.length === 0) {
     throw new NetError("not-found", {
       tried: `revoke ${JSON.stringify(id.slice(0, 20))}`,
-      said: "no token of this node that works has this id",
+      said: "this node has no valid token with that ID",
       remedy: "see: dcos-net token ls",
     });
   }
   show(app.out, json, { revoked }, () =>
-    revoked.length === 0 ? ["none worked"] : revoked.map((each) => `revoked ${each}`),
+    revoked.length === 0 ? ["no valid tokens to revoke"] : revoked.map((each) => `revoked ${each}`),
   );
 }
 
-/** The settings of a host that is a member. Throws a NetError for others, and for users who may not see the tokens. */
+/** Returns the settings. Throws a NetError unless the user is root and this host is in a gossip cluster. */
 function memberConfig(app: App, tried: string): Config {
   requireRoot(tried);
   const { config } = app.settings();
   if (config.cluster_secret_file !== "") return config;
   throw new NetError("unavailable", {
     tried,
-    said: "this host isn't a member of a cluster that others can join",
-    remedy: "make one with `dcos-net init`, or join one with `dcos-net join`",
+    said: "this host is not a member of a cluster that others can join",
+    remedy: "create a cluster with `dcos-net init`, or join one with `dcos-net join`",
   });
 }
 
@@ -131,10 +130,10 @@ function whenText(expires: string): string {
   return left > 0 ? `in ${age(left)}` : `${age(-left)} ago`;
 }
 
-/** Milliseconds in `30m`, `2h`, `1d`. */
+/** Converts a duration such as `30m`, `2h` or `1d` to milliseconds. */
 function parseLife(text: string): number {
   const [, digits, unit = ""] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
   const life = Number(digits) * (UNITS[unit] ?? 0);
   if (life > 0 && life <= MAX_LIFETIME_MS) return life;
-  throw new InvalidArgumentError("a time up to 30 days is needed, such as 30m, 2h or 1d");
+  throw new InvalidArgumentError("expected a duration of up to 30 days, such as 30m, 2h or 1d");
 }

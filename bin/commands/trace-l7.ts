@@ -9,18 +9,16 @@ import type { App } from "../app.ts";
 import { showHops } from "../trace/hop.ts";
 import { type ApiOptions, askAgent, withApi } from "./api-option.ts";
 
-/** Wait for a task that doesn't answer, milliseconds. */
+/** The connection timeout per task. */
 const PROBE_MS = 2000;
-/** Tasks that are tried at most. */
 const TASKS_TRIED = 50;
 
-/** `dcos-net trace l7`: why a URL isn't answered as it should be. */
 export function addTraceL7(trace: Command, app: App): void {
   withApi(trace.command("l7"))
-    .description("the way of a request through this node's balancer to its tasks; exit status 1 when a hop is broken")
-    .argument("<url>", "such as https://shop.example/cart")
+    .description("trace a request through this node's load balancer to its tasks; exits 1 if a hop fails")
+    .argument("<url>", "request URL, such as https://shop.example/cart")
     .action((url: string, _: object, command: Command) => {
-      // `trace` has options of the same names, and takes those that are given to both.
+      // The parent command defines the same options, so commander stores their values there.
       return traceL7(app, url, command.optsWithGlobals<ApiOptions>());
     });
 }
@@ -32,10 +30,10 @@ async function traceL7(app: App, url: string, options: ApiOptions): Promise<void
   showHops(app, options.json === true, [...hops, ...tried.flatMap((hop) => hop ?? [])]);
 }
 
-/** Undefined for a task that takes connections, as the walk has said. */
+/** Returns a failed hop, or undefined if the task accepts connections. */
 async function tryTask(kernel: Kernel, server: L7Trace["servers"][number]): Promise<L7Hop | undefined> {
   const { result } = await probe({ kernel, clock: systemClock }, parseIp(server.ip), server.port, PROBE_MS);
   if (result === "connected") return undefined;
-  const text = `task ${server.task} at ${endpointOf(server)} takes no connection from this node: ${result}`;
+  const text = `task ${server.task} at ${endpointOf(server)} does not accept connections from this node: ${result}`;
   return { hop: "task", ok: false, text };
 }

@@ -15,21 +15,20 @@ interface Options extends ApiOptions {
   readonly protocol?: "tcp" | "udp";
 }
 
-const FROM = "as seen from a container: a process number, the path of its namespace, or its CNI id";
+const FROM = "trace from a container, specified by PID, namespace path or CNI ID";
 
-/** `dcos-net trace`: why something can't be reached. */
 export function addTrace(program: Command, app: App): void {
   const trace = withApi(program.command("trace"))
-    .description("walk to anything and say where it is broken, and what helps; exit status 1 when a hop is")
-    .argument("[what]", "a virtual IP, task, node, address or URL; :PORT may follow: web.shop, 9.0.1.7:80")
+    .description("trace the path to a task, virtual IP, node, address or URL; exits 1 if a hop fails")
+    .argument("[what]", "destination with an optional port, such as web.shop or 9.0.1.7:80")
     .option("--from <container>", FROM)
     .addHelpText(
       "after",
       `
 Examples:
-  dcos-net trace web.shop                            a virtual IP, or tasks, of this name
-  dcos-net trace 9.0.1.7                             whose it is, and what is on the way
-  dcos-net trace --from web https://example.org      from a container to the outside`,
+  dcos-net trace web.shop                            trace a virtual IP or task by name
+  dcos-net trace 9.0.1.7                             show an address's owner and test the path
+  dcos-net trace --from web https://example.org      test a container's outbound access`,
     )
     .action(async (what: string | undefined, options: Options) => {
       if (what === undefined) trace.help({ error: true });
@@ -39,12 +38,12 @@ Examples:
         );
     });
   withApi(trace.command("vip"))
-    .description("from the labels of a virtual IP to its backends; exit status 1 when a hop is broken")
-    .argument("<name>", "a name, with or without .l4lb.thisdcos.directory, or an address; :PORT may follow")
+    .description("trace a virtual IP from its labels to its backends; exits 1 if a hop fails")
+    .argument("<name>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
     .option("--from <container>", FROM)
-    .addOption(new Option("--protocol <protocol>", "only services of this protocol").choices(["tcp", "udp"]))
+    .addOption(new Option("--protocol <protocol>", "filter by protocol").choices(["tcp", "udp"]))
     .action((name: string, _: object, command: Command) => {
-      // `trace` has options of the same names, and takes those that are given to both.
+      // The parent command defines the same options, so commander stores their values there.
       const options = command.optsWithGlobals<Options>();
       return within(app, options, async (place) => {
         const body = await askVip(app, name, options);
@@ -67,7 +66,7 @@ async function walk(app: App, what: string, options: Options, place: Place) {
   const wanted = readWanted(what);
   if (wanted.url === undefined) {
     const body = await askVip(app, what, options).catch((error: unknown) => {
-      // Without virtual IPs there are still all the others.
+      // Other destinations can still be traced if virtual IPs are unavailable.
       if (classifyApiError(error) === "l4lb-unavailable") return undefined;
       throw error;
     });
@@ -84,7 +83,7 @@ async function askVip(app: App, meant: string, options: Options): Promise<VipTra
   return (await askAgent(app, options, `/v1/vips/trace?${query}`)) as VipTraceBody;
 }
 
-/** `https://example.org/`, `web.shop:80`, `9.0.1.7`. */
+/** Parses a destination such as `https://example.org/`, `web.shop:80` or `9.0.1.7`. */
 function readWanted(text: string): Wanted {
   const url = /^https?:\/\//.test(text) ? URL.parse(text) : null;
   if (url !== null) {
@@ -95,7 +94,7 @@ function readWanted(text: string): Wanted {
   return { host: name, port: port === undefined ? undefined : Number(port), url: undefined };
 }
 
-/** The name and the port behind its last colon; all of an IPv6 address without brackets is the address. */
+/** Splits `NAME[:PORT]`. An IPv6 address without brackets is treated as having no port. */
 export function splitPort(text: string): { readonly name: string; readonly port: string | undefined } {
   const [, bracketed, digits] = /^\[(.+)\](?::(\d+))?$/.exec(text) ?? [];
   if (bracketed !== undefined) return { name: bracketed, port: digits };

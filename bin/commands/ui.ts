@@ -5,23 +5,22 @@ import { wordsOf } from "../../lib/words.ts";
 import type { App } from "../app.ts";
 import { type ApiOptions, apiMeant, askAgent, withApi } from "./api-option.ts";
 
-/** Ways to the network page. */
+/** The ways to reach the web UI. */
 interface PageAddresses {
-  /** In a browser on this host. */
+  /** The URL on this host. */
   readonly here: string;
-  /** On another host this line makes the same address lead here. */
+  /** An SSH command that makes the same URL work on another host. */
   readonly ssh: string;
-  /** Through proxies that have it, by the names of `api_names`. */
+  /** One proxy URL per entry in `api_names`. */
   readonly proxied: readonly string[];
 }
 
-/** `dcos-net ui`: where the network page is. */
 export function addUi(program: Command, app: App): void {
   withApi(program.command("ui"))
-    .description("where the network page is: the cluster in a browser, as this node sees it")
+    .description("print the address of this node's web UI")
     .action(async (options: ApiOptions) => {
       const { address, port } = apiMeant(app, options);
-      // An agent that doesn't run has no page.
+      // Fail if the agent is not running, because the agent serves the UI.
       await askAgent(app, options, "/v1/version");
       const { api_names: names } = app.settings().config;
       const host = address.includes(":") ? `[${address}]` : address;
@@ -32,8 +31,8 @@ export function addUi(program: Command, app: App): void {
       };
       show(app.out, options.json === true, addresses, ({ here, ssh, proxied }) => [
         here,
-        `from another host, the same after: ${ssh}`,
-        ...proxied.map((each) => `through DC/OS' Admin Router: ${each}`),
+        `to open this URL on another host, first run: ${ssh}`,
+        ...proxied.map((each) => `through DC/OS Admin Router: ${each}`),
       ]);
     });
 }

@@ -6,15 +6,14 @@ import { NetError } from "../../lib/error.ts";
 import { type App, EXIT } from "../app.ts";
 import { type ApiOptions, askAgent, withApi } from "./api-option.ts";
 
-/** `dcos-net vip`: the virtual IPs of the cluster, and what this node's kernel has of them. */
 export function addVip(program: Command, app: App): void {
-  const vip = program.command("vip").description("the virtual IPs of the cluster, as this node serves them");
+  const vip = program.command("vip").description("inspect virtual IPs and their state on this node");
   withApi(vip.command("ls"))
-    .description("every virtual IP; exit status 1 when the kernel lacks one")
+    .description("list virtual IPs; exits 1 if any are missing from the kernel")
     .action((options: ApiOptions) => list(app, options));
   withApi(vip.command("show"))
-    .description("one virtual IP with its backends: weight, health, connections, bytes, drain, and which node says so")
-    .argument("<name>", "a name, with or without .l4lb.thisdcos.directory, or an address; :PORT may follow")
+    .description("show a virtual IP's backends with their weight, health, traffic, drain state and owner")
+    .argument("<name>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
     .action((name: string, options: ApiOptions) => showOne(app, name, options));
 }
 
@@ -30,8 +29,8 @@ async function showOne(app: App, name: string, options: ApiOptions): Promise<voi
   if (vips.length === 0) {
     throw new NetError("not-found", {
       tried: `show virtual IP ${JSON.stringify(name.slice(0, 100))}`,
-      said: "this node knows none of this name or address",
-      remedy: "`dcos-net vip ls` lists them, `dcos-net trace vip` says why one isn't there",
+      said: "no virtual IP has this name or address",
+      remedy: "list the virtual IPs with `dcos-net vip ls`, or diagnose a missing one with `dcos-net trace vip`",
     });
   }
   show(app.out, options.json === true, vips, (shown) => shown.flatMap(detailLines));
@@ -42,7 +41,7 @@ function isServed({ addresses }: VipEntry): boolean {
   return addresses.every(({ kernel }) => kernel === "ok");
 }
 
-/** A line for each virtual IP, then what is contradictory. */
+/** Formats one line per virtual IP, followed by any conflicts. */
 export function vipLines(vips: readonly VipEntry[]): string[] {
   const rows = vips.map(({ vip, protocol, backend, addresses, scheduler }) => [
     vip,
@@ -58,19 +57,19 @@ export function vipLines(vips: readonly VipEntry[]): string[] {
 
 function stateText(addresses: readonly VipAddressEntry[]): string {
   const states = [...new Set(addresses.map(({ kernel }) => kernel))].join(" ");
-  const lost = addresses.some((address) => address.lost) ? ", no node can be reached" : "";
+  const lost = addresses.some((address) => address.lost) ? ", all backend nodes unreachable" : "";
   const unnamed = addresses.some(({ inDns }) => inDns === false) ? ", not in DNS" : "";
   return `${states}${lost}${unnamed}`;
 }
 
 function detailLines({ vip, protocol, backend, addresses, scheduler, affinity, problems }: VipEntry): string[] {
-  const stays = affinity === 0 ? "" : `, a client stays ${affinity} s`;
+  const stays = affinity === 0 ? "" : `, client affinity ${affinity} s`;
   return [
-    `${vip} ${protocol}, balanced by ${scheduler}${stays}`,
+    `${vip} ${protocol}, scheduler ${scheduler}${stays}`,
     ...problems.map((problem) => `  ! ${problem}`),
     ...addresses.map((address) => `  ${address.ip}: ${stateText([address])}${reasonOf(address)}`),
     ...table(
-      ["  BACKEND", "WEIGHT", "TASK", "STATE", "HEALTH", "ACTIVE", "TOTAL", "IN", "OUT", "SAID BY"],
+      ["  BACKEND", "WEIGHT", "TASK", "STATE", "HEALTH", "ACTIVE", "TOTAL", "IN", "OUT", "OWNER"],
       backend.map(row),
       [1, 5, 6, 7, 8],
     ),

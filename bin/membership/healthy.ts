@@ -11,15 +11,17 @@ export interface Waiting {
   readonly files: Files;
   readonly runDir: string;
   readonly service: Service;
-  /** Least number of nodes that must be alive, this one among them. */
+  /** The minimum number of live nodes, including this one. */
   readonly members: number;
   readonly note: (text: string) => void;
-  /** What to do when it doesn't become healthy in time. */
+  /** The suggested fix to report on timeout. */
   readonly remedy: string;
 }
 
-/** Waits until the agent that was just started is healthy and sees enough others, and tells what it waits for. Throws a
- *  NetError when it ends, or takes too long: it goes on trying then. */
+/**
+ * Waits until the new agent is ready and has enough peers, and prints progress. Throws a NetError if the agent exits or
+ * the wait times out. After a timeout, the agent keeps running.
+ */
 export async function untilHealthy({ files, runDir, service, members, note, remedy }: Waiting): Promise<AgentStatus> {
   const start = performance.now();
   let told = "";
@@ -29,17 +31,17 @@ export async function untilHealthy({ files, runDir, service, members, note, reme
     const { isReady, news } = healthOf(status, runDir);
     const alive = status?.cluster?.alive ?? 0;
     if (isOurs && isReady && alive >= members) return status;
-    const waitsFor = !isOurs ? "the agent starts" : isReady ? "it sees no other node yet" : (news[0] ?? "");
+    const waitsFor = !isOurs ? "the agent is starting" : isReady ? "no peers found yet" : (news[0] ?? "");
     if (!service.isRunning()) {
       throw new NetError("unavailable", {
         tried: "start the agent",
-        said: "it ended at once",
-        remedy: `see why: ${service.log}; then take back what was set up: dcos-net leave`,
+        said: "the agent exited during startup",
+        remedy: `check the log: ${service.log}; then undo the setup: dcos-net leave`,
       });
     }
     if (performance.now() - start > LIMIT_MS) {
-      const said = `after ${LIMIT_MS / 1000} s still: ${waitsFor}; the agent goes on trying`;
-      throw new NetError("timeout", { tried: "become healthy", said, remedy });
+      const said = `still waiting after ${LIMIT_MS / 1000} s: ${waitsFor}; the agent keeps retrying`;
+      throw new NetError("timeout", { tried: "complete the node setup", said, remedy });
     }
     if (waitsFor !== told) note(`waiting: ${waitsFor}`);
     told = waitsFor;

@@ -10,16 +10,18 @@ import { NetError } from "../../lib/error.ts";
 import { type App, CONFIG_VARIABLE } from "../app.ts";
 import { preflight } from "../preflight.ts";
 
-/** A host that is to become a member. */
+/** A host that is about to create or join a cluster. */
 export interface Newcomer {
   readonly config: Config;
   readonly configFile: string;
-  /** Where secret, overlays and tasks go, beside the settings. */
+  /** The configuration directory, which also receives the secret, overlay definitions and task files. */
   readonly dir: string;
 }
 
-/** Checks that this host can become a member: root, nothing of a cluster yet, all that a node needs of the kernel.
- *  Throws a NetError at the first thing that is wrong. `tried` says what is prevented. */
+/**
+ * Checks that the user is root, the host is not in a cluster, and the kernel has all required features. Throws a
+ * NetError for the operation `tried` at the first failed check.
+ */
 export function newcomer(app: App, tried: string): Newcomer {
   requireRoot(tried);
   const { config } = app.settings();
@@ -27,20 +29,24 @@ export function newcomer(app: App, tried: string): Newcomer {
   if (config.cluster_secret_file !== "") {
     throw new NetError("already-exists", {
       tried,
-      said: `it is a member of a cluster already: cluster_secret_file is set in ${configFile}`,
-      remedy: "to let other hosts in type `dcos-net token create`; to take this one out, `dcos-net leave`",
+      said: `this host is already in a cluster: cluster_secret_file is set in ${configFile}`,
+      remedy: "run `dcos-net token create` to add other hosts, or `dcos-net leave` to remove this host",
     });
   }
   if (existsSync(config.nodes_file)) {
     throw new NetError("already-exists", {
       tried,
-      said: `it is a node of the static cluster in ${config.nodes_file}`,
-      remedy: `stop its agent and move the file away: mv ${config.nodes_file} ${config.nodes_file}.old`,
+      said: `this host belongs to the static cluster in ${config.nodes_file}`,
+      remedy: `stop the agent and rename the file: mv ${config.nodes_file} ${config.nodes_file}.old`,
     });
   }
   const agent = readStatus(app.files, config.run_dir)?.process;
   if (agent !== undefined && isAlive(agent)) {
-    throw new NetError("busy", { tried, said: `an agent runs here`, remedy: `end it first: kill ${agent.pid}` });
+    throw new NetError("busy", {
+      tried,
+      said: "an agent is already running",
+      remedy: `stop it first: kill ${agent.pid}`,
+    });
   }
   checkMachine(app, tried);
   return { config, configFile, dir: dirname(configFile) };
@@ -52,21 +58,23 @@ function checkMachine({ kernel, out }: App, tried: string): void {
   if (missing.length > 0) {
     throw new NetError("unsupported", {
       tried,
-      said: missing.map(({ name, problem }) => `${name} doesn't work (${problem})`).join("; "),
+      said: missing.map(({ name, problem }) => `the check "${name}" failed (${problem})`).join("; "),
       remedy: missing.map(({ remedy }) => remedy).join("; "),
     });
   }
   const without = results.filter(({ works }) => !works).map(({ name }) => name);
   out.note(
-    `this machine can do all that is needed${without.length === 0 ? "" : `, and goes without ${without.join(", ")}`}`,
+    `this machine has all required features${without.length === 0 ? "" : `; missing optional features: ${without.join(", ")}`}`,
   );
 }
 
-/** The address, of IPv4 where there is one, under which the others are to reach this host: `named`, or the only one
- *  that it has. Throws a NetError when it has several, or not that one. `command` is what was typed. */
+/**
+ * Returns the address to advertise: `named`, or else the host's only address, preferring IPv4. Throws a NetError if
+ * `named` is not local or the choice is ambiguous. `command` is quoted in the suggested fix.
+ */
 export function advertised(kernel: Kernel, named: string | undefined, command: string): string {
   const links = kernel.links();
-  // Bridges of container runtimes have addresses that nobody else reaches.
+  // Other hosts cannot reach the addresses on container bridges.
   const isInside = (dev: string): boolean =>
     links.some(
       ({ name, kind, alias }) => name === dev && (kind === "bridge" || alias?.startsWith("dcos-net") === true),
@@ -78,16 +86,23 @@ export function advertised(kernel: Kernel, named: string | undefined, command: s
   const own = named?.includes(":") === true || v4.length === 0 ? all : v4;
   const texts = own.map(({ address }) => formatIp(address.ip));
   const shown = own.map(({ dev }, index) => `${texts[index]} (${dev})`).join(", ") || "no address";
-  const tried = "find the address of this host";
+  const tried = "choose an address to advertise";
   if (named !== undefined) {
     const ip = tryParseIp(named);
     if (ip !== undefined && texts.includes(formatIp(ip))) return formatIp(ip);
-    const remedy = texts[0] === undefined ? "give it one first" : `name one that it has: ${command} ${texts[0]}`;
-    throw new NetError("invalid", { tried, said: `it isn't ${named.slice(0, 60)}; it has ${shown}`, remedy });
+    const remedy =
+      texts[0] === undefined ? "assign an address to this host" : `specify a local address: ${command} ${texts[0]}`;
+    throw new NetError("invalid", {
+      tried,
+      said: `${named.slice(0, 60)} is not a local address; this host has ${shown}`,
+      remedy,
+    });
   }
   const [only, ...others] = texts;
   if (only !== undefined && others.length === 0) return only;
   const remedy =
-    only === undefined ? "give it one" : `name the one at which the other hosts reach it: ${command} ${only}`;
-  throw new NetError("invalid", { tried, said: `it has ${shown}`, remedy });
+    only === undefined
+      ? "assign an address to this host"
+      : `specify the address that other hosts can reach: ${command} ${only}`;
+  throw new NetError("invalid", { tried, said: `this host has ${shown}`, remedy });
 }

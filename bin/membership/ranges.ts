@@ -13,26 +13,28 @@ import {
 import { NetError } from "../../lib/error.ts";
 import { DEFAULT_NETWORK } from "../../overlay/leader/network.ts";
 
-/** Addresses that are in use, and by what. */
+/** An address range in use, with a description of its user. */
 export interface UsedRange {
   readonly prefix: Prefix;
   readonly by: string;
 }
 
-/** The ranges that a new cluster takes for itself. */
+/** The address ranges selected for a new cluster. */
 export interface ChosenRanges {
   readonly overlay: Prefix;
   readonly endpoints: Prefix;
-  /** First and last address, as the setting l4lb_pool has them. */
+  /** `FIRST-LAST`, in the format of the l4lb_pool setting. */
   readonly pool: string;
-  /** Why not the usual ones, a sentence for each. */
+  /** One explanation for each default range that was replaced. */
   readonly reasons: readonly string[];
 }
 
-/** Halves of everything, with which a VPN covers the default route, say as little of who uses what as that does. */
+/** Ignores the default route and the two /1 routes that VPNs use to override it. */
 const MIN_LENGTH = 2;
-/** Private and shared space (RFC 1918, RFC 6598), in the order in which it is tried. Docker takes its networks from
- *  172.16.0.0/12. */
+/**
+ * Private and shared address space (RFC 1918, RFC 6598) in search order. 172.16.0.0/12 is last because Docker allocates
+ * from it.
+ */
 const SPACES = ["10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12"].map(parsePrefix);
 /** Prefix lengths to look for, the widest first. */
 const LENGTHS = { overlay: [12, 14, 16], pool: [16, 18, 20], endpoints: [20, 22] } as const;
@@ -43,7 +45,7 @@ const USUAL = {
 } as const;
 const PURPOSE = { overlay: "containers", pool: "virtual IPs", endpoints: "tunnel endpoints" } as const;
 
-/** What this host and its routes use, without the default route and what an agent has left. */
+/** Returns the IPv4 ranges of this host's addresses and routes, excluding default routes and dcos-net links. */
 export function usedRanges(kernel: Pick<Kernel, "links" | "addresses" | "routes">): UsedRange[] {
   const ours = new Set(kernel.links().flatMap(({ name, alias }) => (alias?.startsWith("dcos-net") ? name : [])));
   const isForeign = (dev: string | undefined): boolean => dev === undefined || !ours.has(dev);
@@ -55,8 +57,7 @@ export function usedRanges(kernel: Pick<Kernel, "links" | "addresses" | "routes"
   ];
 }
 
-/** The usual ranges, each replaced by a free one where somebody uses it. Throws a NetError `exhausted` when there is no
- *  free one. */
+/** Returns the default ranges, replacing any that are in use. Throws a NetError `exhausted` if no range is free. */
 export function chooseRanges(used: readonly UsedRange[]): ChosenRanges {
   const taken = [...used];
   const reasons: string[] = [];
@@ -67,13 +68,13 @@ export function chooseRanges(used: readonly UsedRange[]): ChosenRanges {
     if (chosen === undefined) {
       throw new NetError("exhausted", {
         tried: `find addresses for ${PURPOSE[purpose]}`,
-        said: "the routes of this host, and what --avoid names, cover all private ranges",
-        remedy: "give --avoid fewer ranges, or write overlay_network_file yourself (docs/configuration.md)",
+        said: "this host's routes and the --avoid subnets cover all private ranges",
+        remedy: "pass fewer subnets to --avoid, or write overlay_network_file yourself (docs/configuration.md)",
       });
     }
     if (user !== undefined) {
       reasons.push(
-        `${PURPOSE[purpose]} get ${formatPrefix(chosen)}, because ${formatPrefix(usual)} is used by ${user.by}`,
+        `${PURPOSE[purpose]} will use ${formatPrefix(chosen)}, because ${formatPrefix(usual)} is used by ${user.by}`,
       );
     }
     taken.push({ prefix: chosen, by: PURPOSE[purpose] });
@@ -83,7 +84,7 @@ export function chooseRanges(used: readonly UsedRange[]): ChosenRanges {
   return { overlay, endpoints, pool: poolText(pool), reasons };
 }
 
-/** The overlay configuration that has these ranges; undefined when the agent's own is the same. */
+/** Returns the overlay configuration for these ranges, or undefined if it equals the built-in default. */
 export function overlayNetworkText({ overlay, endpoints }: ChosenRanges): string | undefined {
   const [usual, ...others] = DEFAULT_NETWORK.overlays;
   const [subnet, vtep_subnet] = [formatPrefix(overlay), formatPrefix(endpoints)];
@@ -92,7 +93,9 @@ export function overlayNetworkText({ overlay, endpoints }: ChosenRanges): string
   return `${JSON.stringify(network, null, 2)}\n`;
 }
 
-/** The highest free range of the first of these lengths that has one: people number their networks from below. */
+/**
+ * Tries each prefix length in turn and returns the highest free range, because sites usually allocate from the bottom.
+ */
 function freeRange(lengths: readonly number[], taken: readonly UsedRange[]): Prefix | undefined {
   for (const length of lengths) {
     for (const space of SPACES) {

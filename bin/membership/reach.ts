@@ -8,13 +8,13 @@ import { type ErrorCode, messageOf, NetError } from "../../lib/error.ts";
 
 const CONNECT_LIMIT_MS = 5000;
 
-/** Ports that must pass between all nodes. */
+/** The ports that must be open between all nodes. */
 export interface ClusterPorts {
   readonly gossip: number;
   readonly vxlan: number;
 }
 
-/** Throws a NetError that says why there is no connection to a member, and what to do about it. */
+/** Tests a TCP connection to a member. On failure, throws a NetError with the likely cause and fix. */
 export async function checkReach(kernel: Kernel, endpoint: string, ports: ClusterPorts): Promise<void> {
   const { host, port } = parseEndpoint(endpoint);
   const { result } = await probe({ kernel, clock: systemClock }, parseIp(host), port, CONNECT_LIMIT_MS);
@@ -27,56 +27,62 @@ export async function checkReach(kernel: Kernel, endpoint: string, ports: Cluste
       return refuse("unavailable", `this host has no route to ${host}`, routeRemedy(kernel, host));
     case "EHOSTUNREACH":
       return isAway(kernel, host)
-        ? refuse("unavailable", `no host answers at ${host}`, "see whether it is on, and whether the address is right")
-        : refuse("unavailable", "a firewall rejects it", firewallRemedy(host, ports));
+        ? refuse("unavailable", `no host answers at ${host}`, "check the address, and that the host is running")
+        : refuse("unavailable", "a firewall rejected the connection", firewallRemedy(host, ports));
     case "ECONNREFUSED":
       return refuse(
         "unavailable",
-        "nothing listens there, or a firewall rejects it",
-        `see with \`dcos-net status\` on ${host} whether its agent runs; if it does: ${firewallRemedy(host, ports)}`,
+        "the port is closed, or a firewall rejected the connection",
+        `run \`dcos-net status\` on ${host}; if the agent is running, then ${firewallRemedy(host, ports)}`,
       );
     case "no answer":
-      return refuse("timeout", "packets are dropped on the way, by a firewall probably", firewallRemedy(host, ports));
+      return refuse(
+        "timeout",
+        "the connection timed out; a firewall is probably dropping packets",
+        firewallRemedy(host, ports),
+      );
     default:
-      return refuse("unavailable", result, "see whether the address is right");
+      return refuse("unavailable", result, "check the address");
   }
 }
 
-/** Throws a NetError when UDP doesn't pass, though TCP does. */
+/** Throws a NetError if UDP is blocked. Call this after the TCP check has passed. */
 export async function checkDatagrams(endpoint: string, ports: ClusterPorts): Promise<void> {
   let pass: boolean;
   try {
     pass = await datagramsPass(endpoint, ports.gossip);
   } catch (cause) {
     throw new NetError("busy", {
-      tried: `use UDP port ${ports.gossip} of this host`,
+      tried: `bind UDP port ${ports.gossip} on this host`,
       said: messageOf(cause),
-      remedy: "see who has it with: ss -lnup",
+      remedy: "find the process that uses the port: ss -lnup",
       cause,
     });
   }
   if (pass) return;
   throw new NetError("timeout", {
     tried: `reach ${endpoint} over UDP`,
-    said: "TCP passes, UDP doesn't",
+    said: "TCP works, but UDP is blocked",
     remedy: firewallRemedy(`${parseEndpoint(endpoint).host} and on this host`, ports),
   });
 }
 
-/** What lets the packets of a cluster into a host, in the words of the two usual firewalls. */
+/** Returns instructions for opening the cluster ports with nftables or firewalld. */
 export function firewallRemedy(host: string, { gossip, vxlan }: ClusterPorts): string {
   const rule = `meta l4proto { tcp, udp } th dport { ${gossip}, ${vxlan} } accept`;
   const ports = [`${gossip}/tcp`, `${gossip}/udp`, `${vxlan}/udp`];
   const options = ports.map((port) => `--add-port=${port}`).join(" ");
   return (
-    `on ${host} let TCP and UDP port ${gossip} and UDP port ${vxlan} in; with nftables: ` +
+    `on ${host}, allow inbound TCP and UDP port ${gossip} and UDP port ${vxlan}; with nftables: ` +
     `nft 'insert rule inet filter input ${rule}'; with firewalld: ` +
     `firewall-cmd ${options} && firewall-cmd --runtime-to-permanent`
   );
 }
 
-/** True for an address of a network of this host's own at which nobody is: the kernel asked for its hardware address in
- *  vain. Whoever else is "unreachable" has a rule that says so. */
+/**
+ * Returns true if the address is on a directly connected network and neighbor resolution failed. Any other EHOSTUNREACH
+ * is attributed to a firewall reject rule.
+ */
 function isAway(kernel: Kernel, host: string): boolean {
   const ip = parseIp(host);
   const near = kernel.addresses().find(({ address }) => contains(address, ip));
@@ -85,6 +91,6 @@ function isAway(kernel: Kernel, host: string): boolean {
 
 function routeRemedy(kernel: Kernel, host: string): string {
   const [own] = kernel.addresses().filter(({ scope, address }) => scope === "global" && address.ip.family === 4);
-  if (own === undefined) return "give this host an address first";
-  return `see whether the address is right; if ${host} is on the same network, add: ip route add ${host} dev ${own.dev}`;
+  if (own === undefined) return "assign an address to this host first";
+  return `check the address; if ${host} is on the same network, run: ip route add ${host} dev ${own.dev}`;
 }

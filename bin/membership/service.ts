@@ -7,7 +7,7 @@ import { NetError } from "../../lib/error.ts";
 import { readStart } from "../../lib/stream.ts";
 
 const UNIT = "dcos-net-agent";
-/** There only while systemd is the machine's first process: sd_booted(3). */
+/** Exists only if systemd is the init system; see sd_booted(3). */
 const SYSTEMD = "/run/systemd/system";
 const LOG = "/var/log/dcos-net/agent.log";
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -16,22 +16,21 @@ const POLL_MS = 50;
 
 /** An agent that was started. */
 export interface Service {
-  /** For people. */
+  /** Identifies the systemd unit or process in messages. */
   readonly how: string;
   readonly kind: "unit" | "process";
-  /** Where it says what is wrong: a command. */
+  /** The command that shows the agent's log. */
   readonly log: string;
-  /** False once it has ended for good. */
+  /** Returns false if the agent has exited and will not be restarted. */
   readonly isRunning: () => boolean;
 }
 
-/** Starts the agent, and has it start with the machine where systemd runs. Elsewhere it is a process that ends with the
- *  machine. */
+/** Enables and starts the agent's systemd unit. Without the unit, starts a detached process that lasts until reboot. */
 export async function startService(configFile: string): Promise<Service> {
   if (configFile === DEFAULT_CONFIG_FILE && (await hasUnit())) {
     await systemctl("enable", UNIT);
     await systemctl("restart", UNIT);
-    // systemd starts it again, however often it ends.
+    // systemd restarts the agent indefinitely.
     return { kind: "unit", how: `unit ${UNIT}`, log: `journalctl -u ${UNIT}`, isRunning: () => true };
   }
   mkdirSync(dirname(LOG), { recursive: true, mode: 0o750 });
@@ -56,25 +55,24 @@ export async function startService(configFile: string): Promise<Service> {
   }
 }
 
-/** What somebody must do so that the agent is there after the next start of the machine; undefined when that is seen
- *  to. */
+/** Returns instructions for starting the agent at boot, or undefined if systemd already does so. */
 export function atBoot(service: Service): string | undefined {
   if (service.kind === "unit") return undefined;
-  return `no unit of systemd starts it with this machine: have your init system run \`dcos-net agent\``;
+  return "no systemd unit starts the agent at boot: configure your init system to run `dcos-net agent`";
 }
 
-/** Ends the agent, which tells the others that it goes, and keeps it from starting with the machine. */
+/** Stops the agent with SIGUSR1, so that it announces its departure, and disables its unit. */
 export async function stopService(agent: ProcessId | undefined): Promise<void> {
   const isUnit = await hasUnit();
   if (isUnit) await systemctl("disable", UNIT);
   if (agent !== undefined && isAlive(agent)) process.kill(agent.pid, "SIGUSR1");
-  // Before it has ended: afterwards systemd would start it again.
+  // Stop the unit without waiting for the agent to exit, or systemd would restart it.
   if (isUnit) await systemctl("stop", UNIT);
   const start = performance.now();
   while (agent !== undefined && isAlive(agent)) {
     if (performance.now() - start > END_LIMIT_MS) {
-      const remedy = `end it, and type the same again: kill -KILL ${agent.pid}`;
-      throw new NetError("busy", { tried: "stop the agent", said: `process ${agent.pid} doesn't end`, remedy });
+      const remedy = `kill the process, then repeat this command: kill -KILL ${agent.pid}`;
+      throw new NetError("busy", { tried: "stop the agent", said: `process ${agent.pid} did not exit`, remedy });
     }
     await Bun.sleep(POLL_MS);
   }

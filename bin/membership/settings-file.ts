@@ -7,35 +7,36 @@ import type { Files } from "../../lib/files.ts";
 
 export type Settings = Readonly<Partial<Record<Key, string | number>>>;
 
-/** A file that is to be written. */
 export interface PlannedFile {
   readonly path: string;
   readonly content: string | Uint8Array;
   readonly mode: number;
-  /** Nobody may see its content. */
+  /** If true, the content must never be printed. */
   readonly isSecret?: boolean;
-  /** It is there already, with the same content. */
+  /** True if the file already exists with this content. */
   readonly isThere: boolean;
 }
 
 export interface SettingsPlan {
   readonly file: PlannedFile;
-  /** What is added. */
+  /** The settings that the file does not contain yet. */
   readonly added: Settings;
 }
 
-/** Adds settings to those of a file. Each of `needed` must have its value; one that has its default isn't written.
- *  `offered` are for keys that the file lacks. Throws a NetError `conflict` when the file says otherwise: what somebody
- *  has set stays. */
+/**
+ * Plans additions to a settings file without overwriting existing values. `needed` values are mandatory, but are not
+ * written if they equal the default. `offered` values apply only to missing keys. Throws a NetError `conflict` if the
+ * file contradicts `needed`.
+ */
 export function planSettings(files: Files, path: string, needed: Settings, offered: Settings): SettingsPlan {
   const present = readSettings(files, path);
   const wrong = (Object.keys(needed) as Key[]).filter((key) => (present[key] ?? needed[key]) !== needed[key]);
   if (wrong.length > 0) {
     const said = wrong.map((key) => `${key} is ${JSON.stringify(present[key])}, not ${JSON.stringify(needed[key])}`);
     throw new NetError("conflict", {
-      tried: `add to the settings in ${path}`,
-      said: `there ${said.join("; ")}`,
-      remedy: `take ${wrong.join(", ")} out of it, or move it away: mv ${path} ${path}.old`,
+      tried: `update the settings in ${path}`,
+      said: `in that file, ${said.join("; ")}`,
+      remedy: `remove ${wrong.join(", ")}, or rename the file: mv ${path} ${path}.old`,
     });
   }
   const isMissing = ([key, value]: [string, unknown]): boolean => !(key in present) && value !== undefined;
@@ -49,7 +50,7 @@ export function planSettings(files: Files, path: string, needed: Settings, offer
   return { file: { path, content, mode, isThere: Object.keys(added).length === 0 }, added };
 }
 
-/** A file of ours that must have this content. Throws a NetError `conflict` when another is there. */
+/** Plans a new file. Throws a NetError `conflict` if it exists with different content. */
 export function planFile(files: Files, file: Omit<PlannedFile, "isThere">, what: string): PlannedFile {
   const present = files.read(file.path);
   const isThere = present !== undefined && trimmed(present) === trimmed(file.content);
@@ -57,18 +58,18 @@ export function planFile(files: Files, file: Omit<PlannedFile, "isThere">, what:
   throw new NetError("conflict", {
     tried: `write ${file.path}`,
     said: what,
-    remedy: `move it away: mv ${file.path} ${file.path}.old`,
+    remedy: `rename the file: mv ${file.path} ${file.path}.old`,
   });
 }
 
-/** Without white space at the end, which says nothing in any of the files. */
+/** Trailing whitespace is insignificant in all planned files. */
 function trimmed(content: string | Uint8Array): string {
   return Buffer.from(content as string)
     .toString("latin1")
     .trimEnd();
 }
 
-/** What init or join did to a host, so that it can be undone. */
+/** Records the changes made by `init` or `join`, so that `leave` can undo them. */
 export interface Membership {
   readonly version: 1;
   readonly configFile: string;
@@ -80,7 +81,7 @@ function membershipPath({ state_dir }: Pick<Config, "state_dir">): string {
   return `${state_dir}/membership.json`;
 }
 
-/** Writes the files, the settings last: they are what an agent starts from. What is done is noted before. */
+/** Writes the membership record, then the files. The settings come last, because they allow an agent to start. */
 export async function writeAll(
   files: Files,
   config: Config,
@@ -102,14 +103,13 @@ export async function writeAll(
   }
 }
 
-/** What {@link writeAll} has noted; undefined when this host was set up by hand. */
+/** Reads the record saved by {@link writeAll}. Returns undefined if this host was set up manually. */
 export function readMembership(files: Files, config: Config): Membership | undefined {
   const bytes = files.read(membershipPath(config));
   return bytes && (JSON.parse(new TextDecoder().decode(bytes)) as Membership);
 }
 
-/** Undoes {@link writeAll}: settings that somebody has changed since stay, as do files that were there before. Returns
- *  what went, in words. */
+/** Undoes {@link writeAll}, keeping modified settings and preexisting files. Returns a description of each removal. */
 export function removeAll(files: Files, { configFile, settings, files: made }: Membership): string[] {
   const present = readSettings(files, configFile);
   const own = (Object.keys(settings) as Key[]).filter((key) => key in present && present[key] === settings[key]);
@@ -117,19 +117,25 @@ export function removeAll(files: Files, { configFile, settings, files: made }: M
   const isEmpty = Object.keys(left).length === 0;
   const gone = made.filter((path) => (path !== configFile || isEmpty) && files.remove(path));
   const { task_dir } = settings;
-  // Task files are the user's.
+  // Task files belong to the user, so remove the directory only if it is empty.
   if (typeof task_dir === "string" && files.list(task_dir).length === 0) files.removeDirectory(task_dir);
   if (gone.includes(configFile) || own.length === 0) return gone;
   files.replace(configFile, jsonText(left), statSync(configFile).mode & 0o777);
   return [...gone, `${own.join(", ")} in ${configFile}`];
 }
 
-/** What a settings file says, which was judged when this program started. Throws a NetError `unsupported` for YAML, whose
- *  comments would be lost. */
+/**
+ * Reads a settings file that was validated at startup. Throws a NetError `unsupported` for YAML, because rewriting the
+ * file would lose its comments.
+ */
 function readSettings(files: Files, path: string): Settings {
   if (syntaxOf(path) === "yaml") {
-    const remedy = "write the settings as JSON, and name that file with --config";
-    throw new NetError("unsupported", { tried: `change ${path}`, said: "it is YAML", remedy });
+    const remedy = "convert the settings to JSON, and pass that file with --config";
+    throw new NetError("unsupported", {
+      tried: `change ${path}`,
+      said: "YAML files cannot be updated automatically",
+      remedy,
+    });
   }
   const text = files.read(path);
   return text === undefined ? {} : (parseFileContent(text, path) as Settings);

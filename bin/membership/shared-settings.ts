@@ -9,28 +9,30 @@ import type { Settings } from "./settings-file.ts";
 
 type SharedSettings = { readonly [K in (typeof SHARED_SETTINGS)[number]]: (typeof SCHEMA)[K]["fallback"] };
 
-/** The settings of a cluster that its new node must have, checked. A member of an older release may not know all.
- *  Throws a NetError `unsupported` for a value that this release doesn't have. */
+/**
+ * Validates the cluster-wide settings that a new node must adopt. Keys that an older member omits get their defaults.
+ * Throws a NetError `unsupported` for a value that this release does not accept.
+ */
 export function sharedSettings({ settings, release }: Welcome): SharedSettings {
   const entries = SHARED_SETTINGS.map((key) => {
     const value = settings[key] ?? SCHEMA[key].fallback;
     if (SCHEMA[key].accept(value) !== undefined) return [key, value];
     throw new NetError("unsupported", {
-      tried: "take over the settings of the cluster",
-      said: `its ${key} isn't ${SCHEMA[key].type}`,
-      remedy: `install the release that the member has, ${release}`,
+      tried: "apply the cluster's settings",
+      said: `the cluster's ${key} is invalid (expected: ${SCHEMA[key].type})`,
+      remedy: `install the same release as the cluster, ${release}`,
     });
   });
   return Object.fromEntries(entries) as SharedSettings;
 }
 
-/** The setting `join`: the member that was asked, then others through which this host finds its cluster later. */
+/** Builds the `join` setting: the contacted member first, then other seed nodes as fallbacks. */
 export function seedsText(asked: string, { seeds }: Welcome, port: number): string {
   const plain = (seed: string): string => (parseEndpoint(seed).port === port ? parseEndpoint(seed).host : seed);
   return [...new Set([asked, ...seeds].map(plain))].join(",");
 }
 
-/** Throws a NetError `conflict` when this host uses addresses that the cluster has for itself. */
+/** Throws a NetError `conflict` if this host uses addresses in one of the cluster's ranges. */
 export function checkRanges({ ranges }: Welcome, { l4lb_pool }: Settings, used: readonly UsedRange[]): void {
   const pool = poolPrefixes(String(l4lb_pool)).map((prefix) => ({ what: "virtual IPs", prefix }));
   const needed = [...ranges.map(({ what, prefix }) => ({ what, prefix: parsePrefix(prefix) })), ...pool];
@@ -39,9 +41,9 @@ export function checkRanges({ ranges }: Welcome, { l4lb_pool }: Settings, used: 
     if (user === undefined) continue;
     throw new NetError("conflict", {
       tried: "join",
-      said: `the cluster has ${formatPrefix(prefix)} for ${what}, and this host uses ${user.by}`,
+      said: `the cluster reserves ${formatPrefix(prefix)} for ${what}, but this host uses ${user.by}`,
       remedy:
-        `if it needs that no more, take it away; if it does, have the cluster use others: on its first host ` +
+        "remove the conflicting address or route, or recreate the cluster with other ranges: on its first host, run " +
         `\`dcos-net leave\`, then \`dcos-net init --avoid ${formatPrefix(user.prefix)}\``,
     });
   }

@@ -9,19 +9,19 @@ import type { Newcomer } from "./newcomer.ts";
 import { atBoot, startService } from "./service.ts";
 import { type PlannedFile, type Settings, type SettingsPlan, writeAll } from "./settings-file.ts";
 
-/** What a new node has beside what its cluster demands, unless its settings say otherwise: where its tasks are seen. */
+/** Returns the default task sources for a new node. Existing settings take precedence. */
 export function offeredSettings({ config, dir }: Newcomer): Settings {
   const hasDocker = existsSync(config.docker_socket) || Bun.which("dockerd") !== null;
   return { task_dir: `${dir}/tasks`, ...(hasDocker ? { docker: "on", docker_tasks: "on" } : {}) };
 }
 
-/** Everything that is to be done to a host. */
+/** All files that `init` or `join` will write. */
 export interface SetUp {
   readonly settings: SettingsPlan;
   readonly others: readonly PlannedFile[];
 }
 
-/** Writes what was planned, starts the agent and waits until it is healthy and sees `members` nodes. */
+/** Writes the planned files, starts the agent, and waits until it is healthy and `members` nodes are alive. */
 export async function startMember(
   { files, out }: App,
   { config, configFile }: Newcomer,
@@ -34,10 +34,10 @@ export async function startMember(
   if (typeof task_dir === "string") files.makeDirectory(task_dir);
   if (!existsSync(`${DEFAULT_PLUGIN_DIR}/dcos`)) {
     installPlugins(files, executable(), DEFAULT_PLUGIN_DIR, OWN_PLUGINS);
-    out.note(`CNI plugins are in ${DEFAULT_PLUGIN_DIR}`);
+    out.note(`installed the CNI plugins in ${DEFAULT_PLUGIN_DIR}`);
   }
   const service = await startService(configFile);
-  out.note(`the agent is started: ${service.how}`);
+  out.note(`started the agent: ${service.how}`);
   const { run_dir: runDir } = config;
   const status = await untilHealthy({ files, runDir, service, members, note: out.note, remedy });
   const boot = atBoot(service);
@@ -45,19 +45,19 @@ export async function startMember(
   return status;
 }
 
-/** The files of a plan for people and for JSON, without what is secret. */
+/** Describes the planned files for text and JSON output, with secrets redacted. */
 export function shownFiles({ settings, others }: SetUp) {
   return [...others, settings.file].map(({ path, content, mode, isSecret, isThere }) => ({
     path,
     mode: mode.toString(8).padStart(4, "0"),
     isNew: !isThere,
-    content: isSecret === true ? "(the secret of the cluster)" : String(withoutPassword(String(content))),
+    content: isSecret === true ? "(cluster secret)" : String(withoutPassword(String(content))),
   }));
 }
 
 export function fileLines(files: ReturnType<typeof shownFiles>): string[] {
   return files.flatMap(({ path, mode, isNew, content }) => [
-    `${path}, mode ${mode}, ${isNew ? "new or changed" : "there already"}:`,
+    `${path}, mode ${mode}, ${isNew ? "new or changed" : "unchanged"}:`,
     ...content
       .trimEnd()
       .split("\n")

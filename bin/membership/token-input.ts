@@ -4,11 +4,11 @@ import { NetError } from "../../lib/error.ts";
 
 const MAX_LENGTH = 200;
 
-/** Takes a text out of this process's arguments as `ps` shows them to everybody. Where that can't be done they stay. */
+/** Overwrites `text` in this process's arguments, so that other users cannot read it with `ps`. Best effort. */
 export function hideArgument(text: string): void {
   try {
     const stat = readFileSync("/proc/self/stat", "latin1");
-    // Field 48 of proc(5), arg_start; the name before the third may hold spaces.
+    // arg_start is field 48 in proc(5). Count from field 3, because the process name may contain spaces.
     const start = Number(stat.slice(stat.lastIndexOf(")") + 2).split(" ")[45]);
     const at = readFileSync("/proc/self/cmdline").indexOf(text);
     if (at < 0 || text === "") return;
@@ -19,18 +19,20 @@ export function hideArgument(text: string): void {
       closeSync(memory);
     }
   } catch {
-    // The caller chose to give it so.
+    // Not fatal: the user chose to pass the token on the command line.
   }
 }
 
-/** Asks for the token: on a terminal without showing what is typed, otherwise it is the first line of standard input.
- *  Throws a NetError `invalid` when none comes. */
+/**
+ * Prompts for the token without echo on a terminal, or else reads the first line of standard input. Throws a NetError
+ * `invalid` if no token is entered.
+ */
 export async function askForToken({ note }: Output): Promise<string> {
   const { stdin } = process;
   const isTerminal = stdin.isTTY === true;
   if (isTerminal) {
     stdin.setRawMode(true);
-    note("token (what you type isn't shown):");
+    note("token (input is hidden):");
   }
   try {
     let typed = "";
@@ -47,7 +49,7 @@ export async function askForToken({ note }: Output): Promise<string> {
   }
 }
 
-/** What stands on a line after more keys were pressed: backspace takes the last letter away, Ctrl-C and Ctrl-D all. */
+/** Applies keystrokes to a line. Backspace deletes one character; Ctrl-C and Ctrl-D submit an empty line. */
 function edited(line: string, keys: string): string {
   let text = line;
   for (const key of keys) {
@@ -60,7 +62,7 @@ function edited(line: string, keys: string): string {
 function noToken(): NetError {
   return new NetError("invalid", {
     tried: "read the token",
-    said: "none was given",
-    remedy: "`dcos-net token create` on a member prints one",
+    said: "no token was provided",
+    remedy: "run `dcos-net token create` on a cluster node",
   });
 }

@@ -11,8 +11,7 @@ import { type ClusterPorts, firewallRemedy } from "./reach.ts";
 const TUNNEL_TRIES = 10;
 const TUNNEL_LIMIT_MS = 1000;
 
-/** Connects to the member with the id `member` through the tunnel, and returns the nodes that this one knows. Throws a
- *  NetError when nothing comes back. */
+/** Connects to node ID `member` through the tunnel and returns the known nodes. Throws a NetError on timeout. */
 export async function checkTunnel(
   kernel: Kernel,
   config: Config,
@@ -31,12 +30,12 @@ export async function checkTunnel(
     }
     const from = { kernel, clock: systemClock };
     const { result } = await probe(from, parsePrefix(endpoint).ip, ports.gossip, TUNNEL_LIMIT_MS);
-    // A refusal has come through the tunnel, too.
+    // A refused connection also proves that the tunnel works.
     if (result === "connected" || result === "ECONNREFUSED") return nodes;
   }
   throw new NetError("timeout", {
     tried: `reach ${member} through the tunnel`,
-    said: `this host has joined, but UDP port ${ports.vxlan} doesn't pass, so containers don't reach those of others`,
+    said: `this host has joined, but UDP port ${ports.vxlan} is blocked, so containers cannot reach other nodes`,
     remedy: firewallRemedy(`${member} and on this host`, ports),
   });
 }

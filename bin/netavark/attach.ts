@@ -7,7 +7,7 @@ import type { App } from "../app.ts";
 import { answer, pluginFor } from "../plugins.ts";
 import { cniConfigOf, type PodmanNetwork } from "./network.ts";
 
-/** What netavark hands over to attach a container to a network, and to detach it. */
+/** The input of netavark's `setup` and `teardown` calls. */
 export interface Attachment {
   readonly container_id: string;
   readonly container_name: string;
@@ -25,20 +25,22 @@ interface PortMapping {
   readonly container_port: number;
   readonly host_port: number;
   readonly host_ip?: string;
-  /** Several stand with commas between them. */
+  /** A comma-separated list. */
   readonly protocol?: string;
-  /** So many ports from these on. */
+  /** The number of consecutive ports to map. */
   readonly range?: number;
 }
 
-/** The part of a CNI result that podman wants to know. */
+/** The parts of a CNI result that Podman needs. */
 export interface Attached {
   readonly mac: string;
   readonly ips: readonly { readonly address: string; readonly gateway?: string }[];
 }
 
-/** Attaches the container by our own CNI plugin, so that it is one of all that the host has: leases, host ports,
- *  cleaning up and the log of calls know no difference. */
+/**
+ * Attaches the container through the `dcos` CNI plugin, so that leases, host ports, cleanup and call logging work as
+ * they do for any other container.
+ */
 export function attach(app: App, config: Config, attachment: Attachment, netns: string): Attached {
   const result = JSON.parse(callPlugin("ADD", app, config, attachment, netns)) as {
     readonly interfaces: readonly { readonly name: string; readonly mac: string; readonly sandbox?: string }[];

@@ -17,11 +17,13 @@ import {
   withGateway,
 } from "./network.ts";
 
-/** Where podman keeps the networks of root. */
+/** Podman's directory for rootful network definitions. */
 const NETWORKS = "/etc/containers/networks";
 
-/** Completes what `podman network create` asks for: the overlay of the name that `overlay` says, or that the network
- *  has, or else a bridge of this host. Throws a NetError when it can't be had as asked. */
+/**
+ * Completes a `podman network create` request. The network uses the overlay given by the `overlay` option, or else the
+ * overlay with the same name, or else a local bridge. Throws a NetError if the request cannot be met.
+ */
 export async function createNetwork(app: App, config: Config, asked: PodmanNetwork): Promise<PodmanNetwork> {
   checkOptions(asked);
   const overlay = overlayOf(asked) ?? (overlayConfig(app.files, config.cni_dir, asked.name) && asked.name);
@@ -37,18 +39,22 @@ function checkOptions({ name, options, ipam_options: ipam }: PodmanNetwork): voi
   const unknown = Object.keys(options ?? {}).find((key) => !Object.hasOwn(NETWORK_OPTIONS, key));
   if (unknown !== undefined) {
     const remedy = Object.entries(NETWORK_OPTIONS).map(([key, meaning]) => `${key} (${meaning})`);
-    throw new NetError("invalid", { tried, said: `there is no option ${unknown}`, remedy: remedy.join(", ") });
+    throw new NetError("invalid", { tried, said: `unknown option ${unknown}`, remedy: `use ${remedy.join(", ")}` });
   }
   const mtu = options?.["mtu"];
   if (mtu !== undefined && !(/^\d{3,5}$/.test(mtu) && Number(mtu) <= 65_535)) {
-    throw new NetError("invalid", { tried, said: `mtu is ${JSON.stringify(mtu)}`, remedy: "give bytes, such as 1450" });
+    throw new NetError("invalid", {
+      tried,
+      said: `mtu is ${JSON.stringify(mtu)}`,
+      remedy: "specify a size in bytes, such as 1450",
+    });
   }
   const driver = ipam?.["driver"] ?? "";
   if (driver === "" || driver === "host-local") return;
   throw new NetError("unsupported", {
     tried,
-    said: `addresses by ${driver} can't be had with this driver`,
-    remedy: "leave out --ipam-driver",
+    said: `the IPAM driver ${driver} is not supported`,
+    remedy: "omit --ipam-driver",
   });
 }
 
@@ -57,13 +63,13 @@ function overlayNetwork({ files }: App, config: Config, asked: PodmanNetwork, ov
   const cni = overlayConfig(files, config.cni_dir, overlay);
   if (cni === undefined) {
     const said = "this host has no such overlay";
-    throw new NetError("not-found", { tried, said, remedy: "`dcos-net overlay show` lists them" });
+    throw new NetError("not-found", { tried, said, remedy: "run `dcos-net overlay show` to list the overlays" });
   }
   const subnets = subnetsOf(cni);
   const isOther = ({ subnet }: PodmanSubnet): boolean => subnets.every((own) => own.subnet !== subnet);
   if (asked.subnets?.some(isOther) === true || asked.internal === true) {
-    const said = "its addresses and its ways are the overlay's";
-    throw new NetError("invalid", { tried, said, remedy: "leave out --subnet, --gateway and --internal" });
+    const said = "the overlay determines the network's addresses and routes";
+    throw new NetError("invalid", { tried, said, remedy: "omit --subnet, --gateway and --internal" });
   }
   return {
     ...asked,
@@ -80,7 +86,11 @@ function localNetwork({ files, kernel }: App, config: Config, asked: PodmanNetwo
   const given = (asked.subnets ?? []).map(({ subnet }) => parsePrefix(subnet));
   const [problem] = sharedSubnets(name, given, place);
   if (problem !== undefined) {
-    throw new NetError("conflict", { tried: `create network ${name}`, said: problem, remedy: "give another --subnet" });
+    throw new NetError("conflict", {
+      tried: `create network ${name}`,
+      said: problem,
+      remedy: "choose another --subnet",
+    });
   }
   const missing = given.length > 0 ? [] : [freeSubnet(name, place)];
   if (asked.ipv6_enabled === true && !given.some(({ ip }) => ip.family === 6)) missing.push(uniqueLocal(place.others));
@@ -93,7 +103,7 @@ function localNetwork({ files, kernel }: App, config: Config, asked: PodmanNetwo
   };
 }
 
-/** A network of random unique local addresses (RFC 4193). */
+/** Returns a random unique local subnet (RFC 4193). */
 function uniqueLocal(others: readonly Prefix[]): Prefix {
   const digits = Buffer.from(crypto.getRandomValues(new Uint8Array(7))).toString("hex");
   const subnet = parsePrefix(
@@ -102,7 +112,7 @@ function uniqueLocal(others: readonly Prefix[]): Prefix {
   return others.some((other) => overlaps(other, subnet)) ? uniqueLocal(others) : subnet;
 }
 
-/** Hosts need no agent for a network of their own, so nobody else tells firewalld of its bridge. */
+/** Registers the bridge with firewalld. A local network works without an agent, so the plugin must do this itself. */
 async function trust({ files, kernel }: App, config: Config, bridge: string): Promise<void> {
   if (config.host_firewall === "off" || !hasFirewalld(kernel)) return;
   const bus = await openDBus();

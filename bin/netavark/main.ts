@@ -11,14 +11,14 @@ import { createNetwork } from "./create.ts";
 import { ContainerNames, SEARCH_DOMAIN } from "./names.ts";
 import type { PodmanNetwork } from "./network.ts";
 
-/** Largest standard input accepted, bytes: podman hands over one network and one container. */
+/** The maximum input size in bytes. The input describes only one network and one container. */
 const STDIN_LIMIT = 1 << 20;
 /** The version of netavark's plugin API. */
 const API_VERSION = "1.0.0";
 
 type Verb = (app: App, config: Config, netns: string) => unknown;
 
-/** What netavark asks of a plugin. An answer of undefined prints nothing. */
+/** The netavark plugin commands. If a handler returns undefined, nothing is printed. */
 const VERBS: Readonly<Record<string, Verb>> = {
   info: () => ({ version: VERSION, api_version: API_VERSION }),
   create: (app, config) => createNetwork(app, config, input<PodmanNetwork>("the network")),
@@ -30,7 +30,7 @@ const VERBS: Readonly<Record<string, Verb>> = {
       try {
         new ContainerNames(app.files, config).add(attachment, attached);
       } catch (error) {
-        // podman takes a failed setup for none, and never asks for its end.
+        // Podman does not call teardown after a failed setup.
         detach(app, config, attachment, netns);
         throw error;
       }
@@ -53,8 +53,10 @@ const VERBS: Readonly<Record<string, Verb>> = {
   },
 };
 
-/** Serves netavark, podman's network program since its release 5, when it calls `dcos` as a plugin. The exit status is
- *  1 after an error, whose text it shows. */
+/**
+ * Handles a plugin call from netavark, the network backend of Podman 5. On error, prints a message for netavark to
+ * display and returns exit status 1.
+ */
 export async function serveNetavark(verb: string, netns = ""): Promise<number> {
   const out = { line: () => {}, note: (text: string) => writeAll(2, "standard error", `${text}\n`) };
   const app = createApp(out, process.env);
@@ -77,10 +79,10 @@ function input<T extends object>(what: string): T {
   const value = parseObject(new TextDecoder().decode(readAll(0, "standard input", STDIN_LIMIT)), what);
   const network = "network" in value ? value["network"] : value;
   if (typeof network === "object" && network !== null && "name" in network) return value as T;
-  throw new NetError("invalid", { tried: `read ${what}`, said: "it has no network with a name" });
+  throw new NetError("invalid", { tried: `read ${what}`, said: "the input has no network name" });
 }
 
-/** The first address of this node's DNS server, while it has one. */
+/** Returns the first DNS server address that is currently assigned to this node. */
 function nameServer({ kernel }: App, { dns, dns_addresses: addresses }: Config): string | undefined {
   if (dns === "off") return undefined;
   const present = new Set(kernel.addresses().map(({ address }) => formatIp(address.ip)));

@@ -5,18 +5,17 @@ import type { Files } from "../../lib/files.ts";
 import { isObject } from "../../lib/object.ts";
 import type { Attached, Attachment } from "./attach.ts";
 
-/** The framework that podman's containers are in, by their names. */
+/** The framework label in the DNS names of Podman containers. */
 const FRAMEWORK = "podman";
-/** Below which their names are. */
 export const SEARCH_DOMAIN = `${FRAMEWORK}.containerip.dcos.thisdcos.directory`;
-/** podman's own alias of each container: the start of its id. */
+/** Matches the short container ID that Podman adds as an alias. */
 const SHORT_ID = /^[0-9a-f]{12}$/;
 
-/** The files by which the agent knows podman's containers, in its directory of tasks. */
+/** Registers Podman containers with the agent by writing task files. */
 export class ContainerNames {
   readonly #files: Files;
   readonly #directory: string;
-  /** Containers of the boot before are gone, and nobody has said so. */
+  /** File names include the boot ID, because a reboot removes containers without a teardown call. */
   readonly #start = `${FRAMEWORK}-${bootId().slice(0, 8)}-`;
 
   constructor(files: Files, { task_dir }: Config) {
@@ -24,7 +23,7 @@ export class ContainerNames {
     this.#directory = task_dir;
   }
 
-  /** Names the container at its addresses on one more network. */
+  /** Adds the container's addresses on one network to its task file. */
   add({ container_id: id, container_name: name, network_options }: Attachment, { ips }: Attached): void {
     if (this.#directory === "") return;
     this.#sweep();
@@ -33,7 +32,7 @@ export class ContainerNames {
     this.#write(id, [...new Set([name, ...aliases])], [...new Set([...this.#addresses(id), ...addresses])]);
   }
 
-  /** Takes its addresses on a network away. */
+  /** Removes the container's addresses on one network from its task file. */
   remove({ container_id: id, container_name: name, network_options, network }: Attachment): void {
     if (this.#directory === "") return;
     const subnets = (network.subnets ?? []).map(({ subnet }) => parsePrefix(subnet));

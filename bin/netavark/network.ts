@@ -6,7 +6,7 @@ import type { Files } from "../../lib/files.ts";
 import { isObject } from "../../lib/object.ts";
 import { listFile } from "../../overlay/cni-config.ts";
 
-/** A network as podman keeps it (netavark's `plugin-API.md`). What isn't named here is handed back as it came. */
+/** A Podman network definition (netavark's `plugin-API.md`). Other fields are passed through unchanged. */
 export interface PodmanNetwork {
   readonly name: string;
   readonly network_interface?: string;
@@ -24,19 +24,19 @@ export interface PodmanSubnet {
   readonly lease_range?: { readonly start_ip?: string; readonly end_ip?: string } | null;
 }
 
-/** What `podman network create --opt` may say, and what it means. */
+/** The supported keys of `podman network create --opt`, with their descriptions. */
 export const NETWORK_OPTIONS: Readonly<Record<string, string>> = {
-  overlay: "name of the overlay that its containers join",
+  overlay: "name of the overlay to join",
   mtu: "bytes",
-  isolate: "true: its containers don't reach each other on this host",
+  isolate: "true blocks traffic between the network's containers on this host",
 };
 
-/** The name of the overlay that a network is on; undefined for a network of this host alone. */
+/** Returns the network's overlay name, or undefined for a local network. */
 export function overlayOf({ options }: PodmanNetwork): string | undefined {
   return options?.["overlay"];
 }
 
-/** The CNI configuration by which the containers of a network are attached. That of an overlay is the agent's own. */
+/** Returns the network's CNI configuration. For an overlay, this is the configuration that the agent wrote. */
 export function cniConfigOf(network: PodmanNetwork, files: Files, cniDir: string): Readonly<Record<string, unknown>> {
   const overlay = overlayOf(network);
   if (overlay !== undefined) {
@@ -44,8 +44,8 @@ export function cniConfigOf(network: PodmanNetwork, files: Files, cniDir: string
     if (found !== undefined) return found;
     throw new NetError("not-found", {
       tried: `attach a container to overlay ${overlay}`,
-      said: `there is no ${cniDir}/${listFile(overlay)}`,
-      remedy: "is the agent running? `dcos-net status` shows its overlays",
+      said: `${cniDir}/${listFile(overlay)} does not exist`,
+      remedy: "run `dcos-net status` to check that the agent is running and has this overlay",
     });
   }
   const { name, network_interface: bridge, subnets, internal = false, options } = network;
@@ -56,7 +56,7 @@ export function cniConfigOf(network: PodmanNetwork, files: Files, cniDir: string
     type: "dcos",
     bridge,
     isGateway: true,
-    // Of the subnet that a network of this name had before.
+    // The bridge may still have an address from an earlier network with the same name.
     forceAddress: true,
     hairpinMode: true,
     ipMasq: isOpen,
@@ -72,7 +72,7 @@ export function cniConfigOf(network: PodmanNetwork, files: Files, cniDir: string
   };
 }
 
-/** The configuration of an overlay's plugin that the agent has written; undefined when there is none. */
+/** Reads the plugin configuration that the agent wrote for an overlay. Returns undefined if it does not exist. */
 export function overlayConfig(
   files: Files,
   cniDir: string,
@@ -86,7 +86,7 @@ export function overlayConfig(
   return isOurs ? { ...plugin, cniVersion: "1.0.0", name: list["name"] } : undefined;
 }
 
-/** The subnets of a CNI configuration as podman writes them. */
+/** Converts a CNI configuration's subnets to Podman's format. */
 export function subnetsOf(config: Readonly<Record<string, unknown>>): PodmanSubnet[] {
   const top: ConfigObject = { at: "", fields: config };
   const ipam = optional(top, "ipam", (value, at) => ({ at, fields: value as ConfigObject["fields"] }));
@@ -99,14 +99,14 @@ export function subnetsOf(config: Readonly<Record<string, unknown>>): PodmanSubn
   );
 }
 
-/** The subnet with its first address as gateway, unless it has one. */
+/** Defaults the gateway to the subnet's first host address. */
 export function withGateway(subnet: PodmanSubnet): PodmanSubnet {
   if (subnet.gateway !== undefined) return subnet;
   const network = networkOf(parsePrefix(subnet.subnet));
   return { ...subnet, gateway: formatIp(offsetIp(network.ip, 1) ?? network.ip) };
 }
 
-/** The subnets of podman's other networks, which needn't have a link or a route. */
+/** Reads the subnets of other Podman networks, which may not have a link or route yet. */
 export function podmanSubnets(files: Files, directory: string, except: string): Prefix[] {
   return files.list(directory).flatMap((file) => {
     const bytes = file.endsWith(".json") && file !== `${except}.json` ? files.read(`${directory}/${file}`) : undefined;

@@ -8,15 +8,15 @@ import { formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.
 import { messageOf } from "../../lib/error.ts";
 import { readLastLines, readText } from "../../lib/text-file.ts";
 
-/** Of a log, its end: the last lines are about what is wrong now. */
+/** Only the end of each log is collected, because it is the most relevant to a current problem. */
 const LOG_LINES = 3000;
-const MISSING = "(there is no such file)";
+const MISSING = "(the file does not exist)";
 const API_MS = 10_000;
 const UNIT = "dcos-net-agent";
 const CNI_LOG = "/var/log/dcos-net/cni.log";
 
 const API_PATHS = ["findings", "nodes", "vips", "drains", "dns/zones", "facts?kind=node", "facts?kind=assignment"];
-/** Files of the system that tell what it is. */
+/** Files that describe the operating system and its load. */
 const SYSTEM_FILES = ["/etc/os-release", "/proc/version", "/proc/meminfo", "/proc/loadavg", "/proc/modules"];
 
 export interface Sources {
@@ -26,7 +26,7 @@ export interface Sources {
   readonly status: AgentStatus | undefined;
 }
 
-/** What there is to know of a node, by file name. What can't be had says why in its place. */
+/** Returns the report's contents by file name. If an item cannot be collected, its file contains the error. */
 export async function collect({ kernel, config, api, status }: Sources): Promise<Record<string, string>> {
   const files: Record<string, string> = {
     "agent/status.json": textOf(statusPath(config.run_dir)),
@@ -61,12 +61,12 @@ function kernelFiles(kernel: Kernel): Record<string, string> {
   );
 }
 
-/** One object a line, so that two reports can be compared. */
+/** Writes one object per line, so that reports can be compared with diff. */
 function linesOf(list: readonly unknown[]): string {
   return list.map((each) => `${JSON.stringify(each, (_, value) => addressText(value))}\n`).join("");
 }
 
-/** Addresses as text: they are read by people, and cleaned. */
+/** Converts addresses to text, so that they are readable and can be redacted. */
 function addressText(value: unknown): unknown {
   const { family, value: number, ip, length } = (value ?? {}) as Partial<Ip & Prefix>;
   if (typeof number === "bigint" && family !== undefined) return formatIp({ family, value: number });
@@ -82,11 +82,11 @@ function firewallText(): string {
   }
 }
 
-/** Where the agent writes to: a file, or systemd's journal. */
+/** Reads the agent's log from its output file or from the systemd journal. */
 async function agentLog(pid: number | undefined): Promise<string> {
   const output = attempt(() => readlinkSync(`/proc/${pid}/fd/1`));
   if (output.startsWith("/") && !output.startsWith("/dev/")) return endOf(output);
-  if (Bun.which("journalctl") === null) return "(there is no file and no journal)";
+  if (Bun.which("journalctl") === null) return "(no log file or journal found)";
   const child = Bun.spawn(["journalctl", "-u", UNIT, "-n", String(LOG_LINES), "-o", "cat", "--no-pager"], {
     stdio: ["ignore", "pipe", "ignore"],
     timeout: API_MS,
@@ -110,7 +110,7 @@ function attempt(read: () => string): string {
   }
 }
 
-/** As the API sends it, refusals too. */
+/** Returns the raw response body, even for an error status. */
 async function get(api: ApiAddress, path: string): Promise<string> {
   try {
     return (await exchange(api, path, undefined, API_MS)).text;
@@ -120,5 +120,5 @@ async function get(api: ApiAddress, path: string): Promise<string> {
 }
 
 function missing(error: unknown): string {
-  return `(not to be had: ${messageOf(error)})`;
+  return `(unavailable: ${messageOf(error)})`;
 }

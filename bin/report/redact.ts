@@ -1,31 +1,35 @@
 import { contains, formatIp, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import { withoutPasswords } from "../../lib/zookeeper-url.ts";
 
-/** Addresses that say nothing of anybody: private, loopback, link-local, documentation, multicast (RFC 6890). */
+/** Ranges that do not identify a site: private, loopback, link-local, documentation and multicast (RFC 6890). */
 const HARMLESS = [
   ...["0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.0.2.0/24"],
   ...["192.168.0.0/16", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "224.0.0.0/3"],
 ].map(parsePrefix);
-/** Of IPv6 only these are of the world (RFC 4291 section 2.5.4). */
+/** Global unicast, the only IPv6 range that needs redaction (RFC 4291 section 2.5.4). */
 const GLOBAL6 = parsePrefix("2000::/3");
 
 const IPV4 = /(?<![\w.])(?:\d{1,3}\.){3}\d{1,3}(?![\w-]|\.\d)/;
 const IPV6 = /(?<![\w:])2[0-9a-fA-F]{3}:[0-9a-fA-F:]*[0-9a-fA-F:](?![\w:])/;
-/** `"principal_secret": "x"`, `token=x`, `Authorization: Bearer x`, and the same with `\"` as in a log's JSON; what is in
- *  a file of its own is only named. */
+/**
+ * Matches `"principal_secret": "x"`, `token=x` and `Authorization: Bearer x`, including the `\"` quoting in JSON logs.
+ * Skips keys such as `secret_file`, because their values are paths.
+ */
 const SECRET =
   /(["']?\b[\w.-]*(?:secret|passw(?:or)?d|passphrase|token|credential|private_?key|authorization)(?![\w.-]*file)[\w.-]*\\*["']?\s*[:=]\s*)("(?:[^"\\]|\\.)*"|'[^']*'|(?<escape>\\+)".*?(?<!\\)\k<escape>"|(?:(?:Basic|Bearer|Digest) +)?[^\s,;}]+)/gi;
 const PEM = /-----BEGIN [^-]+-----[\s\S]*?-----END [^-]+-----/g;
 
 export interface RedactOptions {
-  /** Names of hosts, which are replaced by `node-1` and so on. */
+  /** Hostnames to replace with `node-1`, `node-2` and so on. */
   readonly names: readonly string[];
-  /** Ranges of the cluster's own, which are shown though they aren't private. */
+  /** The cluster's internal ranges, which stay visible even if they are public space. */
   readonly ranges: readonly Prefix[];
 }
 
-/** Takes out of texts what nobody outside needs: secrets, names of hosts, public addresses. The same one is replaced by
- *  the same word everywhere, so that the texts can still be read together. */
+/**
+ * Returns a function that redacts secrets, hostnames and public addresses. Each name or address always gets the same
+ * placeholder, so that files can still be correlated.
+ */
 export function redactor({ names, ranges }: RedactOptions): (text: string) => string {
   const shown = [...HARMLESS, ...ranges];
   const known = new Map<string, string>();

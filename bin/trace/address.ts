@@ -13,19 +13,21 @@ import { gatewayFor, type Place } from "./place.ts";
 import { type Known, nodeWith, reasonFor } from "./reasons.ts";
 
 const CONNECT_MS = 2000;
-/** Share of pings that may be lost. */
+/** The tolerated fraction of lost pings. */
 const LOSS = 0.1;
 
 export interface Target {
   readonly ip: Ip;
-  /** Ports of TCP to connect to; none: pings alone are tried. */
+  /** The TCP ports to probe. If empty, the target is only pinged. */
   readonly ports: readonly number[];
-  /** At that address. */
+  /** The tasks that use this address. */
   readonly tasks: readonly TaskEntry[];
 }
 
-/** Walks from a place to an address: whose it is, the way that the kernel takes, other programs' firewall rules, small
- *  and full-sized pings, and connections. Ends at the first hop that leads nowhere. */
+/**
+ * Traces the path to an address: its owner, the route, other programs' firewall rules, small and full-size pings, and
+ * TCP connections. Stops early if no route exists.
+ */
 export async function walkTo(known: Known, place: Place, target: Target): Promise<Hop[]> {
   const address = formatIp(target.ip);
   const hops: Hop[] = [whoseHop(known, target)];
@@ -52,13 +54,13 @@ function whoseHop({ nodes, kernel }: Known, { ip, tasks }: Target): Hop {
     return { hop: "task", ok: task.state === "running", text: `${address} is task ${task.id}${on}, ${task.state}` };
   if (node?.addresses.includes(address)) return { hop: "node", ok: true, text: `${address} is node ${node.hostname}` };
   if (node !== undefined)
-    return { hop: "address", ok: true, text: `${address} is in the overlay${on}; no task has it` };
+    return { hop: "address", ok: true, text: `${address} is in the overlay${on}; no task uses this address` };
   const foreign = foreignNetworkOf(linkTo(kernel, ip) ?? "");
-  const where = foreign === undefined ? "" : `, in the network of ${foreign}`;
+  const where = foreign === undefined ? "" : `, in a network managed by ${foreign}`;
   return { hop: "address", ok: true, text: `${address} is outside the cluster${where}` };
 }
 
-/** By which link this node sends to an address. */
+/** Returns this node's outgoing interface for an address. */
 function linkTo(kernel: Known["kernel"], to: Ip): string | undefined {
   const [way] = kernel.enter(() => lookUpRoutes([{ to }]));
   return way && kernel.linkAt(way.link)?.name;
@@ -69,18 +71,18 @@ function routeHop(known: Known, place: Place, address: string, taken: RouteTaken
     const gateway = gatewayFor(known.kernel, place);
     const remedy =
       gateway === undefined
-        ? "give it one: `ip route add default via GATEWAY`"
-        : `it needs one through its node: \`ip route add default via ${gateway}\` in its network namespace`;
+        ? "add a default route: `ip route add default via GATEWAY`"
+        : `run \`ip route add default via ${gateway}\` in the container's network namespace`;
     return { hop: "route", ok: false, text: `${place.name} has no route to ${address}`, remedy };
   }
   const detour = known.findings.find(({ kind }) => kind === "detour");
   const reason = detour && reasonFor({ ...known, findings: [detour] }, address, undefined);
   if (reason !== undefined) return { hop: "route", ok: false, text: reason.cause, remedy: reason.remedy };
   const name = place.kernel.linkAt(taken.link)?.name ?? `link ${taken.link}`;
-  return { hop: "route", ok: true, text: `packets from ${place.name} leave by ${name}` };
+  return { hop: "route", ok: true, text: `packets from ${place.name} leave through ${name}` };
 }
 
-/** Rules of other programs on this node, for this very address and port. */
+/** Evaluates other programs' firewall rules on this node for the target address and port. */
 function firewallHops({ kernel }: Known, place: Place, { ip, ports }: Target): Hop[] {
   const [port] = ports;
   const outgoing = linkTo(kernel, ip);
@@ -101,8 +103,8 @@ function firewallHops({ kernel }: Known, place: Place, { ip, ports }: Target): H
     {
       hop: "filter",
       ok: false,
-      text: `\`${text}\` in chain ${chain} (table ${family} ${table}) drops it on this node`,
-      remedy: `let it pass: \`nft insert rule ${family} ${table} ${chain} ip daddr ${formatIp(ip)} accept\``,
+      text: `\`${text}\` in chain ${chain} (table ${family} ${table}) drops the traffic on this node`,
+      remedy: `allow the traffic: \`nft insert rule ${family} ${table} ${chain} ip daddr ${formatIp(ip)} accept\``,
     },
   ];
 }
@@ -115,12 +117,12 @@ function pingHops(known: Known, address: string, pinged: Pinged, isReached: bool
     return { hop: "ping", ok: false, text: `${text}${why}`, ...(reason && { remedy: reason.remedy }) };
   };
   if (answered === 0) {
-    if (isReached) return [{ hop: "ping", ok: true, text: `${address} answers no pings, but takes connections` }];
-    return [broken(`${address} answers none of ${sent} pings`)];
+    if (isReached) return [{ hop: "ping", ok: true, text: `${address} does not answer pings but accepts connections` }];
+    return [broken(`${address} answered none of ${sent} pings`)];
   }
-  if (answered < sent * (1 - LOSS)) return [broken(`${sent - answered} of ${sent} pings of ${address} are lost`)];
-  if (full.answered === 0) return [broken(`pings of ${full.bytes} bytes don't pass, small ones do`)];
-  const text = `${answered} of ${sent} answered, after ${delayMs.toFixed(1)} ms; packets of ${full.bytes} bytes pass`;
+  if (answered < sent * (1 - LOSS)) return [broken(`${sent - answered} of ${sent} pings to ${address} were lost`)];
+  if (full.answered === 0) return [broken(`pings of ${full.bytes} bytes are lost, but small pings succeed`)];
+  const text = `${answered} of ${sent} answered in ${delayMs.toFixed(1)} ms; packets of ${full.bytes} bytes pass`;
   return [{ hop: "ping", ok: true, text }];
 }
 
@@ -129,14 +131,14 @@ async function connect(known: Known, place: Place, ip: Ip, port: number): Promis
   const address = formatIp(ip);
   const name = `port ${port} of ${address}`;
   if (result === "connected")
-    return { hop: "connect", ok: true, text: `${name} takes connections: after ${milliseconds.toFixed(1)} ms` };
-  const said = result === "ECONNREFUSED" ? "refuses connections" : result === "no answer" ? "doesn't answer" : result;
+    return { hop: "connect", ok: true, text: `${name} accepted a connection in ${milliseconds.toFixed(1)} ms` };
+  const said = result === "ECONNREFUSED" ? "refuses connections" : result === "no answer" ? "does not respond" : result;
   const reason = reasonFor(known, address, port);
   const node = nodeWith(known.nodes, address);
   const ask =
     node === undefined || node.self === true
-      ? "see whether its program runs, and at which address it listens"
-      : `on ${node.hostname}, \`dcos-net trace ${address}:${port}\` says where its program listens`;
+      ? "check that the application is running and listening on this address"
+      : `run \`dcos-net trace ${address}:${port}\` on ${node.hostname} to find the application's listen address`;
   return {
     hop: "connect",
     ok: false,

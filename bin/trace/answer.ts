@@ -3,16 +3,16 @@ import { readStart } from "../../lib/stream.ts";
 import type { Hop } from "./hop.ts";
 import type { Place } from "./place.ts";
 
-/** A program that takes a connection has so long to answer, seconds. */
+/** The HTTP response timeout in seconds. */
 const ANSWER_S = 4;
-/** Ports at which HTTP is spoken nearly always: a request there does no harm. */
+/** Ports that almost always serve HTTP, so a test request is harmless. */
 const HTTP_PORTS: ReadonlySet<number> = new Set([80, 8000, 8080]);
 
 export function speaksHttp(port: number): boolean {
   return HTTP_PORTS.has(port);
 }
 
-/** Requests a URL from a place, by a process that is born there, and says what came. */
+/** Requests a URL from a child process in the origin's network namespace, and reports the result as a hop. */
 export async function answerHop(place: Place, url: string, resolver: string | undefined): Promise<Hop> {
   const asked = resolver === undefined ? [] : ["--resolver", resolver];
   const command = [executable(), "lab", "fetch", url, "--timeout", String(ANSWER_S), "--json", ...asked];
@@ -22,8 +22,13 @@ export async function answerHop(place: Place, url: string, resolver: string | un
   const [text, refusal] = await Promise.all([readStart(child.stdout), readStart(child.stderr), child.exited]);
   const { status, bytes, milliseconds } = parsed(text);
   if (status !== undefined) {
-    const came = `${url} answers ${status} with ${bytes} bytes after ${Math.round(milliseconds)} ms`;
-    return { hop: "answer", ok: status < 500, text: came, ...(status >= 500 && { remedy: "see what it logs" }) };
+    const came = `${url} returned ${status} with ${bytes} bytes in ${Math.round(milliseconds)} ms`;
+    return {
+      hop: "answer",
+      ok: status < 500,
+      text: came,
+      ...(status >= 500 && { remedy: "check the application's log" }),
+    };
   }
   return failedHop(url, refusal);
 }
@@ -33,15 +38,15 @@ export function failedHop(url: string, stderr: string): Hop {
   const { code, said = stderr.trim().split("\n")[0] || "no answer" } = parsed(stderr).error ?? {};
   // Match only the runtime's own message: the rest of the error contains the URL and display text.
   const refusal = code === "unavailable" ? said.replace(/https?:\/\/\S+/g, "") : "";
-  // A certificate that doesn't fit an address has come all the way.
+  // A certificate error still proves that the server is reachable.
   if (/certificate|ERR_TLS_CERT/i.test(refusal))
-    return { hop: "answer", ok: true, text: `${url} answers with its certificate` };
+    return { hop: "answer", ok: true, text: `${url} presented a certificate` };
   if (/timed out|timeout/i.test(refusal)) {
     return {
       hop: "answer",
       ok: false,
-      text: `${url} takes the connection, and has not answered after ${ANSWER_S} s`,
-      remedy: "its program hangs, or waits for another one: see what it logs, and start it anew",
+      text: `${url} accepted the connection but did not respond within ${ANSWER_S} s`,
+      remedy: "the application is hung or waiting for a dependency: check its log and restart it",
     };
   }
   return { hop: "answer", ok: false, text: `${url}: ${said}` };

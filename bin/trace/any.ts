@@ -14,21 +14,21 @@ import type { Hop } from "./hop.ts";
 import type { Place } from "./place.ts";
 import type { Known } from "./reasons.ts";
 
-/** Instances and addresses that are walked to. */
+/** The maximum number of task instances or addresses to trace. */
 const TARGETS = 4;
 const PORTS = 3;
 const RESOLVE_MS = 2000;
-/** Below it every container has its name. */
+/** The DNS zone for container addresses. */
 const CONTAINERS = "containerip.dcos.thisdcos.directory";
 
-/** What somebody wants to reach: `web.shop`, `9.0.1.7:80`, `https://example.org/`. */
+/** A parsed destination, such as `web.shop`, `9.0.1.7:80` or `https://example.org/`. */
 export interface Wanted {
   readonly host: string;
   readonly port: number | undefined;
   readonly url: string | undefined;
 }
 
-/** What is known of the cluster, by this node's agent. */
+/** Fetches the nodes and findings from this node's agent. */
 export async function askKnown(app: App, options: ApiOptions): Promise<Known> {
   const [nodes, findings] = await Promise.all(
     ["/v1/nodes", "/v1/findings"].map((path) => askAgent(app, options, path)),
@@ -36,7 +36,7 @@ export async function askKnown(app: App, options: ApiOptions): Promise<Known> {
   return { kernel: app.kernel, nodes: nodes as readonly NodeEntry[], findings: findings as readonly Finding[] };
 }
 
-/** Walks to whatever has this name or address: a node, tasks, or something outside the cluster. */
+/** Traces the path to a node, a task or an external destination. */
 export async function traceAny(app: App, options: ApiOptions, place: Place, wanted: Wanted): Promise<Hop[]> {
   const known = await askKnown(app, options);
   const tasks = await askAgentPages<TaskPage, TaskEntry>(app, options, "/v1/tasks", {}, (page) => page.tasks);
@@ -58,7 +58,7 @@ interface Search {
 interface Found {
   readonly hops: readonly Hop[];
   readonly targets: readonly Target[];
-  /** Who was asked for the name. */
+  /** The DNS server that resolved the name. */
   readonly resolver?: string;
 }
 
@@ -70,20 +70,20 @@ async function find(app: App, options: ApiOptions, search: Search): Promise<Foun
   if (node !== undefined) return { hops: [], targets: [targetAt(node.private_ip, wanted, [])] };
   const named = tasks.filter((task) => isNamed(task, host));
   if (named.length > 0) {
-    const text = `${host} is ${named.length === 1 ? "a task" : `${named.length} tasks`} of this cluster`;
+    const text = `${host} is ${named.length === 1 ? "a task" : `${named.length} tasks`} in this cluster`;
     const targets = named.flatMap((task) => targetOf(task, wanted, tasks));
     return { hops: [{ hop: "name", ok: targets.length > 0, text }], targets };
   }
   return byDns(app, options, search);
 }
 
-/** `web`, `web.shop` of framework `shop`, or the task's id. */
+/** Matches a task's ID, its name (`web`) or its name and framework (`web.shop`). */
 function isNamed({ id, name, framework, discovery }: TaskEntry, meant: string): boolean {
   const names = [name, ...(discovery?.name === undefined ? [] : [discovery.name])];
   return [id, ...names, ...names.map((each) => `${each}.${framework.name}`)].includes(meant);
 }
 
-/** Where other nodes reach a task: its own address on an overlay, else its node's. */
+/** Targets the task's own address if it is on an overlay, or else its node's address. */
 function targetOf(task: TaskEntry, wanted: Wanted, tasks: readonly TaskEntry[]): Target[] {
   const { mode, addresses, agent, ports } = task;
   const isOwn = mode === "container";
@@ -106,7 +106,7 @@ function portsOf({ port }: Wanted, others: readonly number[]): number[] {
   return port === undefined ? [...new Set(others)].slice(0, PORTS) : [port];
 }
 
-/** Names of the local zones first, then whoever answers for this node, or for the container. */
+/** Looks the name up in the local zones, then queries the container's or this node's resolver. */
 async function byDns(app: App, options: ApiOptions, { wanted, known, place, tasks }: Search): Promise<Found> {
   const { host } = wanted;
   for (const name of [host, `${host}.${CONTAINERS}`]) {
@@ -114,7 +114,7 @@ async function byDns(app: App, options: ApiOptions, { wanted, known, place, task
     const body = (await askAgent(app, options, path).catch(() => undefined)) as QueryBody | undefined;
     const addresses = (body?.records ?? []).flatMap(({ type, data }) => (type === "A" ? data : []));
     if (addresses.length === 0) continue;
-    const text = `${name} is ${addresses.join(", ")}, by this node's own zones`;
+    const text = `${name} resolves to ${addresses.join(", ")} in a local zone`;
     return { hops: [{ hop: "name", ok: true, text }], targets: addresses.map((each) => targetAt(each, wanted, tasks)) };
   }
   const server = place.resolver ?? (await ownServer(app, options));
@@ -124,14 +124,14 @@ async function byDns(app: App, options: ApiOptions, { wanted, known, place, task
   try {
     const addresses = await resolver.resolve4(host);
     const targets = addresses.slice(0, 1).map((each) => targetAt(each, wanted, tasks));
-    const text = `${host} is ${addresses.join(", ")}, says ${by}`;
+    const text = `${host} resolves to ${addresses.join(", ")} using ${by}`;
     return { hops: [{ hop: "name", ok: true, text }], targets, ...(server !== undefined && { resolver: server }) };
   } catch (error) {
     const cause = known.findings.find(({ kind }) => /^(?:upstream|dns)/.test(kind));
     const why = cause === undefined ? messageOf(error) : `${cause.object}: ${cause.cause}`;
-    const remedy = cause?.remedy ?? `see what answers for it: \`dcos-net dns query ${host}\``;
+    const remedy = cause?.remedy ?? `inspect the lookup: \`dcos-net dns query ${host}\``;
     return {
-      hops: [{ hop: "name", ok: false, text: `${host} has no address, says ${by}: ${why}`, remedy }],
+      hops: [{ hop: "name", ok: false, text: `cannot resolve ${host} using ${by}: ${why}`, remedy }],
       targets: [],
     };
   }
@@ -143,7 +143,7 @@ async function ownServer(app: App, options: ApiOptions): Promise<string | undefi
   return first === undefined ? undefined : parseEndpoint(first).host;
 }
 
-/** Requests what is a URL, and what listens where HTTP is usual. */
+/** Sends an HTTP request if the destination is a URL or uses a common HTTP port. */
 async function answers(place: Place, { url }: Wanted, { targets, resolver }: Found): Promise<Hop[]> {
   if (url !== undefined) return [await answerHop(place, url, resolver)];
   const urls = targets.flatMap(({ ip, ports }) =>

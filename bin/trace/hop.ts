@@ -1,27 +1,27 @@
 import { show } from "../../host/output.ts";
 import { type App, EXIT } from "../app.ts";
 
-/** Room for what most hops are called, so that walks look alike. */
+/** Fits most hop names, so that columns line up across traces. */
 const MIN_WIDTH = 7;
 
-/** One step of a walk, in the order in which they are looked at. */
+/** One step of a trace. */
 export interface Hop {
   readonly hop: string;
   readonly ok: boolean;
-  /** In plain words. */
+  /** A human-readable result. */
   readonly text: string;
-  /** What mends it, where that is known; commands between backquotes can be typed as they are. */
+  /** The suggested fix, if known. Commands in backticks can be run verbatim. */
   readonly remedy?: string;
 }
 
-/** The walk as it is shown. */
+/** The output of a trace. */
 interface Shown {
   readonly hops: readonly Hop[];
-  /** The first hop that isn't as it should be. */
+  /** The first failed hop. */
   readonly broken?: Hop;
 }
 
-/** Shows a walk; the exit status is 1 when a hop is broken. */
+/** Prints a trace, and sets exit status 1 if a hop failed. */
 export function showHops(app: App, json: boolean, hops: readonly Hop[]): void {
   const broken = hops.find(({ ok }) => !ok);
   show(app.out, json, { hops, ...(broken && { broken }) }, hopLines);
@@ -31,7 +31,7 @@ export function showHops(app: App, json: boolean, hops: readonly Hop[]): void {
 function hopLines({ hops, broken }: Shown): string[] {
   const width = Math.max(MIN_WIDTH, ...hops.map(({ hop }) => hop.length));
   const lines = hops.map(({ hop, ok, text }) => `  ${ok ? "ok    " : "BROKEN"}  ${hop.padEnd(width)}  ${text}`);
-  if (broken === undefined) return [...lines, "all hops are as they should be"];
+  if (broken === undefined) return [...lines, "all hops are ok"];
   const { hop, text, remedy } = broken;
-  return [...lines, `first broken hop: ${hop}: ${text}`, ...(remedy === undefined ? [] : [`what helps: ${remedy}`])];
+  return [...lines, `first broken hop: ${hop}: ${text}`, ...(remedy === undefined ? [] : [`suggested fix: ${remedy}`])];
 }

@@ -5,7 +5,7 @@ import { equalIp, type Ip } from "../../lib/address.ts";
 const SMALL = { bytes: 84, count: 20 } as const;
 const LARGE_COUNT = 5;
 const GAP_MS = 10;
-/** For the last answers, milliseconds. */
+/** How long to wait for replies after the last request. */
 const PATIENCE_MS = 1000;
 const POLL_INTERVAL_MS = 20;
 const ANY: Ip = { family: 4, value: 0n };
@@ -13,13 +13,13 @@ const ANY: Ip = { family: 4, value: 0n };
 export interface Pinged {
   readonly sent: number;
   readonly answered: number;
-  /** Of full-sized packets, as long as the first link takes them. */
+  /** The results for packets as large as the outgoing link's MTU. */
   readonly full: { readonly bytes: number; readonly sent: number; readonly answered: number };
-  /** Median time there and back, milliseconds; undefined without an answer. */
+  /** The median round-trip time, or undefined if no reply arrived. */
   readonly delayMs: number | undefined;
 }
 
-/** Pings an address from a kernel's namespace: small packets, and full-sized ones that nobody may cut. */
+/** Pings an address from the namespace of `kernel`, with small packets and with unfragmentable full-size packets. */
 export async function pingAll(kernel: Kernel, to: Ip, full: number): Promise<Pinged> {
   const socket = kernel.enter(() => EchoSocket.open(ANY));
   const identifier = Math.floor(Math.random() * 65_536);

@@ -4,19 +4,19 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import type { App } from "../app.ts";
 
-/** Where a walk begins: this node, or a container on it. */
+/** The starting point of a trace: this node or one of its containers. */
 export interface Place {
-  /** `this node`, `container web`. */
+  /** For messages: `this node` or `container web`. */
   readonly name: string;
   readonly kernel: Kernel;
-  /** Of the container, on an overlay. */
+  /** The container's overlay address. */
   readonly address?: Ip;
-  /** Whom its programs ask for names, where that is another one than this node's. */
+  /** The container's DNS server, if it has its own resolv.conf. */
   readonly resolver?: string;
   close(): void;
 }
 
-/** `from`: as `--from` names a container; undefined for this node. Throws a NetError `not-found`. */
+/** Opens the container given by `--from`, or this node if `from` is undefined. Throws a NetError `not-found`. */
 export function placeOf({ kernel }: App, from: string | undefined): Place {
   if (from === undefined) return { name: "this node", kernel, close: () => {} };
   const inside = containerKernel(kernel, from);
@@ -31,7 +31,7 @@ export function placeOf({ kernel }: App, from: string | undefined): Place {
   };
 }
 
-/** The first name server of a container's own resolv.conf, where it has files of its own. */
+/** Returns the first name server in the container's resolv.conf, if it has its own mount namespace. */
 function resolverOf(container: string): string | undefined {
   const [, pid] = /^(?:\/proc\/)?(\d+)(?:\/ns\/net)?$/.exec(container) ?? [];
   if (pid === undefined) return undefined;
@@ -43,7 +43,7 @@ function resolverOf(container: string): string | undefined {
   }
 }
 
-/** The gateway that containers of a bridge have, where the place is a container. */
+/** Returns the gateway on the container's bridge, or undefined if the origin is not a container. */
 export function gatewayFor(host: Kernel, { address }: Place): string | undefined {
   if (address === undefined) return undefined;
   const near = host.addresses().find(({ address: { ip, length } }) => {

@@ -6,11 +6,11 @@ import { whyDeaf } from "../../diagnosis/listening.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { contains, parseIp, tryParsePrefix } from "../../lib/address.ts";
 
-/** What a walk knows of the cluster. */
+/** The cluster state available to a trace. */
 export interface Known {
   readonly kernel: Kernel;
   readonly nodes: readonly NodeEntry[];
-  /** What this node's agent has found, others' word included. */
+  /** The agent's findings, including reports from other nodes. */
   readonly findings: readonly Finding[];
 }
 
@@ -19,7 +19,7 @@ export interface Reason {
   readonly remedy: string;
 }
 
-/** The node whose part of an overlay has this address, or whose own address it is. */
+/** Finds the node that has this address, either as a host address or within one of its overlay subnets. */
 export function nodeWith(nodes: readonly NodeEntry[], address: string): NodeEntry | undefined {
   return nodes.find(
     ({ addresses, subnets = {} }) =>
@@ -30,7 +30,7 @@ export function nodeWith(nodes: readonly NodeEntry[], address: string): NodeEntr
   );
 }
 
-/** Why nothing answers at an address; undefined when nothing is known that explains it. `port`: of TCP. */
+/** Explains why an address or TCP port does not respond. Returns undefined if the cause is unknown. */
 export function reasonFor(known: Known, address: string, port: number | undefined): Reason | undefined {
   return reasonInContainer(known.kernel, address, port) ?? reasonFound(known, address);
 }
@@ -51,11 +51,11 @@ function twice(address: string, one: ContainerLook, other: ContainerLook): Reaso
   const prefix = addresses.find(({ ip }) => ip === address)?.prefix ?? address;
   return {
     cause: `containers ${other.id} and ${id} both have this address`,
-    remedy: `take it from one of them: \`nsenter --net=/proc/${pid}/ns/net ip address del ${prefix} dev ${link}\``,
+    remedy: `remove the address from one container: \`nsenter --net=/proc/${pid}/ns/net ip address del ${prefix} dev ${link}\``,
   };
 }
 
-/** The worst finding that has to do with the address, or with the node that it is on. */
+/** Returns the most severe finding about the address or its node. */
 function reasonFound({ nodes, findings }: Known, address: string): Reason | undefined {
   const node = nodeWith(nodes, address);
   const found = findings.find(({ object, owner, impact = "" }) => {
@@ -67,7 +67,7 @@ function reasonFound({ nodes, findings }: Known, address: string): Reason | unde
   return found && { cause: `${found.object}: ${found.cause}`, remedy: found.remedy };
 }
 
-/** Findings about one container name its address. */
+/** A finding about a single container includes the container's address. */
 function addressesIn(text: string): string[] {
   return text.match(/(?<![\w.:])(?:\d+\.){3}\d+(?![\w./])/g) ?? [];
 }

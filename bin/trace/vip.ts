@@ -11,16 +11,16 @@ import type { Hop } from "./hop.ts";
 import type { Place } from "./place.ts";
 import { type Known, reasonFor } from "./reasons.ts";
 
-/** Wait for a backend that doesn't answer, milliseconds. */
+/** The connection timeout per backend. */
 const PROBE_MS = 2000;
-/** Backends of a service that are tried at most. */
+/** The limit applies per service. */
 const BACKENDS_TRIED = 50;
-/** Backends that get a request of HTTP. */
+/** The maximum number of backends that receive an HTTP request. */
 const ASKED = 4;
 
 type Backend = TracedService["backends"][number];
 
-/** The walk that the agent has made to the kernel, and then each backend and the service itself, tried for real. */
+/** Extends the agent's trace, which ends at the kernel, by probing each backend and then the virtual IP itself. */
 export async function vipHops(app: App, options: ApiOptions, place: Place, body: VipTraceBody): Promise<Hop[]> {
   const { hops, services } = body;
   if (hops.some(({ ok }) => !ok)) return [...hops];
@@ -61,7 +61,7 @@ async function tryBackends(known: Known, { protocol, family, backends }: TracedS
       const name = `backend ${formatEndpoint(ip, port)} (${task})`;
       const result = (hop: Hop, isConnected: boolean): Tried => ({ backend, family, isConnected, hop });
       if (protocol === "udp")
-        return result({ hop: "backend", ok: true, text: `${name} is of udp, which can't be tried` }, false);
+        return result({ hop: "backend", ok: true, text: `${name} uses UDP and cannot be probed` }, false);
       const probed = await probe({ kernel: known.kernel, clock: systemClock }, parseIp(ip), port, PROBE_MS);
       if (probed.result === "connected")
         return result({ hop: "backend", ok: true, text: `${name} ${wordsOf(probed, "this node")}` }, true);
@@ -73,33 +73,35 @@ async function tryBackends(known: Known, { protocol, family, backends }: TracedS
   );
 }
 
-/** An instance that serves IPv4 only is no broken hop: whoever has both families takes the other. Most clients have no
- *  IPv6, so one without IPv4 is. */
+/**
+ * An IPv4-only task is not a failure, because dual-stack clients fall back to IPv4. An IPv6-only task is a failure,
+ * because most clients have no IPv6.
+ */
 function withoutOtherFamily(tried: readonly Tried[]): Tried[] {
   const serving = new Set(tried.flatMap(({ isConnected, backend }) => (isConnected ? backend.task : [])));
   return tried.map((each) => {
     const { hop, backend, family } = each;
     if (hop.ok || family === 4 || !serving.has(backend.task)) return each;
-    const text = `backend ${formatEndpoint(backend.ip, backend.port)} (${backend.task}) serves IPv4 only, which clients then take`;
+    const text = `backend ${formatEndpoint(backend.ip, backend.port)} (${backend.task}) serves IPv4 only, so clients fall back to IPv4`;
     return { ...each, hop: { hop: "backend", ok: true, text } };
   });
 }
 
-/** What came of trying, in words that follow what was tried. */
+/** Describes a probe result as a phrase that follows the target's name. */
 function wordsOf({ result, milliseconds }: Probed, from: string): string {
   switch (result) {
     case "connected":
-      return `takes connections from ${from}: after ${milliseconds.toFixed(1)} ms`;
+      return `accepted a connection from ${from} in ${milliseconds.toFixed(1)} ms`;
     case "ECONNREFUSED":
-      return "refuses connections: its host is there, but nothing listens on that port";
+      return "refuses connections: the host is reachable, but nothing listens on that port";
     case "EHOSTUNREACH":
-      return "is not there: nobody on its network answers for its address";
+      return "is unreachable: no host on its network has that address";
     case "no answer":
-      return "doesn't answer: its host is gone, or a firewall drops what is sent to it";
+      return "does not respond: the host is down, or a firewall drops the traffic";
     case "ENETUNREACH":
-      return "can't be reached: this node has no route to it";
+      return "is unreachable: this node has no route to it";
     default:
-      return `can't be connected to: ${result}`;
+      return `is unreachable: ${result}`;
   }
 }
 
@@ -109,9 +111,9 @@ async function tryService(place: Place, { protocol, ip, port }: TracedService): 
   const probed = await probe({ kernel: place.kernel, clock: systemClock }, parseIp(ip), port, PROBE_MS);
   const { result } = probed;
   if (isNoRoute(result))
-    return [{ hop: "route", ok: false, text: `${place.name} has no route to ${name}: it needs a default route` }];
+    return [{ hop: "route", ok: false, text: `${place.name} has no route to ${name}: add a default route` }];
   if (result === "connected") return [{ hop: "backend", ok: true, text: `${name} ${wordsOf(probed, place.name)}` }];
   const said = result === "no answer" ? result : `refused with ${result}`;
-  const text = `${name}, tried from ${place.name}: ${said}, though its backends answer this node`;
+  const text = `${name}, probed from ${place.name}: ${said}, although this node can reach the backends`;
   return [{ hop: "backend", ok: false, text }];
 }

@@ -4,39 +4,41 @@ import { count } from "../output.ts";
 import type { Host } from "./host.ts";
 import type { ManagedResource } from "./resource.ts";
 
-/** The host's ends of the containers that our CNI plugins have connected, on whatever network. */
+/** Returns the host-side veth links of all containers attached by the dcos-net CNI plugins. */
 export function connected({ kernel }: Pick<Host, "kernel">): readonly Link[] {
   return kernel.links().filter(({ kind, alias }) => kind === "veth" && alias?.startsWith("dcos-net ") === true);
 }
 
-/** The links of containers, which go with them. Forced, they go before the containers. */
+/** Container links normally disappear with their containers, so only a forced cleanup removes them. */
 export function containerResources(host: Host): ManagedResource[] {
   const links = connected(host);
   if (links.length === 0) return [];
   return [
     {
       what: count(links.length, "container link"),
-      inUse: "containers that run have them",
+      inUse: "in use by running containers",
       remove: () => {
         const operations = links.map(({ name }) => ({ do: "link.delete", dev: name }) as const);
-        // One that ends meanwhile takes its link with it.
+        // Ignore failures: a container that exits in the meantime removes its own link.
         host.kernel.attempt(operations);
         const left = connected(host).length;
-        if (left > 0) throw new Error(`${left} are still there`);
+        if (left > 0) throw new Error(`${left} could not be deleted`);
       },
     },
   ];
 }
 
-/** The plugins that `cni install` has put into a directory. The runtime needs them to disconnect what they have
- *  connected: without them it can't end a container, and the link, the address and the host ports stay taken. */
+/**
+ * The plugins installed by `cni install`. The runtime needs them to detach containers. Without them, it cannot stop a
+ * container or release its link, address and host ports.
+ */
 export function pluginResources(host: Host, dir: string): ManagedResource[] {
   if (!isInstalled(dir)) return [];
   const links = connected(host).length;
   return [
     {
       what: `CNI plugins in ${dir}`,
-      ...(links === 0 ? {} : { inUse: `${count(links, "container")} can't be disconnected without them` }),
+      ...(links === 0 ? {} : { inUse: `needed to disconnect ${count(links, "container")}` }),
       remove: () => void uninstallPlugins(dir),
     },
   ];

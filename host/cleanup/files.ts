@@ -3,8 +3,10 @@ import { indexDirectory } from "../../ipam/store.ts";
 import type { Config } from "../config.ts";
 import type { ManagedResource } from "./resource.ts";
 
-/** What the node remembers beyond a reboot: its id, its view of the cluster, allocations and records. Leases aren't
- *  among them: the reference host-local goes on with them. */
+/**
+ * The node's persistent state: its ID, cluster view, allocations and records. Leases are excluded, because the
+ * reference host-local plugin can continue to use them.
+ */
 export function stateResources({ state_dir, docker_dir, data_dir }: Config): ManagedResource[] {
   return [docker_dir, state_dir, indexDirectory(data_dir)]
     .filter((path) => existsSync(path))

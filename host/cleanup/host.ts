@@ -2,7 +2,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Config } from "../config.ts";
 
-/** The host that is cleaned up. */
+/** The host to clean up. */
 export interface Host {
   readonly config: Config;
   readonly kernel: Kernel;

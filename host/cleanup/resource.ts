@@ -1,32 +1,32 @@
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 
-/** Something of ours that is on this host. Finding it has changed nothing. */
+/** A resource that dcos-net created on this host. Discovering a resource has no side effects. */
 export interface ManagedResource {
-  /** As an operator would name it: `link vtep1024`. */
+  /** The display name, such as `link vtep1024`. */
   readonly what: string;
-  /** Who still needs it, in words; it stays then unless forced. Absent when nothing does. */
+  /** The reason the resource is still needed. If set, only a forced cleanup removes the resource. */
   readonly inUse?: string;
-  /** Takes it away. Throws when that can't be done. */
+  /** Throws if the resource cannot be removed. */
   readonly remove: () => void | Promise<void>;
 }
 
-/** What became of one resource. */
+/** The cleanup result for one resource. */
 export interface CleanupStep {
   readonly what: string;
   readonly did: "found" | "removed" | "left" | "failed";
-  /** Why it was left, would be left, or couldn't be removed. */
+  /** The reason the resource is kept or could not be removed. */
   readonly reason?: string;
 }
 
 export interface CleanupOptions {
-  /** Only tell what there is. */
+  /** List the resources without removing them. */
   readonly dryRun: boolean;
-  /** Remove what is still in use, too. */
+  /** Also remove resources that are in use. */
   readonly force: boolean;
 }
 
-/** Removes the resources in their order; one that fails keeps none of the others from being removed. */
+/** Removes the resources in order, and continues after a failure. */
 export async function cleanUp(resources: readonly ManagedResource[], options: CleanupOptions): Promise<CleanupStep[]> {
   const steps: CleanupStep[] = [];
   for (const resource of resources) steps.push(await stepFor(resource, options));
@@ -58,13 +58,12 @@ async function stepFor(
   }
 }
 
-/** True when nothing of ours is left on the host. */
+/** Returns true if every resource was removed. */
 export function isClean(steps: readonly CleanupStep[]): boolean {
   return steps.every(({ did }) => did === "removed");
 }
 
-/** The steps as human-readable lines. */
 export function stepLines(steps: readonly CleanupStep[]): string[] {
-  if (steps.length === 0) return ["nothing of ours is there"];
+  if (steps.length === 0) return ["no managed resources found"];
   return steps.map(({ what, did, reason }) => `${did}: ${what}${reason === undefined ? "" : ` (${reason})`}`);
 }

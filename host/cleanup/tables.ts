@@ -8,11 +8,10 @@ import { count } from "../output.ts";
 import type { Host } from "./host.ts";
 import type { ManagedResource } from "./resource.ts";
 
-/** What the CNI plugins and the Docker driver share, and no container takes away with it. */
+/** Tables shared by the CNI plugins and the Docker driver. They outlive individual containers. */
 const SHARED: readonly FirewallTable[] = [MASQUERADE[4], MASQUERADE[6], HOST_PORTS[4], HOST_PORTS[6], MAC_SPOOF];
 
-/** The nftables tables for containers: masquerading, host ports, guarded hardware addresses. One that has entries
- *  serves the containers that these are for. */
+/** The nftables tables for masquerading, host ports and MAC spoof checks. A table with entries counts as in use. */
 export function tableResources({ kernel }: Host): ManagedResource[] {
   return SHARED.flatMap(({ family, name }) => {
     const outline = outlineOf(kernel, family, name);
@@ -21,13 +20,13 @@ export function tableResources({ kernel }: Host): ManagedResource[] {
     const entries = elements.reduce((sum, each) => sum + each, 0);
     return {
       what: `table ${family} ${name}`,
-      ...(entries === 0 ? {} : { inUse: `${count(entries, "rule")} of containers in it` }),
+      ...(entries === 0 ? {} : { inUse: `contains ${count(entries, "container rule")}` }),
       remove: () => kernel.nftables.run([`delete table ${family} ${name}`]),
     };
   });
 }
 
-/** What a table consists of; undefined when it is missing, as all are where nftables is unavailable. */
+/** Returns a table's structure, or undefined if the table does not exist or nftables is unavailable. */
 export function outlineOf(kernel: Kernel, family: string, table: string): NftOutline | undefined {
   try {
     return kernel.nftables.outline(family, table);

@@ -1,25 +1,25 @@
 import { integer, list, optionalPath, path, type Setting, text } from "./kinds.ts";
 
-/** Settings of how nodes find and trust each other. */
+/** Node discovery and authentication settings. */
 export const CLUSTER_SETTINGS = {
-  nodes_file: path("/etc/dcos-net/nodes.json", "a static cluster: its overlays and its nodes"),
-  nodes_poll_ms: integer(1000, "ms", 100, 60_000, "how often the agent looks whether the nodes file has changed"),
+  nodes_file: path("/etc/dcos-net/nodes.json", "File that defines the nodes and overlays of a static cluster."),
+  nodes_poll_ms: integer(1000, "ms", 100, 60_000, "Interval between checks for changes to the nodes file."),
   cluster_secret_file: optionalPath(
-    "file with the secret of the cluster, 16 bytes or more, readable by root only; when set, the node finds the others by gossip and nodes_file isn't read",
+    "Cluster secret file: at least 16 bytes, readable only by root. If set, gossip replaces nodes_file.",
   ),
   old_cluster_secret_file: optionalPath(
-    "file with a second secret that is accepted, while there is one: for changing the secret",
+    "File with a second secret to accept during secret rotation, if the file exists.",
   ),
-  cluster_identity: text("", "name of the cluster; nodes with another one, or with none, are refused; empty for none"),
+  cluster_identity: text("", "Optional cluster name. Nodes with a different or missing name are rejected."),
   join: list(
     "",
-    "nodes to join through, usually the masters: addresses, each with :port if it isn't gossip_port",
+    "Nodes to join through, usually the masters, as ADDRESS[:PORT]. The default port is gossip_port.",
     4000,
   ),
   advertise_address: text(
     "",
-    "address at which the others reach this node, of IPv6 where they have no IPv4; empty: the one that leads to them",
+    "IPv4 or IPv6 address that other nodes connect to. If empty, the source address of the route to them is used.",
   ),
-  gossip_address: text("0.0.0.0", "address to listen on for gossip, UDP and TCP"),
-  gossip_port: integer(62_501, "port", 1, 65_535, "port of gossip, UDP and TCP"),
+  gossip_address: text("0.0.0.0", "Gossip listen address (UDP and TCP)."),
+  gossip_port: integer(62_501, "port", 1, 65_535, "Gossip port (UDP and TCP)."),
 } as const satisfies Readonly<Record<string, Setting>>;

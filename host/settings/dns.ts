@@ -1,43 +1,46 @@
 import { choice, integer, list, optionalPath, type Setting, text } from "./kinds.ts";
 
-/** Settings of names. */
 export const DNS_SETTINGS = {
-  dns: choice(["on", "off"], "on", "answer names of tasks and virtual IPs on this node"),
+  dns: choice(["on", "off"], "on", "Run the DNS server for task and virtual IP names."),
   dns_addresses: list(
     "198.51.100.1,198.51.100.2,198.51.100.3,fd01:d::c633:6401",
-    "addresses of the DNS server that the agent gives this node, on dns_device",
+    "DNS server addresses that the agent assigns to dns_device.",
     1000,
   ),
-  dns_device: text("spartan", "link that carries dns_addresses; empty: somebody else sets them up", 15),
-  dns_listen: list("", "further addresses of this node to answer on, such as 127.0.0.1; empty: none", 1000),
-  dns_port: integer(53, "port", 1, 65_535, "port of the DNS server, UDP and TCP"),
-  dns_workers: integer(
-    0,
-    "number",
-    0,
-    64,
-    "threads that answer over UDP; 0: one for each processor but one, at most 8",
+  dns_device: text("spartan", "Interface for dns_addresses. If empty, you must assign the addresses yourself.", 15),
+  dns_listen: list("", "Additional local addresses for the DNS server, such as 127.0.0.1.", 1000),
+  dns_port: integer(53, "port", 1, 65_535, "DNS server port (UDP and TCP)."),
+  dns_workers: integer(0, "number", 0, 64, "Number of UDP worker threads. 0 uses the CPU count minus one, up to 8."),
+  dns_upstreams: list(
+    "",
+    "Upstream resolvers as IP[:PORT],.... If empty, the servers in the original resolv.conf are used.",
+    1000,
   ),
-  dns_upstreams: list("", "who is asked about other names: IP[:PORT],...; empty: the servers of dns_resolv_conf", 1000),
   dns_forward_zones: list(
     "",
-    "who is asked about the names of a zone: ZONE=IP[:PORT],... with spaces between zones",
+    "Upstream resolvers for specific zones, as space-separated ZONE=IP[:PORT],... entries.",
     4000,
     " ",
   ),
-  dns_cache_bytes: integer(67_108_864, "bytes", 0, 999_999_999, "memory for the answers of others"),
-  dns_resolv_conf: optionalPath(
-    "file that is to point this host's programs at the DNS server, /etc/resolv.conf; empty: none",
+  dns_cache_bytes: integer(
+    67_108_864,
+    "bytes",
+    0,
+    999_999_999,
+    "Cache size for upstream responses. 0 disables the cache.",
   ),
-  dns_aliases: list("", "names of your own below thisdcos.directory: NAME=TARGET,... as CNAME records", 4000),
-  dns_public_addresses: list("", "addresses under which this node is reached from outside, for public.thisnode", 1000),
-  dns_cluster_id: text("", "z-base-32 text of a DC/OS cluster's public key: names below <id>.dcos.directory", 63),
-  dns_search: list("", "domains to put before those of the search list in dns_resolv_conf", 1000),
+  dns_resolv_conf: optionalPath(
+    "File to point at this node's DNS server, usually /etc/resolv.conf. If empty, no file is changed.",
+  ),
+  dns_aliases: list("", "Custom CNAME records under thisdcos.directory, as NAME=TARGET,....", 4000),
+  dns_public_addresses: list("", "This node's public addresses, served as public.thisnode.thisdcos.directory.", 1000),
+  dns_cluster_id: text("", "DC/OS cluster public key in z-base-32. Enables names under <id>.dcos.directory.", 63),
+  dns_search: list("", "Domains to prepend to the search list in dns_resolv_conf.", 1000),
   mesos_dns: choice(
     ["off", "on"],
     "off",
-    "masters: make the names of Mesos-DNS from the state of the masters of mesos_master, and serve them as it does",
+    "Masters only. Serve Mesos-DNS records generated from the state of mesos_master.",
   ),
-  mesos_dns_file: optionalPath("configuration file of Mesos-DNS, for mesos_dns; empty: as DC/OS has it"),
-  dns_notrack: choice(["on", "off"], "on", "keep queries to dns_addresses out of connection tracking"),
+  mesos_dns_file: optionalPath("Mesos-DNS configuration file for mesos_dns. If empty, the DC/OS defaults apply."),
+  dns_notrack: choice(["on", "off"], "on", "Exempt queries to dns_addresses from connection tracking."),
 } as const satisfies Readonly<Record<string, Setting>>;

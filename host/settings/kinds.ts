@@ -1,14 +1,14 @@
-/** One key of the configuration. */
+/** The definition of one setting. */
 export interface Setting<T extends string | number = string | number> {
-  /** What a value may be, in words. */
+  /** A human-readable description of the valid values. */
   readonly type: string;
   /** Precedes `type` in a sentence. */
   readonly article?: "a" | "an";
-  /** `ms` and the like; undefined for text. */
+  /** A unit such as `ms`, or undefined for text. */
   readonly unit: string | undefined;
   readonly fallback: T;
   readonly doc: string;
-  /** The value that JSON or the text of an environment variable stands for; undefined when it stands for none. */
+  /** Parses a JSON value or an environment variable. Returns undefined if the value is invalid. */
   readonly accept: (value: unknown) => T | undefined;
 }
 
@@ -29,7 +29,7 @@ export const path = (fallback: string, doc: string): Setting<string> => ({
   accept: (value) => (typeof value === "string" && /^\/[^\0]{0,4000}$/.test(value) ? value : undefined),
 });
 
-/** Empty text stands for "none". */
+/** An absolute path, or an empty string for none. */
 export const optionalPath = (doc: string): Setting<string> => {
   const given = path("", doc);
   return {
@@ -39,12 +39,14 @@ export const optionalPath = (doc: string): Setting<string> => {
   };
 };
 
-/** Words that mean the same, so that users needn't remember which of them a setting takes. */
+/** Boolean synonyms, so that users need not remember which form a setting uses. */
 const YES = ["yes", "on", "true"];
 const NO = ["no", "off", "false"];
 
-/** One of some words, in whatever letters. Where one of them means yes or no, so do the others of {@link YES} and
- *  {@link NO}, and JSON's `true` and `false`; where there are several ways of yes, it means the usual one. */
+/**
+ * A case-insensitive enumeration. If a choice appears in {@link YES} or {@link NO}, its synonyms and the matching JSON
+ * Boolean are accepted too. If several choices enable a feature, "yes" selects the default.
+ */
 export const choice = <const T extends string>(words: readonly T[], fallback: T, doc: string): Setting<T> => {
   const meaning = (all: readonly string[]): T | undefined => words.find((word) => all.includes(word));
   const no = meaning(NO);
@@ -67,7 +69,7 @@ export const choice = <const T extends string>(words: readonly T[], fallback: T,
   };
 };
 
-/** Several values in one text with `separator` between them, or a JSON list of them. */
+/** A list, given as a JSON array or as a string delimited by `separator`. */
 export const list = (fallback: string, doc: string, most: number, separator = ","): Setting<string> => {
   const whole = text(fallback, doc, most);
   const isEntry = (entry: unknown): entry is string => typeof entry === "string" && entry.trim() !== "";

@@ -1,33 +1,36 @@
 import type { Level } from "../../lib/log.ts";
 import { choice, integer, list, path, type Setting, text } from "./kinds.ts";
 
-/** Masters hand out subnets when they lead; agents run containers. */
+/** A master can become the leader and allocate subnets. An agent runs containers. */
 export type Role = "master" | "agent";
 export const ROLES: readonly Role[] = ["master", "agent"];
 const LEVELS: readonly Level[] = ["debug", "info", "warn", "error"];
 
-/** Settings of the node itself. */
 export const NODE_SETTINGS = {
-  node: text("", "name of this node (in the nodes file, if there is one); empty stands for the host name"),
-  role: choice(ROLES, "agent", "agent: runs containers; master: hands out subnets when it leads, has none itself"),
-  log_level: choice(LEVELS, "info", "least important lines that the agent logs"),
-  run_dir: path("/run/dcos-net", "status and lock of the agent; lost at reboot"),
-  state_dir: path("/var/lib/dcos-net", "id of the node, last view of the cluster, allocations; must outlive reboots"),
-  kernel_poll_ms: integer(500, "ms", 50, 5000, "how often the agent asks the kernel whether something has changed"),
-  resync_ms: integer(30_000, "ms", 1000, 3_600_000, "longest time between two comparisons of the whole kernel state"),
-  api_address: text("127.0.0.1", "address of the HTTP API; empty: no API"),
-  api_port: integer(62_080, "port", 1, 65_535, "port of the HTTP API"),
-  api_names: list("", "host names by which proxies ask the HTTP API, besides addresses and localhost", 4000),
-  api_users: list("", "users that may change something through the HTTP API, besides root; names or numbers", 4000),
-  api_remote_changes: choice(
-    ["yes", "no"],
-    "no",
-    "take changes that come to the HTTP API through a proxy, or from another host",
+  node: text("", "Node name. Must match the nodes file in a static cluster. If empty, the hostname is used."),
+  role: choice(
+    ROLES,
+    "agent",
+    "Node role. An agent runs containers. A master can become the leader and allocate subnets.",
   ),
+  log_level: choice(LEVELS, "info", "Minimum log level: debug, info, warn or error."),
+  run_dir: path("/run/dcos-net", "Directory for the agent's status and lock files, which need not survive a reboot."),
+  state_dir: path("/var/lib/dcos-net", "Directory for the node ID, saved view and allocations. Must survive a reboot."),
+  kernel_poll_ms: integer(500, "ms", 50, 5000, "Interval between checks for kernel changes."),
+  resync_ms: integer(30_000, "ms", 1000, 3_600_000, "Maximum interval between full reconciliation passes."),
+  api_address: text("127.0.0.1", "HTTP API listen address. If empty, the API is disabled."),
+  api_port: integer(62_080, "port", 1, 65_535, "HTTP API port."),
+  api_names: list(
+    "",
+    "Hostnames that proxies may use for the HTTP API, in addition to IP addresses and localhost.",
+    4000,
+  ),
+  api_users: list("", "User names or IDs that may make changes through the HTTP API, in addition to root.", 4000),
+  api_remote_changes: choice(["yes", "no"], "no", "Accept HTTP API changes from proxies and other hosts."),
   host_firewall: choice(
     ["on", "off"],
     "on",
-    "let the overlays and what the nodes say to each other through firewalld, ufw and iptables where they run",
+    "Allow overlay and cluster traffic through firewalld, ufw and iptables automatically.",
   ),
-  lab_dir: path("/run/dcos-net/lab", "clusters made by `dcos-net lab`; lost at reboot"),
+  lab_dir: path("/run/dcos-net/lab", "Directory for dcos-net lab clusters, which do not survive a reboot."),
 } as const satisfies Readonly<Record<string, Setting>>;

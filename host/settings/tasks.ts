@@ -1,20 +1,20 @@
 import { choice, list, optionalPath, type Setting, text } from "./kinds.ts";
 
-/** Settings of where tasks are known from. */
+/** Task source settings. */
 export const TASKS_SETTINGS = {
-  task_dir: optionalPath("directory of YAML and JSON files that define tasks; empty: none"),
-  mesos_agent: text("", "URL of the Mesos agent on this node, such as http://10.0.0.5:5051; empty: none"),
-  mesos_master: list(
-    "",
-    "where the leading Mesos master is found: zk://[user:password@]host:port,.../mesos or URLs of masters; empty: none",
-    4000,
+  task_dir: optionalPath("Optional directory of YAML and JSON task files."),
+  mesos_agent: text("", "URL of this node's Mesos agent, if any, such as http://10.0.0.5:5051."),
+  mesos_master: list("", "Mesos masters, if any, as a list of URLs or zk://[user:password@]host:port,.../mesos.", 4000),
+  mesos_scheme: choice(
+    ["http", "https"],
+    "http",
+    "URL scheme for Mesos masters discovered through ZooKeeper: http or https.",
   ),
-  mesos_scheme: choice(["http", "https"], "http", "how masters found through ZooKeeper are spoken to"),
-  mesos_ca_file: optionalPath("certificates (PEM) that Mesos' own must come from; empty: the system's"),
-  mesos_verify: choice(["yes", "no"], "yes", "whether certificates of Mesos are checked; no trusts whoever answers"),
+  mesos_ca_file: optionalPath("CA certificates (PEM) for verifying Mesos. If empty, the system trust store is used."),
+  mesos_verify: choice(["yes", "no"], "yes", "Verify Mesos TLS certificates. With no, any server is trusted."),
   mesos_token_file: optionalPath(
-    "file with a login for Mesos: Authorization header, SERVICE_AUTH_TOKEN=..., or JSON with principal and secret",
+    "Mesos credentials file: an Authorization header, SERVICE_AUTH_TOKEN=..., or JSON with principal and secret.",
   ),
-  mesos_cert_file: optionalPath("certificate (PEM) to show to a Mesos that asks for one; empty: none"),
-  mesos_key_file: optionalPath("private key (PEM) of mesos_cert_file; empty: none"),
+  mesos_cert_file: optionalPath("Optional client certificate (PEM) for Mesos."),
+  mesos_key_file: optionalPath("Private key (PEM) for mesos_cert_file."),
 } as const satisfies Readonly<Record<string, Setting>>;

@@ -1,20 +1,20 @@
 import { choice, integer, optionalPath, path, type Setting, text } from "./kinds.ts";
 
-/** Settings of virtual IPs. */
+/** Layer 4 load balancer settings. */
 export const VIPS_SETTINGS = {
   l4lb: choice(
     ["auto", "nftables", "socket", "ipvs", "off"],
     "auto",
-    "virtual IPs on this node: off, or what balances them in the kernel; auto: the best that the kernel has",
+    "Virtual IP data plane: nftables, socket, ipvs or off. auto selects the best available one.",
   ),
   l4lb_pool: text(
     "11.0.0.0-11.255.255.255",
-    "IPv4 addresses for named virtual IPs, the same on all nodes; empty: names get none",
+    "IPv4 range for named virtual IPs. Must match on all nodes. If empty, no IPv4 addresses are allocated.",
     100,
   ),
   l4lb_pool6: text(
     "fd01:c::-fd01:c::ffff:ffff:ffff:ffff",
-    "IPv6 addresses for named virtual IPs, the same on all nodes; empty: names get none",
+    "IPv6 range for named virtual IPs. Must match on all nodes. If empty, no IPv6 addresses are allocated.",
     100,
   ),
   l4lb_drain_ms: integer(
@@ -22,12 +22,12 @@ export const VIPS_SETTINGS = {
     "ms",
     0,
     86_400_000,
-    "how long connections through virtual IPs last to a task that is being ended, unhealthy or drained",
+    "Maximum time that virtual IP connections to a terminating, unhealthy or drained task stay open.",
   ),
-  l4lb_cgroup: optionalPath("l4lb socket: control group whose processes have virtual IPs; empty: all processes"),
-  l4lb_bpf_dir: path("/sys/fs/bpf/dcos-net", "l4lb socket: where programs and maps are kept; ours alone"),
+  l4lb_cgroup: optionalPath("Limits the socket data plane to one cgroup. If empty, all processes can use virtual IPs."),
+  l4lb_bpf_dir: path("/sys/fs/bpf/dcos-net", "Dedicated directory for the socket data plane's eBPF programs and maps."),
   l4lb_cni_dir: path(
     "/var/run/dcos/cni/l4lb",
-    "l4lb ipvs: where the CNI plugin dcos-l4lb names containers that carry virtual IPs themselves",
+    "Directory where the dcos-l4lb plugin registers containers that need their own virtual IPs (ipvs only).",
   ),
 } as const satisfies Readonly<Record<string, Setting>>;

@@ -315,7 +315,7 @@ options timeout:1 attempts:3
     expect(await ownText()).to.equal(OWN.replace(" corp.example", ""));
     expect(await command("dns", "remove")).to.include(`removed: our ${file}\n`);
     expect(await read()).to.equal("nameserver 10.77.0.88\nnameserver 198.51.100.1\n");
-    expect(await command("dns", "remove")).to.equal("nothing of ours is there\n");
+    expect(await command("dns", "remove")).to.equal("no managed resources found\n");
     await cluster.start(1);
   });
 });

@@ -64,7 +64,7 @@ describeLab("init and join", () => {
       expect(stdout).to.contain('"subnet": "10.224.0.0/12"').and.contain('"l4lb_pool": "10.255.0.0-10.255.255.255"');
       expect(stderr).to.contain("10.224.0.0/12, because 9.0.0.0/8 is used by the route 9.1.0.0/16 dev eth0");
       expect(stderr).to.match(
-        /tunnel endpoints get 10\.\S+\/20, because 44\.128\.0\.0\/20 is used by a host that --avoid/,
+        /tunnel endpoints will use 10\.\S+\/20, because 44\.128\.0\.0\/20 is used by another host \(--avoid\)/,
       );
     });
 
@@ -95,7 +95,7 @@ describeLab("init and join", () => {
     });
 
     it("doesn't make a second one over it", async () => {
-      expect(await a.refused("dcos-net init")).to.contain("it is a member of a cluster already");
+      expect(await a.refused("dcos-net init")).to.contain("this host is already in a cluster");
     });
   });
 
@@ -119,14 +119,14 @@ describeLab("init and join", () => {
     });
 
     it("nobody at the address", async () => {
-      expect(await b.refused(line("192.168.7.99"))).to.contain("no host answers at 192.168.7.99; see whether");
+      expect(await b.refused(line("192.168.7.99"))).to.contain("no host answers at 192.168.7.99; check the address");
     });
 
     for (const [rule, said] of [
-      ["tcp dport 62501 drop", "packets are dropped on the way"],
-      ["tcp dport 62501 reject", "nothing listens there, or a firewall rejects it"],
-      ["tcp dport 62501 reject with icmpx admin-prohibited", "a firewall rejects it"],
-      ["udp dport 62501 drop", "TCP passes, UDP doesn't"],
+      ["tcp dport 62501 drop", "a firewall is probably dropping packets"],
+      ["tcp dport 62501 reject", "the port is closed, or a firewall rejected the connection"],
+      ["tcp dport 62501 reject with icmpx admin-prohibited", "a firewall rejected the connection"],
+      ["udp dport 62501 drop", "TCP works, but UDP is blocked"],
     ] as const) {
       it(`a firewall with: ${rule}`, async () => {
         await a.must(`${FIREWALL}; nft 'add rule inet filter input ${rule}'`);
@@ -145,7 +145,7 @@ describeLab("init and join", () => {
     });
 
     it("its own address", async () => {
-      expect(await b.refused(line(b.address))).to.contain("that is this host itself");
+      expect(await b.refused(line(b.address))).to.contain("the address belongs to this host");
     });
 
     it("text that is no token, without repeating it", async () => {
@@ -190,7 +190,7 @@ describeLab("init and join", () => {
         TZ: "UTC",
       });
       const refusal = await b.refused(line(), { env: clock("+2d") });
-      expect(refusal).to.contain(`this host's clock is 2 d ahead of that of ${a.address}`);
+      expect(refusal).to.contain(`this host's clock is 2 d ahead of the clock on ${a.address}`);
       // All namespaces share one clock, so it isn't set for real.
       const time = commandIn(refusal, /date --utc --set='([^']*)'$/);
       await b.must(`${line()} --dry-run`, { env: clock(`@${time}`) });
@@ -199,7 +199,9 @@ describeLab("init and join", () => {
     it("addresses that the cluster needs", async () => {
       await b.must("ip route add 9.1.0.0/16 dev eth0");
       const refusal = await b.refused(line());
-      expect(refusal).to.contain("the cluster has 9.0.0.0/8 for overlay dcos, and this host uses the route 9.1.0.0/16");
+      expect(refusal).to.contain(
+        "the cluster reserves 9.0.0.0/8 for overlay dcos, but this host uses the route 9.1.0.0/16",
+      );
       const init = commandIn(refusal, /`(dcos-net init --avoid \S+)`$/);
       // Asked of the host that could begin anew.
       expect(await b.must(`${init} --dry-run`)).to.contain('"subnet": "10.240.0.0/12"');
@@ -209,7 +211,7 @@ describeLab("init and join", () => {
     it("the secret of another cluster", async () => {
       await b.must("mkdir -p /etc/dcos-net; umask 077; echo made by hand >/etc/dcos-net/secret");
       const refusal = await b.refused(line());
-      expect(refusal).to.contain("the secret of another cluster is in /etc/dcos-net/secret");
+      expect(refusal).to.contain("/etc/dcos-net/secret contains another cluster's secret");
       await b.must(commandIn(refusal, /: (mv \S+ \S+)$/));
       await couldJoin();
       await b.must("rm -r /etc/dcos-net");
@@ -226,7 +228,7 @@ describeLab("init and join", () => {
         head --lines 1 >&3; wait $!; cat screen`,
         { stdin: `${token}x\u007f\n` },
       );
-      expect(said).to.contain("token (what you type isn't shown):").and.contain("/etc/dcos-net/secret, mode 0600");
+      expect(said).to.contain("token (input is hidden):").and.contain("/etc/dcos-net/secret, mode 0600");
       expect(said).not.to.contain(token);
     });
 
@@ -267,11 +269,13 @@ describeLab("init and join", () => {
 
   describe("leave", () => {
     it("keeps the only master while others are there", async () => {
-      expect(await a.refused("dcos-net leave")).to.contain("it is the only master, and 1 other nodes are alive");
+      expect(await a.refused("dcos-net leave")).to.contain(
+        "is the only master, so no host could join the remaining nodes (1 alive)",
+      );
     });
 
     it("takes back all that join did", async () => {
-      expect(await b.refused(line())).to.contain("it is a member of a cluster already");
+      expect(await b.refused(line())).to.contain("this host is already in a cluster");
       await b.must("dcos-net leave");
       expect(await files(b)).to.equal("/etc/dcos-net\n/opt/cni/bin\n");
       expect(await b.must("ip -brief link | sed 's/[@ ].*//'")).to.equal("lo\neth0\n");
@@ -290,7 +294,7 @@ describeLab("init and join", () => {
       token = commandIn(await a.must("dcos-net init"), /--token (\S+)/);
       await a.must(`${FIREWALL}; nft 'add rule inet filter input udp dport 64000 drop'`);
       const refusal = await b.refused(line());
-      expect(refusal).to.contain("this host has joined, but UDP port 64000 doesn't pass");
+      expect(refusal).to.contain("this host has joined, but UDP port 64000 is blocked");
       await a.must(commandIn(refusal, /with nftables: (nft '[^']*')/));
       const peers = JSON.parse(await b.must("dcos-net node ls --json")) as readonly {
         readonly vtep?: readonly string[];

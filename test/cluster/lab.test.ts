@@ -145,7 +145,7 @@ describeLab("a static lab of three hosts", function () {
       () => labs.run("lab", "exec", "--node", "1", "--", "dcos-net", "ping", "web.lab", "--count", "2"),
       (answer) => answer.status === 0,
     );
-    expect(made.stdout).to.include("4 of 4 connections stood");
+    expect(made.stdout).to.include("4 of 4 connections succeeded");
     const health = JSON.parse(await onHost(1, "curl", "-s", "http://127.0.0.1:62080/health")) as { healthy: boolean };
     expect(health.healthy).to.equal(true);
   });
@@ -308,7 +308,7 @@ describeLab("a static lab of three hosts", function () {
       ]);
       const shown = await labs.run(...peers.slice(0, -1), "show");
       expect(shown.status).to.equal(1);
-      expect(shown.stdout).to.include("the kernel lacks something: replace route 9.0.2.0/24 via 44.128.0.3");
+      expect(shown.stdout).to.include("pending kernel change: replace route 9.0.2.0/24 via 44.128.0.3");
     } finally {
       process.kill(agent, "SIGCONT");
     }

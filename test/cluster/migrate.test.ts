@@ -202,7 +202,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
       await cluster.machine(host).run(["timeout", "-s", "KILL", moment, "dcos-net", "migrate", verb]);
       const { code, stderr } = await cluster.machine(host).run(["dcos-net", "migrate", verb]);
       // What was over before it was killed can't be undone again, and an agent waits for a master.
-      const refusals = /it hasn't changed over|no master has changed over/;
+      const refusals = /this host has not been migrated|no master has changed over/;
       if (code !== 0) expect(stderr, `${verb} on ${host.address} after ${moment} s`).to.match(refusals);
       expect(await everywhere(addressesOf), `${verb} on ${host.address} after ${moment} s`).to.deep.equal(addresses);
       await expectTraffic(true);
@@ -212,7 +212,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
   it("can be undone everywhere", async () => {
     for (const host of cluster.hosts) {
       const { code, stderr } = await cluster.machine(host).run(["dcos-net", "migrate", "undo"]);
-      if (code !== 0) expect(stderr).to.include("it hasn't changed over");
+      if (code !== 0) expect(stderr).to.include("this host has not been migrated");
       expect(
         await run(
           host,

@@ -53,9 +53,9 @@ describeLab("what messages say to do in a cluster", function () {
   });
 
   for (const [wrong, said] of [
-    [["vip", "show", "none"], "this node knows none"],
-    [["node", "forget", "n9"], "no node has this id or name"],
-    [["drain", "task", "none"], "no task has this id"],
+    [["vip", "show", "none"], "no virtual IP has this name"],
+    [["node", "forget", "n9"], "no node has this ID or name"],
+    [["drain", "task", "none"], "no task has this ID"],
     [["ping", "none"], "see `dcos-net vip ls`"],
     [["ipam", "gc", "--network", "none"], "see `dcos-net ipam show`"],
   ] as const) {
@@ -79,7 +79,7 @@ describeLab("what messages say to do in a cluster", function () {
       onHost(["node", "ls", "--api", "127.0.0.1:1"]),
       "check that the agent is running with `dcos-net status`",
     );
-    await fails(onHost(["node", "ls"], "DCOS_NET_API_ADDRESS="), "set api_address, 127.0.0.1 for instance");
+    await fails(onHost(["node", "ls"], "DCOS_NET_API_ADDRESS="), "set api_address, for example to 127.0.0.1");
     expect((await onHost(["node", "ls"], "DCOS_NET_API_ADDRESS=127.0.0.1")).status).to.equal(0);
   });
 
@@ -92,11 +92,11 @@ describeLab("what messages say to do in a cluster", function () {
   });
 
   it("cleans up once the agent is stopped, as it says", async () => {
-    const { stderr } = await fails(onHost(["cleanup", "--dry-run"]), "stop it first");
+    const { stderr } = await fails(onHost(["cleanup", "--dry-run"]), "stop the agent first");
     const pid = Number(/process (\d+) is the agent/.exec(stderr)?.[1]);
     process.kill(pid, "SIGTERM");
     const clean = () => onHost(["cleanup", "--dry-run"]);
-    const cleaned = await eventually(HANG_MS, clean, (result) => !result.stderr.includes("stop it first"));
+    const cleaned = await eventually(HANG_MS, clean, (result) => !result.stderr.includes("stop the agent first"));
     expect(cleaned.status, cleaned.stderr).to.equal(0);
   });
 });

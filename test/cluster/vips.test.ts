@@ -204,12 +204,12 @@ describeLab("virtual IPs of three hosts", function () {
       [
         "a backend that nothing routes to",
         { ...TRIAL, addresses: ["203.0.113.9"] },
-        /^route: backend 203\.0\.113\.9:80 \(trial\) can't be reached: this node has no route to it/,
+        /^route: backend 203\.0\.113\.9:80 \(trial\) is unreachable: this node has no route to it/,
       ],
       [
         "a backend that doesn't exist",
         { ...TRIAL, addresses: ["9.0.9.9"] },
-        /^(?:route: backend 9\.0\.9\.9:80 .* no route to it|backend: backend 9\.0\.9\.9:80 \(trial\) doesn't answer)/,
+        /^(?:route: backend 9\.0\.9\.9:80 .* no route to it|backend: backend 9\.0\.9\.9:80 \(trial\) does not respond)/,
       ],
     ];
     for (const [fault, said, wanted, asked = "trial.lab"] of TASKS) {
@@ -235,7 +235,7 @@ describeLab("virtual IPs of three hosts", function () {
         "-c",
         "nft add table inet t; nft 'add chain inet t c { type filter hook input priority 0; policy drop; }'",
       );
-      await named(/^backend: backend 9\.0\.\d\.\d:80 \(web2\) doesn't answer/, "web.lab");
+      await named(/^backend: backend 9\.0\.\d\.\d:80 \(web2\) does not respond/, "web.lab");
       await lab.inContainer("web2", "nft", "delete", "table", "inet", "t");
       await named(/^nothing$/, "web.lab");
     });
@@ -256,7 +256,7 @@ describeLab("virtual IPs of three hosts", function () {
     it("a container without route", async () => {
       const netns = await lab.netnsOf("client");
       await lab.inContainer("client", "ip", "route", "del", "default");
-      await named(/^route: container .* has no route to tcp .*needs a default route/, "web.lab:80", "--from", netns);
+      await named(/^route: container .* has no route to tcp .*add a default route/, "web.lab:80", "--from", netns);
       const gateway = (await lab.addressOf("client")).replace(/\d+$/, "1");
       await lab.inContainer("client", "ip", "route", "add", "default", "via", gateway);
     });

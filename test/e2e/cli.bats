@@ -85,14 +85,14 @@ as_root() {
     source ./completion
     words=(dcos-net lab ""); CURRENT=3; _dcos_net'
   [ "$status" -eq 0 ]
-  [[ "${lines[0]}" == "up:bring up a lab"* ]]
+  [[ "${lines[0]}" == "up:start a lab"* ]]
 }
 
 @test "fish takes the completion script and offers what can follow" {
   command -v fish || skip "fish is not installed"
   "$PROGRAM" completion fish >completion
   offered() { HOME=$PWD fish --no-config -c 'source completion; complete -C "$argv[1]"' "$1"; }
-  offered "dcos-net lab " | grep -q "^up.bring up a lab"
+  offered "dcos-net lab " | grep -q "^up.start a lab"
   [ "$(offered "dcos-net --config file facts --kind assi" | cut -f1)" = assignment ]
   [ "$(offered "dcos-net lab up --no" | cut -f1)" = --nodes ]
 }
@@ -144,7 +144,7 @@ as_root() {
   touch file
   run --separate-stderr "$PROGRAM" cni install --dir file/plugins
   [ "$status" -eq 1 ]
-  [[ "$stderr" == "dcos-net: cannot mkdir "*"ENOTDIR"*"; name a folder" ]]
+  [[ "$stderr" == "dcos-net: cannot mkdir "*"ENOTDIR"*"; specify a directory" ]]
   [ "${#stderr_lines[@]}" -eq 1 ]
 }
 

@@ -5,6 +5,6 @@
   run "$BATS_TEST_DIRNAME/../../scripts/fresh" bookworm demo "sh test/fresh/npm-package"
   echo "$output"
   [ "$status" -eq 0 ]
-  [[ $output == *"Debian GNU/Linux 12"*"make demo"*"nothing is left"*"The demo took"* ]]
+  [[ $output == *"Debian GNU/Linux 12"*"make demo"*"removed all processes"*"The demo took"* ]]
   [[ $output == *"the npm package works"* ]]
 }

@@ -32,6 +32,6 @@ describe("trials with real packets", () => {
       return reason;
     };
     expect(reasonWith(sound)).to.not.include("unavailable");
-    expect(reasonWith(idle)).to.match(/nftables is unavailable: .*a trial connection fails/);
+    expect(reasonWith(idle)).to.match(/nftables is unavailable: .*a test connection failed/);
   });
 });

@@ -56,7 +56,9 @@ describePeer("cleaning a host up", NEEDS, () => {
   it("is refused while the agent runs", async () => {
     const { status, stderr } = await run();
     expect(status).to.equal(1);
-    expect(stderr).to.match(/^dcos-net: cannot clean up this host: process \d+ is the agent there; stop it first/);
+    expect(stderr).to.match(
+      /^dcos-net: cannot clean up this host: process \d+ is the agent there; stop the agent first/,
+    );
     expect((await lab.node(1)).agent.healthy).to.equal(true);
   });
 
@@ -111,7 +113,7 @@ describePeer("cleaning a host up", NEEDS, () => {
     expect(stdout).to.not.match(/^(left|failed)/m);
     expect(status).to.equal(0);
     expect(existsSync(lab.path(1, "state")), "its memory").to.equal(false);
-    expect((await run(["--state"])).stdout).to.equal("nothing of ours is there\n");
+    expect((await run(["--state"])).stdout).to.equal("no managed resources found\n");
     expect(await kernel()).to.not.match(/vtep|m-dcos|d-dcos|spartan|minuteman|lookup 42|proto 17[12]|dcos_/);
     expect(await lab.onHost(1, "docker", "network", "ls", "--format", "{{.Name}}")).to.equal("bridge\nhost\nnone\n");
   });

@@ -63,7 +63,7 @@ describePeer("names in a podman container", PODMAN, () => {
     expect(await told(machine, "/v1/vips")).to.deep.equal([]);
     expect(await told(machine, "/v1/version")).to.include({ Service: "dcos-net" });
     const found = await machine.must([EXECUTABLE, "dns", "query", NAME]);
-    expect(found).to.match(/by rule containerip .* task fact of node-a/);
+    expect(found).to.match(/by rule containerip .* task fact from node-a/);
     expect(await machine.must([EXECUTABLE, "dns", "zones"])).to.include("dcos.thisdcos.directory");
   });
 

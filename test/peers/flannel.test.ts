@@ -68,9 +68,9 @@ describePeer("flannel on the same hosts", { programs: ["etcd", "curl", "iptables
 
   it("is named by status and trace, and has taken nothing of ours", async () => {
     expect(await lab.onHost(1, "dcos-net", "status"))
-      .to.match(/^beside +flannel$/m)
+      .to.match(/^other networks +flannel$/m)
       .and.include("0 of them repairs");
-    expect(await lab.onHost(1, "dcos-net", "trace", theirs.get(2) ?? "")).to.include("in the network of flannel");
+    expect(await lab.onHost(1, "dcos-net", "trace", theirs.get(2) ?? "")).to.include("in a network managed by flannel");
   });
 
   it("keeps its routes and rules when all of ours is taken off a host", async () => {

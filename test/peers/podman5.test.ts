@@ -116,7 +116,7 @@ describePeer("networks of podman 5", NEEDS, () => {
       return stderr;
     };
     expect(await refusal("--opt", "colour=red", "odd"))
-      .to.contain("there is no option colour")
+      .to.contain("unknown option colour")
       .and.contain("isolate");
     expect(await refusal("--opt", "overlay=nowhere", "odd")).to.contain("this host has no such overlay");
     expect(await refusal("--subnet", "198.51.100.0/25", "odd")).to.contain("198.51.100.0/25 is also used by a route");

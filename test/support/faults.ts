@@ -205,7 +205,7 @@ export const FAULTS: readonly Fault[] = [
     on: 2,
     breaks: serving("mute", "python3", "-c", "import socket,time\ns=socket.create_server(('',80))\ntime.sleep(1e6)"),
     traced: async () => "mute.lab",
-    cause: /takes the connection, and has not answered/,
+    cause: /accepted the connection but did not respond/,
     mend: (lab) => listensAsSaid("mute")(lab, "listen on 0.0.0.0:80"),
   },
   {

@@ -7,7 +7,6 @@ import { createApp } from "../../../bin/app.ts";
 import { commandTree, runCommandLine } from "../../../bin/cli.ts";
 import { VERSION } from "../../../lib/version.ts";
 
-/** A command line's outcome. */
 async function run(args: readonly string[], env: Record<string, string> = {}) {
   const lines: string[] = [];
   const notes: string[] = [];
@@ -25,18 +24,18 @@ describe("the command line", () => {
   });
   after(() => rmSync(directory, { recursive: true }));
 
-  it("explains itself with examples and exit statuses", async () => {
+  it("prints help with examples and exit statuses", async () => {
     const { status, output } = await run(["--help"]);
     expect(status).to.equal(0);
-    expect(output).to.include("Exit status: 0 good; 1 failed");
+    expect(output).to.include("Exit status: 0 success; 1 failure");
     expect(output).to.include("dcos-net lab up --nodes 3");
   });
 
-  it("tells its version", async () => {
+  it("prints its version", async () => {
     expect(await run(["--version"])).to.deep.equal({ status: 0, output: VERSION, notes: "" });
   });
 
-  it("suggests the command and the option that were probably meant", async () => {
+  it("suggests corrections for misspelled commands and options", async () => {
     const command = await run(["statsu"]);
     expect(command.status).to.equal(2);
     expect(command.notes).to.include("(Did you mean status?)");
@@ -53,26 +52,26 @@ describe("the command line", () => {
     [["lab"], "Usage: dcos-net lab"],
     [["lab", "run", "--node", "1", "--name", "a"], "missing required argument 'command'"],
     [["lab", "run", "--name", "a", "--", "true"], "required option '--node <host>' not specified"],
-    [["lab", "up", "--nodes", "many"], "a whole number from 1 to 64 is needed"],
-    [["lab", "up", "--nodes", "65"], "a whole number from 1 to 64 is needed"],
+    [["lab", "up", "--nodes", "many"], "expected an integer from 1 to 64"],
+    [["lab", "up", "--nodes", "65"], "expected an integer from 1 to 64"],
     [["lab", "down", "--lab", "A b"], "as the name of a lab"],
     [["lab", "stop", "--name", "../x"], "as the name of a container"],
     [["lab", "up", "--overlay", "x"], "dev=10.90.0.0/16"],
     [["lab", "run", "--publish", "80"], "8080:80"],
-    [["lab", "serve", "--port", "65536"], "a whole number from 0 to 65535 is needed"],
-    [["lab", "fetch", "ftp://x/"], "an http:// URL is needed"],
-    [["lab", "exec", "--", "true"], "give either --name or --node"],
+    [["lab", "serve", "--port", "65536"], "expected an integer from 0 to 65535"],
+    [["lab", "fetch", "ftp://x/"], "expected an http:// or https:// URL"],
+    [["lab", "exec", "--", "true"], "specify either --name or --node"],
     [["completion", "tcsh"], "Allowed choices are bash, zsh"],
     [["cni", "config", "docker"], "Allowed choices are podman, containerd, mesos"],
     [["config", "explain"], "missing required argument 'key'"],
     [["ipam", "gc"], "required option '--network <name>' not specified"],
     [["overlay", "explain", "9.0.0"], "9.0.0"],
     [["cni", "config", "podman", "--subnet", "10.9.0.0"], "10.9.0.0"],
-    [["cni", "config", "podman", "--name", "a b"], "a name is a letter or digit"],
+    [["cni", "config", "podman", "--name", "a b"], "a name must start with a letter or digit"],
     [["cni", "install", "--as", "brigde"], 'did you mean "bridge"?'],
     [["overlay", "explain"], "missing required argument 'address'"],
   ] as const) {
-    it(`refuses \`${["dcos-net", ...args].join(" ")}\` as wrong usage`, async () => {
+    it(`rejects \`${["dcos-net", ...args].join(" ")}\` as a usage error`, async () => {
       const { status, notes } = await run(args);
       expect(status).to.equal(2);
       expect(notes).to.include(said);
@@ -90,14 +89,14 @@ describe("the command line", () => {
     ["uninstall", "cleanup"],
     ["logs", "journalctl"],
   ] as const) {
-    it(`knows what newcomers mean by \`dcos-net ${typed}\``, async () => {
+    it(`suggests the equivalent of \`dcos-net ${typed}\``, async () => {
       const { status, notes } = await run(typed.split(" "));
       expect(status).to.equal(2);
       expect(notes).to.match(new RegExp(`Did you mean .*${meant}`));
     });
   }
 
-  it("takes ls, list and show in every group that lists something", () => {
+  it("accepts ls, list and show in every group with a listing command", () => {
     const program = commandTree(createApp(silent, {}));
     for (const group of ["node", "task", "vip", "drain", "overlay", "ipam", "config", "dns", "lab"]) {
       const commands = program.commands.find((command) => command.name() === group)?.commands ?? [];
@@ -107,7 +106,7 @@ describe("the command line", () => {
     }
   });
 
-  it("prints JSON for -o json as for --json", async () => {
+  it("treats -o json like --json", async () => {
     const wanted = await run(["version", "--json"]);
     expect(JSON.parse(wanted.output)).to.deep.equal({ version: VERSION, commit: "unknown" });
     for (const option of [["-o", "json"], ["-ojson"], ["--output=json"]])
@@ -124,7 +123,7 @@ describe("the command line", () => {
     [["node", "--json"], "unknown option '--json'"],
     [["config", "explain", "dokcer", "--json"], 'did you mean "docker"?'],
   ] as const) {
-    it(`says what is wrong with \`${args.join(" ")}\` ${said === undefined ? "in words" : "in JSON"}, with status 2`, async () => {
+    it(`reports the error in \`${args.join(" ")}\` ${said === undefined ? "as text" : "in JSON"}, with status 2`, async () => {
       const { status, output, notes } = await run(args);
       expect([status, output]).to.deep.equal([2, ""]);
       if (said === undefined) expect(notes).to.include("Did you mean --json?");
@@ -132,13 +131,13 @@ describe("the command line", () => {
     });
   }
 
-  it("shows no internal command in its help", async () => {
+  it("hides internal commands from the help", async () => {
     expect((await run(["dns", "--help"])).output)
       .to.include("resolvconf")
       .and.not.include("linger");
   });
 
-  it("shows each command in use", () => {
+  it("has an example for every command", () => {
     const visit = (command: Command, path: string): void => {
       for (const child of command.commands) {
         const words = `${path} ${child.name()}`;
@@ -151,7 +150,7 @@ describe("the command line", () => {
     visit(commandTree(createApp(silent, {})), "dcos-net");
   });
 
-  it("takes an unknown option and a word too many for wrong usage, in every command", async () => {
+  it("rejects unknown options and extra arguments in every command", async () => {
     const leaves = (command: Command, words: readonly string[]): [Command, readonly string[]][] =>
       command.commands.length === 0
         ? [[command, words]]
@@ -164,7 +163,7 @@ describe("the command line", () => {
     }
   });
 
-  it("offers --json on every command that shows something", () => {
+  it("supports --json in every command that prints a result", () => {
     const shows = commandTree(createApp(silent, {}));
     const without = new Set(["agent", "completion", "exec", "serve", "mesos-dns", "linger", "marathon-lb"]);
     const leaves = shows.commands.flatMap((command) => (command.commands.length > 0 ? command.commands : [command]));
@@ -176,7 +175,7 @@ describe("the command line", () => {
     }
   });
 
-  it("shows settings with their origin, from the file that --config names", async () => {
+  it("loads the --config file and shows each setting's source", async () => {
     const file = join(directory, "config.json");
     writeFileSync(file, '{"run_dir": "/x"}');
     const { status, output } = await run(["--config", file, "config", "show", "--json"], { DCOS_NET_NODE: "me" });
@@ -186,7 +185,7 @@ describe("the command line", () => {
     expect(settings.find(({ key }) => key === "node")).to.include({ value: "me", origin: "DCOS_NET_NODE" });
   });
 
-  it("explains a key, and names the nearest for one that doesn't exist", async () => {
+  it("explains a setting, and suggests a correction for an unknown key", async () => {
     const known = await run(["config", "explain", "kernel_poll_ms"]);
     expect(known.output).to.include("whole number from 50 to 5000, in ms");
     const unknown = await run(["config", "explain", "kernel_pol_ms"]);
@@ -194,7 +193,7 @@ describe("the command line", () => {
     expect(unknown.notes).to.include('did you mean "kernel_poll_ms"?');
   });
 
-  it("fails with a sentence that says what to do, or as JSON where JSON was asked for", async () => {
+  it("reports failures with a suggested fix, as text or JSON", async () => {
     const missing = join(directory, "none.json");
     const plain = await run(["overlay", "show", "--nodes", missing, "--node", "a"]);
     expect(plain.status).to.equal(1);
@@ -207,20 +206,20 @@ describe("the command line", () => {
     expect(JSON.parse(json.notes).error).to.include({ code: "not-found", said: "there is no such file" });
   });
 
-  it("refuses a configuration file that was named and isn't there", async () => {
+  it("fails if the specified configuration file is missing", async () => {
     const { status, notes } = await run(["--config", join(directory, "none.json"), "config", "show"]);
     expect(status).to.equal(1);
-    expect(notes).to.include("there is no such file");
+    expect(notes).to.include("the file does not exist");
   });
 
-  it("says that no agent has run, with exit status 1", async () => {
+  it("exits 1 from status if no agent has run", async () => {
     const { status, output } = await run(["status", "--run-dir", directory]);
     expect(status).to.equal(1);
     expect(output).to.include("NOT HEALTHY");
     expect(output).to.include("no agent has run on this host");
   });
 
-  it("prints sample CNI configurations that are JSON of the form each reader wants", async () => {
+  it("prints sample CNI configurations in each runtime's format", async () => {
     const list = await run([
       "cni",
       "config",
@@ -242,7 +241,7 @@ describe("the command line", () => {
     expect(single).to.include({ name: "mynet", type: "dcos" }).and.not.to.have.any.keys("plugins", "cniVersion");
   });
 
-  it("shows leases by network, names orphans, and gives them back", async () => {
+  it("lists leases by network, and reports and releases orphaned ones", async () => {
     const dataDir = join(directory, "leases");
     const network = join(dataDir, "web");
     const { linuxFiles } = await import("../../../kernel/file.ts");

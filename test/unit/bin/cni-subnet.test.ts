@@ -6,7 +6,7 @@ import { freeSubnet, sharedSubnets } from "../../../bin/cni-subnet.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { formatPrefix, parsePrefix } from "../../../lib/address.ts";
 
-describe("addresses of a sample network", () => {
+describe("subnet selection for sample networks", () => {
   let cniDir: string;
   beforeEach(() => {
     cniDir = mkdtempSync(join(tmpdir(), "cni-subnet-"));
@@ -25,23 +25,23 @@ describe("addresses of a sample network", () => {
   });
   const free = (name: string, ...routes: readonly RouteText[]) => formatPrefix(freeSubnet(name, place(...routes)));
 
-  it("are others for each network, and the same for one that is made anew", () => {
+  it("selects a distinct subnet per network, and keeps it when a network is recreated", () => {
     const first = free("a");
     configure("a", first);
     const second = free("b");
     expect(second).to.not.equal(first);
     expect(free("a")).to.equal(first);
     rmSync(join(cniDir, "a.conflist"));
-    // Its bridge is still there.
+    // The network's bridge still exists.
     expect(free("a", [first, "cni-a"])).to.equal(first);
   });
 
-  it("lie outside what other networks and routes of the host have, but for those that lead everywhere", () => {
+  it("avoids other networks and routes, but ignores default and aggregate routes", () => {
     expect(free("a", ["0.0.0.0/0", "eth0"], ["10.0.0.0/8", "vpn"], ["10.91.0.0/23", "eth1"])).to.equal("10.91.2.0/24");
-    expect(() => free("a", ["10.91.0.0/16", "eth1"])).to.throw("name some with --subnet");
+    expect(() => free("a", ["10.91.0.0/16", "eth1"])).to.throw("specify a subnet with --subnet");
   });
 
-  it("are told when somebody else has those that were asked for", () => {
+  it("reports a requested subnet that is already in use", () => {
     configure("shop", "10.5.0.0/16");
     const shared = (name: string) =>
       sharedSubnets(name, [parsePrefix("10.5.7.0/24"), parsePrefix("10.6.0.0/24")], place());

@@ -5,7 +5,7 @@ import { bashCompletion, completionNodes, zshCompletion } from "../../../bin/com
 
 const tree = commandTree(createApp({ line: () => {}, note: () => {} }, {}));
 
-/** What bash offers for a line whose last word is being typed. */
+/** Returns bash's completions for the last word of a line. */
 function offered(...words: string[]): string[] {
   const script = `${bashCompletion(tree)}
 COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _dcos_net; printf '%s\\n' "\${COMPREPLY[@]}"`;
@@ -18,35 +18,35 @@ COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _dcos_net; printf '%s\\n' "\${COMPREP
 }
 
 describe("completion", () => {
-  it("knows every command of the tree and its options", () => {
+  it("includes every command and option", () => {
     const nodes = new Map(completionNodes(tree).map(({ path, words }) => [path, words.map(({ word }) => word)]));
     expect(nodes.get("")).to.include.members(["agent", "lab", "status", "--help", "--config"]);
     expect(nodes.get("lab up")).to.include.members(["--nodes", "--overlay", "--ipv4-only"]);
     expect(nodes.get("ipam gc")).to.include.members(["--network", "--dry-run"]);
   });
 
-  it("offers in bash what can follow, by what is typed", () => {
+  it("completes partial words in bash", () => {
     expect(offered("st")).to.deep.equal(["status"]);
     expect(offered("lab", "")).to.include.members(["up", "down", "run"]);
     expect(offered("lab", "up", "--no")).to.deep.equal(["--nodes"]);
     expect(offered("--config", "f", "overlay", "ex")).to.deep.equal(["explain"]);
   });
 
-  it("offers the values of an option or argument that has some, and files for any other", () => {
+  it("completes enumerated values, and falls back to file names", () => {
     expect(offered("facts", "--kind", "no")).to.deep.equal(["node"]);
     expect(offered("facts", "--api", "")).to.deep.equal([]);
     expect(offered("completion", "")).to.include.members(["bash", "zsh", "fish"]);
     expect(offered("config", "explain", "run_")).to.deep.equal(["run_dir"]);
   });
 
-  it("leaves the words of a command after -- alone", () => {
+  it("does not complete arguments after --", () => {
     expect(offered("lab", "run", "--", "st")).to.deep.equal([]);
   });
 
-  it("is a zsh script with the explanation of each word, quotes and colons escaped", () => {
+  it("generates a zsh script with escaped descriptions", () => {
     const script = zshCompletion(tree);
     expect(script).to.match(/^#compdef dcos-net/);
-    expect(script).to.include("'status:how this node'\\''s agent is doing");
+    expect(script).to.include("'status:show this node'\\''s health");
     expect(script).to.include("\\:");
   });
 });

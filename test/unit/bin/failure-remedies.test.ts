@@ -15,17 +15,17 @@ import { type Outcome, runCommand } from "../../support/command-line.ts";
 
 const GOOD_NODES = '{"nodes": [{"name": "a", "address": "10.0.0.1"}]}';
 
-/** A command line that fails, and what its message says to do about it, done. */
+/** A failing command and the steps that apply its suggested fix. */
 interface Remedied {
   readonly title: string;
   readonly files?: Readonly<Record<string, string>>;
-  /** `@` stands for the directory of the files, here and in what is done. */
+  /** `@` stands for the test directory, here and in the result of `apply`. */
   readonly command: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly remedy: RegExp;
-  /** Gives the command line that the message leads to, if it is another one. */
+  /** Applies the fix. Returns the next command if it differs from the original. */
   readonly apply: (directory: string, notes: string) => string | undefined;
-  /** Of the command line then: 0, unless there is something else to say. */
+  /** The expected exit status after the fix. Defaults to 0. */
   readonly status?: number;
 }
 
@@ -35,7 +35,7 @@ const write = (name: string, content: string) => (directory: string) => {
 };
 const type = (command: string) => () => command;
 
-/** Does at the place that the message names what it says. */
+/** Edits a file at the line and column given in the error message. */
 function edit(file: string, change: (rest: string) => string) {
   return (directory: string, notes: string) => {
     const path = join(directory, file);
@@ -50,49 +50,49 @@ function edit(file: string, change: (rest: string) => string) {
 
 const CASES: readonly Remedied[] = [
   {
-    title: "a settings file that isn't there: another named",
+    title: "a missing --config file",
     files: { "other.json": "{}" },
     command: "--config @/c.json cni config podman",
-    remedy: /write it, or name another with --config/,
+    remedy: /create the file, or select another one with --config/,
     apply: type("--config @/other.json cni config podman"),
   },
   {
-    title: "one named by the environment: written",
+    title: "a missing DCOS_NET_CONFIG file",
     command: "config show",
     env: { DCOS_NET_CONFIG: "@/c.json" },
-    remedy: /write it, or name another with DCOS_NET_CONFIG/,
+    remedy: /create the file, or select another one with DCOS_NET_CONFIG/,
     apply: write("c.json", "{}"),
   },
   {
-    title: "a comma too many: removed",
+    title: "a trailing comma",
     files: { "c.json": '{\n  "dns": "off",\n}\n' },
     command: "--config @/c.json config show",
     remedy: /nothing follows this comma: remove it/,
     apply: edit("c.json", (rest) => rest.slice(1)),
   },
   {
-    title: "a missing comma: typed after what is named",
+    title: "a missing comma",
     files: { "c.json": '{\n  "dns": "off"\n  "docker": "on"\n}\n' },
     command: "--config @/c.json config show",
     remedy: /a comma is missing after this/,
     apply: edit("c.json", (rest) => `${rest.slice(0, 1)},${rest.slice(1)}`),
   },
   {
-    title: "a comment: removed",
+    title: "a comment in JSON",
     files: { "c.json": '{\n  "dns": "off" // no names here\n}\n' },
     command: "--config @/c.json config show",
     remedy: /JSON has no comments: remove this one/,
     apply: edit("c.json", () => ""),
   },
   {
-    title: "a path of Windows: its backslash written twice",
+    title: "an unescaped backslash",
     files: { "c.json": '{"node": "a\\d"}' },
     command: "--config @/c.json config show",
     remedy: /a backslash in text is written twice/,
     apply: edit("c.json", (rest) => rest.replace("\\", "\\\\")),
   },
   {
-    title: "YAML in a file for JSON: renamed",
+    title: "YAML in a .json file",
     files: { "c.json": "dns: off\njoin: [10.0.0.1]\n" },
     command: "--config @/c.json config show",
     remedy: /give the file a name that ends in \.yaml/,
@@ -102,64 +102,64 @@ const CASES: readonly Remedied[] = [
     },
   },
   {
-    title: "a misspelt key: the one that was meant",
+    title: "a misspelled key",
     files: { "c.json": '{"run_dri": "/x"}' },
     command: "--config @/c.json config show",
     remedy: /did you mean "run_dir"\?/,
     apply: edit("c.json", (rest) => rest.replace("run_dri", "run_dir")),
   },
   {
-    title: "wrong settings: `config show` and `config explain` tell what is right",
+    title: "an invalid setting",
     files: { "c.json": '{"resync_ms": 5}' },
     command: "--config @/c.json ipam show --data-dir @",
-    remedy: /see `dcos-net config show` for the keys and `dcos-net config explain KEY`/,
+    remedy: /list the settings with `dcos-net config show`, or look one up with `dcos-net config explain KEY`/,
     apply: type("config explain resync_ms"),
   },
   {
-    title: "an unknown key to explain: `config show` lists them",
+    title: "an unknown key in `config explain`",
     command: "config explain dokcer",
-    remedy: /did you mean "docker"\?; `dcos-net config show` lists them/,
+    remedy: /did you mean "docker"\?; run `dcos-net config show` to list the settings/,
     apply: type("config explain docker"),
   },
   {
-    title: "a nodes file that isn't there: written",
+    title: "a missing nodes file",
     command: "overlay explain 10.9.9.9 --nodes @/n.json --node a",
     remedy: /write it, name another with --nodes FILE/,
     apply: write("n.json", GOOD_NODES),
   },
   {
-    title: "a host that isn't in its nodes file: its name there given",
+    title: "a host that is not in the nodes file",
     files: { "n.json": GOOD_NODES },
     command: "overlay explain 10.9.9.9 --nodes @/n.json --node b",
     remedy: /give with --node the name that this host has there/,
     apply: type("overlay explain 10.9.9.9 --nodes @/n.json --node a"),
   },
   {
-    title: "a wrong key in a nodes file: corrected at its place",
+    title: "an unknown key in a nodes file",
     files: { "n.json": '{"nodes": [\n {"name": "a", "adress": "10.0.0.1"}]}' },
     command: "overlay explain 10.9.9.9 --nodes @/n.json --node a",
     remedy: /correct the keys named/,
     apply: edit("n.json", (rest) => rest.replace("adress", "address")),
   },
   {
-    title: "a network without leases: `ipam show` names those that there are",
+    title: "an unknown network in `ipam gc`",
     files: { "leases/web/10.0.0.2": "a\neth0" },
     command: "ipam gc --network wbe --data-dir @/leases --dry-run",
     remedy: /see `dcos-net ipam show`/,
     apply: type("ipam show --data-dir @/leases --cni-dir @"),
   },
   {
-    title: "Mesos-DNS without its file: named",
+    title: "mesos-dns without --config",
     files: { "m.json": '{"masters": [], "dnson": false, "httpon": false}' },
     command: "mesos-dns",
-    remedy: /name the file with --config FILE/,
+    remedy: /specify the file with --config FILE/,
     apply: type("--config @/m.json mesos-dns"),
-    // It is read now, and has nothing to do.
+    // The file is now loaded, but it enables neither DNS nor HTTP.
     status: 1,
   },
 ];
 
-describe("what a message says to do", () => {
+describe("the suggested fix in an error message", () => {
   let directory: string;
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), "remedies-"));
@@ -173,7 +173,7 @@ describe("what a message says to do", () => {
   };
 
   for (const { title, files = {}, command, env, remedy, apply, status = 0 } of CASES) {
-    it(`helps against ${title}`, async () => {
+    it(`resolves ${title}`, async () => {
       for (const [name, content] of Object.entries(files)) {
         mkdirSync(join(directory, name, ".."), { recursive: true });
         writeFileSync(join(directory, name), content);
@@ -187,7 +187,7 @@ describe("what a message says to do", () => {
     });
   }
 
-  /** What refuses a text, with an example in its message that it takes. */
+  /** Returns a function that validates a value for one setting. */
   const settings = (key: string) => (text: string) => {
     const { config } = readConfig({ text: undefined, file: "none", env: { [`DCOS_NET_${key}`]: text } });
     return [dnsSettings(config), vipSettings(config)];
@@ -195,16 +195,16 @@ describe("what a message says to do", () => {
   const EXAMPLES: readonly (readonly [what: string, refuse: (text: string) => unknown, wrong: string])[] = [
     ["nodes to join", (text) => parseSeeds(text, 62_501), "node-a"],
     ["a host port", parsePublish, "80"],
-    ["an overlay of a lab", parseOverlay, "dev"],
-    ["the name of a container", (text) => checkName("container", text), "My container"],
+    ["a lab overlay", parseOverlay, "dev"],
+    ["a container name", (text) => checkName("container", text), "My container"],
     ["a range for virtual IPs", settings("L4LB_POOL"), "11.0.0.0/8"],
-    ["a range of IPv6 for virtual IPs", settings("L4LB_POOL6"), "fd01::/64"],
+    ["an IPv6 range for virtual IPs", settings("L4LB_POOL6"), "fd01::/64"],
     ["DNS servers", settings("DNS_UPSTREAMS"), "dns.example"],
-    ["a zone of others", settings("DNS_FORWARD_ZONES"), "corp.example"],
+    ["a forward zone", settings("DNS_FORWARD_ZONES"), "corp.example"],
     ["search domains", settings("DNS_SEARCH"), "a..b"],
   ];
   for (const [what, use, wrong] of EXAMPLES) {
-    it(`has an example of ${what} that is taken`, () => {
+    it(`includes a valid example of ${what}`, () => {
       let message = "";
       try {
         use(wrong);
@@ -217,7 +217,7 @@ describe("what a message says to do", () => {
     });
   }
 
-  it("makes a secret, and closes it to others, by the commands that the messages name", () => {
+  it("includes working commands to create a secret and restrict its permissions", () => {
     const secret = join(directory, "secret");
     const remedyOf = () => {
       try {

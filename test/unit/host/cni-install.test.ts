@@ -22,7 +22,7 @@ describe("installing the CNI plugins", () => {
   });
   afterEach(() => rmSync(directory, { recursive: true }));
 
-  it("puts one executable file under all names, and nothing else that a runtime could see", () => {
+  it("links one executable under every plugin name and hides all other files", () => {
     install(["dcos", "loopback"]);
     expect(
       readdirSync(dir)
@@ -33,7 +33,7 @@ describe("installing the CNI plugins", () => {
     expect(statSync(join(dir, "dcos")).mode & 0o777).to.equal(0o755);
   });
 
-  it("is undone exactly: originals come back as they were, the rest goes", () => {
+  it("restores the originals and removes everything else on uninstall", () => {
     linuxFiles.makeDirectory(dir);
     linuxFiles.write(join(dir, "bridge"), "original", 0o750);
     linuxFiles.write(join(dir, "other"), "untouched");
@@ -49,7 +49,7 @@ describe("installing the CNI plugins", () => {
     expect(statSync(join(dir, "bridge")).ino).to.equal(inode);
   });
 
-  it("removes what a killed installation has left, and nothing of one that runs or of others", () => {
+  it("removes only the temporary files of killed installations", () => {
     const beyondPidMax = 2 ** 23;
     const kept = [`bridge.${process.pid}.tmp`, `other.${beyondPidMax}.tmp`];
     linuxFiles.makeDirectory(dir);
@@ -61,7 +61,7 @@ describe("installing the CNI plugins", () => {
     }
   });
 
-  it("keeps the original over a second installation of a newer program", () => {
+  it("keeps the backup across an upgrade", () => {
     linuxFiles.makeDirectory(dir);
     writeFileSync(join(dir, "bridge"), "original");
     install(["dcos", "bridge"]);
@@ -73,7 +73,7 @@ describe("installing the CNI plugins", () => {
     expect(content("bridge")).to.equal("original");
   });
 
-  it("leaves a plugin alone that somebody has put in the place of ours", () => {
+  it("skips a plugin that another program has replaced", () => {
     linuxFiles.makeDirectory(dir);
     writeFileSync(join(dir, "bridge"), "original");
     install(["bridge"]);
@@ -83,7 +83,7 @@ describe("installing the CNI plugins", () => {
     expect(content("bridge")).to.equal("newer package");
   });
 
-  it("can be undone when it was broken off after the list was written and before any name had changed", () => {
+  it("can be undone if interrupted right after writing the manifest", () => {
     linuxFiles.makeDirectory(dir);
     writeFileSync(join(dir, "bridge"), "original");
     const breaking: Files = {
@@ -100,9 +100,9 @@ describe("installing the CNI plugins", () => {
     expect(content("bridge")).to.equal("original");
   });
 
-  it("refuses to undo where nothing was installed", () => {
+  it("fails to uninstall if nothing is installed", () => {
     linuxFiles.makeDirectory(dir);
-    expect(() => uninstallPlugins(dir)).to.throw("there is no .dcos-net.json");
+    expect(() => uninstallPlugins(dir)).to.throw("the manifest .dcos-net.json does not exist");
     expect(existsSync(dir)).to.equal(true);
   });
 });

@@ -23,7 +23,7 @@ function refusal(content: object | string | undefined, env: Record<string, strin
 }
 
 describe("the configuration", () => {
-  it("is all defaults without file and environment", () => {
+  it("uses the defaults if nothing is set", () => {
     const { config, origins } = read(undefined);
     for (const key of KEYS) {
       expect(config[key], key).to.equal(SCHEMA[key].fallback);
@@ -31,7 +31,7 @@ describe("the configuration", () => {
     }
   });
 
-  it("has defaults that its own rules accept, also when written as text, and a doc line for each key", () => {
+  it("has a description and a valid default for every key, also in string form", () => {
     for (const key of KEYS) {
       expect(SCHEMA[key].accept(SCHEMA[key].fallback), key).to.equal(SCHEMA[key].fallback);
       expect(SCHEMA[key].accept(String(SCHEMA[key].fallback)), key).to.equal(SCHEMA[key].fallback);
@@ -39,7 +39,7 @@ describe("the configuration", () => {
     }
   });
 
-  it("is in the manual with each key, its variable and its default", () => {
+  it("is documented with every key, variable and default", () => {
     const manual = readFileSync(new URL("../../../docs/configuration.md", import.meta.url), "utf8");
     const rows = [...manual.matchAll(/^\| `(\w+)` \| `(DCOS_NET_\w+)` \| `?([^`|]*?)`? \|/gm)];
     expect(rows.map(([, ...cells]) => cells)).to.deep.equal(
@@ -47,13 +47,13 @@ describe("the configuration", () => {
     );
   });
 
-  it("takes the file over the default and the environment over the file, and tells which it was", () => {
+  it("prefers the environment, then the file, then the default, and records the source", () => {
     const { config, origins } = read({ run_dir: "/a", resync_ms: 2000 }, { DCOS_NET_RUN_DIR: "/b" });
     expect([config.run_dir, origins.run_dir]).to.deep.equal(["/b", "DCOS_NET_RUN_DIR"]);
     expect([config.resync_ms, origins.resync_ms]).to.deep.equal([2000, FILE]);
   });
 
-  it("takes a service's default over its own, and the file over both", () => {
+  it("prefers the file, then the unit's default, then the built-in default", () => {
     const env = { DCOS_NET_DEFAULT_DOCKER: "on" };
     const unset = read({}, env);
     expect([unset.config.docker, unset.origins.docker]).to.deep.equal(["on", "DCOS_NET_DEFAULT_DOCKER"]);
@@ -66,10 +66,10 @@ describe("the configuration", () => {
     expect(read(undefined, { DCOS_NET_KERNEL_POLL_MS: "250" }).config.kernel_poll_ms).to.equal(250);
   });
 
-  it("names every problem at once, unknown keys with the nearest known one", () => {
+  it("reports all errors together and suggests corrections for unknown keys", () => {
     const said = refusal({ run_dri: "/x", resync_ms: 1, log_level: "loud" }, { DCOS_NET_CNI_DIR: "relative" });
-    expect(said).to.include('there is no key "run_dri", did you mean "run_dir"?');
-    expect(said).to.include(`${FILE}, line 1, column 2: there is no key "run_dri"`);
+    expect(said).to.include('unknown setting "run_dri", did you mean "run_dir"?');
+    expect(said).to.include(`${FILE}, line 1, column 2: unknown setting "run_dri"`);
     expect(said).to.include(`${FILE}, line 1, column 17: resync_ms must be a whole number from 1000 to 3600000, not 1`);
     expect(said).to.include(
       `${FILE}, line 1, column 31: log_level must be one of debug, info, warn, error, not "loud"`,
@@ -77,7 +77,7 @@ describe("the configuration", () => {
     expect(said).to.include('DCOS_NET_CNI_DIR must be an absolute path, not "relative"');
   });
 
-  it("refuses what is no JSON object", () => {
+  it("rejects a file that is not a JSON object", () => {
     expect(refusal('{"node": "a",\n}')).to.include(`${FILE}, line 1, column 13: nothing follows this comma`);
     for (const content of ["[]", "3", "null", '"text"']) expect(refusal(content)).to.include("must be a JSON object");
   });
@@ -86,16 +86,16 @@ describe("the configuration", () => {
     ["a nodes file", { nodes: [] }],
     ["a list of overlays", { overlays: [] }],
     ["a CNI configuration", { cniVersion: "1.0.0", name: "web" }],
-    ["a configuration of Mesos-DNS", { zk: "zk://10.0.0.1/mesos", resolvers: ["8.8.8.8"] }],
+    ["a Mesos-DNS configuration", { zk: "zk://10.0.0.1/mesos", resolvers: ["8.8.8.8"] }],
   ] as const) {
-    it(`says that ${what} isn't its own kind of file`, () => {
+    it(`detects ${what} passed as the configuration file`, () => {
       const said = refusal(content);
       expect(said).to.include(`this is ${what}`);
-      expect(said).to.not.include("there is no key");
+      expect(said).to.not.include("unknown setting");
     });
   }
 
-  it("is read from YAML when the file's name says so", () => {
+  it("is parsed as YAML if the file has a YAML extension", () => {
     const { config } = readConfig({
       text: "role: master\njoin:\n  - 10.0.0.1\n  - 10.0.0.2\n",
       file: "/etc/a.yml",
@@ -104,7 +104,7 @@ describe("the configuration", () => {
     expect([config.role, config.join]).to.deep.equal(["master", "10.0.0.1,10.0.0.2"]);
   });
 
-  it("shows what is good beside what isn't", () => {
+  it("keeps valid settings when others are invalid", () => {
     const { config, origins, problems } = judgeConfig({
       text: '{"run_dir": "/x", "dns_port": -1}',
       file: FILE,
@@ -114,7 +114,7 @@ describe("the configuration", () => {
     expect(problems).to.have.lengthOf(1);
   });
 
-  it("names a key that the file has twice, and takes the last as always", () => {
+  it("warns about a duplicate key and uses the last value", () => {
     const { config, problems, oddities } = judgeConfig({
       text: '{"dns_port": 1,\n"dns_port": 2}',
       file: FILE,
@@ -124,11 +124,11 @@ describe("the configuration", () => {
     expect(oddities.join()).to.match(/line 2, column 1: "dns_port" is given in line 1, too/);
   });
 
-  it("ignores variables of other programs and of the tests", () => {
+  it("ignores unrelated environment variables", () => {
     expect(read(undefined, { DCOS_NET_FIXTURES: "/x", RUN_DIR: "/y" }).config.run_dir).to.equal("/run/dcos-net");
   });
 
-  it("gives a complete, typed configuration or a NetError, whatever the file holds", () => {
+  it("returns a complete, typed configuration or a NetError for any input", () => {
     const value = fc.oneof(fc.jsonValue(), fc.constantFrom("/a/path", 1000, "1000", "warn", ""));
     const object = fc.dictionary(fc.oneof(fc.constantFrom(...KEYS), fc.string()), value);
     fc.assert(

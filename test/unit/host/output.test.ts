@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { age, count, table } from "../../../host/output.ts";
 
 describe("output", () => {
-  it("aligns columns to their longest cell, numbers to the right, without trailing blanks", () => {
+  it("pads columns, right-aligns numbers and trims trailing spaces", () => {
     expect(
       table(
         ["NAME", "SIZE", "NOTE"],
@@ -23,7 +23,7 @@ describe("output", () => {
     ]);
   });
 
-  it("tells ages in the unit that fits", () => {
+  it("formats ages in a suitable unit", () => {
     expect([0, 119_000, 120_000, 7_199_000, 7_200_000, 172_800_000].map(age)).to.deep.equal([
       "0 s",
       "119 s",

@@ -6,14 +6,14 @@ import { processOf } from "../../../host/process.ts";
 import { endStandby, findStandby, standbyPath } from "../../../host/standby.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 
-describe("the standby", () => {
+describe("the standby responder", () => {
   let directory = "";
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), "dcos-net-linger-"));
   });
   afterEach(() => rmSync(directory, { recursive: true }));
 
-  it("is known while it runs, and ended once", async () => {
+  it("is found while it runs, and is stopped only once", async () => {
     expect(findStandby(linuxFiles, directory)).to.equal(undefined);
     const child = Bun.spawn(["sleep", "1h"]);
     const own = processOf(child.pid);
@@ -24,7 +24,7 @@ describe("the standby", () => {
     expect(endStandby(linuxFiles, directory)).to.equal(false);
   });
 
-  it("isn't taken for a later process of the same number", () => {
+  it("is not confused with a process that reuses its PID", () => {
     writeFileSync(standbyPath(directory), JSON.stringify({ pid: process.pid, start: "1" }));
     expect(findStandby(linuxFiles, directory)).to.equal(undefined);
   });

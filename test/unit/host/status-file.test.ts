@@ -31,14 +31,14 @@ function status(changes: Partial<AgentStatus>): AgentStatus {
   };
 }
 
-describe("the status of an agent", () => {
+describe("the agent status", () => {
   let directory: string;
   before(() => {
     directory = mkdtempSync(join(tmpdir(), "dcos-net-status-"));
   });
   after(() => rmSync(directory, { recursive: true }));
 
-  it("is read as it was written; none, half of one and one of another version are no status", () => {
+  it("round-trips, and is undefined for a missing, truncated or incompatible file", () => {
     expect(readStatus(linuxFiles, directory)).to.equal(undefined);
     const written = status({ uptime: 7 });
     writeStatus(linuxFiles, directory, written);
@@ -52,13 +52,13 @@ describe("the status of an agent", () => {
   const now = Date.parse("2026-01-01T00:00:01.000Z");
   const judge = (changes: Partial<AgentStatus>, at = now) => healthOf(status(changes), "/run", at);
 
-  it("is healthy while the agent runs and its last pass was good; a warning alone doesn't change that", () => {
+  it("is healthy if the agent is running and its last pass succeeded, even with warnings", () => {
     expect(judge({})).to.deep.equal({ healthy: true, isReady: true, news: [], findings: [] });
     expect(judge({ warnings: ["IPv6 left out"] })).to.deep.include({ healthy: true, news: ["overlay: IPv6 left out"] });
   });
 
-  it("isn't healthy when the agent has ended, fails or refuses its nodes file; the news says so", () => {
-    // The number of a process that runs with another start is that of one which has ended.
+  it("is unhealthy if the agent has exited, is failing or rejected its nodes file", () => {
+    // A different start time means that the PID was reused.
     const ended = { pid: running().pid, start: "1" };
     const failing = { failure: "no room", failuresInARow: 3, clusterProblem: "not JSON", warnings: ["minor"] };
     const { healthy, isReady, news } = judge({ process: ended, ...failing });
@@ -71,13 +71,13 @@ describe("the status of an agent", () => {
     ]);
   });
 
-  it("counts its silence by the time that the host runs: a clock that is set doesn't make it hang", () => {
+  it("measures its age by uptime, so a clock change does not look like a hang", () => {
     const day = 86_400_000;
     expect(judge({ uptime: uptime() }, now + day).news).to.deep.equal([]);
     expect(judge({ uptime: uptime() - 60 }, now - day).findings[0]?.kind).to.equal("agent-hung");
   });
 
-  it("isn't healthy when the agent runs and has said nothing for long: it hangs", () => {
+  it("reports a hung agent if the file is stale", () => {
     const { healthy, findings } = judge({}, now + 60_000);
     expect(healthy).to.equal(false);
     expect(findings[0]).to.include({
@@ -86,7 +86,7 @@ describe("the status of an agent", () => {
     });
   });
 
-  it("has what the agent has found; what keeps it from no work leaves it ready", () => {
+  it("includes the agent's findings, and stays ready if they do not affect membership", () => {
     const finding = {
       kind: "upstreams-dead",
       severity: "failing" as const,
@@ -101,12 +101,12 @@ describe("the status of an agent", () => {
     const lines = statusLines({ ...health, agent: undefined }, now + 59_000);
     expect(lines).to.deep.equal([
       "NOT HEALTHY: names of others don't resolve",
-      "  ! DNS upstreams: none answers (since 60 s)",
+      "  ! DNS upstreams: none answers (for 60 s)",
       "      name another",
     ]);
   });
 
-  it("is shown on one screen with the news at the top and the last repairs at the end", () => {
+  it("is printed with findings first and recent repairs last", () => {
     const agent = status({ repaired: [{ at: "2026-01-01T00:00:30.000Z", objects: ["add link vtep1024"] }] });
     const lines = statusLines({ healthy: true, findings: [], agent }, Date.parse("2026-01-01T00:01:00.000Z"));
     expect(lines[0]).to.equal("healthy");

@@ -8,7 +8,7 @@ describe("dcos-net config show", () => {
   };
 
   for (const options of [[], ["--json"]]) {
-    it(`shows no password${options.length === 0 ? "" : " as JSON either"}, and leaves the rest as it is`, async () => {
+    it(`redacts only the password in ${options.length === 0 ? "text" : "JSON"} output`, async () => {
       const { status, output } = await runCommand(["config", "show", ...options], env);
       expect(status).to.equal(0);
       expect(output).to.not.include("geheim");

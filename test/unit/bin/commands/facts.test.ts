@@ -31,7 +31,7 @@ describe("dcos-net facts", () => {
     expect(JSON.parse(output)).to.deep.equal([nodeFact("n2")]);
   });
 
-  it("refuses a kind that there isn't as wrong usage", async () => {
+  it("rejects an unknown kind as a usage error", async () => {
     const { status, notes } = await run("--kind", "nodes");
     expect(status).to.equal(2);
     expect(notes).to.include("Allowed choices are node, assignment, status, task");

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { runCommand } from "../../../support/command-line.ts";
 
-describe("dcos-net ipam beside what other programs left", () => {
+describe("dcos-net ipam with foreign files in the lease directory", () => {
   let directory: string;
   let options: readonly string[];
   beforeEach(() => {
@@ -22,26 +22,26 @@ describe("dcos-net ipam beside what other programs left", () => {
   });
   afterEach(() => rmSync(directory, { recursive: true }));
 
-  it("shows the good networks and names the others, each with what is wrong", async () => {
-    // Whoever opened it would wait for a writer.
+  it("shows valid networks and reports why it skipped the others", async () => {
+    // Opening a FIFO would block until a writer appears.
     expect(Bun.spawnSync(["mkfifo", join(directory, "leases", "zoo", "10.6.0.2")]).exitCode).to.equal(0);
     const { status, output, notes } = await runCommand(["ipam", "show", ...options, "--json"]);
     expect(status).to.equal(0);
     expect(JSON.parse(output).map(({ network }: { network: string }) => network)).to.deep.equal(["shop", "zoo"]);
     for (const name of ["b c", "-x", "näh", "out of order "])
-      expect(notes).to.include(`left out: network ${JSON.stringify(name)}: a network's name is`);
+      expect(notes).to.include(`skipped: network ${JSON.stringify(name)}: a network's name is`);
     expect(notes).to.match(/comma\.conf: line 2, column 13: nothing follows this comma/);
     expect(notes).to.match(/pipe\.conf: .*it is a named pipe/);
   });
 
-  it("checks the good ones, and doesn't call it good that some can't be", async () => {
+  it("checks the readable networks and exits 1 if any were skipped", async () => {
     const { status, output } = await runCommand(["ipam", "check", ...options]);
-    expect([status, output]).to.deep.equal([1, "every lease that can be looked at is as it should be"]);
+    expect([status, output]).to.deep.equal([1, "every readable lease is valid"]);
     const one = await runCommand(["ipam", "check", ...options, "--network", "shop"]);
-    expect([one.status, one.output]).to.deep.equal([0, "every lease is as it should be"]);
+    expect([one.status, one.output]).to.deep.equal([0, "every lease is valid"]);
   });
 
-  it("says where a list of valid attachments is wrong", async () => {
+  it("reports the position of an error in the attachment list", async () => {
     const valid = join(directory, "valid.json");
     writeFileSync(valid, '[{"containerID": "a", "ifname": "eth0"},\n {"containerID": "b"}]');
     const { status, notes } = await runCommand([
@@ -54,6 +54,6 @@ describe("dcos-net ipam beside what other programs left", () => {
       ...options.slice(0, 2),
     ]);
     expect(status).to.equal(1);
-    expect(notes).to.include('line 2, column 2: {"containerID":"b"} has no containerID and ifname');
+    expect(notes).to.include('line 2, column 2: {"containerID":"b"} must have containerID and ifname');
   });
 });

@@ -29,24 +29,24 @@ describe("dcos-net node", () => {
     const { status, output } = await run("ls");
     expect(status).to.equal(0);
     expect(output.split("\n")).to.deep.equal([
-      "NODE        ID  ROLE           ADDRESS   STATUS            TUNNEL         SUBNETS",
-      "?           n3  ?              10.0.0.3  remembered 90 s   -              -",
-      "m1.example  m1  master, leads  10.0.0.1  alive 90 s        44.128.0.1/20  9.0.1.0/24",
-      "n2.example  n2  agent          10.0.0.1  unreachable 90 s  -              -",
+      "NODE        ID  ROLE            ADDRESS   STATUS            TUNNEL         SUBNETS",
+      "?           n3  ?               10.0.0.3  remembered 90 s   -              -",
+      "m1.example  m1  master, leader  10.0.0.1  alive 90 s        44.128.0.1/20  9.0.1.0/24",
+      "n2.example  n2  agent           10.0.0.1  unreachable 90 s  -              -",
     ]);
   });
 
-  it("lists them as JSON, as the API does", async () => {
+  it("lists the nodes in the API's JSON format", async () => {
     const nodes = JSON.parse((await run("ls", "--json")).output) as NodeEntry[];
     expect(nodes.map(({ id }) => id)).to.deep.equal(["n3", "m1", "n2"]);
   });
 
-  it("shows one by id or name, or all", async () => {
+  it("shows one node by ID or name, or all nodes", async () => {
     const { status, output } = await run("show", "m1.example");
     expect(status).to.equal(0);
     expect(output.split("\n").slice(0, 6)).to.deep.equal([
       "m1.example (m1), this node",
-      "  role       master, leads the overlay",
+      "  role       master, leader",
       "  status     alive for 90 s",
       "  addresses  10.0.0.1",
       "  tunnel     44.128.0.1/20 70:b3:d5:80:00:01",
@@ -63,7 +63,7 @@ describe("dcos-net node", () => {
     expect(sample.forgotten).to.deep.equal([["n2"], ["n2"]]);
   });
 
-  it("passes on why a node isn't forgotten, in words and as JSON", async () => {
+  it("reports a rejected forget request as text and JSON", async () => {
     const { status, notes } = await run("forget", "n3");
     expect(status).to.equal(1);
     expect(notes).to.match(/^dcos-net: cannot forget nodes: n3 may be alive/);
@@ -72,13 +72,13 @@ describe("dcos-net node", () => {
     expect(sample.forgotten).to.deep.equal([]);
   });
 
-  it("names the nearest for a node that doesn't exist", async () => {
+  it("suggests a correction for an unknown node", async () => {
     const { status, notes } = await run("forget", "n2.exampel");
     expect(status).to.equal(1);
     expect(notes).to.include('did you mean "n2.example"?');
   });
 
-  it("says so when no agent runs, or its API is off", async () => {
+  it("reports a stopped agent or disabled API", async () => {
     await api.stop();
     const gone = await run("ls");
     expect(gone.status).to.equal(1);
@@ -87,30 +87,33 @@ describe("dcos-net node", () => {
     );
     const off = await runCommand(["node", "ls"], { DCOS_NET_API_ADDRESS: "" });
     expect(off.status).to.equal(1);
-    expect(off.notes).to.include("switched off");
+    expect(off.notes).to.include("the API is disabled");
     api = await sampleApi(sample.state);
   });
 
-  it("asks where the settings say", async () => {
+  it("uses the API address from the settings", async () => {
     const env = { DCOS_NET_API_ADDRESS: "127.0.0.1", DCOS_NET_API_PORT: String(api.port) };
     expect((await runCommand(["node", "ls", "--json"], env)).status).to.equal(0);
   });
 });
 
-describe("which node is meant", () => {
+describe("node lookup and formatting", () => {
   const entry = (id: string, hostname: string): NodeEntry => {
     return { id, hostname, private_ip: "", public_ips: [], addresses: [], status: "alive" };
   };
 
-  it("is the id first, then a name that only one has", () => {
+  it("matches by ID, then by unique name", () => {
     const nodes = [entry("a", "b"), entry("b", "c"), entry("x", "twin"), entry("y", "twin")];
     expect(idOf("b", nodes)).to.equal("b");
     expect(idOf("c", nodes)).to.equal("b");
-    expect(() => idOf("twin", nodes)).to.throw("several have this name: x, y");
+    expect(() => idOf("twin", nodes)).to.throw("several nodes have this name: x, y");
   });
 
-  it("shows below the table what nodes were refused", () => {
+  it("lists rejected allocation requests below the table", () => {
     const node = { ...entry("a", "host"), refused: { dcos: "used up" }, refusal: "nothing left" };
-    expect(nodeLines([node]).slice(-2)).to.deep.equal(["! host: nothing left", "! host goes without dcos: used up"]);
+    expect(nodeLines([node]).slice(-2)).to.deep.equal([
+      "! host: nothing left",
+      "! host has no subnet in dcos: used up",
+    ]);
   });
 });

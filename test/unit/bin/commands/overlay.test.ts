@@ -15,13 +15,15 @@ describe("dcos-net overlay backup and restore", () => {
   });
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  it("say what is missing, and change nothing", async () => {
+  it("report missing input without changing anything", async () => {
     const backup = join(folder, "backup.json");
     expect((await run("backup", backup)).notes).to.match(/cannot read the view of the cluster .*no agent has saved/);
     const nobody = encodeSnapshot({ savedAt: 1, generation: 1, members: [], logs: [] });
     writeFileSync(join(folder, "state/facts.snapshot"), nobody);
     expect((await run("backup", backup)).notes).to.match(/no node has an assignment there/);
-    expect((await run("restore", backup)).notes).to.match(/there is no such file; make one on any node with: dcos-net/);
+    expect((await run("restore", backup)).notes).to.match(
+      /the file does not exist; create a backup on any node with: dcos-net/,
+    );
     writeFileSync(backup, "{}");
     expect((await run("restore", backup)).notes).to.match(/it has no format number/);
     expect(readFileSync(backup, "utf8")).to.equal("{}");

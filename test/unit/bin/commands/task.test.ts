@@ -24,14 +24,14 @@ describe("dcos-net task", () => {
     const { status, output } = await run();
     expect(status).to.equal(0);
     expect(output.split("\n")).to.deep.equal([
-      "NAME  FRAMEWORK  ID     STATE             NODE      ADDRESSES     PORTS",
-      "app   marathon   app.1  running           10.0.0.1  9.0.1.6       80/tcp(http)",
-      "dns   dns        dns.1  running, healthy  10.0.0.1  (the node's)  31000→53/udp",
+      "NAME  FRAMEWORK  ID     STATE             NODE      ADDRESSES    PORTS",
+      "app   marathon   app.1  running           10.0.0.1  9.0.1.6      80/tcp(http)",
+      "dns   dns        dns.1  running, healthy  10.0.0.1  (host mode)  31000→53/udp",
       "2 tasks",
     ]);
   });
 
-  it("shows a task by id or name, and names the nearest for one that doesn't exist", async () => {
+  it("shows a task by ID or name, and suggests a correction for an unknown task", async () => {
     const { status, output } = await ask("show", "dns");
     expect(status).to.equal(0);
     expect(output.split("\n").slice(0, 7)).to.deep.equal([
@@ -48,11 +48,11 @@ describe("dcos-net task", () => {
     const unknown = await ask("show", "app.2");
     expect([unknown.status, unknown.notes]).to.deep.equal([
       1,
-      'dcos-net: cannot find task "app.2": no task has this id or name, did you mean "app.1"?; `dcos-net task ls` shows them',
+      'dcos-net: cannot find task "app.2": no task has this ID or name, did you mean "app.1"?; run `dcos-net task ls` to list the tasks',
     ]);
   });
 
-  it("takes filters, and says how few there are", async () => {
+  it("applies filters and prints the number of matches", async () => {
     const tasks = JSON.parse((await run("--framework", "dns", "--json")).output) as { id: string }[];
     expect(tasks.map(({ id }) => id)).to.deep.equal(["dns.1"]);
     expect((await run("--name", "nobody's")).output).to.equal("0 tasks");

@@ -10,7 +10,7 @@ import { VipNode } from "../../../support/vip-node.ts";
 
 const TASK = sampleTask({ addresses: [{ address: "9.0.0.1" }] });
 
-describe("the commands of virtual IPs", () => {
+describe("virtual IP commands", () => {
   let sample: SampleState;
   let node: VipNode;
   let api: Api;
@@ -36,7 +36,7 @@ describe("the commands of virtual IPs", () => {
     expect(JSON.parse((await run("vip", "ls", "--json")).output)).to.have.length(1);
   });
 
-  it("end with status 1 when the kernel lacks something, and name it", async () => {
+  it("report missing kernel state and exit 1", async () => {
     node.dataplane.refuses.add("tcp 11.0.0.189:80");
     node.say({ type: "put", fact: taskFact("n2", { ...TASK, state: "killing" }, 2) });
     await node.clock.advance(100);
@@ -45,17 +45,15 @@ describe("the commands of virtual IPs", () => {
     expect(output).to.match(/ {2}11\.0\.0\.189: refused: cannot put tcp 11\.0\.0\.189:80: no\n/);
   });
 
-  it("show one with its backends, or say that there is none", async () => {
+  it("show a virtual IP's backends, and reject an unknown name", async () => {
     const { output } = await run("vip", "show", "app.marathon");
-    expect(output).to.match(
-      /^app\.marathon\.l4lb\.thisdcos\.directory:80 tcp, balanced by wlc\n {2}11\.0\.0\.189: ok\n/,
-    );
+    expect(output).to.match(/^app\.marathon\.l4lb\.thisdcos\.directory:80 tcp, scheduler wlc\n {2}11\.0\.0\.189: ok\n/);
     expect(output).to.match(/ {2}9\.0\.0\.1:80 +1 +app\.1 +running +unknown +1 +2 +- +- +n2 /);
     const { status, notes } = await run("vip", "show", "nobody");
     expect([status, notes]).to.deep.equal([
       1,
-      'dcos-net: cannot show virtual IP "nobody": this node knows none of this name or address; ' +
-        "`dcos-net vip ls` lists them, `dcos-net trace vip` says why one isn't there",
+      'dcos-net: cannot show virtual IP "nobody": no virtual IP has this name or address; ' +
+        "list the virtual IPs with `dcos-net vip ls`, or diagnose a missing one with `dcos-net trace vip`",
     ]);
   });
 
@@ -72,7 +70,7 @@ describe("the commands of virtual IPs", () => {
     );
   });
 
-  it("say why there are none", async () => {
+  it("report why virtual IPs are unavailable", async () => {
     sample.vips = undefined;
     for (const command of [
       ["vip", "ls"],
@@ -87,17 +85,17 @@ describe("the commands of virtual IPs", () => {
     }
   });
 
-  it("drain a node or a task, list what is drained, and call it off", async () => {
+  it("create, list and cancel drains of nodes and tasks", async () => {
     expect((await run("drain", "node", "n2.example")).output).to.equal("node n2 is drained");
     expect((await run("drain", "task", "app.1")).output).to.equal(`task ${keyOfTask(TASK)} is drained`);
     expect((await run("drain", "ls")).output).to.match(/^DRAINED +ID .*\nnode +n2 .* m1\ntask +F-0000\/app\.1 .* m1$/);
-    expect((await run("drain", "node", "n2", "--off")).output).to.equal("node n2 is not drained any more");
+    expect((await run("drain", "node", "n2", "--off")).output).to.equal("node n2 is no longer drained");
     expect((await run("drain", "task", "app.1", "--off")).status).to.equal(0);
     expect((await run("drain", "ls")).output).to.equal("nothing is drained");
-    expect((await run("drain", "task", "app.9")).notes).to.match(/cannot find task "app\.9": no task has this id/);
+    expect((await run("drain", "task", "app.9")).notes).to.match(/cannot find task "app\.9": no task has this ID/);
   });
 
-  it("tell where a drain has to be called off", async () => {
+  it("identify the node on which a drain must be canceled", async () => {
     sample.learn(drainFact("n2", "node", "m1"));
     expect((await run("drain", "node", "m1", "--off")).notes).to.match(
       /created on another node; cancel the drain on n2\.example/,

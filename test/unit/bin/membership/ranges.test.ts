@@ -6,27 +6,27 @@ import { parseOverlayNetworkText } from "../../../../overlay/leader/network.ts";
 const used = (...prefixes: readonly string[]): UsedRange[] =>
   prefixes.map((prefix) => ({ prefix: parsePrefix(prefix), by: `a route to ${prefix}` }));
 
-describe("the ranges of a new cluster", () => {
-  it("are those of DC/OS where nobody uses them", () => {
+describe("range selection for a new cluster", () => {
+  it("uses the DC/OS defaults if they are free", () => {
     const ranges = chooseRanges(used("10.0.0.0/8", "192.168.0.0/16"));
     expect(ranges.reasons).to.deep.equal([]);
     expect(ranges.pool).to.equal("11.0.0.0-11.255.255.255");
     expect(overlayNetworkText(ranges)).to.equal(undefined);
   });
 
-  it("are private ones beside what is used, each with its reason", () => {
+  it("replaces conflicting ranges with private ones and explains why", () => {
     const ranges = chooseRanges(used("9.0.0.0/16", "11.1.1.1/32", "44.0.0.0/8", "10.255.0.0/16"));
     expect([ranges.overlay, ranges.endpoints].map(formatPrefix)).to.deep.equal(["10.224.0.0/12", "10.253.240.0/20"]);
     expect(ranges.pool).to.equal("10.254.0.0-10.254.255.255");
     expect(ranges.reasons).to.have.length(3);
     expect(ranges.reasons[0]).to.equal(
-      "containers get 10.224.0.0/12, because 9.0.0.0/8 is used by a route to 9.0.0.0/16",
+      "containers will use 10.224.0.0/12, because 9.0.0.0/8 is used by a route to 9.0.0.0/16",
     );
     const network = parseOverlayNetworkText(overlayNetworkText(ranges) ?? "", "it");
     expect(network.overlays.map(({ name }) => name)).to.deep.equal(["dcos", "dcos6"]);
   });
 
-  it("get smaller where only little is free, and say so when nothing is", () => {
+  it("falls back to smaller ranges, and fails if none is free", () => {
     const most = ["9.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/13", "172.24.0.0/14", "172.28.0.0/15"];
     expect(formatPrefix(chooseRanges(used(...most)).overlay)).to.equal("172.31.0.0/16");
     expect(() => chooseRanges(used(...most, "172.30.0.0/15"))).to.throw("cover all private ranges");

@@ -6,7 +6,7 @@ import { createApp } from "../../../../bin/app.ts";
 import { planSettings, readMembership, removeAll, writeAll } from "../../../../bin/membership/settings-file.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 
-describe("settings that joining adds", () => {
+describe("settings written by join", () => {
   let dir: string;
   let path: string;
   beforeEach(() => {
@@ -21,7 +21,7 @@ describe("settings that joining adds", () => {
   };
   const content = () => JSON.parse(readFileSync(path, "utf8"));
 
-  it("stand beside those that were there, without defaults, and go again", async () => {
+  it("are merged with existing settings, omit defaults and can be removed", async () => {
     writeFileSync(path, '{"log_level":"debug","task_dir":"/tasks"}', { mode: 0o600 });
     const plan = planSettings(linuxFiles, path, { join: "10.0.0.1", role: "agent" }, { task_dir: "/x", docker: "on" });
     const secret = { path: join(dir, "secret"), content: "s", mode: 0o600, isThere: false };
@@ -32,18 +32,18 @@ describe("settings that joining adds", () => {
     const membership = readMembership(linuxFiles, config());
     if (membership === undefined) throw new Error("nothing was noted");
     removeAll(linuxFiles, membership);
-    // Somebody has changed `docker` since, so it is theirs.
+    // The user has since changed `docker`, so it is kept.
     expect(content()).to.deep.equal({ log_level: "debug", task_dir: "/tasks", docker: "off" });
     expect(readdirSync(dir).sort()).to.deep.equal(["config.json", "state"]);
   });
 
-  it("never take the place of others", () => {
+  it("never overwrite existing values", () => {
     writeFileSync(path, '{"join":"10.9.9.9","role":"master"}');
     const plan = () => planSettings(linuxFiles, path, { join: "10.0.0.1", role: "agent" }, {});
     expect(plan).to.throw('join is "10.9.9.9", not "10.0.0.1"; role is "master", not "agent"');
   });
 
-  it("need no file", async () => {
+  it("do not require an existing file", async () => {
     await writeAll(linuxFiles, config(), planSettings(linuxFiles, path, { join: "10.0.0.1" }, {}), []);
     const membership = readMembership(linuxFiles, config());
     if (membership === undefined) throw new Error("nothing was noted");

@@ -2,10 +2,10 @@ import { expect } from "chai";
 import { redactor } from "../../../../bin/report/redact.ts";
 import { parsePrefix } from "../../../../lib/address.ts";
 
-describe("what a report is cleaned of", () => {
+describe("report redaction", () => {
   const redact = redactor({ names: ["web7", "web7.corp.example"], ranges: [parsePrefix("9.0.0.0/8")] });
 
-  it("are secrets, in each form that files and logs have; paths of files with them stay", () => {
+  it("removes secrets from files and logs, but keeps the paths of secret files", () => {
     for (const [text, clean] of [
       ['{"principal_secret": "abc"}', '{"principal_secret": "(removed)"}'],
       ["token=abc def", "token=(removed) def"],
@@ -24,7 +24,7 @@ describe("what a report is cleaned of", () => {
       expect(redact(text)).to.equal(clean);
   });
 
-  it("are public addresses and names of hosts, each by the same word wherever it stands", () => {
+  it("replaces public addresses and hostnames with consistent placeholders", () => {
     expect(redact("web7.corp.example 8.8.8.8, web7-46c5 8.8.4.4 8.8.8.8:53")).to.equal(
       "node-2 public-address-1, node-1-46c5 public-address-2 public-address-1:53",
     );
@@ -43,7 +43,7 @@ describe("what a report is cleaned of", () => {
     }
   });
 
-  it("are not addresses of private networks and of the cluster, nor versions", () => {
+  it("keeps private addresses, cluster addresses and version numbers", () => {
     const text = "10.0.0.1 192.168.7.11/24 9.0.1.2 198.51.100.1 6.1.0.12-amd64 1.2.3.4.5";
     expect(redact(text)).to.equal(text);
   });

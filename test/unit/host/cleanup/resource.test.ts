@@ -3,7 +3,7 @@ import { cleanUp, isClean, type ManagedResource, stepLines } from "../../../../h
 
 const AS_IT_IS = { dryRun: false, force: false };
 
-describe("the resources of a host", () => {
+describe("resource cleanup", () => {
   let gone: string[];
   const resource = (what: string, inUse?: string): ManagedResource => ({
     what,
@@ -19,14 +19,14 @@ describe("the resources of a host", () => {
     gone = [];
   });
 
-  it("go in their order, and one that can't go keeps none of the others", async () => {
+  it("removes resources in order and continues after a failure", async () => {
     const steps = await cleanUp([resource("a file"), refusing, resource("a table")], AS_IT_IS);
     expect(gone).to.deep.equal(["a file", "a table"]);
     expect(stepLines(steps)).to.deep.equal(["removed: a file", "failed: a link (EBUSY)", "removed: a table"]);
     expect(isClean(steps)).to.equal(false);
   });
 
-  it("stay where they are in use, unless forced", async () => {
+  it("keeps resources that are in use, unless forced", async () => {
     const resources = [resource("a bridge", "containers are on it"), resource("a file")];
     const steps = await cleanUp(resources, AS_IT_IS);
     expect(stepLines(steps)).to.deep.equal(["left: a bridge (containers are on it)", "removed: a file"]);
@@ -36,7 +36,7 @@ describe("the resources of a host", () => {
     expect(isClean(forced)).to.equal(true);
   });
 
-  it("are only told of in a dry run, with what would stay", async () => {
+  it("only lists resources in a dry run, and marks the ones in use", async () => {
     const resources = [resource("a bridge", "containers are on it"), resource("a file")];
     const steps = await cleanUp(resources, { dryRun: true, force: false });
     expect(stepLines(steps)).to.deep.equal(["found: a bridge (containers are on it)", "found: a file"]);
@@ -44,8 +44,8 @@ describe("the resources of a host", () => {
     expect(gone).to.deep.equal([]);
   });
 
-  it("are none where nothing was found", async () => {
+  it("succeeds if no resources exist", async () => {
     const steps = await cleanUp([], AS_IT_IS);
-    expect([isClean(steps), stepLines(steps)]).to.deep.equal([true, ["nothing of ours is there"]]);
+    expect([isClean(steps), stepLines(steps)]).to.deep.equal([true, ["no managed resources found"]]);
   });
 });

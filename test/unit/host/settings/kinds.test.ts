@@ -2,11 +2,11 @@ import { expect } from "chai";
 import { SCHEMA } from "../../../../host/config.ts";
 import { choice, list } from "../../../../host/settings/kinds.ts";
 
-describe("a setting that is on or off", () => {
+describe("a Boolean setting", () => {
   const YES = ["on", "yes", "true", "On", "YES", true];
   const NO = ["off", "no", "false", "OFF", "No", false];
 
-  it("takes all usual words and JSON's values, whichever it was made with", () => {
+  it("accepts all synonyms and JSON Booleans", () => {
     for (const words of [
       ["on", "off"],
       ["no", "yes"],
@@ -19,12 +19,12 @@ describe("a setting that is on or off", () => {
     }
   });
 
-  it("means its usual way by yes, where there are several", () => {
+  it("maps yes to the default if several choices enable the feature", () => {
     expect(YES.map(SCHEMA.l4lb.accept)).to.deep.equal(YES.map(() => "auto"));
     expect(SCHEMA.l4lb.accept(false)).to.equal("off");
   });
 
-  it("takes nothing else, and words of other kinds stay as they are", () => {
+  it("rejects other values, and adds no synonyms to non-Boolean choices", () => {
     for (const value of ["", "1", 1, null, {}, ["on"], "maybe"])
       expect(SCHEMA.docker.accept(value)).to.equal(undefined);
     expect(SCHEMA.log_level.accept(true)).to.equal(undefined);
@@ -32,8 +32,8 @@ describe("a setting that is on or off", () => {
   });
 });
 
-describe("a setting with several values", () => {
-  it("takes text and a list, with the separator that it has", () => {
+describe("a list setting", () => {
+  it("accepts a delimited string or an array", () => {
     expect(SCHEMA.join.accept(["10.0.0.1", "10.0.0.2:7000"])).to.equal("10.0.0.1,10.0.0.2:7000");
     expect(SCHEMA.join.accept("10.0.0.1,10.0.0.2")).to.equal("10.0.0.1,10.0.0.2");
     expect(SCHEMA.dns_forward_zones.accept(["a.example=10.0.0.1,10.0.0.2", "b.example=10.0.0.3"])).to.equal(
@@ -42,7 +42,7 @@ describe("a setting with several values", () => {
     expect(SCHEMA.join.accept([])).to.equal("");
   });
 
-  it("refuses lists of something else, and those that are too long", () => {
+  it("rejects invalid entries and overlong lists", () => {
     const { accept } = list("", "", 5);
     for (const value of [[1], [""], [["a"]], ["abc", "de"], {}]) expect(accept(value)).to.equal(undefined);
   });
