@@ -112,6 +112,7 @@ export class DockerPlugin {
         ...linuxFiles,
         makeDirectory: (path, mode) => linuxFiles.makeDirectory(redirect(path), mode),
         lock: (path, waitMs) => linuxFiles.lock(redirect(path), waitMs),
+        stat: (path) => linuxFiles.stat(redirect(path)),
       },
       clock: systemClock,
       log: QUIET,
