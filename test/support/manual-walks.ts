@@ -277,7 +277,6 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   "docs/api.md: dcos-net node forget n3": "test/cluster/manual.test.ts",
   "docs/api.md: curl -sN": "test/unit/api/events.test.ts",
   "docs/symptoms/hosts-do-not-reach.md: dcos-net trace --from": "test/cluster/vips.test.ts",
-  "docs/testing.md: ": "test/support",
 };
 
 export function isTestedElsewhere({ page, command }: Step): boolean {
