@@ -84,7 +84,7 @@ export class Probes {
         else {
           end();
           const latencyMs = clock.monotonic() - began;
-          const isFirst = !isRepeat && upstream.status().health === "unknown";
+          const isFirst = !isRepeat && !upstream.isDown && upstream.status().latencyMs === undefined;
           if (isFirst && latencyMs > MAX_TRUSTED_FIRST_LATENCY_MS) this.look(upstream, true);
           else if (upstream.answered(latencyMs)) onChange(upstream, true);
         }
