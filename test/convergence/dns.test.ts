@@ -66,7 +66,7 @@ const model: Model = {
   disabled: { dns: "off" },
   invalidFiles: [
     { path: `${TASK_DIR}/fixed.json`, text: '{"tasks": [' },
-    { path: `${TASK_DIR}/web.json`, text: '{"tasks": [{"name": "web", "addresses": ["9.0.0"]}]}' },
+    { path: `${TASK_DIR}/fixed.json`, text: '{"tasks": [{"name": "fixed", "addresses": ["9.0.0"]}]}' },
   ],
   invalidSettings: [{ dns_addresses: "198.51.100" }, { dns_forward_zones: "corp.example" }],
   documents: ({ web, other }) => ({
