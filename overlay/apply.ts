@@ -251,8 +251,8 @@ function operate(kernel: Kernel, operations: readonly Operation[]): FailedStep[]
 }
 
 /** Between reading and acting, something else (a link's own removal, the CNI plugin, the operator) may have removed
- *  the same object. */
-const GONE: ReadonlySet<string | undefined> = new Set(["ENOENT", "ESRCH", "ENODEV", "EADDRNOTAVAIL"]);
+ *  the same object. ENXIO means that an MTU below 1280 has removed IPv6 from the link. */
+const GONE: ReadonlySet<string | undefined> = new Set(["ENOENT", "ESRCH", "ENODEV", "EADDRNOTAVAIL", "ENXIO"]);
 
 function isMoot(operation: Operation, error: Error): boolean {
   return operation.do.endsWith(".delete") && error instanceof NetError && GONE.has(error.errno);

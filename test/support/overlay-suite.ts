@@ -107,6 +107,12 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     });
   }
 
+  it("lowers the MTU below the IPv6 minimum in one pass", () => {
+    reconcile(testCluster(2));
+    const { desired } = reconcile(testCluster(2, { overlay_mtu: 1200 }));
+    expectInForce(host.kernel, desired);
+  });
+
   it("restores deleted connected routes", () => {
     const cluster = testCluster(2);
     const { desired } = reconcile(cluster);
