@@ -28,6 +28,9 @@ export interface Model {
   documents(input: Input): Documents;
   /** Shell commands that each damage the state of the enabled feature in a way that `state` shows. */
   interference(input: Input): readonly string[];
+  /** Matches the commands that put a foreign object in place of a managed one. They never accompany an input change,
+   *  because the agent must leave the object alone if it no longer needs the place. */
+  readonly foreignReplacement?: RegExp;
   /** Starts peers, such as backends, before the agent first starts. They exit with the host. */
   setUp?(host: Host): Promise<void>;
   /** Reads the real state. Must work while the agent is paused or stopped. */

@@ -90,6 +90,7 @@ const staticCluster: Model = {
     [NODES_FILE]: renderNodesFile(input),
     [PEER_NODES_FILE]: renderNodesFile({ ...input, peer: input["peer"] ?? PEER }),
   }),
+  foreignReplacement: /^ip route replace /,
   interference(input) {
     const vtep = `vtep${input["vni"] ?? 1024}`;
     if (input["peer"] === undefined) return localInterference(vtep, input);

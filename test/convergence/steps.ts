@@ -75,7 +75,9 @@ class StepGenerator {
   #restart(kind: "SIGTERM" | "SIGKILL"): void {
     const set = { ...this.#vary(this.#model.settings), ...this.#vary(this.#model.resources) };
     // Interference could delete a leftover before it is observed, so only some restarts have it.
-    this.#push(this.#random() < 0.5 ? { kind, set } : { kind, set, command: this.#pickCommand() });
+    this.#push(
+      this.#random() < 0.5 ? { kind, set } : { kind, set, command: this.#pickCommand(this.#model.foreignReplacement) },
+    );
   }
 
   /** Other settings change too: cleanup must find resources that the current settings no longer name. */
@@ -98,8 +100,8 @@ class StepGenerator {
     );
   }
 
-  #pickCommand(): string {
-    const commands = this.#model.interference(this.#input);
+  #pickCommand(excluded?: RegExp): string {
+    const commands = this.#model.interference(this.#input).filter((command) => !excluded?.test(command));
     const unused = commands.filter((command) => !this.#usedCommands.has(command));
     const command = this.#pick(unused.length > 0 ? unused : commands);
     this.#usedCommands.add(command);

@@ -113,6 +113,7 @@ const model: Model = {
     [`${TASK_DIR}/first.json`]: first as object | undefined,
     [`${TASK_DIR}/second.json`]: second as object | undefined,
   }),
+  foreignReplacement: /^ip route replace /,
   interference({ l4lb, l4lb_bpf_dir: pins }) {
     if (l4lb === "socket")
       return ["", "links/connect4", "maps/services", "maps/slots"].map((p) => `rm -r ${pins}/${p}`);
