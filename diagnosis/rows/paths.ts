@@ -70,7 +70,7 @@ export const PATH_ROWS: readonly Row[] = [
           cause: comes
             ? `packets from ${path.name} arrive, but probes sent to it get no reply`
             : `${why} tunnel traffic is blocked in both directions`,
-          remedy: `run \`dcos-net status\` on ${path.name} to check for a blocking rule; if none is reported, allow UDP port 64000 in the firewalls between the nodes`,
+          remedy: `run \`dcos-net status\` on ${path.name} to check for a blocking rule; if none is reported, allow the VXLAN port (UDP 64000 by default) in the firewalls between the nodes`,
           impact: `local containers cannot reach containers on ${path.name}`,
           owner: path.node,
           scope: path.node,

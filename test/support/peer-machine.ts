@@ -1,4 +1,6 @@
 import { fileURLToPath } from "node:url";
+import { systemClock } from "../../lib/clock.ts";
+import { withTimeLimit } from "../../lib/time-limit.ts";
 import { cgroupName, removeCgroups, sweepCgroups } from "./peer-cgroups.ts";
 import { HANG_MS } from "./wait.ts";
 
@@ -86,11 +88,14 @@ export class Machine {
       timeout: options.timeoutMs ?? HANG_MS,
       killSignal: "SIGKILL",
     });
-    const [stdout, stderr, code] = await Promise.all([
-      new Response(child.stdout).text(),
-      new Response(child.stderr).text(),
-      child.exited,
-    ]);
+    const ended = Promise.all([new Response(child.stdout).text(), new Response(child.stderr).text(), child.exited]);
+    // The timeout kills only nsenter. The command's own processes can keep the pipes open.
+    const [stdout, stderr, code] = await withTimeLimit(
+      (options.timeoutMs ?? HANG_MS) + HANG_MS,
+      ended,
+      systemClock,
+      () => Promise.reject(new Error(`${argv.join(" ")} did not close its output`)),
+    );
     return { code, stdout, stderr };
   }
 
