@@ -17,7 +17,7 @@ export async function startAgent(
   // Lock first: a second agent must not touch the sockets and resources of the first.
   const lock = holdRunDir(files, config.run_dir, process.pid, {
     tried: `start an agent in ${config.run_dir}`,
-    remedy: "stop that one first, or give this one a run directory of its own with --run-dir",
+    remedy: "stop the running agent first, or choose a different run directory with --run-dir",
   });
   const lifecycle = new Lifecycle(features, environment);
   try {

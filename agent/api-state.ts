@@ -12,7 +12,7 @@ export function createApiState(source: () => ClusterSource, retries: Retries): A
   const facts = () => source().facts.view.snapshot();
   return {
     ...INITIAL_FEATURE_STATE,
-    // The host may get another name or address.
+    // A getter, because the host's name and address can change.
     get self() {
       return { ...source().self, address: source().self.addresses[0] ?? "" };
     },

@@ -13,15 +13,17 @@ import type { Log } from "../lib/log.ts";
 import { FEATURES } from "./features.ts";
 
 export interface HostCleanup extends CleanupOptions {
-  /** What the node remembers goes, too. */
+  /** Also remove the node's persistent state. */
   readonly state: boolean;
   /** Directory of the CNI plugins. */
   readonly plugins: string;
   readonly log: Log;
 }
 
-/** Takes everything of ours off the host. What the node remembers goes last and only when nothing else is left: a later
- *  call needs it to find the rest. */
+/**
+ * Removes all managed resources from the host. Persistent state is removed last, and only if no resource remains,
+ * because a later call needs the state to find the remaining resources.
+ */
 export async function cleanHost(host: Host, { state, plugins, log, ...options }: HostCleanup): Promise<CleanupStep[]> {
   const resources: ManagedResource[] = [];
   for (const feature of FEATURES.toReversed()) resources.push(...((await feature.resources?.(host, log)) ?? []));

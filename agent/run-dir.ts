@@ -1,14 +1,16 @@
 import { NetError } from "../lib/error.ts";
 import type { FileLock, Files } from "../lib/files.ts";
 
-/** What a running agent prevents, and what to do about it, in the words of a NetError. */
+/** The NetError fields to report if an agent holds the lock. */
 export interface Purpose {
   readonly tried: string;
   readonly remedy: string;
 }
 
-/** Takes the agent's run directory for process `pid`, making it when it isn't there: whoever changes this kernel holds
- *  it, so that no two do. Throws a NetError `conflict` that names the agent which has it. */
+/**
+ * Creates the run directory if necessary and locks it for process `pid`. The lock ensures that only one process manages
+ * the kernel state. Throws a NetError `conflict` that identifies the agent holding the lock.
+ */
 export function holdRunDir(files: Files, runDir: string, pid: number, purpose: Purpose): FileLock {
   files.makeDirectory(runDir);
   const lock = lockRunDir(files, runDir, purpose);
@@ -28,7 +30,10 @@ function lockRunDir(files: Files, runDir: string, purpose: Purpose): FileLock {
   } catch (error) {
     if (!(error instanceof NetError) || error.code !== "busy") throw error;
     const holder = new TextDecoder().decode(files.read(pidPath(runDir)) ?? new Uint8Array()).trim();
-    const said = holder === "" ? "another agent is starting there" : `process ${holder} is the agent there`;
+    const said =
+      holder === ""
+        ? "another agent is starting in this run directory"
+        : `an agent is already running as process ${holder}`;
     throw new NetError("conflict", { ...purpose, said, cause: error });
   }
 }

@@ -1,34 +1,35 @@
 import { type Directive, directive } from "./directive.ts";
 import type { Backend, Frontend, FrontendTls, Pool, Server } from "./pool.ts";
 
-/** Name of the pool, and of its backend. */
+/** The name of both the pool and its backend. */
 export const ADMIN_ROUTER = "admin-router";
 
 export interface AdminRouterOptions {
-  /** Where browsers connect; an empty address stands for all. */
+  /** The listen address. An empty string means all addresses. */
   readonly address: string;
   readonly port: number;
-  /** Leads to the port of HTTPS; 0: none. */
+  /** The port that redirects to HTTPS, or 0 to disable the redirect. */
   readonly httpPort: number;
   readonly tls: FrontendTls;
-  /** PEM file with those who sign the certificates of the masters, and the name in these; empty: any. */
+  /** The CA file that verifies the masters. Their certificates must also match `masterName`, unless it is empty. */
   readonly authorities: string;
   readonly masterName: string;
-  /** Port of Admin Router. */
+  /** The Admin Router port on each master. */
   readonly masterPort: number;
 }
 
-/** A master, as nodes tell of themselves. */
 export interface Master {
   readonly id: string;
   readonly address: string;
 }
 
-/** Requests that change nothing may be sent again when a master ends in the middle of one. Streams of events are silent
- *  for long, and end with their master. */
+/**
+ * Retries read-only requests if a master fails while handling them. Event streams can be idle for a long time, so they
+ * get a long timeout and are closed when their master goes down.
+ */
 const RETRIES: readonly Directive[] = [
-  // Each goes to another master, but may come back to one that is gone and not yet known to be. A failure has it looked
-  // at once.
+  // Each retry selects a different master, but can return to a failed one that is not marked down yet. A connection
+  // error triggers an immediate health check.
   directive`retries 100`,
   directive`default-server observe layer4 error-limit 1 on-error sudden-death fastinter 100ms`,
   directive`retry-on conn-failure empty-response response-timeout`,
@@ -40,8 +41,10 @@ const RETRIES: readonly Directive[] = [
 const WHOLE_URL = directive`'^https?://[^/]+(/.*)?$'`;
 const HERE = directive`'https://%[var(txn.authority)]\\1'`;
 
-/** Admin Router makes a whole URL of each redirect, by the name that it was asked for but with a port and a scheme of
- *  its own: browsers are to stay where they are. */
+/**
+ * Admin Router's redirects are absolute URLs with the requested hostname but its own scheme and port. Rewrite them so
+ * that browsers stay on the load balancer.
+ */
 const LOCATIONS: readonly Directive[] = [
   directive`http-request set-var(txn.authority) req.hdr(host)`,
   directive`http-request set-var(txn.name) req.hdr(host),host_only,lower`,
@@ -49,7 +52,7 @@ const LOCATIONS: readonly Directive[] = [
   directive`http-response replace-header Location ${WHOLE_URL} ${HERE} if { var(txn.target),strcmp(txn.name) eq 0 }`,
 ];
 
-/** The masters behind the operator's own certificate. */
+/** Builds the pool that serves the masters with the operator's certificate. */
 export function adminRouterPool(options: AdminRouterOptions, masters: readonly Master[]): Pool {
   const { address, port, httpPort, tls } = options;
   const common = { address, mode: "http", by: "fallback", fallback: ADMIN_ROUTER } as const;

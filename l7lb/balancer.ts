@@ -13,36 +13,36 @@ import { culpritOf, without } from "./refused.ts";
 import { type Leading, type Maps, mapsOf, mapText } from "./routes.ts";
 import { planSlots, type Slot, slotsFor } from "./slots.ts";
 
-/** Changes that come together are carried out together. */
+/** Changes within this interval are applied together. */
 const GATHER_MS = 3;
-/** A new worker that hasn't taken over by then never will. */
+/** A reload fails if the new worker has not taken over within this time. */
 const RELOAD_LIMIT_MS = 30_000;
 const POLL_MS = 20;
-/** Time between two looks at what the process has, unless looking takes long. */
+/** Minimum time between drift checks. Slow checks lengthen the interval. */
 const POLL_INTERVAL_MS = 5000;
 const GAP_PER_LOOK = 100;
 const FIRST_RETRY_MS = 250;
 const MAX_RETRY_MS = 5000;
 
-/** The program and the host, as far as a balancer needs them. */
+/** The host operations that a load balancer needs. */
 export interface PoolHost {
-  /** What HAProxy has against a configuration file; undefined when it would take it. */
+  /** Returns HAProxy's errors for a configuration file, or undefined if the file is valid. */
   readonly check: (file: string) => Promise<string | undefined>;
-  /** Starts the process of the pool, unless it runs. */
+  /** Starts the pool's HAProxy if it is not running. */
   readonly start: () => Promise<void>;
-  /** Whether nobody has this port yet; an empty address stands for all. */
+  /** Returns true if the port is available. An empty address means all addresses. */
   readonly isFree: (address: string, port: number) => boolean;
 }
 
-/** What the balancer is to serve. */
+/** Provides the load balancer's desired state. */
 export interface PoolSource {
   readonly pool: () => Pool;
   readonly backend: (name: string) => Backend | undefined;
 }
 
-/** Something besides servers and routes that a running process is told: certificates. */
+/** Synchronizes runtime state other than servers and routes, such as certificates. */
 export interface Besides {
-  /** Another worker runs now, and has what the files had when it started. */
+  /** Called when a new worker has started and loaded its state from disk. */
   began(): void;
   take(): Promise<void>;
 }
@@ -58,24 +58,26 @@ export interface BalancerOptions {
   readonly clock: Clock;
   readonly random: () => number;
   readonly log: Log;
-  /** Told when something of the report may be different. */
+  /** Called when the load balancer's status may have changed. */
   readonly onChange: () => void;
 }
 
-/** Something of the pool that can't be served, though its labels or document say so. */
+/** A configured part of the pool that cannot be served. */
 export interface Refusal {
   readonly backend: string;
   readonly problem: string;
   readonly remedy: string;
 }
 
-/** Keeps one HAProxy as its pool demands: tasks and routes are told to the running process; only what it can't be told
- *  takes a new worker. */
+/**
+ * Reconciles one HAProxy with its pool. Server and route changes use the runtime API. Only changes that the API cannot
+ * apply cause a reload.
+ */
 export class Balancer {
   readonly metrics: BalancerMetrics = newBalancerMetrics();
   readonly #options: BalancerOptions;
   readonly #loop: Loop;
-  /** What the process runs with; undefined until it was met. */
+  /** The running configuration. Undefined until the reconciler has attached to HAProxy. */
   #running: Config | undefined;
   readonly #sections = new Set<string>();
   #slots = new Map<string, readonly (Slot | undefined)[]>();
@@ -108,12 +110,12 @@ export class Balancer {
     });
   }
 
-  /** Why the process isn't as it should be; undefined when it is. */
+  /** The error from the last reconciliation, if it failed. */
   get failure(): string | undefined {
     return this.#failure;
   }
 
-  /** Wall clock of the newest change that it was told of, milliseconds since 1970; undefined before the first. */
+  /** Unix time of the last change notification in milliseconds. Undefined before the first. */
   get newestAt(): number | undefined {
     return this.#newestAt;
   }
@@ -122,17 +124,17 @@ export class Balancer {
     return this.#refusals;
   }
 
-  /** The workers that live: the present one, and those that serve old connections. */
+  /** Lists the current worker and any old workers that are still draining connections. */
   workers(): Promise<readonly Worker[]> {
     return this.#options.control.workers();
   }
 
-  /** What the process has of a backend, as it was read last; undefined when it has none of this name. */
+  /** Returns a backend's slots as last read from HAProxy, or undefined if HAProxy has no such backend. */
   slotsOf(backend: string): readonly (Slot | undefined)[] | undefined {
     return this.#slots.get(backend);
   }
 
-  /** Takes news: backends that have other servers, and whether anything else is different. */
+  /** Schedules a reconciliation of the servers in `backends`, and of the whole pool if `isPoolNew` is true. */
   change(backends: Iterable<string>, isPoolNew: boolean): void {
     for (const backend of backends) this.#changed.add(backend);
     this.#isPoolNew ||= isPoolNew;
@@ -142,7 +144,7 @@ export class Balancer {
     this.#loop.request();
   }
 
-  /** Leaves the process as it is. */
+  /** Leaves HAProxy running. */
   async stop(): Promise<void> {
     this.#soon?.();
     await this.#loop.stop();
@@ -168,7 +170,7 @@ export class Balancer {
 
   #failed(error: unknown): void {
     const failure = messageOf(error);
-    // The same problem is logged once, however often the pass is tried again.
+    // Do not log the same error on every retry.
     if (failure !== this.#failure) {
       this.#options.log.error("balancer not as it should be", { pool: this.#options.name, problem: failure });
     }
@@ -177,7 +179,7 @@ export class Balancer {
     this.#options.onChange();
   }
 
-  /** Learns what the process runs with, or starts it. */
+  /** Reads the state of the running HAProxy, or starts one. */
   async #meet(): Promise<void> {
     const { control, files, places, log, name } = this.#options;
     this.#isPoolNew = true;
@@ -185,7 +187,7 @@ export class Balancer {
     if (structure === undefined) return this.#start();
     const bytes = files.read(places.config);
     const found = bytes && readConfig(new TextDecoder().decode(bytes));
-    // Who runs with a file that is gone has nothing that can be kept.
+    // If the running configuration no longer matches the file, force a reload.
     this.#run(found?.structure === structure ? found : { structure, sections: [] });
     this.#slots = await control.slots();
     for (const backend of this.#slots.keys()) this.#changed.add(backend);
@@ -211,7 +213,7 @@ export class Balancer {
     for (const section of config.sections) this.#sections.add(section);
   }
 
-  /** Compares what the process has with what it was told last; what somebody else has changed is put back. */
+  /** Compares HAProxy's state with the last applied state and marks any differing backends for repair. */
   async #look(): Promise<void> {
     const { control, clock, log, name } = this.#options;
     const startedAt = clock.monotonic();
@@ -233,7 +235,7 @@ export class Balancer {
     this.#lookAt = this.#options.clock.monotonic() + Math.max(POLL_INTERVAL_MS, GAP_PER_LOOK * tookMs) - GATHER_MS;
   }
 
-  /** Routes, options, and which backends there are. */
+  /** Applies changes to routes, options and the set of backends. */
   async #takePool(): Promise<void> {
     const { source, clock } = this.#options;
     this.#isPoolNew = false;
@@ -257,7 +259,7 @@ export class Balancer {
     return configOf(pool, this.#options.places, count);
   }
 
-  /** Only what leads to a backend that the process has. */
+  /** Updates the maps, omitting routes to backends that HAProxy does not have yet. */
   async #takeRoutes(pool: Pool): Promise<void> {
     const { control, files, places } = this.#options;
     const maps = mapsOf(this.#present(pool));
@@ -283,7 +285,7 @@ export class Balancer {
   async #takeServers(): Promise<void> {
     const { source, control } = this.#options;
     for (const name of this.#changed) {
-      // First, so that what changes meanwhile isn't forgotten.
+      // Clear the flag first, so that a change during the update is not lost.
       this.#changed.delete(name);
       const slots = this.#slots.get(name);
       const { steps, left } = planSlots(slots ?? [], source.backend(name)?.servers ?? []);
@@ -297,7 +299,7 @@ export class Balancer {
     if (this.#isPoolNew && this.#soon === undefined) this.#loop.request();
   }
 
-  /** A new worker takes over the open ports, and the old one serves its connections to their end. */
+  /** Starts a new worker that inherits the listening sockets while the old worker drains. */
   async #reload(): Promise<void> {
     const { control, clock, log, name, files, places } = this.#options;
     const startedAt = clock.monotonic();
@@ -311,14 +313,14 @@ export class Balancer {
       await this.#becomes(config);
     } catch (error) {
       this.metrics.failedReloads += 1;
-      // A process that is started anew must not fail, too.
+      // Restore the previous file, so that HAProxy can still restart.
       if (before !== undefined) files.replace(places.config, before, 0o600);
       throw error;
     }
     log.info("balancer reloaded", { pool: name, ms: Math.round(clock.monotonic() - startedAt) });
   }
 
-  /** Writes the whole pool for a new worker, once HAProxy has nothing against it. */
+  /** Validates and writes the configuration file. Omits any backend that HAProxy rejects. */
   async #write(): Promise<Config> {
     const { source, places, files, host } = this.#options;
     const refusals: Refusal[] = [];
@@ -331,7 +333,7 @@ export class Balancer {
       files.replace(candidate, text, 0o600);
       const said = await this.#meanwhile(host.check(candidate));
       if (said === undefined) {
-        // Tasks have gone on changing meanwhile.
+        // Recompute the slots, because tasks may have changed during validation.
         files.replace(places.config, configText(config, this.#layoutFor(pool)), 0o600);
         files.remove(candidate);
         this.#refusals = refusals;
@@ -341,8 +343,8 @@ export class Balancer {
       if (culprit === undefined) {
         throw new NetError("invalid", { tried: `configure pool ${this.#options.name}`, said: said.slice(0, 500) });
       }
-      const problem = `HAProxy refuses it: ${said.slice(0, 300)}`;
-      refusals.push({ backend: culprit, problem, remedy: "look at its labels, or its part of the pool document" });
+      const problem = `HAProxy rejected the backend: ${said.slice(0, 300)}`;
+      refusals.push({ backend: culprit, problem, remedy: "check the backend's labels or pool definition" });
       pool = without(pool, culprit);
     }
   }
@@ -356,21 +358,21 @@ export class Balancer {
     }
   }
 
-  /** Leaves out frontends whose port another program has: a worker that can't have one of its ports doesn't start. */
+  /** Omits frontends whose port is in use, because a single bind failure prevents a worker from starting. */
   #withFreePorts(pool: Pool, refusals: Refusal[]): Pool {
     const own = new Set([...this.#sections].flatMap((section) => /^ {2}bind (\S+)/m.exec(section)?.[1] ?? []));
     const isOwn = ({ port }: Frontend): boolean => [...own].some((bound) => bound.endsWith(`:${port}`));
     const frontends = pool.frontends.filter((frontend) => {
       const { address, port, fallback = frontend.name } = frontend;
       if (isOwn(frontend) || this.#options.host.isFree(address, port)) return true;
-      const problem = `port ${port} of this node belongs to another program`;
-      refusals.push({ backend: fallback, problem, remedy: "end that program, or choose another port" });
+      const problem = `port ${port} on this node is in use by another program`;
+      refusals.push({ backend: fallback, problem, remedy: "stop that program, or choose another port" });
       return false;
     });
     return { ...pool, frontends };
   }
 
-  /** The slots that a new worker begins with: those of the present one, and room for what is new. */
+  /** Returns a new worker's initial slots: the current assignments, plus capacity for new servers. */
   #layoutFor(pool: Pool): Map<string, readonly (Slot | undefined)[]> {
     return new Map(
       [...pool.backends.keys()].map((name) => {
@@ -388,7 +390,7 @@ export class Balancer {
     );
   }
 
-  /** Tasks go on coming and going while something takes long. */
+  /** Keeps applying server changes while a slow operation runs. */
   async #meanwhile<T>(work: Promise<T>): Promise<T> {
     let isDone = false;
     const done = work.finally(() => {
@@ -404,16 +406,16 @@ export class Balancer {
     return done;
   }
 
-  /** Waits until a worker with this configuration answers, and learns what it has. */
+  /** Waits until a worker runs this configuration, then reads its slots. */
   async #becomes(config: Config): Promise<void> {
     const { control, clock, name } = this.#options;
     const startedAt = clock.monotonic();
     while ((await control.structure().catch(() => undefined)) !== config.structure) {
       if (clock.monotonic() - startedAt > RELOAD_LIMIT_MS) {
         throw new NetError("timeout", {
-          tried: `have HAProxy take the configuration of pool ${name}`,
-          said: `no worker has it after ${RELOAD_LIMIT_MS / 1000} s`,
-          remedy: "its log says why: journalctl -t haproxy",
+          tried: `load the HAProxy configuration for pool ${name}`,
+          said: `no worker loaded the configuration within ${RELOAD_LIMIT_MS / 1000} s`,
+          remedy: "check the HAProxy log with `journalctl -t haproxy`",
         });
       }
       const { promise, resolve } = Promise.withResolvers<void>();
@@ -427,7 +429,7 @@ export class Balancer {
     this.#isSaved = true;
   }
 
-  /** So that a process that is started anew, without us, leads to the tasks of now. */
+  /** Writes the current servers to the file, so that HAProxy can restart correctly without the agent. */
   #save(): void {
     if (this.#running === undefined || this.#running.sections.length === 0) return;
     const { files, places } = this.#options;
@@ -436,7 +438,7 @@ export class Balancer {
   }
 }
 
-/** A slot out of service is as good as a free one. */
+/** Normalizes slots for comparison. A disabled slot is equivalent to a free one. */
 function told(slots: readonly (Slot | undefined)[]): string[] {
   return Array.from(slots, (slot) =>
     slot === undefined || slot.weight === 0 ? "" : `${endpointOf(slot)} ${slot.weight}`,

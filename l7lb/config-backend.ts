@@ -1,10 +1,10 @@
 import { type Directive, directive, joined, literal, word } from "./directive.ts";
 import type { Backend, Check, HttpOptions } from "./pool.ts";
 
-/** A line has at most 64 words and 2048 bytes: as many prefixes of IPv6 have room beside the rest. */
+/** The number of IPv6 prefixes that fit in one ACL line. HAProxy limits lines to 64 words and 2048 bytes. */
 const LISTED = 40;
 
-/** The section of a backend, without its servers. */
+/** Renders a backend section without its servers. */
 export function backendLines(backend: Backend): Directive[] {
   const { name, mode, balance, check, http, http2, sticky, serverTls, allowed = [], extra = [] } = backend;
   return [
@@ -16,13 +16,13 @@ export function backendLines(backend: Backend): Directive[] {
     ...(sticky === undefined || mode === "tcp" ? [] : stickyLines(sticky)),
     ...(check === undefined ? [] : checkLines(check)),
     ...(serverTls === undefined ? [] : [serverTlsLine(serverTls)]),
-    // Its streams may be silent for long.
+    // HTTP/2 streams can be idle for a long time.
     ...(http2 === true ? [directive`  default-server proto h2`, directive`  timeout server 1h`] : []),
     ...extra.map((line) => directive`  ${line}`),
   ];
 }
 
-/** The users of a backend, a section of its own. */
+/** Renders the `userlist` section for a backend with basic authentication. */
 export function backendUsers({ name, http }: Backend): Directive[] {
   if (http?.auth === undefined) return [];
   const { user, hash } = http.auth;
@@ -40,12 +40,12 @@ function allowedLines(allowed: readonly string[], mode: Backend["mode"]): Direct
   return [...lines, directive`  ${refuse} unless allowed`];
 }
 
-/** In the order in which HAProxy goes through them: who isn't let in sees nothing of the rest. */
+/** Order matters: HAProxy evaluates rules in sequence, and a denied request must not reach later rules. */
 function httpLines(http: HttpOptions, name: string): Directive[] {
   const { forwarded, auth, host, hstsSeconds, rootRedirect, rewrite, locationBelow } = http;
   const lines: Directive[] = [
-    // A task that ends takes no request on a connection of before, and may drop one that it has just taken: another
-    // task gets it then, if it may be sent twice.
+    // A terminating task rejects requests on reused connections and may drop a request that it just accepted. Avoid
+    // reuse, and retry on another task if the request is safe to repeat.
     directive`  option http-server-close`,
     directive`  retry-on conn-failure empty-response`,
     directive`  http-request disable-l7-retry unless METH_GET || METH_OPTIONS`,
@@ -80,7 +80,7 @@ function httpLines(http: HttpOptions, name: string): Directive[] {
   if (forwarded.for) lines.push(directive`  option forwardfor`);
   if (forwarded.port) lines.push(directive`  http-request set-header X-Forwarded-Port %[dst_port]`);
   if (forwarded.proto) {
-    // What a client says of itself counts for nothing.
+    // Never trust the client's value.
     lines.push(directive`  http-request del-header X-Forwarded-Proto`);
     lines.push(directive`  http-request set-header X-Forwarded-Proto https if { ssl_fc }`);
   }
@@ -108,7 +108,7 @@ function rewriteLine({ from, to }: { readonly from: string; readonly to: string 
   return directive`  http-request replace-path ${word(pattern)} ${literal(result)}`;
 }
 
-/** The cookie is made of a server's address, so that every balancer, and every slot, gives the same. */
+/** The cookie derives from the server address, so it is identical across load balancers and slots. */
 function stickyLines(cookie: string): Directive[] {
   return [
     directive`  dynamic-cookie-key dcos-net`,
@@ -117,7 +117,7 @@ function stickyLines(cookie: string): Directive[] {
 }
 
 function checkLines({ kind, path, intervalSeconds, timeoutSeconds, fall, port }: Check): Directive[] {
-  // Who is down, or new, is asked often, so that it serves as soon as it can.
+  // Check new and failed servers frequently, so that they receive traffic as soon as they are ready.
   const pace = directive`inter ${intervalSeconds}s fastinter 1s downinter 500ms fall ${fall} rise 1`;
   const server = directive`  default-server check ${pace}`;
   return [
@@ -133,7 +133,7 @@ function serverTlsLine({ authorities, name }: NonNullable<Backend["serverTls"]>)
   return name === undefined ? line : directive`${line} sni str(${word(name)}) verifyhost ${word(name)}`;
 }
 
-/** A text as a regular expression that matches just that. */
+/** Escapes text for a literal match in a regular expression. */
 export function escaped(text: string): string {
   return text.replace(/[\\^$.*+?()[\]{}|/-]/g, (sign) => (sign === "/" || sign === "-" ? sign : `\\${sign}`));
 }

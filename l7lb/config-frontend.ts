@@ -2,7 +2,6 @@ import { type Directive, directive, joined, word } from "./directive.ts";
 import { mapFile, type Places } from "./places.ts";
 import type { Condition, Frontend, FrontendTls } from "./pool.ts";
 
-/** The section of a frontend. */
 export function frontendLines(frontend: Frontend, places: Places): Directive[] {
   const { name, mode, by, fallback, redirectUnless, httpsPort = 443, rules = [], extra = [] } = frontend;
   return [
@@ -21,8 +20,10 @@ export function frontendLines(frontend: Frontend, places: Places): Directive[] {
   ];
 }
 
-/** On a host without IPv6 nobody can ask for it, and binding to it would fail. One socket for both families would show
- *  clients of IPv4 by IPv6 addresses. */
+/**
+ * Binds to IPv6 only if the host supports it. Uses one socket per family, because a dual-stack socket reports IPv4
+ * clients with IPv4-mapped addresses.
+ */
 function bindLines({ address, port, tls, bindOptions }: Frontend, { ipv6 }: Places): Directive[] {
   const any = [directive`*:${port}`, ...(ipv6 ? [directive`:::${port} v6only`] : [])];
   const own = directive`${word(address.includes(":") ? `[${address}]` : address)}:${port}`;
@@ -37,8 +38,10 @@ function tlsWords({ certificates = [], list, clientAuthorities: clients }: Front
   return directive`ssl ${joined(all)} alpn h2,http/1.1${verify}`;
 }
 
-/** Whose request it is says its Host, never the name of TLS: browsers use one connection for all names of a
- *  certificate. Exact names count before wildcards, and these before `*`. */
+/**
+ * Routes by the Host header, never by SNI, because browsers reuse one connection for all names in a certificate. Exact
+ * names take precedence over wildcards, and wildcards over `*`.
+ */
 function routeLines(places: Places): Directive[] {
   const file = (name: Parameters<typeof mapFile>[1]) => word(mapFile(places, name));
   const lookup = (host: Directive, loose: boolean, condition: Directive): Directive => {
@@ -69,7 +72,7 @@ function applicationLines(places: Places): Directive[] {
   ];
 }
 
-/** Before all else: an ACME server must not be sent elsewhere. */
+/** Must be the first rule, so that ACME validation requests are never redirected. */
 function challengeLine(places: Places): Directive {
   const answer = directive`path,map(${word(mapFile(places, "challenges"))})`;
   const asked = directive`{ path_beg /.well-known/acme-challenge/ } { ${answer} -m found }`;
@@ -84,7 +87,7 @@ function redirectLines(except: readonly Condition[], port: number): Directive[] 
   ];
 }
 
-/** The parts of a condition, all of which must hold; nothing for one without parts. */
+/** Renders an `if` clause that requires every part of the condition. An empty condition renders nothing. */
 function when(condition: Condition, mode: Frontend["mode"]): Directive {
   const { host, hostPattern, path, pathBegin, pathEnd, pathPattern } = condition;
   const name = mode === "http" ? directive`req.hdr(host),host_only,lower` : directive`ssl_fc_sni,lower`;
@@ -99,7 +102,7 @@ function when(condition: Condition, mode: Frontend["mode"]): Directive {
   return parts.length === 0 ? directive`` : directive` if ${joined(parts)}`;
 }
 
-/** Statistics, metrics and the question whether it lives, at the paths of marathon-lb. */
+/** Serves statistics, metrics and the health check at the same paths as marathon-lb. */
 export function statisticsLines({ statistics }: Places): Directive[] {
   if (statistics === undefined) return [];
   const { address, port } = statistics;

@@ -5,25 +5,24 @@ import type { Places } from "./places.ts";
 import type { Backend, Pool } from "./pool.ts";
 import { type Layout, type Slot, slotName } from "./slots.ts";
 
-/** What a process is started with, without its servers. */
+/** An HAProxy configuration without its servers. */
 export interface Config {
-  /** In their order. A process that has all of them can be told the rest while it runs. */
+  /** The sections in file order. If HAProxy already has all of them, no reload is needed. */
   readonly sections: readonly string[];
-  /** Names the sections. The process that runs with them has it as its variable `proc.structure`. */
+  /** A hash of the sections. HAProxy exposes it in the variable `proc.structure`. */
   readonly structure: string;
 }
 
-/** Nobody else is on port 1 of the loopback. A slot there is switched off. */
+/** The placeholder for a free, disabled slot. No real server uses loopback port 1. */
 export const NOBODY: Slot = { ip: "127.0.0.1", port: 1, weight: 0 };
 
-/** Of TLS 1.2, only those that keep what was recorded secret when a key is lost later, and that nobody can pad. Those
- *  of TLS 1.3 all do. */
+/** For TLS 1.2, allow only AEAD cipher suites with forward secrecy. All TLS 1.3 suites qualify. */
 const CIPHERS = ["AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-POLY1305"].flatMap((cipher) => [
   `ECDHE-ECDSA-${cipher}`,
   `ECDHE-RSA-${cipher}`,
 ]);
 
-/** Writes a pool as HAProxy reads it. `slotsOf`: how many slots a backend is to have. */
+/** Renders a pool as HAProxy configuration. `slotsOf` returns the slot count for a backend. */
 export function configOf(pool: Pool, places: Places, slotsOf: (backend: Backend) => number): Config {
   const backends = [...pool.backends.values()];
   const all = [
@@ -31,7 +30,7 @@ export function configOf(pool: Pool, places: Places, slotsOf: (backend: Backend)
     ...backends.map(backendUsers),
     statisticsLines(places),
     ...pool.frontends.map((frontend) => frontendLines(frontend, places)),
-    // Who has fewer slots has another configuration.
+    // The comment makes the slot count part of the hash.
     ...backends.map((backend) => [...backendLines(backend), directive`  # ${slotsOf(backend)} slots`]),
   ];
   const sections = all.flatMap((lines) => (lines.length === 0 ? [] : [lines.join("\n")]));
@@ -44,8 +43,7 @@ function structureOf(sections: readonly string[]): string {
   return hasher.digest("hex").slice(0, 32);
 }
 
-/** The whole file. With the servers in their slots, a process that starts with it serves at once what the one before
- *  served. */
+/** Renders the complete file, including servers, so that a new HAProxy process can serve traffic immediately. */
 export function configText({ sections, structure }: Config, layout: Layout): string {
   const head = [
     "# Written by dcos-net, which also changes the running process: edits are lost.",
@@ -59,7 +57,7 @@ export function configText({ sections, structure }: Config, layout: Layout): str
   return `${[head, ...whole].join("\n\n")}\n`;
 }
 
-/** What a file of {@link configText} was made of; undefined for any other. */
+/** Parses the output of {@link configText}. Returns undefined for any other file. */
 export function readConfig(text: string): Config | undefined {
   const [head = "", ...parts] = text
     .replace(/\n {2}server .*/g, "")
@@ -69,7 +67,7 @@ export function readConfig(text: string): Config | undefined {
   return structure === structureOf(parts) ? { structure, sections: parts } : undefined;
 }
 
-/** The backend that a section is of; undefined for others. */
+/** Returns undefined if the section is not a backend. */
 export function backendNameOf(section: string): string | undefined {
   return /^backend (\S+)/.exec(section)?.[1];
 }
@@ -80,9 +78,9 @@ function globalLines({ runtimeSocket, user }: Places): Directive[] {
     directive`  stats socket ${word(runtimeSocket)} mode 600 level admin`,
     directive`  log /dev/log local0 info`,
     ...(user === undefined ? [] : [directive`  user ${word(user)}`, directive`  group ${word(user)}`]),
-    // Where a container's limit is a billion, HAProxy would have tables for as many.
+    // HAProxy sizes its tables by the file descriptor limit, which can be a billion in a container.
     directive`  fd-hard-limit 200000`,
-    // A worker of a former configuration lives until its last connection ends, but not for ever.
+    // Limit how long an old worker can drain connections after a reload.
     directive`  hard-stop-after 10m`,
     directive`  mworker-max-reloads 10`,
     directive`  tune.ssl.default-dh-param 2048`,
@@ -103,10 +101,10 @@ function defaultsLines({ errorPages = [] }: Places): Directive[] {
     directive`  timeout http-keep-alive 10s`,
     directive`  timeout http-request 15s`,
     directive`  timeout queue 30s`,
-    // A server that has just ended: the next one is asked at once.
+    // If a server has just stopped, retry on another one immediately.
     directive`  retries 3`,
     directive`  option redispatch 1`,
-    // A worker that ends closes a connection after an answer that says so, not while a request may be on its way.
+    // A draining worker closes a connection only after announcing it in a response, so no request in flight is lost.
     directive`  option idle-close-on-response`,
     ...errorPages.map(
       ({ status, file }) =>

@@ -6,23 +6,23 @@ import { type MapName, mapFile, type Places } from "./places.ts";
 import type { Maps } from "./routes.ts";
 import { type Slot, type SlotStep, slotName } from "./slots.ts";
 
-// What a running HAProxy is asked and told (HAProxy Management Guide 2.6, 9.3 and 9.4).
+// A client for HAProxy's runtime API and master CLI (HAProxy Management Guide 2.6, sections 9.3 and 9.4).
 
-/** Bytes of one command line at most: with its payload it must fit a buffer of HAProxy, 16 KiB. */
+/** Maximum command length in bytes. A command and its payload must fit in HAProxy's 16 KiB buffer. */
 const MAX_LINE = 12_000;
 const ANSWER_MS = 10_000;
 
-/** A worker, by the list of its master. */
+/** A worker process, as listed by the HAProxy master. */
 export interface Worker {
   readonly pid: number;
-  /** Reloads that it has outlived; 0: the present one. */
+  /** The number of reloads since the worker started. The current worker has 0. */
   readonly reloads: number;
 }
 
-/** Asks one question on a socket, and gives the whole answer. */
+/** Sends one command to a socket and returns the complete response. */
 export type Ask = (socket: string, command: string) => Promise<string>;
 
-/** A running HAProxy, by its sockets. Every call rejects with a NetError `unavailable` when none answers there. */
+/** Controls a running HAProxy. Every method rejects with a NetError `unavailable` if HAProxy does not respond. */
 export class Control {
   readonly #places: Places;
   readonly #ask: Ask;
@@ -32,17 +32,17 @@ export class Control {
     this.#ask = ask;
   }
 
-  /** Names the configuration that the present worker runs with; undefined for one that isn't ours. */
+  /** Returns the current worker's configuration hash, or undefined if dcos-net did not generate the configuration. */
   async structure(): Promise<string | undefined> {
     return /value=<(\w+)>/.exec(await this.#tell("get var proc.structure"))?.[1];
   }
 
-  /** The slots of all backends, or of one. */
+  /** Reads the slots of one backend or, by default, of all backends. */
   async slots(backend?: string): Promise<Map<string, (Slot | undefined)[]>> {
     return readSlots(await this.#tell(`show servers state${backend === undefined ? "" : ` ${backend}`}`));
   }
 
-  /** Carries out steps for the slots of a backend, and gives what they are then. */
+  /** Applies the steps to a backend and returns the resulting slots. */
   async change(backend: string, steps: readonly SlotStep[]): Promise<readonly (Slot | undefined)[]> {
     const commands = steps.flatMap((step) => commandsFor(backend, step));
     const question = `show servers state ${backend}`;
@@ -51,11 +51,11 @@ export class Control {
     return readSlots(answer).get(backend) ?? [];
   }
 
-  /** Puts the lines of a map in the place of all that it has, in one step. */
+  /** Replaces all entries of a map atomically. */
   async setMap(name: MapName, lines: Maps[MapName]): Promise<void> {
     const file = mapFile(this.#places, name);
     const prepared = await this.#tell(`prepare map ${file}`);
-    // No port of this process asks for it.
+    // No frontend uses this map.
     if (/^Unknown map/m.test(prepared)) return;
     const version = /(\d+)/.exec(prepared)?.[1];
     if (version === undefined) throw this.#refusal(`prepare map ${file}`, prepared.trim());
@@ -75,8 +75,7 @@ export class Control {
     if (said !== "") throw this.#refusal(`commit map ${file}`, said);
   }
 
-  /** Has the master start a worker with the configuration that the file has now. HAProxy 2.6 says nothing of how that
-   *  went: ask for `structure` and `workers`. */
+  /** Reloads the configuration file. HAProxy 2.6 does not report the result, so check `structure` and `workers`. */
   async reload(): Promise<void> {
     await this.#ask(this.#places.masterSocket, "reload");
   }
@@ -100,7 +99,7 @@ export class Control {
 
 function commandsFor(backend: string, { index, to, weight, mustProve }: SlotStep): string[] {
   const server = `${backend}/${slotName(index)}`;
-  // Out of service while its address changes, so that no request goes half way.
+  // Disable the server while its address changes, so that no request uses a partly updated address.
   const stop = `set server ${server} state maint`;
   const move = to === undefined ? [] : [stop, `set server ${server} addr ${to.ip} port ${to.port}`];
   const check = to?.checkPort === undefined ? [] : [`set server ${server} check-port ${to.checkPort}`];
@@ -108,12 +107,12 @@ function commandsFor(backend: string, { index, to, weight, mustProve }: SlotStep
   const weigh = `set server ${server} weight ${weight}`;
   if (weight === 0) return [...move, ...check, stop];
   if (mustProve !== true) return [...move, ...check, weigh, ready];
-  // HAProxy 2.6 takes a server that comes back for well. Without weight it gets nothing in that moment.
+  // HAProxy 2.6 assumes that a re-enabled server is healthy. Keep its weight at 0 until it is marked down.
   const doubt = [`set server ${server} weight 0`, ready, `set server ${server} health down`];
   return [...move, ...check, ...doubt, weigh];
 }
 
-/** As few lines as commands fit in; the last command is in the last one. */
+/** Packs the commands, in order, into as few lines as possible. */
 function linesOf(commands: readonly string[]): string[] {
   const lines: string[] = [];
   let line = "";
@@ -127,10 +126,10 @@ function linesOf(commands: readonly string[]): string[] {
   return line === "" ? lines : [...lines, line];
 }
 
-/** Flags of `srv_admin_state` by which a server is out of service: forced, inherited, of DNS. */
+/** The `srv_admin_state` flags for forced, inherited and DNS-triggered maintenance. */
 const MAINTENANCE = 0x63;
 
-/** Reads `show servers state`. Columns are found by their names, since versions add some. */
+/** Parses `show servers state`. Looks up columns by name, because new HAProxy versions add columns. */
 function readSlots(text: string): Map<string, (Slot | undefined)[]> {
   const found = new Map<string, (Slot | undefined)[]>();
   let names: readonly string[] = [];
@@ -162,19 +161,19 @@ function slotOf(field: (name: string) => string): Slot | undefined {
   };
 }
 
-/** Asks over a Unix socket. HAProxy ends the connection after its answer. */
+/** Sends commands over a Unix socket. HAProxy closes the connection after responding. */
 export function askOver(clock: Clock): Ask {
   return (socket, command) => {
     const { promise, resolve, reject } = Promise.withResolvers<string>();
     const chunks: Uint8Array[] = [];
     let rest = new TextEncoder().encode(`${command}\n`);
     const failed = (said: string): void => {
-      reject(new NetError("unavailable", { tried: `ask HAProxy at ${socket}`, said }));
+      reject(new NetError("unavailable", { tried: `query HAProxy at ${socket}`, said }));
     };
     const send = (to: Bun.Socket): void => {
       if (rest.length === 0) return;
       rest = rest.subarray(Math.max(0, to.write(rest)));
-      // A master answers one question after the other until nobody can ask any more.
+      // The master CLI keeps the connection open until the client shuts down its write side.
       if (rest.length === 0) to.shutdown();
     };
     const connecting = Bun.connect({
@@ -189,7 +188,7 @@ export function askOver(clock: Clock): Ask {
       },
     });
     const cancel = clock.schedule(ANSWER_MS, () => {
-      failed(`no answer within ${ANSWER_MS / 1000} s`);
+      failed(`no response within ${ANSWER_MS / 1000} s`);
       void connecting.then((open) => open.terminate()).catch(() => {});
     });
     connecting.catch((error: unknown) => failed(error instanceof Error ? error.message : String(error)));

@@ -1,11 +1,12 @@
 declare const made: unique symbol;
 
-/** Text that HAProxy reads as configuration. Only this file makes it, so that no text of users becomes
- *  configuration: what isn't written in our code is a quoted word there. */
+/**
+ * HAProxy configuration text. To prevent injection, only this module creates directives, and it quotes all user input
+ * as single words.
+ */
 export type Directive = string & { readonly [made]: true };
 
-/** A line, or a part of one: `directive` + backticks. Texts that stand in it become one word each, whatever they hold;
- *  directives stay as they are. */
+/** A template tag that builds all or part of a line. Quotes each interpolated Word and inserts directives unchanged. */
 export function directive(strings: TemplateStringsArray, ...values: readonly (Directive | Word | number)[]): Directive {
   const parts = strings.flatMap((text, index) => {
     const value = values[index];
@@ -14,13 +15,13 @@ export function directive(strings: TemplateStringsArray, ...values: readonly (Di
   return parts.join("") as Directive;
 }
 
-/** A text of unknown origin, to stand in a directive as one word. */
+/** Untrusted text that a directive includes as exactly one word. */
 export class Word {
   readonly text: string;
 
   constructor(text: string) {
-    // Nothing that takes labels or documents lets such texts through.
-    if (/\p{Cc}/u.test(text)) throw new Error("a word of the configuration has a control character");
+    // The label and pool definition parsers should already have rejected this text.
+    if (/\p{Cc}/u.test(text)) throw new Error("an HAProxy configuration value contains a control character");
     this.text = text;
   }
 }
@@ -29,22 +30,22 @@ export function word(text: string): Word {
   return new Word(text);
 }
 
-/** The same where HAProxy takes the word for a format, in which `%` begins a variable. */
+/** Like `word`, but for log-format arguments, in which `%` introduces a variable. */
 export function literal(text: string): Word {
   return new Word(text.replaceAll("%", "%%"));
 }
 
-/** One line as somebody wrote it whom the operator trusts with that (setting `l7_templates`). */
+/** Accepts a line without quoting. Use only for input that the operator has allowed with `l7_templates`. */
 export function trusted(line: string): Directive {
   return new Word(line).text as Directive;
 }
 
-/** Several directives as one line. */
+/** Joins directives into one line. */
 export function joined(parts: readonly Directive[]): Directive {
   return parts.join(" ") as Directive;
 }
 
-/** Between single quotes every character stands for itself, but for the single quote. */
+/** Inside single quotes, every character except the single quote is literal. */
 function quoted(text: string): string {
   return /^[\w./:*@=,+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

@@ -1,9 +1,9 @@
 import { messageOf } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 
-/** What HAProxy answers by itself with our configuration. */
+/** The error statuses that HAProxy itself can return with the generated configuration. */
 const STATUSES = [400, 401, 403, 408, 429, 500, 502, 503, 504];
-/** With its headers a page must fit into HAProxy's buffer of 16 KiB, of which 1 KiB is reserved. */
+/** A page and its headers must fit in HAProxy's 16 KiB buffer, of which 1 KiB is reserved. */
 const PAGE_BYTES = 14_000;
 
 export interface ErrorPage {
@@ -11,8 +11,10 @@ export interface ErrorPage {
   readonly file: string;
 }
 
-/** Copies the operator's pages to the folder `to`, so that HAProxy can start whatever becomes of them. A copy is named
- *  by its content, so another page makes another configuration. One that can't be used is told to `refuse`. */
+/**
+ * Copies the operator's error pages, so that HAProxy can start even if the originals disappear. Copies are named by
+ * content hash, so a changed page changes the configuration. Unusable pages are reported to `refuse`.
+ */
 export function copyErrorPages(files: Files, from: string, to: string, refuse: (problem: string) => void): ErrorPage[] {
   return STATUSES.flatMap((status) => {
     try {

@@ -1,15 +1,15 @@
-/** Numbers of one balancer since the agent started, for the metrics page and `dcos-net l7 ls`. */
+/** Statistics for one load balancer since the agent started, shown in metrics and by `dcos-net l7 ls`. */
 export interface BalancerMetrics {
-  /** Changes of servers that the running process took. */
+  /** Server changes applied through the runtime API. */
   changes: number;
-  /** Changes of routes that it took. */
+  /** Map updates applied through the runtime API. */
   routeChanges: number;
-  /** New workers that a change needed. */
+  /** Attempted reloads. */
   reloads: number;
   failedReloads: number;
-  /** Servers that weren't as they had been left, and were put back. */
+  /** Backends whose servers were repaired after drift. */
   repairs: number;
-  /** Milliseconds from the news of a task to the end of its way into the process: the last, and the longest. */
+  /** Time from receiving a task update to applying it in HAProxy. */
   lastDelayMs: number;
   longestDelayMs: number;
 }

@@ -1,13 +1,13 @@
 import type { Clock } from "../lib/clock.ts";
 
-/** Reloads that may come one after the other … */
+/** The number of reloads allowed in a burst. */
 const BURST = 4;
-/** … until there is one more in this time, milliseconds. Each may leave a worker behind that serves old connections. */
+/** Time to earn one more reload. Reloads are limited because each can leave a draining worker behind. */
 const REFILL_MS = 5000;
-/** A few new applications that come together take one reload. */
+/** Minimum time between reloads, so that applications deployed together share one. */
 const GAP_MS = 300;
 
-/** Says when the next reload may be. */
+/** A token bucket that limits the HAProxy reload rate. */
 export class Pace {
   readonly #clock: Clock;
   #left = BURST;
@@ -19,7 +19,7 @@ export class Pace {
     this.#countedAt = clock.monotonic();
   }
 
-  /** Milliseconds until then; 0: now. */
+  /** Returns the milliseconds until a reload is allowed, or 0 if one is allowed now. */
   wait(): number {
     const now = this.#clock.monotonic();
     const gained = Math.floor((now - this.#countedAt) / REFILL_MS);
@@ -29,7 +29,7 @@ export class Pace {
     return Math.max(0, refill, this.#lastAt + GAP_MS - now);
   }
 
-  /** One is made now. */
+  /** Records a reload. */
   take(): void {
     this.#left -= 1;
     this.#lastAt = this.#clock.monotonic();

@@ -1,24 +1,24 @@
 import type { ErrorPage } from "./error-pages.ts";
 
-/** Where the process of a pool has its files, and what the host lets it do. */
+/** The file paths and host capabilities for one pool's HAProxy. */
 export interface Places {
   readonly config: string;
-  /** Folder of the files that routes are read from. */
+  /** The directory of map files. */
   readonly maps: string;
-  /** Socket of the present worker: servers, routes. */
+  /** The current worker's socket, used to update servers and routes. */
   readonly runtimeSocket: string;
-  /** Socket of the process that starts the workers: reloads. */
+  /** The master process's socket, used for reloads. */
   readonly masterSocket: string;
-  /** Who the workers run as; undefined: as the process was started. */
+  /** The user that workers run as. If undefined, they inherit the master's user. */
   readonly user: string | undefined;
   readonly errorPages?: readonly ErrorPage[];
-  /** The host has IPv6. */
+  /** True if the host supports IPv6. */
   readonly ipv6: boolean;
-  /** Where statistics and metrics are served; undefined: nowhere. */
+  /** The listener for statistics and metrics. Undefined if disabled. */
   readonly statistics: { readonly address: string; readonly port: number } | undefined;
 }
 
-/** The files by which a process finds the backend of a request. */
+/** The map files that HAProxy uses to route requests. */
 export const MAPS = ["routes", "loose", "wildcards", "applications", "challenges"] as const;
 export type MapName = (typeof MAPS)[number];
 

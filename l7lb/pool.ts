@@ -1,76 +1,76 @@
 import type { Directive } from "./directive.ts";
 
-// What a balancer of layer 7 is to do, whoever says so: labels, pool documents, or our own pools. Nothing here knows
-// how HAProxy writes it.
+// The desired state of a layer 7 load balancer. This model is independent of HAProxy's syntax and of its source:
+// labels, a pool definition or a built-in pool.
 
 export type Mode = "http" | "tcp";
 
-/** Everything that one balancer process serves. */
+/** Everything that one HAProxy instance serves. */
 export interface Pool {
   readonly frontends: readonly Frontend[];
-  /** By name. */
+  /** Keyed by name. */
   readonly backends: ReadonlyMap<string, Backend>;
-  /** Which backend a request of a frontend with `routes` belongs to. */
+  /** The routing table for frontends with `by: "routes"`. */
   readonly routes: readonly Route[];
-  /** Backend by application id in lower letters, for frontends that ask for the header `X-Marathon-App-Id`. */
+  /** Maps lowercase application IDs to backends, for frontends that route by `X-Marathon-App-Id`. */
   readonly applications: ReadonlyMap<string, string>;
-  /** What is answered to the questions of ACME servers, by path, on frontends with `challenges`. */
+  /** ACME challenge responses by URL path, for frontends with `challenges`. */
   readonly challenges?: ReadonlyMap<string, string>;
 }
 
-/** Where clients connect. */
+/** A listener for client connections. */
 export interface Frontend {
   /** Unique among the frontends: letters, digits, `.`, `-`, `_`, `:`. */
   readonly name: string;
-  /** IPv4 or IPv6 address in canonical text; empty: every address. */
+  /** An IPv4 or IPv6 address in canonical form. An empty string means all addresses. */
   readonly address: string;
   /** 1 … 65535. */
   readonly port: number;
   readonly mode: Mode;
-  /** How the backend of a request is found; what finds none goes to `fallback`, or is answered 503. */
+  /** The routing method. Unmatched requests go to `fallback`, or get status 503 if there is none. */
   readonly by: "routes" | "application" | "rules" | "fallback";
-  /** Of `rules`, the first that fits. */
+  /** The first matching rule wins. */
   readonly rules?: readonly Rule[];
   readonly fallback?: string;
-  /** ACME servers ask here whether a host name is ours. */
+  /** Serves ACME HTTP-01 challenges. */
   readonly challenges?: boolean;
-  /** Absent where clients don't speak TLS. */
+  /** Absent for plaintext frontends. */
   readonly tls?: FrontendTls;
-  /** Sends every request to HTTPS, but for these. */
+  /** If set, redirects every request to HTTPS unless it matches one of these conditions. */
   readonly redirectUnless?: readonly Condition[];
-  /** Where it sends them, if not to port 443. */
+  /** The redirect's target port. Defaults to 443. */
   readonly httpsPort?: number;
-  /** Lines that were checked one by one. */
+  /** Additional validated configuration lines. */
   readonly extra?: readonly Directive[];
-  /** Words behind the bind line, checked. */
+  /** Validated options for the bind line. */
   readonly bindOptions?: Directive;
 }
 
-/** Names one at least. */
+/** Requires `certificates`, `list` or both. */
 export interface FrontendTls {
   /** Absolute paths of PEM files: certificate, chain and key. */
   readonly certificates?: readonly string[];
-  /** Absolute path of a file that says which certificate is for which name. */
+  /** Absolute path of the crt-list file, which maps hostnames to certificates. */
   readonly list?: string;
-  /** Absolute path of a PEM file: who signs the certificates of clients. They may do without one. */
+  /** Absolute path of the client CA file. Client certificates remain optional during the handshake. */
   readonly clientAuthorities?: string;
-  /** Differs when certificates have changed that a running process can't be told. */
+  /** Changes whenever a certificate update requires a reload. */
   readonly revision?: string;
 }
 
-/** A host name, with a path below it perhaps, that leads to a backend. */
+/** Maps a hostname and path prefix to a backend. */
 export interface Route {
-  /** Lower letters; `*.example.com`: every name below it; `*`: every name. */
+  /** Lowercase. `*.example.com` matches all subdomains, and `*` matches any name. */
   readonly host: string;
-  /** What the path begins with: `/`, `/cart`. Of several that fit the longest counts. */
+  /** A path prefix, such as `/` or `/cart`. The longest match wins. */
   readonly path: string;
   readonly ignoreCase: boolean;
-  /** A route of a higher weight hides those of lower ones that it covers. */
+  /** A route overrides any lower-weight routes that its prefix covers. */
   readonly weight: number;
   readonly backend: string;
 }
 
-/** Every part that is there must fit. Patterns are regular expressions (PCRE). */
+/** All specified fields must match. Patterns are PCRE regular expressions. */
 export interface Condition {
   readonly host?: string;
   readonly hostPattern?: string;
@@ -84,80 +84,80 @@ export interface Rule extends Condition {
   readonly backend: string;
 }
 
-/** Servers that share the work. */
+/** A group of load-balanced servers. */
 export interface Backend {
   /** Unique among the backends: letters, digits, `.`, `-`, `_`, `:`. */
   readonly name: string;
   readonly mode: Mode;
   readonly balance: Directive;
-  /** Cookie by which a browser stays with its server. */
+  /** The cookie name for sticky sessions. */
   readonly sticky?: string;
   readonly check?: Check;
-  /** Prefixes of clients that are let in; absent: all. */
+  /** The allowed client prefixes. If absent, all clients are allowed. */
   readonly allowed?: readonly string[];
   readonly http?: HttpOptions;
-  /** The servers speak HTTP/2 without TLS, as those of gRPC do. */
+  /** The servers use HTTP/2 without TLS (h2c), for example for gRPC. */
   readonly http2?: boolean;
-  /** TLS towards the servers, whose certificates must be signed by one of this file; without it anybody's will do. */
+  /** Enables TLS to the servers. Their certificates are verified only if `authorities` specifies a CA file. */
   readonly serverTls?: { readonly authorities?: string; readonly name?: string };
   readonly extra?: readonly Directive[];
   readonly servers: readonly Server[];
 }
 
-/** What happens to requests and answers on their way. */
+/** Request and response processing for a backend. */
 export interface HttpOptions {
-  /** Who asks, on which port and over TLS or not, in headers `X-Forwarded-…`. */
+  /** Selects the `X-Forwarded-*` headers to add. */
   readonly forwarded: { readonly for: boolean; readonly port: boolean; readonly proto: boolean };
   readonly auth?: { readonly realm: string; readonly user: string; readonly hash: string };
-  /** Only clients with a certificate that is verified are let in. */
+  /** Requires a verified client certificate. */
   readonly clientCertificate?: boolean;
-  /** Requests that came to port 80 are sent to HTTPS. */
+  /** Redirects requests on the shared HTTP port to HTTPS. */
   readonly redirectToHttps?: boolean;
-  /** Requests that one client may make in a second; beyond that it gets status 429. */
+  /** Maximum requests per second per client. Excess requests get status 429. */
   readonly rateLimit?: number;
-  /** Answers are compressed for who takes that, unless the task does it. */
+  /** Compresses responses if the client supports it and the task has not already done so. */
   readonly compress?: boolean;
-  /** `Strict-Transport-Security` for this many seconds. */
+  /** The `max-age` of the `Strict-Transport-Security` header. */
   readonly hstsSeconds?: number;
-  /** The path `/` is sent to this one. */
+  /** Redirects `/` to this path. */
   readonly rootRedirect?: string;
-  /** Host header that the server gets. */
+  /** Overrides the Host header sent to the server. */
   readonly host?: string;
-  /** Path prefix `from` becomes `to` for the server, and the reverse in the Location of its answers if wanted. */
+  /** Replaces the path prefix `from` with `to` in requests. Use `locationBelow` to reverse this in responses. */
   readonly rewrite?: { readonly from: string; readonly to: string };
-  /** Locations of answers are put below this path. */
+  /** A path prefix to add to Location response headers. */
   readonly locationBelow?: string;
 }
 
-/** How HAProxy itself looks whether a server is well. */
+/** An active health check that HAProxy runs. */
 export interface Check {
   readonly kind: "tcp" | "http";
-  /** Of `http`: what is asked for. */
+  /** The request path for an HTTP check. */
   readonly path?: string;
   readonly intervalSeconds: number;
   readonly timeoutSeconds: number;
-  /** Bad answers in a row after which it counts as down. */
+  /** The number of consecutive failures that marks a server down. */
   readonly fall: number;
-  /** Port of the check, if it isn't the server's. */
+  /** Defaults to the server's port. */
   readonly port?: number;
 }
 
 export interface Server {
-  /** IPv4 or IPv6 address in canonical text. */
+  /** An IPv4 or IPv6 address in canonical form. */
   readonly ip: string;
   /** 1 … 65535. */
   readonly port: number;
-  /** Share of new connections, 0 … 256. 0: none, while those that stand go on. */
+  /** The relative share of new connections, from 0 to 256. A weight of 0 drains the server. */
   readonly weight: number;
-  /** Where it is checked, if not at its own port. */
+  /** The health check port. Defaults to `port`. */
   readonly checkPort?: number;
-  /** Nobody says that it is well: it gets nothing before its first good check. */
+  /** The server's health is unknown, so it receives no traffic until it passes a check. */
   readonly mustProve?: boolean;
-  /** Whose it is, for people: the id of a task. */
+  /** The task ID, for display. */
   readonly task: string;
 }
 
-/** What tells the servers of a backend apart. */
+/** Returns `address:port`, which identifies a server within its backend. */
 export function endpointOf({ ip, port }: Pick<Server, "ip" | "port">): string {
   return ip.includes(":") ? `[${ip}]:${port}` : `${ip}:${port}`;
 }

@@ -1,8 +1,9 @@
 import type { Pool } from "./pool.ts";
 
-/** Finds who is at fault in what HAProxy says against a configuration file: the name of a backend, by a line or by
- *  its name. Nothing that users write should come so far; if it does, only they are to feel it. Undefined when it is
- *  nobody's. */
+/**
+ * Finds the backend that caused an HAProxy configuration error, by line number or by name. If invalid input gets past
+ * validation, this confines the failure to one backend. Returns undefined if no backend is responsible.
+ */
 export function culpritOf(said: string, text: string, pool: Pool): string | undefined {
   const lines = text.split("\n");
   for (const [, number = ""] of said.matchAll(/\[[^\]\s]+:(\d+)\]/g)) {
@@ -15,7 +16,7 @@ export function culpritOf(said: string, text: string, pool: Pool): string | unde
   return undefined;
 }
 
-/** The pool without a backend and all that leads to it. */
+/** Returns the pool without a backend and all references to it. */
 export function without(pool: Pool, backend: string): Pool {
   const leadsThere = (each: { readonly backend: string }): boolean => each.backend === backend;
   const frontends = pool.frontends.flatMap((frontend) => {

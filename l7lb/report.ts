@@ -1,36 +1,36 @@
 import type { Balancer } from "./balancer.ts";
 import type { Pool } from "./pool.ts";
 
-/** Something that is asked for and can't be served, or not so. */
+/** A part of the configuration that cannot be served as requested. */
 export interface PoolProblem {
-  /** The application or backend that it concerns. */
+  /** The affected application or backend. */
   readonly object: string;
-  /** The label, or the place in a document. */
+  /** The label name, or the field path in a pool definition. */
   readonly at?: string;
   readonly problem: string;
   readonly remedy: string;
 }
 
-/** A balancer of this node, as the API and the diagnosis see it. */
+/** A load balancer's status, for the API and diagnosis. */
 export interface PoolReport {
   readonly name: string;
   readonly pool: () => Pool;
-  /** Undefined until it is known what there is to balance. */
+  /** Returns undefined until the initial sync completes. */
   readonly balancer: () => Balancer | undefined;
   readonly problems: () => Iterable<PoolProblem>;
 }
 
-/** All balancers of this node. */
+/** All layer 7 load balancers on this node. */
 export interface L7State {
   readonly pools: () => Iterable<PoolReport>;
-  /** Names in the certificates that are shown, by file. */
+  /** The hostnames of the served certificates, keyed by file. */
   readonly certificates: () => ReadonlyMap<string, readonly string[]>;
 }
 
-/** How the running process has a server: `missing` while it hasn't been told yet. */
+/** A server's state in HAProxy. `missing` means that the server has not been added yet. */
 export type ServerState = "ok" | "missing" | "differs" | "unknown";
 
-/** A server as it should be, and as the process has it. */
+/** A server's desired state and whether HAProxy matches it. */
 export interface ServerEntry {
   readonly task: string;
   readonly ip: string;
@@ -42,12 +42,12 @@ export interface ServerEntry {
 export interface BackendEntry {
   readonly name: string;
   readonly mode: string;
-  /** Host names with their paths, and ports: `shop.example/cart`, `:10101`. */
+  /** The routes and ports for this backend, such as `shop.example/cart` or `:10101`. */
   readonly reachedBy: readonly string[];
   readonly servers: readonly ServerEntry[];
 }
 
-/** The backends of a pool, each compared with what its process has. */
+/** Lists a pool's backends and compares each server with HAProxy's state. */
 export function backendEntries({ pool, balancer }: Pick<PoolReport, "pool" | "balancer">): BackendEntry[] {
   const { backends, routes, frontends } = pool();
   const ways = new Map<string, string[]>();

@@ -1,16 +1,16 @@
 import type { MapName } from "./places.ts";
 import type { Pool, Route } from "./pool.ts";
 
-/** The files by which HAProxy finds a backend: key and value of each line, in their order. */
+/** The ordered entries of each HAProxy map file. */
 export type Maps = Readonly<Record<MapName, readonly (readonly [key: string, value: string])[]>>;
 
-/** What of a pool is told by maps. */
+/** The parts of a pool that are stored in maps. */
 export type Leading = Pick<Pool, "routes" | "applications" | "challenges">;
 
 /**
- * HAProxy takes the longest line that a request begins with, so the longest path counts, whatever the order. A route of
- * a higher weight must win over longer ones that it covers: these are left out. Of two routes for the same the first
- * counts. An application whose id isn't one word has no line, which would be read as another's.
+ * Builds the maps. HAProxy always selects the longest matching prefix, so routes covered by a higher-weight route are
+ * omitted. If two routes are identical, the first wins. Application IDs with whitespace are omitted, because HAProxy
+ * would parse them as a different ID.
  */
 export function mapsOf({ routes, applications, challenges = new Map() }: Leading): Maps {
   const byHost = Map.groupBy(routes, ({ host }) => host);
@@ -33,8 +33,10 @@ export function mapsOf({ routes, applications, challenges = new Map() }: Leading
   return { ...lines, wildcards, applications: named, challenges: [...challenges] };
 }
 
-/** HAProxy looks into the paths without capitals first. Where a host name has one, all of its paths must be there, or a
- *  short one would win over a longer one that is elsewhere. */
+/**
+ * HAProxy searches the case-insensitive map first. If a hostname has a path in that map, all its paths must go there.
+ * Otherwise a short path could win over a longer one in the case-sensitive map.
+ */
 function comparable(routes: readonly Route[]): readonly Route[] {
   if (!routes.some(({ ignoreCase }) => ignoreCase)) return routes;
   return routes.map((route) => ({ ...route, ignoreCase: true, path: route.path.toLowerCase() }));
@@ -45,7 +47,6 @@ function hides(other: Route, route: Route): boolean {
   return other.ignoreCase ? route.path.toLowerCase().startsWith(other.path) : route.path.startsWith(other.path);
 }
 
-/** The content of a map's file. */
 export function mapText(lines: Maps[MapName]): string {
   return lines.map(([key, value]) => `${key} ${value}\n`).join("");
 }

@@ -1,47 +1,49 @@
 import { type Backend, endpointOf, type Server } from "./pool.ts";
 
-// HAProxy 2.6 can't safely forget a server that it has. So every backend has more of them than it needs, *slots*, and a
-// task gets one by its address: no reload when tasks come and go.
+// HAProxy 2.6 cannot safely delete a server at runtime. Each backend therefore has preallocated servers, called slots.
+// Adding a task sets a free slot's address, which needs no reload.
 
-/** What a slot has; undefined: free. */
+/** An occupied slot. Free slots are represented by undefined. */
 export type Slot = Omit<Server, "task" | "mustProve">;
-/** The slots of each backend, in their order. */
+/** The ordered slots of each backend. */
 export type Layout = ReadonlyMap<string, readonly (Slot | undefined)[]>;
 
-/** Slots of a backend at least, so that a small one can be deployed anew twice at a time. */
+/** The minimum slot count, which leaves a small backend room for two overlapping deployments. */
 const MINIMUM = 8;
 
-/** The name of a slot in HAProxy. */
+/** Returns the slot's HAProxy server name. */
 export function slotName(index: number): string {
   return `s${index + 1}`;
 }
 
-/** How many slots a backend gets: as many again as it has servers, for those that a deployment starts before the old
- *  ones end. One that has enough keeps what it has, since another number takes a reload. */
+/**
+ * Returns a backend's slot count. Allocates two slots per server, because a deployment starts new tasks before it stops
+ * old ones. Keeps the current count if it is sufficient, because resizing requires a reload.
+ */
 export function slotsFor(servers: number, present: number): number {
   return servers <= present ? present : Math.max(MINIMUM, 2 * servers);
 }
 
-/** One step for one slot. */
+/** An update to one slot. */
 export interface SlotStep {
   readonly index: number;
-  /** Where the slot leads from now on; absent when that stays. */
+  /** The new endpoint. Absent if unchanged. */
   readonly to?: Omit<Slot, "weight">;
-  /** It counts as down until its first good check. */
+  /** Marks the server down until it passes a health check. */
   readonly mustProve?: boolean;
-  /** 0: no new connections. */
+  /** A weight of 0 stops new connections. */
   readonly weight: number;
 }
 
 export interface SlotPlan {
-  /** In this order: what is new serves before what is old stops. */
+  /** Ordered so that new servers are enabled before old ones are disabled. */
   readonly steps: readonly SlotStep[];
   readonly after: readonly (Slot | undefined)[];
-  /** Servers for which there is no slot. */
+  /** The number of servers that did not get a slot. */
   readonly left: number;
 }
 
-/** The way from what the slots have to what the servers of a backend are. A server stays in its slot. */
+/** Plans the updates that make the slots match `servers`. Existing servers keep their slots. */
 export function planSlots(slots: readonly (Slot | undefined)[], servers: Backend["servers"]): SlotPlan {
   const wanted = new Set(servers.map(endpointOf));
   const held = new Map<string, number>();
@@ -60,7 +62,7 @@ export function planSlots(slots: readonly (Slot | undefined)[], servers: Backend
     if (step !== undefined) steps.push(mustProve === true && step.to !== undefined ? { ...step, mustProve } : step);
     after[index] = server;
   }
-  // Those of servers that are gone, unless a new one has them.
+  // Disable the slots of removed servers, unless they were reassigned.
   const idle = slots.flatMap((slot, index) => {
     return slot !== undefined && slot.weight > 0 && after[index] === undefined ? [{ index, weight: 0 }] : [];
   });
@@ -68,13 +70,13 @@ export function planSlots(slots: readonly (Slot | undefined)[], servers: Backend
   return { steps: [...starts, ...ends, ...idle], after, left };
 }
 
-/** Undefined when the slot has the server already, as it is to be. */
+/** Returns undefined if the slot is already up to date. */
 function stepTo({ weight, ...to }: Slot, index: number, before: Slot | undefined): SlotStep | undefined {
   if (before === undefined || before.checkPort !== to.checkPort) return { index, to, weight };
   return before.weight === weight ? undefined : { index, weight };
 }
 
-/** Those that nobody has, then those of servers that are gone. */
+/** Lists unused slots first, then the slots of removed servers. */
 function freeSlots(slots: readonly (Slot | undefined)[], wanted: ReadonlySet<string>): number[] {
   const indexes = slots.map((_, index) => index);
   const isGone = (index: number): boolean => {

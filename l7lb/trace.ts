@@ -1,24 +1,24 @@
 import { endpointOf, type Pool, type Route } from "./pool.ts";
 import { backendEntries, type PoolReport, type ServerEntry } from "./report.ts";
 
-/** One hop from a URL to a task, in the order in which they are looked at. */
+/** One step on the path from a URL to a task. */
 export interface L7Hop {
   readonly hop: "pool" | "frontend" | "certificate" | "route" | "label" | "backend" | "task";
   readonly ok: boolean;
-  /** In plain words. */
+  /** A human-readable description. */
   readonly text: string;
 }
 
 export interface L7Trace {
   readonly hops: readonly L7Hop[];
-  /** Servers that get such a request, for trying. */
+  /** The servers that can receive the request, for probing. */
   readonly servers: readonly ServerEntry[];
 }
 
-/** A URL in its parts. */
+/** The parsed URL to trace. */
 export interface L7Question {
   readonly isTls: boolean;
-  /** In lower letters. */
+  /** Lowercase. */
   readonly host: string;
   readonly port: number;
   readonly path: string;
@@ -26,28 +26,33 @@ export interface L7Question {
 
 export interface TraceInput {
   readonly pools: Iterable<PoolReport>;
-  /** Names in the certificates that are shown, by file. */
+  /** The hostnames of the served certificates, keyed by file. */
   readonly certificates: ReadonlyMap<string, readonly string[]>;
-  /** The one of the words that is meant, perhaps. */
+  /** Suggests the closest match for a misspelled word. */
   readonly suggest: (word: string, among: Iterable<string>) => string | undefined;
 }
 
-/** Walks the way of a request, as HAProxy goes it. The first hop that isn't `ok` is what to look at. */
+/** Traces a request through HAProxy's routing. The first hop that is not `ok` identifies the problem. */
 export function traceUrl(question: L7Question, input: TraceInput): L7Trace {
   const pools = [...input.pools];
-  if (pools.length === 0) return ends(fail("pool", "this node has no balancer (setting l7)"));
+  if (pools.length === 0) return ends(fail("pool", "this node has no layer 7 load balancer (setting l7)"));
   const report = pools.find(({ pool }) => pool().frontends.some(({ port }) => port === question.port));
   const ports = pools.flatMap(({ pool }) => pool().frontends.map(({ port }) => port));
   if (report === undefined) {
-    return ends(fail("frontend", `no balancer of this node has port ${question.port}; there are ${ports.join(", ")}`));
+    return ends(
+      fail(
+        "frontend",
+        `no load balancer on this node listens on port ${question.port}; configured ports: ${ports.join(", ")}`,
+      ),
+    );
   }
   const failure = report.balancer()?.failure;
   const pool = report.pool();
   const frontend = pool.frontends.find(({ port }) => port === question.port);
   const hops: L7Hop[] = [
     failure === undefined
-      ? pass("pool", `pool ${report.name} has port ${question.port}`)
-      : fail("pool", `the HAProxy of pool ${report.name} is not as it should be: ${failure}`),
+      ? pass("pool", `pool ${report.name} listens on port ${question.port}`)
+      : fail("pool", `HAProxy reconciliation failed for pool ${report.name}: ${failure}`),
   ];
   if (question.isTls !== (frontend?.tls !== undefined)) {
     const speaks = question.isTls ? "without TLS" : "with TLS only";
@@ -56,12 +61,12 @@ export function traceUrl(question: L7Question, input: TraceInput): L7Trace {
   const found = frontend?.by === "routes" ? routeFor(question, pool.routes) : undefined;
   const name = found?.backend ?? frontend?.fallback;
   if (name === undefined) return { hops: [...hops, absence(question, report, pool, input)], servers: [] };
-  hops.push(pass("route", found === undefined ? `port ${question.port} leads to ${name}` : routeText(found)));
+  hops.push(pass("route", found === undefined ? `port ${question.port} routes to ${name}` : routeText(found)));
   const servers = backendEntries(report).find((entry) => entry.name === name)?.servers ?? [];
   return { hops: [...hops, ...serverHops(name, servers)], servers: servers.filter(({ weight }) => weight > 0) };
 }
 
-/** The route that HAProxy takes: exact names before wildcards, these before `*`, then the longest path. */
+/** Selects a route as HAProxy does: exact names before wildcards, wildcards before `*`, then the longest path. */
 export function routeFor(
   { host, path }: Pick<L7Question, "host" | "path">,
   routes: readonly Route[],
@@ -84,10 +89,10 @@ export function routeFor(
 function certificateHop(host: string, certificates: TraceInput["certificates"]): L7Hop {
   const parent = host.replace(/^[^.]+/, "*");
   for (const [file, names] of certificates) {
-    if (names.includes(host) || names.includes(parent)) return pass("certificate", `${file} is for ${host}`);
+    if (names.includes(host) || names.includes(parent)) return pass("certificate", `${file} covers ${host}`);
   }
-  const text = `no certificate is for ${host}, so that browsers refuse the one they get`;
-  return fail("certificate", `${text}; put one into the folder l7_certificates`);
+  const text = `no certificate covers ${host}, so browsers reject the connection`;
+  return fail("certificate", `${text}; add a certificate to the l7_certificates directory`);
 }
 
 function absence({ host, path }: L7Question, report: PoolReport, pool: Pool, input: TraceInput): L7Hop {
@@ -96,28 +101,27 @@ function absence({ host, path }: L7Question, report: PoolReport, pool: Pool, inp
     return fail("label", `${problem.object}, ${problem.at ?? ""}: ${problem.problem}; ${problem.remedy}`);
   }
   const names = new Set(pool.routes.map((route) => route.host));
-  if (names.has(host)) return fail("route", `no application has ${host}${path}, though others have paths of this name`);
+  if (names.has(host))
+    return fail("route", `no application serves ${host}${path}; this hostname has routes for other paths only`);
   const meant = input.suggest(host, names);
   const hint = meant === undefined ? "" : `; did you mean ${meant}?`;
-  return fail("route", `no label HAPROXY_0_VHOST of a task in pool ${report.name} names ${host}${hint}`);
+  return fail("route", `no task in pool ${report.name} has a HAPROXY_0_VHOST label for ${host}${hint}`);
 }
 
 function routeText({ host, path, backend }: Route): string {
-  return `${host}${path} leads to ${backend}`;
+  return `${host}${path} routes to ${backend}`;
 }
 
 function serverHops(name: string, servers: readonly ServerEntry[]): L7Hop[] {
-  if (servers.length === 0) return [fail("backend", `${name} has no task that runs`)];
+  if (servers.length === 0) return [fail("backend", `${name} has no running task`)];
   const usable = servers.filter(({ weight }) => weight > 0);
   if (usable.length === 0) {
-    return [
-      fail("backend", `none of the ${servers.length} tasks of ${name} gets requests: they end, fail or are drained`),
-    ];
+    return [fail("backend", `all ${servers.length} tasks of ${name} are terminating, unhealthy or drained`)];
   }
   const stale = servers.filter(({ haproxy }) => haproxy !== "ok");
   return [
     pass("backend", `${name} has ${usable.length} of ${servers.length} tasks in service`),
-    ...stale.map(({ task, haproxy }) => fail("backend", `HAProxy has task ${task} not as it should be: ${haproxy}`)),
+    ...stale.map(({ task, haproxy }) => fail("backend", `task ${task} is out of sync in HAProxy: ${haproxy}`)),
     ...usable.map((server) => pass("task", `task ${server.task} at ${endpointOf(server)}`)),
   ];
 }

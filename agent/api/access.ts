@@ -19,19 +19,22 @@ export interface ApiAccessParts {
   readonly log: Log;
 }
 
-/** Who may ask the agent's API for what, by the settings. */
+/** Builds the API access policy from the settings. */
 export function apiAccess({ config, kernel, files, log }: ApiAccessParts): Access {
   const numbers = userNumbers(files);
   const users = wordsOf(config.api_users).flatMap((user) => {
     const number = /^\d{1,10}$/.test(user) ? Number(user) : numbers.get(user);
     if (number !== undefined) return number;
-    log.warn("api_users names a user that isn't there", { user, remedy: `see ${USERS_FILE}, or give its number` });
+    log.warn("api_users names a user that isn't there", { user, remedy: `check ${USERS_FILE}, or use the UID` });
     return [];
   });
   const names = wordsOf(config.api_names).flatMap((text) => {
     const name = hostName(text);
     if (/^[\w-]+(?:\.[\w-]+)*$/.test(name)) return name;
-    log.warn("api_names has something that is no host name", { name: text, remedy: "write dcos.example.com, no URL" });
+    log.warn("api_names has something that is no host name", {
+      name: text,
+      remedy: "use a hostname such as dcos.example.com, not a URL",
+    });
     return [];
   });
   return {
@@ -42,14 +45,16 @@ export function apiAccess({ config, kernel, files, log }: ApiAccessParts): Acces
   };
 }
 
-/** Numbers of the users of this host, by name (passwd(5)). */
+/** Maps local user names to UIDs (passwd(5)). */
 function userNumbers(files: Pick<Files, "read">): ReadonlyMap<string, number> {
   const lines = new TextDecoder().decode(files.read(USERS_FILE)).split("\n");
   return new Map(lines.map((line) => line.split(":")).map(([name = "", , number]) => [name, Number(number)]));
 }
 
-/** A socket that isn't there is one of another host only when its address is: otherwise whoever asks and hangs up would
- *  pass for somebody else. */
+/**
+ * Identifies the user who owns the client socket. If the socket is not found, the client is remote only if its address
+ * is. Otherwise a local client could pose as a remote one by closing its connection early.
+ */
 function ownerOf({ address, port }: Peer, apiPort: number, kernel: Pick<Kernel, "addresses">): Owner {
   const ip = unmapped(parseIp(address));
   const [owner, ...others] = ownersOf({ ip, port }, apiPort);
@@ -64,14 +69,14 @@ function ownersOf(source: Destination, peerPort: number): number[] {
     diag = SocketDiag.open();
     return diag.owners(source, peerPort);
   } catch {
-    // A kernel without inet_diag, or one that loads no modules any more, still has its tables.
+    // Fall back to /proc if the kernel lacks inet_diag or module loading is disabled.
     return (["tcp", "tcp6"] as const).flatMap((table) => ownersIn(tableOf(table), source, peerPort));
   } finally {
     diag?.close();
   }
 }
 
-/** The same from the lines of a table (proc_net(5)). A socket that no process has any more would be root's there. */
+/** Finds a socket's owners in a proc_net(5) table. Skips orphaned sockets, which the table attributes to root. */
 export function ownersIn(lines: readonly string[], { ip, port }: Destination, peerPort: number): number[] {
   return socketRows(lines).flatMap((row) => {
     const isMeant = row.port === port && row.peerPort === peerPort && row.inode !== "0";
@@ -80,7 +85,7 @@ export function ownersIn(lines: readonly string[], { ip, port }: Destination, pe
 }
 
 function tableOf(name: "tcp" | "tcp6"): string[] {
-  // A host without IPv6 has only the one.
+  // The tcp6 table does not exist on hosts without IPv6.
   return existsSync(`/proc/self/net/${name}`) ? readFileSync(`/proc/self/net/${name}`, "utf8").split("\n") : [];
 }
 
@@ -88,7 +93,7 @@ function isLoopback({ family, value }: Ip): boolean {
   return family === 4 ? value >> 24n === 127n : value === 1n;
 }
 
-/** IPv4 addresses that a socket of IPv6 sees (RFC 4291 section 2.5.5.2). */
+/** Converts an IPv4-mapped IPv6 address to IPv4 (RFC 4291 section 2.5.5.2). */
 function unmapped(ip: Ip): Ip {
   return ip.family === 6 && ip.value >> 32n === 0xffffn ? { family: 4, value: ip.value & 0xffffffffn } : ip;
 }

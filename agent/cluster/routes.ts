@@ -11,7 +11,7 @@ import { taskPage } from "../../api/tasks.ts";
 export function clusterRoutes(state: ApiState): Route[] {
   return [
     watchable("/v1/nodes", ({ query }) => {
-      // DC/OS takes `force` for asking the nodes again; here they tell of changes by themselves.
+      // In DC/OS, `force` polls the nodes again. It has no effect here, because nodes push their changes.
       readQuery(query, ["force"]);
       return ok(nodeEntries(state));
     }),

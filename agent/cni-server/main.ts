@@ -10,21 +10,23 @@ import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { listenAt } from "../../lib/socket-file.ts";
 
-/** Further relays are turned away, and run the program. */
+/** Relays beyond this limit are disconnected and fall back to running the executable. */
 const MAX_CONNECTIONS = 512;
-/** How long calls under way may take once the agent has ended, milliseconds. */
+/** Time allowed for in-flight calls after the agent exits. */
 const LAST_CALLS_MS = 1000;
-/** What decides, below /proc/PID, what the names of links, files and processes mean. */
+/** The /proc/PID entries that determine how a process resolves interface names, paths and PIDs. */
 const SURROUNDINGS = ["ns/net", "ns/mnt", "ns/pid", "root"];
 
 interface Exchange {
   received: Buffer;
-  /** What is still to be sent, once there is an answer. */
+  /** The unsent part of the reply. Undefined until the call has run. */
   reply?: Buffer;
 }
 
-/** The process in which the agent serves the calls of CNI relays. It prints one line, `ready` or what went wrong, and
- *  lives until its standard input ends, which it does with the agent. */
+/**
+ * Runs the child process that serves CNI relay calls. It prints one line, either `ready` or an error, and runs until
+ * the agent exits and thereby closes its standard input.
+ */
 export async function main(): Promise<void> {
   Bun.unsafe.setJITPolicy(1);
   const kernel = openLinux();
@@ -45,7 +47,10 @@ export async function main(): Promise<void> {
 function handlerOf(host: SharedHost): Bun.SocketHandler<Exchange> {
   const own = surroundingsOf(process.pid);
   let connections = 0;
-  /** False, too, for a relay that was killed while it waited: the runtime's DEL may be over already. */
+  /**
+   * Accepts only root relays in the server's namespaces. A relay that was killed while waiting is rejected too, because
+   * the runtime may already have completed DEL.
+   */
   const isNeighbour = (socket: Bun.Socket<Exchange>) => {
     const { pid, uid } = peerOf((socket as unknown as { readonly fd: number }).fd);
     return uid === 0 && own !== undefined && surroundingsOf(pid) === own;
@@ -82,7 +87,7 @@ function sendReply(socket: Bun.Socket<Exchange>): void {
   else socket.data.reply = reply.subarray(sent);
 }
 
-/** Undefined when there is no such process. */
+/** Returns undefined if the process does not exist. */
 function surroundingsOf(pid: number): string | undefined {
   try {
     return SURROUNDINGS.map((name) => readlinkSync(`/proc/${pid}/${name}`)).join();

@@ -9,17 +9,17 @@ import type { Log } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
 
 const RESTART_MS = 1000;
-/** After so long a server that was told to end is killed, milliseconds; relays finish its calls. */
+/** Time that the server has to exit before it is killed. The relays complete any interrupted calls. */
 const END_MS = 3000;
-/** So many deleted links can wait for the kernel at once, each in a thread, which is made when it is first needed. */
+/** Limits concurrent link deletions, each of which blocks a thread. Threads are created on demand. */
 const THREADS = "32";
 
-/** False, too, where no relay would find it: the agents of a lab have run directories of their own. */
+/** Requires the default run directory, because relays cannot find a server elsewhere, for example in a lab. */
 export function wantsCniServer({ cni_server, run_dir }: Pick<Config, "cni_server" | "run_dir">): boolean {
   return cni_server === "on" && run_dir === dirname(RELAY_SOCKET) && builtInRelay() !== undefined;
 }
 
-/** Keeps the process running that serves CNI calls (main.ts). */
+/** Supervises the CNI server process (main.ts). */
 export class CniServer {
   readonly #retries: Retries;
   readonly #log: Log;
@@ -52,13 +52,13 @@ export class CniServer {
       cwd: "/",
       env: { UV_THREADPOOL_SIZE: THREADS },
       stdio: ["pipe", "pipe", "inherit"],
-      // Ctrl-C is for the agent, which ends this one in order.
+      // Ctrl-C must reach only the agent, which then stops the server gracefully.
       detached: true,
     });
     this.#child = child;
     const { value } = await child.stdout.getReader().read();
     const said = new TextDecoder().decode(value).trim();
-    if (said !== "ready") throw new Error(said || `it ended with status ${await child.exited}`);
+    if (said !== "ready") throw new Error(said || `the CNI server exited with status ${await child.exited}`);
     this.#log.info("CNI server listens", { socket: RELAY_SOCKET, pid: child.pid });
     void child.exited.then((status) => {
       if (this.#isStopped) return;

@@ -4,9 +4,10 @@ import type { Cluster, Overlay } from "../../overlay/cluster.ts";
 import type { LocalNetwork } from "../../overlay/cni-config.ts";
 import { bridgeName, rangeOf } from "../../overlay/subnet.ts";
 
-/** What Docker containers of node `self` are given of each overlay: the upper half of the node's subnet, where CNI
- *  containers have the lower. `networks` are the overlays as this node's kernel has them: a family that it can't serve
- *  is left out of them. */
+/**
+ * Returns the Docker address pools of node `self`. Docker gets the upper half of each subnet and CNI the lower half.
+ * `networks` describes the overlays as applied on this node, without any unsupported address family.
+ */
 export function dockerOverlays(cluster: Cluster, self: string, networks: readonly LocalNetwork[]): DockerOverlay[] {
   const node = cluster.nodes.find(({ name }) => name === self);
   return cluster.overlays.flatMap((overlay) => {

@@ -10,7 +10,7 @@ import type { Log } from "../../lib/log.ts";
 
 const USER_NETWORK = 'a user created this network; set "docker" to "on" and run `docker network rm` first';
 
-/** The networks that Docker has from us, and what we keep for them. None where the agent has never served Docker. */
+/** Lists the driver's Docker networks and stored records. Empty if the driver has never run. */
 export async function dockerResources(
   host: Host,
   log: Log,
@@ -32,14 +32,14 @@ export async function dockerResources(
     ...records.map(
       ({ id, overlay }): ManagedResource => ({
         what: `record of Docker network ${id.slice(0, 12)} of overlay ${overlay}`,
-        ...(typeof asked === "string" ? { inUse: `Docker may know it still: ${asked}` } : {}),
+        ...(typeof asked === "string" ? { inUse: `the network may still exist in Docker: ${asked}` } : {}),
         remove: () => void driver.network.deleteNetwork({ at: "", fields: { NetworkID: id } }),
       }),
     ),
   ];
 }
 
-/** Why the engine doesn't tell, in words, when it doesn't. */
+/** Returns an error message if the engine cannot list its networks. */
 async function networksOf(engine: Engine): Promise<readonly EngineNetwork[] | string> {
   try {
     return await engine.networks();
@@ -48,7 +48,7 @@ async function networksOf(engine: Engine): Promise<readonly EngineNetwork[] | st
   }
 }
 
-/** The engine asks its driver when it removes a network, so we stand in for the agent while it does. */
+/** Docker calls the driver to remove a network, so removal temporarily serves the plugin socket. */
 function networkResource(
   { id, name, endpoints }: EngineNetwork,
   engine: Engine,
@@ -57,7 +57,9 @@ function networkResource(
 ): ManagedResource {
   return {
     what: `Docker network ${name}`,
-    ...(endpoints.length === 0 ? {} : { inUse: "containers are still on it: `docker network disconnect` them" }),
+    ...(endpoints.length === 0
+      ? {}
+      : { inUse: "containers are still attached; detach them with `docker network disconnect`" }),
     async remove() {
       const socket = openPluginSocket(socketPath, (method, text) => driver.answer(method, text));
       try {

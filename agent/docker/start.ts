@@ -31,14 +31,17 @@ export interface DockerParts {
   readonly clock?: Clock;
 }
 
-/** The agent's part for Docker. */
+/** The running Docker driver. */
 export interface DockerService extends RunningFeature {
-  /** The bridges of all networks that Docker has from us. */
+  /** Lists the bridges of all Docker networks that use this driver. */
   readonly bridges: () => readonly string[];
 }
 
-/** Opens the plugin socket, before anything else is known, and starts to keep Docker's networks. Docker may ask while
- *  it boots, with its own locks held; calls that need the overlays wait a few seconds for the first update. */
+/**
+ * Opens the plugin socket and starts reconciling Docker's networks. The socket opens before the cluster is known,
+ * because Docker may call it during startup while holding locks. Calls that need the overlays wait a few seconds for
+ * the first update.
+ */
 export async function startDocker(parts: DockerParts): Promise<DockerService> {
   const { config, kernel, files, log, bootId, clock = systemClock } = parts;
   const stateDir = config.docker_dir;
@@ -67,7 +70,7 @@ function portHolder(address: string, port: number): string | undefined {
 class Service implements DockerService {
   readonly #driver: DockerDriver;
   readonly #socket: PluginSocket;
-  /** One for the kernel, which must not wait for the other's engine. */
+  /** Two separate loops, so that an unresponsive engine cannot delay kernel repairs. */
   readonly #loops: readonly Loop[];
   #key = "";
 
@@ -82,12 +85,12 @@ class Service implements DockerService {
     const repairer = new Repairer({ kernel, files, log, driver });
     const reconciler = new Reconciler(dockerEngine(config.docker_socket), driver, log);
     this.#loops = [
-      loopOf(clock, retries, "keep what Docker's networks need of the kernel", async () => {
+      loopOf(clock, retries, "reconcile the kernel state of Docker networks", async () => {
         const overlays = driver.overlays.current();
         if (overlays !== undefined) repairer.pass(overlays);
         return undefined;
       }),
-      loopOf(clock, retries, "agree with Docker on its networks", async () => {
+      loopOf(clock, retries, "reconcile networks with Docker", async () => {
         const overlays = driver.overlays.current();
         if (overlays !== undefined) await reconciler.pass(overlays, clock.now());
         return reconciler.conflicts;
@@ -112,7 +115,7 @@ class Service implements DockerService {
   }
 }
 
-/** Runs `pass` again and again; `what` says what it is for. A pass gives what is in its way, or throws. */
+/** Runs `pass` periodically. Any problem that it returns or throws is reported under the operation name `what`. */
 function loopOf(clock: Clock, retries: Retries, what: string, pass: () => Promise<string | undefined>): Loop {
   return startLoop({
     run: async () => retries.note(what, await pass()),

@@ -3,11 +3,13 @@ import { isObject } from "../../lib/object.ts";
 
 const PORT_MAPPER = "mesos-cni-port-mapper";
 const MAX_FILE = 64 * 1024;
-/** Names of links that need no quoting in a rule. */
+/** Interface names that need no quoting in a rule. */
 const LINK = /^[\w.-]{1,15}$/;
 
-/** Bridges of the networks in a folder of CNI configurations whose host ports our port mapper opens. DC/OS has one
- *  beside its overlays, `ucr-br0`, and its daemon had the host's firewall forward everything. */
+/**
+ * Lists the bridges of CNI networks that use the Mesos port mapper. DC/OS has one such bridge, `ucr-br0`, which relied
+ * on the DC/OS daemon allowing all forwarded traffic through the host firewall.
+ */
 export function mappedBridges(files: Files, folder: string): string[] {
   return files.list(folder).flatMap((name) => {
     const { type, delegate } = configurationIn(files, `${folder}/${name}`);
@@ -16,7 +18,7 @@ export function mappedBridges(files: Files, folder: string): string[] {
   });
 }
 
-/** Nothing of what is no configuration: Mesos says so of such a file. */
+/** Returns an empty object for an invalid file. Mesos reports such files itself. */
 function configurationIn(files: Files, path: string): Readonly<Record<string, unknown>> {
   try {
     const value: unknown = JSON.parse(new TextDecoder().decode(files.read(path, MAX_FILE)));

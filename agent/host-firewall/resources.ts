@@ -4,7 +4,7 @@ import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { openDBus } from "../../lib/dbus.ts";
 
-/** What the firewalls of the host have from us. Containers that run need it, so it goes after their links. */
+/** Lists the managed host firewall rules. Running containers need them, so remove container links first. */
 export function firewallResources({ config, kernel, files }: Host): ManagedResource[] {
   const notes = [firewalldNotes(config.state_dir), podmanNotes(config.state_dir)];
   const entries = notes.flatMap((directory) => firewalldEntries(files, directory));
@@ -12,7 +12,7 @@ export function firewallResources({ config, kernel, files }: Host): ManagedResou
     ...(["ip", "ip6"] as const).flatMap((family) => {
       const commands = iptablesRemovals(kernel, family);
       if (commands.length === 0) return [];
-      return { what: `our chains in table ${family} filter`, remove: () => kernel.nftables.run(commands) };
+      return { what: `dcos-net chains in table ${family} filter`, remove: () => kernel.nftables.run(commands) };
     }),
     ...(entries.length === 0
       ? []

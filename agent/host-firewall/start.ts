@@ -25,15 +25,15 @@ export interface HostFirewallParts {
   readonly files: Files;
   readonly log: Log;
   readonly clock?: Clock;
-  /** Bridges besides those of the overlays. */
+  /** Bridges to allow in addition to the overlay bridges. */
   readonly otherBridges: () => readonly string[];
 }
 
-/** Keeps the firewalls that this host has open for the overlays. */
+/** Keeps the host firewalls open for overlay traffic. */
 export interface HostFirewall {
-  /** Takes the overlays as they now stand on this node, which the others reach at `addresses`. */
+  /** Sets the currently applied overlays. `addresses` are this node's underlay addresses. */
   readonly update: (cluster: Cluster, networks: readonly LocalNetwork[], addresses: readonly string[]) => void;
-  /** Leaves the firewalls as they are, so that containers go on talking. */
+  /** Leaves the rules in place, so that container traffic continues. */
   stop(): Promise<void>;
 }
 
@@ -41,7 +41,7 @@ export function keepHostFirewallOpen(parts: HostFirewallParts): HostFirewall {
   const { config, kernel, files, log, clock = systemClock, otherBridges } = parts;
   let known: Parameters<HostFirewall["update"]> | undefined;
   const bridges = new BridgesInUse(kernel);
-  /** The rules and the wish of the last good pass: as long as both stay, there is nothing to do. */
+  /** Ruleset generation and desired state after the last successful pass. A pass is skipped if neither has changed. */
   let settled = "";
   const pass = async (): Promise<void> => {
     if (known === undefined) return;
@@ -106,8 +106,10 @@ function openingOf(
   };
 }
 
-/** The bridges on which our plugins have put containers, whatever network they are for: once seen, one counts as long
- *  as it is there, so that nothing changes with each container that comes and goes. */
+/**
+ * Tracks the bridges to which the CNI plugins have attached containers, on any network. A bridge stays listed until it
+ * is deleted, so that container churn does not change the firewall rules.
+ */
 class BridgesInUse {
   readonly #kernel: Kernel;
   #seen: readonly string[] = [];

@@ -11,7 +11,7 @@ import type { Log } from "../../lib/log.ts";
 import { readWhole } from "../../lib/stream.ts";
 import { VERSION } from "../../lib/version.ts";
 
-/** Servers that have a short name. */
+/** Aliases for well-known ACME directory URLs. */
 const DIRECTORIES: Readonly<Record<string, string>> = {
   letsencrypt: "https://acme-v02.api.letsencrypt.org/directory",
   staging: "https://acme-staging-v02.api.letsencrypt.org/directory",
@@ -25,18 +25,18 @@ export interface AcmeParts {
   readonly files: Files;
   readonly log: Log;
   readonly source: ClusterSource;
-  /** Whether the operator's own certificates have this host name. */
+  /** Returns true if an operator-supplied certificate covers the hostname. */
   readonly isCovered: (name: string) => boolean;
 }
 
-/** Certificates that this node and the other balancers get of an ACME server. */
+/** Obtains ACME certificates and shares them with the other load balancers. */
 export class RunningAcme {
-  /** Where they are, in files as an operator would write them. */
+  /** The directory of issued certificates, stored in the same format as operator-supplied ones. */
   readonly folder: string;
   readonly #parts: AcmeParts;
   readonly #keeper: AcmeKeeper;
 
-  /** Throws a NetError `invalid` for a setting that can't be used. */
+  /** Throws a NetError `invalid` if a setting is invalid. */
   constructor(parts: AcmeParts) {
     const { config, files, log, source } = parts;
     this.#parts = parts;
@@ -75,14 +75,14 @@ export class RunningAcme {
     source.whispers.listen((question) => {
       const { node, certificate: name } = parsePeerRequest(question);
       if (!NAME.test(name)) return undefined;
-      // Only who serves the name itself gets its key.
+      // Send the private key only to a node that serves this hostname.
       const isBalancer = source.facts.view.snapshot().certificates.get(`${node}/${name}`) !== undefined;
       log.info("certificate handed on", { name, node, given: isBalancer });
       return isBalancer ? store.read(name) : undefined;
     });
   }
 
-  /** Has certificates for those of these host names that the settings allow, and for those that they name. */
+  /** Maintains certificates for the exact names in `l7_acme_names` and for the `hosts` that match its wildcards. */
   want(hosts: Iterable<string>): void {
     const { config, source, isCovered } = this.#parts;
     const allowed = config.l7_acme_names.split(/[\s,]+/).map((name) => name.toLowerCase());
@@ -90,7 +90,7 @@ export class RunningAcme {
     const used = [...hosts].filter((host) => below.some((end) => host.endsWith(end)));
     const names = [...allowed, ...used].filter((name) => NAME.test(name) && !isCovered(name));
     this.#keeper.want(new Set(names));
-    // What this node's former self wanted.
+    // Withdraw certificate facts left over from the agent's previous run.
     source.facts.forgetUnsaid(["certificate"]);
   }
 
@@ -108,12 +108,12 @@ function directoryOf(text: string): string {
   if (URL.parse(url)?.protocol === "https:") return url;
   throw new NetError("invalid", {
     tried: "use the setting l7_acme",
-    said: `${JSON.stringify(text)} is no URL of https`,
-    remedy: `write ${Object.keys(DIRECTORIES).join(", ")}, or the URL of a server's directory`,
+    said: `${JSON.stringify(text)} is not an HTTPS URL`,
+    remedy: `use ${Object.keys(DIRECTORIES).join(", ")}, or an ACME directory URL`,
   });
 }
 
-/** Whoever has it is the account, so it stays on this node. */
+/** Loads or creates the account key. The key grants full access to the account, so it never leaves this node. */
 function accountKeyIn(files: Files, path: string): string {
   const known = textOf(files, path);
   if (known !== undefined) return known;
@@ -122,11 +122,11 @@ function accountKeyIn(files: Files, path: string): string {
   return made;
 }
 
-/** `authorities`: PEM file with those who sign the server's certificate; empty: those that this host trusts. */
+/** `authorities` is the CA file that verifies the ACME server. If empty, the default trust store is used. */
 function askWith(files: Files, authorities: string): AcmeOptions["ask"] {
   return async (method, url, content, most) => {
     if (URL.parse(url)?.protocol !== "https:") {
-      throw new NetError("invalid", { tried: `ask ${url.slice(0, 200)}`, said: "an ACME server speaks HTTPS" });
+      throw new NetError("invalid", { tried: `request ${url.slice(0, 200)}`, said: "ACME requires HTTPS" });
     }
     const ca = authorities === "" ? undefined : pemBlocks(textOf(files, authorities) ?? "").filter(isCertificate);
     const response = await fetch(url, {
@@ -144,10 +144,10 @@ function askWith(files: Files, authorities: string): AcmeOptions["ask"] {
 async function bodyOf({ body }: Response, most: number): Promise<string> {
   const whole = await readWhole(body, most);
   if (whole !== undefined) return new TextDecoder().decode(whole);
-  throw new NetError("invalid", { tried: "read an answer", said: `it has more than ${most} bytes` });
+  throw new NetError("invalid", { tried: "read an ACME response", said: `the body exceeds ${most} bytes` });
 }
 
-/** Asks a balancer what an ACME server will ask it. */
+/** Checks that a load balancer serves the HTTP-01 challenge response. */
 async function isServed(address: string, port: number, name: string, token: string, answer: string): Promise<boolean> {
   const host = address.includes(":") ? `[${address}]` : address;
   const url = `http://${host}:${port}/.well-known/acme-challenge/${token}`;

@@ -32,7 +32,7 @@ export interface AdminRouterParts {
   readonly canStart: () => boolean;
 }
 
-/** The pool `admin-router` of this node: the masters behind the operator's own certificate. */
+/** Runs the `admin-router` pool, which serves the masters with the operator's certificate. */
 export class RunningAdminRouter {
   readonly #parts: AdminRouterParts;
   readonly #waiting: Cancel;
@@ -41,12 +41,12 @@ export class RunningAdminRouter {
   #masters: readonly Master[] = [];
   #problem: string | undefined;
 
-  /** Throws a NetError `invalid` for a setting that can't be used. */
+  /** Throws a NetError `invalid` if a setting is invalid. */
   constructor(parts: AdminRouterParts) {
     this.#parts = parts;
     const { l7_admin_router_address: address } = parts.config;
     if (address !== "" && tryParseIp(address) === undefined) {
-      const said = `${JSON.stringify(address)} is no IP address`;
+      const said = `${JSON.stringify(address)} is not an IP address`;
       throw new NetError("invalid", { tried: "use the setting l7_admin_router_address", said });
     }
     this.#waiting = every(systemClock, WAIT_MS, () => {
@@ -58,31 +58,31 @@ export class RunningAdminRouter {
     });
   }
 
-  /** Why the masters can't be reached through it; undefined when they can. */
+  /** The error that makes the masters unreachable through this pool, if any. */
   get problem(): string | undefined {
     return this.#problem ?? this.#balancer?.failure ?? this.#balancer?.refusals[0]?.problem;
   }
 
-  /** Other certificates are there. */
+  /** Call this after the certificates change. */
   change(): void {
     this.#balancer?.change([], true);
   }
 
-  /** The balancer goes on as it is. */
+  /** Leaves HAProxy running. */
   async stop(): Promise<void> {
     this.#waiting();
     this.#unsubscribe();
     await this.#balancer?.stop();
   }
 
-  /** HAProxy wouldn't start without it. */
+  /** Checks the CA file, which HAProxy needs in order to start. */
   #missing(): string | undefined {
     const { config, files, log } = this.#parts;
     const path = config.l7_admin_router_authorities;
     const text = new TextDecoder().decode(files.read(path) ?? new Uint8Array(0));
     if (pemBlocks(text).some(isCertificate)) return undefined;
-    const problem = `${path} has no certificate, so nobody can tell the masters from others`;
-    const remedy = "name the file of those who sign their certificates with the setting l7_admin_router_authorities";
+    const problem = `${path} contains no CA certificate, so the masters cannot be verified`;
+    const remedy = "set l7_admin_router_authorities to the CA file for the masters' certificates";
     if (this.#problem === undefined) log.error("no pool admin-router", { problem, remedy });
     return problem;
   }
@@ -122,7 +122,7 @@ export class RunningAdminRouter {
   }
 }
 
-/** Whether one is well is seen by its connections, not by gossip: it may run without an agent. */
+/** Ignores gossip liveness, because a master can serve requests while its agent is down. HAProxy checks health. */
 function mastersOf({ nodes }: Snapshot): Master[] {
   const masters = [...nodes.values()].flatMap(({ fact: { body, key } }) => {
     const [address] = body.addresses;

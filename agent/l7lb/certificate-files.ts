@@ -2,19 +2,19 @@ import { readdirSync, readFileSync, type Stats, statSync } from "node:fs";
 import type { FileContent } from "../../l7lb/tls/identities.ts";
 import { messageOf } from "../../lib/error.ts";
 
-/** Files of certificates and keys, by the endings that certbot, lego, dehydrated, acme.sh and people give them. */
+/** Common certificate and key extensions, including the ones used by certbot, lego, dehydrated and acme.sh. */
 const ENDING = /\.(?:pem|crt|cer|cert|key|chain|bundle)$/i;
 const MAX_FILE = 1 << 20;
 const MAX_FILES = 5000;
 
-/** The files of a folder and of those in it: what tells their states apart, by their path below it. */
+/** The result of a directory scan: a change signature for each file, keyed by relative path. */
 export interface CertificateFiles {
   readonly signs: ReadonlyMap<string, string>;
-  /** The folder and those in it that may have such files. */
+  /** The scanned directory and its immediate subdirectories. */
   readonly folders: readonly string[];
 }
 
-/** Looks at the folder without opening a file. Links are followed: certbot's folder has nothing else. */
+/** Scans a directory without opening files. Follows symlinks, because certbot's directory contains only symlinks. */
 export function lookAt(folder: string): CertificateFiles {
   const signs = new Map<string, string>();
   const folders = [folder];
@@ -35,7 +35,7 @@ export function lookAt(folder: string): CertificateFiles {
   return { signs, folders };
 }
 
-/** Reads the files of a folder, those again that have changed. */
+/** Reads certificate files and caches them until they change. */
 export class CertificateReader {
   readonly #folder: string;
   #known: ReadonlyMap<string, { readonly sign: string; readonly content: FileContent }> = new Map();
@@ -54,7 +54,7 @@ export class CertificateReader {
   }
 }
 
-/** Differs when the file does. */
+/** Returns a signature that changes whenever the file does. */
 export function signOf(path: string): string {
   return signIn(statOf(path));
 }
@@ -63,14 +63,14 @@ function signIn(stat: Stats | undefined): string {
   return stat === undefined ? "gone" : `${stat.ino} ${stat.size} ${stat.mtimeMs}`;
 }
 
-/** Undefined for what isn't there, and for a link that leads nowhere. */
+/** Returns undefined for a missing file or a dangling symlink. */
 function statOf(path: string): Stats | undefined {
   return statSync(path, { throwIfNoEntry: false });
 }
 
 export function contentOf(path: string): FileContent {
   try {
-    if (statSync(path).size > MAX_FILE) return { problem: "it is larger than 1 MiB" };
+    if (statSync(path).size > MAX_FILE) return { problem: "the file is larger than 1 MiB" };
     return { text: readFileSync(path, "latin1") };
   } catch (error) {
     return { problem: messageOf(error).replace(/,.*/, "") };

@@ -11,55 +11,55 @@ import { type Loop, startLoop } from "../../lib/loop.ts";
 import { CertificateReader, contentOf, lookAt, signOf } from "./certificate-files.ts";
 import { refusalOf } from "./haproxy.ts";
 
-/** Files that are written one after the other are taken together. */
+/** Files written within this interval are loaded together. */
 const GATHER_MS = 50;
-/** Time between two looks at the folder, unless looking takes long. */
+/** Minimum time between directory scans. Slow scans lengthen the interval. */
 const POLL_INTERVAL_MS = 500;
 const GAP_PER_LOOK = 50;
 const MAX_WATCHES = 1000;
-/** Certificates end without a change of any file. */
+/** Certificates are rechecked periodically, because they expire without any file changing. */
 const JUDGE_MS = 600_000;
 const DAY_MS = 86_400_000;
 
 export interface CertificateOptions {
-  /** Where the operator puts certificates. */
+  /** The directory of operator-supplied certificates. */
   readonly folder: string;
-  /** Where those of an ACME server are; undefined: nowhere. */
+  /** The directory of ACME certificates. Undefined if ACME is disabled. */
   readonly acmeFolder: string | undefined;
-  /** PEM file with those who sign the certificates of clients; empty: none. */
+  /** The CA file for client certificates, or an empty string. */
   readonly clientAuthorities: string;
-  /** Where balancers keep what is theirs: `/var/lib/dcos-net/l7`. */
+  /** The load balancers' state directory, such as `/var/lib/dcos-net/l7`. */
   readonly stateDir: string;
   readonly haproxy: string;
   readonly files: Files;
   readonly log: Log;
-  /** Told when balancers are to take other certificates. */
+  /** Called when the load balancers must update their certificates. */
   readonly onChange: () => void;
 }
 
-/** A folder with certificates, whose files have names that begin with `prefix`. */
+/** A certificate directory. Its file names are reported with `prefix` prepended. */
 interface Place {
   readonly folder: string;
   readonly prefix: string;
   readonly reader: CertificateReader;
 }
 
-/** The certificates of this node's balancers, from a folder that is watched. */
+/** Watches the certificate directories and keeps the certificate store up to date. */
 export class RunningCertificates {
   readonly shelf: Shelf;
   readonly #options: CertificateOptions;
   readonly #places: readonly Place[];
   readonly #loop: Loop;
-  /** Ends of the watches, by folder. */
+  /** Functions that cancel the watches, keyed by directory. */
   readonly #watched = new Map<string, () => void>();
   #cancel: Cancel;
   #signature: string | undefined;
   #judgedAt = 0;
   #isReady = false;
   #failure: FileProblem | undefined;
-  /** What was wrong with files at the last look. One that is being written is wrong for a moment. */
+  /** The problems already logged. Logging waits for a stable scan, because a partly written file looks invalid. */
   #named: readonly string[] = [];
-  /** Host names for which the operator has certificates, and what of the shelf they are from. */
+  /** The hostnames of operator-supplied certificates, cached for one version of the store's reports. */
   #own: { readonly of: unknown; readonly names: ReadonlySet<string> } = { of: undefined, names: new Set() };
 
   constructor(options: CertificateOptions) {
@@ -86,7 +86,7 @@ export class RunningCertificates {
       firstRetryMs: 1000,
       maxRetryMs: 30_000,
       onFailure: (error) => {
-        // The same problem is logged once, however often it is tried again.
+        // Do not log the same error on every retry.
         if (messageOf(error) !== this.#failure?.problem) {
           log.error("certificates not taken", { problem: messageOf(error) });
         }
@@ -97,7 +97,7 @@ export class RunningCertificates {
     this.#cancel = systemClock.schedule(POLL_INTERVAL_MS, () => this.#look());
   }
 
-  /** There is something to show to clients. */
+  /** True once the store has a certificate to serve. */
   get isReady(): boolean {
     return this.#isReady;
   }
@@ -106,7 +106,7 @@ export class RunningCertificates {
     return [...(this.#failure === undefined ? [] : [this.#failure]), ...this.shelf.problems];
   }
 
-  /** Whether the operator has put a certificate for this host name there that is good for another day. */
+  /** Returns true if an operator-supplied certificate covers the hostname for at least another day. */
   hasOwn(name: string): boolean {
     const { reports } = this.shelf;
     if (this.#own.of !== reports) {
@@ -123,7 +123,7 @@ export class RunningCertificates {
     await this.#loop.stop();
   }
 
-  /** Sees what no watch has told: files behind links, and folders that weren't there. */
+  /** Polls for changes that watches miss: symlink targets and newly created directories. */
   #look(): void {
     const startedAt = systemClock.monotonic();
     const { signature } = this.#seen();
@@ -169,7 +169,7 @@ export class RunningCertificates {
           watchDirectory(folder, () => this.#loop.request()),
         );
       } catch {
-        // It isn't there yet, or the kernel has no watch left: then it is seen by looking.
+        // The directory does not exist yet, or the inotify limit is reached. Polling covers both cases.
       }
     }
   }

@@ -16,7 +16,7 @@ import type { Log } from "../../lib/log.ts";
 import { keepPool } from "./keep.ts";
 import { balancerResources } from "./resources.ts";
 
-/** Time between two looks at the addresses of host names, milliseconds. */
+/** Interval between DNS lookups of backend hostnames. */
 const LOOKUP_MS = 5000;
 
 export interface DocumentParts {
@@ -25,21 +25,21 @@ export interface DocumentParts {
   readonly log: Log;
   readonly source: ClusterSource;
   readonly shelf: Shelf;
-  /** Names of this node's other pools, whose processes and files are called so. */
+  /** The names of this node's built-in pools. They are reserved because they identify processes and files. */
   readonly taken: readonly string[];
-  /** Told when there are other pools than before. */
+  /** Called after the pools change. */
   readonly onChange: () => void;
 }
 
 interface RunningPool {
-  /** When its document was written. */
+  /** The time at which the pool definition was written. */
   readonly at: number;
   readonly table?: DocumentTable;
   readonly balancer?: Balancer;
   readonly problem?: string;
 }
 
-/** The pools of documents that this node balances, each with a HAProxy of its own. */
+/** Runs one HAProxy for each Edge-LB pool definition. */
 export class RunningDocuments {
   readonly #parts: DocumentParts;
   readonly #pools = new Map<string, RunningPool>();
@@ -57,7 +57,7 @@ export class RunningDocuments {
           if (touched !== undefined && touched.size > 0) balancer?.change(touched, false);
         }
         const { added, changed, removed } = delta.pools;
-        // Readers of the view don't publish.
+        // Deferred, because view subscribers must not publish facts.
         if (added.length + changed.length + removed.length > 0) queueMicrotask(() => this.#sync());
       }),
       every(systemClock, LOOKUP_MS, () => void this.#lookUp()),
@@ -69,16 +69,16 @@ export class RunningDocuments {
     for (const [name, { table, balancer, problem }] of this.#pools) {
       const problems = function* (): Generator<PoolProblem> {
         if (problem !== undefined)
-          yield { object: `pool ${name}`, problem, remedy: "correct it: `dcos-net pool update`" };
+          yield { object: `pool ${name}`, problem, remedy: "correct the pool definition with `dcos-net pool update`" };
         for (const { backend: object, ...refusal } of balancer?.refusals ?? []) yield { object, ...refusal };
       };
       yield { name, pool: () => table?.pool() ?? NOTHING, balancer: () => balancer, problems };
     }
   }
 
-  /** Certificates are others. */
+  /** Call this after the certificates change. */
   refresh(): void {
-    // A pool that isn't served may have lacked one of them.
+    // Retry failed pools, which may have been missing a certificate.
     if ([...this.#pools.values()].some(({ problem }) => problem !== undefined)) this.#sync();
     for (const { table, balancer } of this.#pools.values()) {
       try {
@@ -90,7 +90,7 @@ export class RunningDocuments {
     }
   }
 
-  /** The balancers go on as they are. */
+  /** Leaves the HAProxy processes running. */
   async stop(): Promise<void> {
     for (const cancel of this.#cancels) cancel();
     await this.#syncing;
@@ -148,7 +148,7 @@ export class RunningDocuments {
     }
   }
 
-  /** Takes the process of a pool that is deleted away. */
+  /** Stops the HAProxy of a deleted pool. */
   async #end(name: string): Promise<void> {
     const { config, log } = this.#parts;
     for (const { pool, remove } of balancerResources({ config })) {
@@ -166,7 +166,7 @@ export class RunningDocuments {
       const found = await lookup(name).catch(() => undefined);
       if (found === undefined || found.address === this.#addresses.get(name)) continue;
       this.#addresses.set(name, found.address);
-      // Several pools may have the name.
+      // Several pools can use the same hostname.
       for (const { table, balancer } of this.#pools.values()) {
         balancer?.change(table?.pool().backends.keys() ?? [], false);
       }
@@ -174,7 +174,7 @@ export class RunningDocuments {
   }
 }
 
-const TAKEN = "this node's own balancer, for labels or the masters, has this name; the pool needs another";
+const TAKEN = "the pool name is reserved for this node's label or Admin Router load balancer; choose another name";
 const NOTHING = { frontends: [], backends: new Map(), routes: [], applications: new Map() };
 
 export function compileOptions(shelf: Shelf): CompileOptions {

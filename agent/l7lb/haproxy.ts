@@ -5,28 +5,30 @@ import type { Places } from "../../l7lb/places.ts";
 import { NetError } from "../../lib/error.ts";
 import { readStart } from "../../lib/stream.ts";
 
-/** There only while systemd is the machine's first process: sd_booted(3). */
+/** Exists only if systemd is the init process. See sd_booted(3). */
 const SYSTEMD = "/run/systemd/system";
 const ANY = { ipv4: "0.0.0.0", ipv6: "::" };
 
-/** The user that Debian's package makes for the workers; undefined on a host without it. */
+/** Returns the worker user that Debian's haproxy package creates, or undefined if that user does not exist. */
 export function workerUser(): string | undefined {
   return /^haproxy:/m.test(readFileSync("/etc/passwd", "utf8")) ? "haproxy" : undefined;
 }
 
-/** HAProxy on this host, as the process of one pool. It belongs to systemd where that has the directories of the unit's
- *  template, otherwise to nobody: it outlives whoever starts it. */
+/**
+ * Launches a pool's HAProxy through systemd if `unit` is installed, or else as a daemon. In both cases HAProxy outlives
+ * the agent.
+ */
 export function haproxyOf(program: string, unit: string | undefined, places: Places): PoolHost {
   return {
     check: (file) => refusalOf(program, file),
     async start() {
       mkdirSync(dirname(places.masterSocket), { recursive: true, mode: 0o700 });
       if (unit !== undefined && (await hasUnit(unit))) {
-        // At the next start of this machine it serves before the agent does.
+        // Enable the unit, so that after a reboot HAProxy serves traffic before the agent is up.
         await run(["systemctl", "enable", unit]);
         const { status, said } = await run(["systemctl", "restart", unit]);
         if (status === 0) return;
-        throw new NetError("unavailable", { tried: `start ${unit}`, said, remedy: `see: systemctl status ${unit}` });
+        throw new NetError("unavailable", { tried: `start ${unit}`, said, remedy: `run \`systemctl status ${unit}\`` });
       }
       const { config, masterSocket } = places;
       const master = `${masterSocket},mode,600`;
@@ -58,13 +60,13 @@ async function hasUnit(unit: string): Promise<boolean> {
   return existsSync(SYSTEMD) && (await run(["systemctl", "cat", unit])).status === 0;
 }
 
-/** What HAProxy has against a configuration file; undefined when it would take it. */
+/** Runs `haproxy -c`. Returns the errors, or undefined if the configuration file is valid. */
 export async function refusalOf(program: string, file: string): Promise<string | undefined> {
   const { status, said } = await run([program, "-c", "-f", file]);
   return status === 0 ? undefined : said;
 }
 
-/** What HAProxy is alerted by; everything that another program says. */
+/** Extracts HAProxy's alerts. If there are none, returns the whole output. */
 function alertsOf(said: string): string {
   const alerts = [...said.matchAll(/^\[ALERT\]\s+\(\d+\) : (.*)$/gm)].map(([, alert = ""]) => alert);
   return alerts.length === 0 ? said.trim() : alerts.join("; ");
@@ -79,8 +81,8 @@ async function run(command: readonly string[]) {
     const [program = ""] = command;
     throw new NetError("unavailable", {
       tried: `start ${program}`,
-      said: existsSync(program) ? String(cause) : "it isn't there",
-      remedy: "install the package haproxy, or name the program with the setting l7_haproxy",
+      said: existsSync(program) ? String(cause) : "the executable does not exist",
+      remedy: "install the haproxy package, or set l7_haproxy to the path of the executable",
       cause,
     });
   }

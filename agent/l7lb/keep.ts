@@ -15,16 +15,16 @@ export interface KeepOptions {
   readonly config: Config;
   readonly files: Files;
   readonly log: Log;
-  /** Letters, digits and `-`: the process and its files are called so. */
+  /** Letters, digits and `-` only, because the name appears in unit names and paths. */
   readonly name: string;
   readonly statistics?: Places["statistics"];
   readonly source: PoolSource;
   readonly shelf: Shelf;
-  /** Told when something of the balancer's report may be different. */
+  /** Called when the load balancer's status may have changed. */
   readonly onChange?: () => void;
 }
 
-/** Keeps the HAProxy of one pool on this host. */
+/** Starts the reconciler for one pool's HAProxy. */
 export function keepPool({ config, files, log, name, statistics, source, shelf, onChange }: KeepOptions): Balancer {
   const [run, state] = [`${config.run_dir}/l7/${name}`, `${config.state_dir}/l7/${name}`];
   const places: Places = {

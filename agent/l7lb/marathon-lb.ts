@@ -17,7 +17,7 @@ import { labelPoolName, RunningL7 } from "./start.ts";
 
 const ID = "marathon-lb";
 
-/** What marathon-lb's command line and environment say. */
+/** Options from marathon-lb's command line and environment. */
 export interface MarathonLbOptions {
   readonly marathon: readonly string[];
   readonly group: readonly string[];
@@ -26,11 +26,11 @@ export interface MarathonLbOptions {
   readonly certificates: GivenCertificates;
 }
 
-/** Certificates as marathon-lb is given them: PEM with certificate, chain and key. */
+/** Certificates in marathon-lb's format: PEM with the certificate, chain and key. */
 export interface GivenCertificates {
-  /** By the file name under which labels know them. */
+  /** PEM text, keyed by the file name that labels refer to. */
   readonly texts: ReadonlyMap<string, string>;
-  /** Files, or folders with them. */
+  /** Certificate files or directories. */
   readonly paths: readonly string[];
 }
 
@@ -41,7 +41,7 @@ export interface MarathonLbParts {
   readonly options: MarathonLbOptions;
 }
 
-/** A balancer in marathon-lb's place: it belongs to no cluster, and knows tasks from Marathon alone. */
+/** Starts a standalone replacement for marathon-lb. It joins no cluster and reads all tasks from Marathon. */
 export function startMarathonLb({ config: settings, files, log, options }: MarathonLbParts): RunningL7 {
   const certificates = `${settings.state_dir}/marathon-lb`;
   const areGiven = gatherCertificates(certificates, options.certificates);
@@ -56,7 +56,7 @@ export function startMarathonLb({ config: settings, files, log, options }: Marat
     // Both need a cluster.
     l7_acme: "",
     l7_admin_router: "off",
-    // Marathon asks there whether we live.
+    // Marathon's health check must be able to reach this port.
     ...(settings.l7_statistics === "127.0.0.1:9090" && { l7_statistics: "0.0.0.0:9090" }),
   };
   // The lock is released when the process exits.
@@ -79,32 +79,32 @@ export function startMarathonLb({ config: settings, files, log, options }: Marat
   });
 }
 
-/** Puts certificates into one folder; false when there are none. */
+/** Collects the certificates in one directory. Returns false if there are none. */
 export function gatherCertificates(folder: string, { texts, paths }: GivenCertificates): boolean {
-  // Those of a former start may be given no more.
+  // Discard the certificates from the previous run, which may no longer be configured.
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   for (const [name, text] of texts) {
-    // Variables often have their lines as `\n`, which marathon-lb's container takes for ends of lines.
+    // Like marathon-lb's container, treat a literal `\n` in an environment variable as a line break.
     writeFileSync(`${folder}/${name}`, text.replaceAll("\\n", "\n"), { mode: 0o600 });
   }
   const taken = new Set(texts.keys());
   for (const [index, path] of paths.entries()) {
     const name = taken.has(basename(path)) ? `${index}-${basename(path)}` : basename(path);
     taken.add(name);
-    // A link, so that a renewed file counts.
+    // Use a symlink, so that renewals take effect.
     symlinkSync(resolve(path), `${folder}/${name}`);
   }
   return taken.size > 0;
 }
 
-/** What was looked up once holds on while nobody knows better. */
+/** Keeps the last known address if the lookup fails. */
 async function learnAddress(host: string, addresses: Map<string, string>): Promise<void> {
   const found = await lookup(host).catch(() => undefined);
   if (found !== undefined) addresses.set(host, found.address);
 }
 
-/** One application that can't be read hides no other. */
+/** Skips a malformed application, so that it cannot affect the others. */
 function tasksOf(app: MarathonApp, addresses: ReadonlyMap<string, string>, log: Log): Task[] {
   try {
     return tasksOfApp(app, (host) => addresses.get(host));

@@ -10,13 +10,15 @@ export interface MarathonParts {
   readonly config: Config;
   readonly files: Files;
   readonly log: Log;
-  /** Told when any application is defined otherwise than before. */
+  /** Called when an application definition changes. */
   readonly onChange: () => void;
   readonly onApps?: (apps: readonly unknown[]) => Promise<void>;
 }
 
-/** Reads what Marathon says of its applications, with the login of Mesos; undefined where the settings name none.
- *  Throws a NetError `invalid` for a URL that can't be used. */
+/**
+ * Starts watching Marathon's applications with the Mesos credentials. Returns undefined if `l7_marathon` is empty.
+ * Throws a NetError `invalid` if a URL is invalid.
+ */
 export function marathonOf({ config, files, log, onChange, onApps }: MarathonParts): Marathon | undefined {
   const urls = config.l7_marathon.split(/[\s,]+/).filter((url) => url !== "");
   if (urls.length === 0) return undefined;
@@ -24,16 +26,16 @@ export function marathonOf({ config, files, log, onChange, onApps }: MarathonPar
   if (bad !== undefined) {
     throw new NetError("invalid", {
       tried: "use the setting l7_marathon",
-      said: `${JSON.stringify(bad)} is no URL of http or https`,
-      remedy: "write one such as http://marathon.mesos:8080",
+      said: `${JSON.stringify(bad)} is not an HTTP or HTTPS URL`,
+      remedy: "use a URL such as http://marathon.mesos:8080",
     });
   }
   if (urls.some((url) => URL.parse(url)?.password !== "")) {
-    // Errors name the URL that was asked.
+    // Error messages include the request URL.
     throw new NetError("invalid", {
       tried: "use the setting l7_marathon",
-      said: "a URL in it has a password, which would stand in logs",
-      remedy: "write the URL without the login, and name a file with that by the setting mesos_token_file",
+      said: "a URL contains a password, which would appear in logs",
+      remedy: "remove the credentials from the URL, and set mesos_token_file to a file that contains them",
     });
   }
   const caller = mesosCaller(config, files, systemClock);

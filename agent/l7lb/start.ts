@@ -28,9 +28,9 @@ import { RunningDocuments } from "./documents.ts";
 import { keepPool } from "./keep.ts";
 import { marathonOf } from "./marathon.ts";
 
-/** Time between two looks whether the cluster is known. */
+/** Interval between checks for completion of the initial sync. */
 const WAIT_MS = 100;
-/** How long the first word of Marathon is waited for. */
+/** Maximum wait for Marathon's first response. */
 const MARATHON_MS = 10_000;
 
 export interface L7Parts {
@@ -38,13 +38,13 @@ export interface L7Parts {
   readonly files: Files;
   readonly log: Log;
   readonly source: ClusterSource;
-  /** Where tasks are known from Marathon alone. */
+  /** Set only if Marathon is the sole task source. */
   readonly onApps?: (apps: readonly unknown[]) => Promise<void>;
   /** Stops the HAProxy processes that earlier settings left behind. Must not reject. */
   readonly removeObsolete?: (isDesired: (pool: string) => boolean) => Promise<void>;
 }
 
-/** The balancers of layer 7 of an agent: for labels, and in front of the masters. */
+/** Runs the agent's layer 7 load balancers: the label pool, Edge-LB pools and the Admin Router pool. */
 export class RunningL7 implements L7State {
   readonly #parts: L7Parts;
   readonly #table: LabelTable;
@@ -61,7 +61,7 @@ export class RunningL7 implements L7State {
   #arePortsReleased = false;
   #hasBegun = false;
 
-  /** Throws a NetError `invalid` for a setting that can't be used. */
+  /** Throws a NetError `invalid` if a setting is invalid. */
   constructor(parts: L7Parts) {
     const { config, source } = parts;
     this.#parts = parts;
@@ -96,7 +96,7 @@ export class RunningL7 implements L7State {
       this.#adminRouter = new RunningAdminRouter({ ...parts, shelf, canStart: () => this.#arePortsReleased });
     this.#marathon = marathonOf({ ...parts, onChange: () => this.#take(this.#table.refresh()) });
     const startedAt = systemClock.monotonic();
-    // What runs is better than what is known before all have told what they know.
+    // Leave HAProxy unchanged until the initial sync completes; a partial view would remove live backends.
     this.#waiting = every(systemClock, WAIT_MS, () => {
       const isLate = systemClock.monotonic() - startedAt > MARATHON_MS;
       const knowsApps = this.#marathon === undefined || this.#marathon.isKnown || isLate;
@@ -145,7 +145,7 @@ export class RunningL7 implements L7State {
     return { certificates, problems, refusals, ...(adminRouter !== undefined && { adminRouter }) };
   }
 
-  /** The balancer goes on as it is. */
+  /** Leaves the HAProxy processes running. */
   async stop(): Promise<void> {
     this.#waiting();
     this.#unsubscribe();
@@ -170,14 +170,14 @@ export class RunningL7 implements L7State {
     this.#arePortsReleased = true;
   }
 
-  /** Makes each balancer a task, so that its pool has a virtual IP and a name over all nodes that serve it. */
+  /** Publishes each load balancer as a task, which gives its pool a cluster-wide virtual IP and DNS name. */
   #publish(): void {
     const { id, addresses } = this.#parts.source.self;
     const agent = { id, addresses: [...addresses] };
     this.#published.replace([...this.pools()].map(({ name, pool }) => taskOfPool(name, pool(), agent)));
   }
 
-  /** Labels may name files that weren't there before. */
+  /** Reevaluates labels too, because they may refer to a certificate that was missing before. */
   #takeCertificates(): void {
     const { backends } = this.#table.refresh();
     this.#balancer?.change(backends, true);
@@ -186,7 +186,7 @@ export class RunningL7 implements L7State {
     this.#wantCertificates();
   }
 
-  /** Before it is known who is there, several balancers would ask for the same. */
+  /** Does nothing before the initial sync, when several nodes could order the same certificate. */
   #wantCertificates(): void {
     if (!this.#hasBegun) return;
     if (this.#balancer === undefined) this.#acme?.want([]);
@@ -219,12 +219,12 @@ export class RunningL7 implements L7State {
   #take({ backends, pool }: TableChange): void {
     if (pool || backends.size > 0) this.#balancer?.change(backends, pool);
     if (pool) this.#wantCertificates();
-    // Readers of the view don't publish.
+    // Deferred, because view subscribers must not publish facts.
     if (pool) queueMicrotask(() => this.#publish());
   }
 }
 
-/** The pool of labels has the name of its first group. */
+/** The label pool is named after its first group. */
 export function labelPoolName({ l7_groups: groups }: Config): string {
   const [first = ""] = groupsOf(groups);
   return /^[a-z0-9][a-z0-9-]{0,62}$/.test(first) ? first : "all";
@@ -248,12 +248,12 @@ function statisticsOf(text: string): Places["statistics"] {
   if (ip !== undefined && port > 0 && port < 65_536) return { address: formatIp(ip), port };
   throw new NetError("invalid", {
     tried: "use the setting l7_statistics",
-    said: `${JSON.stringify(text)} is no address with a port`,
-    remedy: "write one such as 127.0.0.1:9090, or nothing",
+    said: `${JSON.stringify(text)} is not an IP address and port`,
+    remedy: "use a value such as 127.0.0.1:9090, or an empty value to disable statistics",
   });
 }
 
-/** Its virtual IP is `<pool>.dcos-net` with the ports of the pool. */
+/** Describes a pool as a task with the virtual IP `<pool>.dcos-net` on each frontend port. */
 function taskOfPool(name: string, { frontends }: Pool, agent: LocalAgent): Task {
   const ports = frontends.map(({ port }): TaskPort => {
     return { protocol: "tcp", container: port, vips: [`/${name}:${port}`] };

@@ -5,7 +5,7 @@ import { ISOLATION_TABLE, isolationRemoval } from "../../overlay/isolation.ts";
 import { overlayRemains } from "../../overlay/remains.ts";
 import { listPreviousCniFiles } from "./cni-dir.ts";
 
-/** CNI configurations first, so that no container comes while the rest goes. */
+/** Lists the CNI configuration files first, so that no container attaches during removal. */
 export function overlayResources({ config, kernel, files }: Host): ManagedResource[] {
   const { files: current, inUse, operations, isolation } = overlayRemains(kernel, files, config.cni_dir);
   const paths = [...current, ...listPreviousCniFiles(config, files)];
@@ -14,7 +14,7 @@ export function overlayResources({ config, kernel, files }: Host): ManagedResour
     ...inUse.map(
       (dev): ManagedResource => ({
         what: `link ${dev}`,
-        inUse: "containers are still on it",
+        inUse: "containers are still attached",
         remove: () => kernel.apply([{ do: "link.delete", dev }]),
       }),
     ),

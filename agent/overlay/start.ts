@@ -12,16 +12,17 @@ import { type OverlayKeeper, type OverlayReport, overlayKeeper } from "../../ove
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 
-/** Passes are at least this far apart, however much changes: on a busy host links and routes never rest, and a pass
- *  among 4,000 peers reads 24,000 objects. What changes after a quiet time is looked at without this wait. With the
- *  poll before it, it stays within the 5 s in which a foreign deletion must be repaired. */
+/**
+ * Minimum time between passes. Links and routes change constantly on a busy host, and a pass with 4,000 peers reads
+ * 24,000 objects. The first change after a quiet period is handled immediately. This gap plus the poll interval must
+ * stay within the 5 s deadline for repairing drift.
+ */
 const MIN_GAP_MS = 2000;
-/** Time between two readings of what the kernel doesn't announce: its settings, and files. */
+/** Poll interval for sysctls and files, which produce no netlink notifications. */
 const READ_BACK_MS = 2000;
 const FIRST_RETRY_MS = 500;
-/** Below the 5 s in which a foreign deletion must be repaired. */
+/** Must be shorter than the 5 s deadline for repairing drift. */
 const MAX_RETRY_MS = 4000;
-/** What there is to say of the loop before it begins. */
 const NO_PASS_YET: LoopStatus = {
   runs: 0,
   failures: 0,
@@ -53,14 +54,14 @@ export class RunningOverlay implements RunningFeature {
   readonly #parts: OverlayOptions;
   readonly #metrics: OverlayMetrics = newOverlayMetrics();
   readonly #keeper: OverlayKeeper;
-  /** Begins with the first cluster, so that no pass without one keeps the next waiting. */
+  /** Starts only once the cluster is known, so that an empty pass cannot delay the first real one. */
   #loop: Loop | undefined;
   readonly #poll: Cancel;
   #pathMtus = (): ReadonlyMap<string, number> => NO_PATH_MTUS;
   #failure: string | undefined;
   #trouble: Trouble | undefined;
   #report: OverlayReport | undefined;
-  /** What was in force after the last good pass, and when that ended. */
+  /** The cluster that the last successful pass applied. */
   #settled: KnownCluster | undefined;
   #lastSuccess: string | undefined;
   #noted: KnownCluster | undefined;
@@ -118,7 +119,7 @@ export class RunningOverlay implements RunningFeature {
 
   #progress(): OwnOverlayState {
     const told = this.#loop?.status() ?? NO_PASS_YET;
-    // The status is written within a good pass, before the loop has counted it.
+    // The status is written during a successful pass, before the loop has recorded the success.
     const isGood = this.#report !== undefined && this.#failure === undefined;
     const loop = isGood
       ? { ...told, failuresInARow: 0, lastSuccess: told.lastSuccess ?? this.#parts.clock.now() }
@@ -151,13 +152,13 @@ export class RunningOverlay implements RunningFeature {
   #pass(): void {
     const { source, log } = this.#parts;
     const known = source.current();
-    if (known === undefined) throw new Error("there is no pass before there is a cluster");
+    if (known === undefined) throw new Error("cannot reconcile the overlay before the cluster is known");
     const { cluster, isComplete } = known;
     const report = this.#keeper.reconcile(cluster, source.self.id, isComplete);
     const objects = changesOf(report);
     if (objects.length > 0)
       log.info("overlay changed", { count: objects.length, objects: someOf(objects, OBJECTS_NAMED) });
-    // What is missing while the same is wanted as at the last good pass was removed by somebody else.
+    // The desired state is unchanged since the last successful pass, so any change is a drift repair.
     if (this.#settled === known && this.#report?.desired === report.desired && objects.length > 0) {
       const repair = { at: this.#now(), objects: someOf(objects, OBJECTS_NAMED) };
       for (const sysctl of report.plan.sysctls) this.#repairedSysctls.set(describeSysctl(sysctl), sysctl.path);
@@ -190,7 +191,7 @@ export class RunningOverlay implements RunningFeature {
       if (isThorough) this.#polls = 0;
       if (kernel.changed() || (isThorough && this.#keeper.disturbed())) this.#loop?.request();
     } catch (error) {
-      // A pass reads everything anew, so nothing is lost by not knowing what has changed.
+      // A pass rereads all kernel state, so it covers any lost notifications.
       log.warn("can't ask the kernel for changes", { problem: messageOf(error) });
       this.#loop?.request();
     }
@@ -205,7 +206,7 @@ function describeSysctl({ path, value }: OverlayReport["plan"]["sysctls"][number
   return `sysctl ${path}=${value}`;
 }
 
-/** Everything that a pass changed, each named in a few words. */
+/** Returns a short description of each change that a pass made. */
 function changesOf({ plan, filesWritten, filesRemoved }: OverlayReport): string[] {
   return [
     ...(plan.isolation.length > 0 ? ["isolation table"] : []),

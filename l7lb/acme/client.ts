@@ -15,11 +15,11 @@ import {
   statusReply,
 } from "./replies.ts";
 
-// Talks to an ACME server (RFC 8555): an account, an order for one host name, HTTP-01, the certificate. The smallest
-// library for it brings four others that are each larger than this file.
+// A minimal ACME client (RFC 8555) for single-hostname orders with HTTP-01. The smallest ACME library has four
+// dependencies, each larger than this file.
 
 const MAX_BYTES = 1 << 20;
-/** Nonces that the server doesn't know any more are usual; each refusal brings a new one. */
+/** Stale nonces are common. Each badNonce error supplies a fresh nonce for the retry. */
 const NONCE_TRIES = 5;
 const POLL_MS = 1000;
 const ORDER_LIMIT_MS = 180_000;
@@ -34,18 +34,18 @@ export interface AcmeResponse {
 export interface AcmeOptions {
   /** URL of the server's directory. */
   readonly directory: string;
-  /** PEM. Who has it is the account. */
+  /** The PEM private key that identifies the account. */
   readonly accountKey: string;
-  /** Mail address for the server's operators; empty: none. */
+  /** The account's contact address, or an empty string. */
   readonly email: string;
   readonly clock: Clock;
-  /** Asks once; `content` is sent as JOSE by POST. `most`: bytes of the answer that are read. */
+  /** Sends one request without retrying. `content` is the JOSE body of a POST. `maxBytes` limits the response. */
   readonly ask: (method: "GET" | "HEAD" | "POST", url: string, content: string, most: number) => Promise<AcmeResponse>;
 }
 
-/** A refusal of the server. */
+/** An error or unusable response from the ACME server. */
 export class AcmeRefusal extends NetError {
-  /** Time that the server wants to have no more requests of this kind, milliseconds; undefined when it says nothing. */
+  /** The delay that the server requested with `Retry-After`, if any. */
   readonly waitMs: number | undefined;
 
   constructor(tried: string, said: string, waitMs: number | undefined) {
@@ -59,12 +59,12 @@ export interface Obtained {
   readonly pem: string;
 }
 
-/** How the answer to a challenge becomes known: resolves when every balancer serves it. */
+/** Publishes a challenge response. Resolves once every load balancer serves it. */
 export type Publish = (token: string, answer: string) => Promise<void>;
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** A new key for an account, PEM. */
+/** Generates an account key in PEM format. */
 export function newAccountKey(): string {
   return pemOfKey(newKey().privateKey);
 }
@@ -81,11 +81,11 @@ export class AcmeClient {
     this.#options = options;
     this.#key = createPrivateKey(options.accountKey);
     const { crv, kty, x, y } = createPublicKey(this.#key).export({ format: "jwk" });
-    // In this order, and without spaces, it is what thumbprints are made of (RFC 7638).
+    // JWK thumbprints require this key order and no whitespace (RFC 7638).
     this.#jwk = { crv, kty, x, y };
   }
 
-  /** Gets a certificate for a host name. Rejects with an {@link AcmeRefusal} when the server gives none. */
+  /** Orders a certificate for a hostname. Rejects with an {@link AcmeError} if the server does not issue one. */
   async obtain(name: string, publish: Publish): Promise<Obtained> {
     const { clock } = this.#options;
     const until = clock.monotonic() + ORDER_LIMIT_MS;
@@ -108,11 +108,11 @@ export class AcmeClient {
     return { pem: `${body.trim()}\n${pemOfKey(pair.privateKey)}` };
   }
 
-  /** The account of the key: the server makes one, or knows it. */
+  /** Returns the account URL. The server creates the account if the key is new. */
   async #open(): Promise<string> {
     const { email, directory } = this.#options;
     const contact = email === "" ? {} : { contact: [`mailto:${email}`] };
-    const tried = `open an account at ${directory}`;
+    const tried = `register an ACME account at ${directory}`;
     const place = await this.#place("newAccount");
     return locationOf(await this.#post(tried, place, { termsOfServiceAgreed: true, ...contact }), tried);
   }
@@ -122,7 +122,7 @@ export class AcmeClient {
     const { status, challenges } = validateJson(statusReply, body, malformed);
     if (status === "valid") return;
     const challenge = challenges.find(({ type }) => type === CHALLENGE);
-    if (challenge === undefined) throw new AcmeRefusal(tried, "the server doesn't offer to ask over HTTP", undefined);
+    if (challenge === undefined) throw new AcmeRefusal(tried, "the ACME server offers no HTTP-01 challenge", undefined);
     const { token, url: challengeUrl } = validate(httpChallenge, challenge, malformed);
     const print = createHash("sha256").update(JSON.stringify(this.#jwk)).digest("base64url");
     await publish(token, `${token}.${print}`);
@@ -130,7 +130,7 @@ export class AcmeClient {
     await this.#until(tried, url, ["valid"], until);
   }
 
-  /** Asks until an object has one of these states. */
+  /** Polls an order or authorization until it reaches one of `states`. */
   async #until(tried: string, url: string, states: readonly string[], limit: number): Promise<AcmeResponse> {
     const { clock } = this.#options;
     for (;;) {
@@ -141,7 +141,8 @@ export class AcmeClient {
         const reason = describeProblem([error, ...challenges.map((challenge) => challenge.error)]);
         throw new AcmeRefusal(tried, reason ?? `the server reports the status ${state}`, undefined);
       }
-      if (clock.monotonic() > limit) throw new AcmeRefusal(tried, `the server has it ${state} for too long`, undefined);
+      if (clock.monotonic() > limit)
+        throw new AcmeRefusal(tried, `the ACME order timed out with status ${state}`, undefined);
       const { promise, resolve } = Promise.withResolvers<void>();
       clock.schedule(Math.min(waitOf(response, clock) ?? POLL_MS, 10 * POLL_MS), resolve);
       await promise;
@@ -158,7 +159,7 @@ export class AcmeClient {
     return this.#places[name];
   }
 
-  /** `payload` undefined: only reads. */
+  /** If `payload` is undefined, sends a POST-as-GET request. */
   async #post(tried: string, url: string, payload: object | undefined): Promise<AcmeResponse> {
     const { ask, clock } = this.#options;
     const content = payload === undefined ? "" : encoded(JSON.stringify(payload));
@@ -172,7 +173,7 @@ export class AcmeClient {
       const response = await ask("POST", url, JSON.stringify(message), MAX_BYTES);
       this.#nonce = response.headers.get("replay-nonce") ?? undefined;
       if (response.status < 300) return response;
-      // It may have lost its accounts: the next try opens another one.
+      // The server may have lost its accounts. Register again on the next attempt.
       if (response.body.includes("urn:ietf:params:acme:error:accountDoesNotExist")) this.#account = undefined;
       if (left === 0 || !response.body.includes("urn:ietf:params:acme:error:badNonce")) {
         throw refusalIn(tried, response, clock);
@@ -183,7 +184,8 @@ export class AcmeClient {
   async #newNonce(): Promise<string> {
     const place = await this.#place("newNonce");
     const nonce = (await this.#options.ask("HEAD", place, "", 0)).headers.get("replay-nonce");
-    if (nonce === null) throw new AcmeRefusal(`ask ${place}`, "the server gives no nonce", undefined);
+    if (nonce === null)
+      throw new AcmeRefusal(`request a nonce from ${place}`, "the ACME response has no Replay-Nonce header", undefined);
     return nonce;
   }
 }
@@ -198,14 +200,18 @@ function malformed(problem: string): AcmeRefusal {
 
 function locationOf({ headers }: AcmeResponse, tried: string): string {
   const location = headers.get("location");
-  if (location === null) throw new AcmeRefusal(tried, "the server doesn't say where it is", undefined);
+  if (location === null) throw new AcmeRefusal(tried, "the ACME response has no Location header", undefined);
   return location;
 }
 
 function refusalIn(tried: string, response: AcmeResponse, clock: Clock): AcmeRefusal {
   const reply = v.safeParse(errorReply, response.body);
   const reason = reply.success ? describeProblem([reply.output]) : undefined;
-  return new AcmeRefusal(tried, reason ?? `the server answers with status ${response.status}`, waitOf(response, clock));
+  return new AcmeRefusal(
+    tried,
+    reason ?? `the ACME server returned status ${response.status}`,
+    waitOf(response, clock),
+  );
 }
 
 /** Returns the first explanation in these problem documents, made safe for logs. */
@@ -214,7 +220,7 @@ function describeProblem(problems: readonly Problem[]): string | undefined {
   return explanation?.replace(/\p{Cc}/gu, " ").slice(0, 500);
 }
 
-/** `Retry-After`, in seconds or as a date. */
+/** Converts `Retry-After`, given in seconds or as a date, to milliseconds. */
 function waitOf({ headers }: AcmeResponse, clock: Clock): number | undefined {
   const text = headers.get("retry-after");
   if (text === null) return undefined;

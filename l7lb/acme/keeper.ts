@@ -9,27 +9,27 @@ import { identitiesOf } from "../tls/identities.ts";
 import { AcmeRefusal, type Obtained, type Publish } from "./client.ts";
 import { nextStep, type OtherWord, waitAfter } from "./plan.ts";
 
-/** Time in which all balancers have heard who asks. */
+/** Time for a node's claim on an order to reach all load balancers. */
 const CLAIM_MS = 1000;
-/** An answer that some balancer still doesn't serve by then will do without it. */
+/** Maximum wait for all load balancers to serve a challenge response. The order then continues regardless. */
 const SERVED_MS = 10_000;
 const POLL_MS = 50;
 const MAX_GAP_MS = 60_000;
 
 export interface AcmeKeeperOptions {
-  /** Id of this node. */
+  /** This node's ID. */
   readonly self: string;
-  /** Host name of the ACME server. */
+  /** The ACME server's hostname. */
   readonly server: string;
   readonly view: Pick<FactView, "snapshot" | "subscribe">;
   readonly publisher: Pick<Publisher, "put" | "take" | "flush">;
-  /** Asks the server. */
+  /** Orders a certificate from the ACME server. */
   readonly obtain: (name: string, publish: Publish) => Promise<Obtained>;
-  /** Gets a certificate with its key from another node: PEM. */
+  /** Fetches a certificate and its key from another node, in PEM format. */
   readonly fetch: (node: string, name: string) => Promise<string>;
-  /** Whether the balancer at this address answers a challenge for a name so. */
+  /** Checks that the load balancer at `address` serves the challenge response. */
   readonly isServed: (address: string, name: string, token: string, answer: string) => Promise<boolean>;
-  /** Certificates with their keys, by host name. */
+  /** Certificates and their keys, by hostname. */
   readonly store: {
     readonly read: (name: string) => string | undefined;
     readonly write: (name: string, pem: string) => void;
@@ -39,7 +39,7 @@ export interface AcmeKeeperOptions {
   readonly log: Log;
 }
 
-/** Keeps a certificate of an ACME server for each host name that is wanted, together with all other balancers. */
+/** Obtains and renews ACME certificates in coordination with the other load balancers. */
 export class AcmeKeeper {
   readonly #options: AcmeKeeperOptions;
   readonly #loop: Loop;
@@ -65,7 +65,7 @@ export class AcmeKeeper {
     });
   }
 
-  /** These host names are to have certificates, and no others. */
+  /** Replaces the set of hostnames that need certificates. */
   want(names: ReadonlySet<string>): void {
     const { publisher } = this.#options;
     for (const name of this.#own.keys()) {
@@ -78,7 +78,7 @@ export class AcmeKeeper {
     this.#loop.request();
   }
 
-  /** Names that have none yet, or none for long, with the reason. */
+  /** Yields each hostname whose issuance or renewal failed, with the error. */
   *problems(): Generator<{ readonly name: string; readonly said: string }> {
     for (const { name, refusal } of this.#own.values()) if (refusal !== undefined) yield { name, said: refusal.said };
   }
@@ -88,7 +88,7 @@ export class AcmeKeeper {
     await this.#loop.stop();
   }
 
-  /** Where this node stood when it ended: what it has, and what it was refused. */
+  /** Restores the certificate and backoff state from the agent's previous run. */
   #begun(name: string): CertificateBody {
     const { self, server, view, store } = this.#options;
     const former = view.snapshot().certificates.get(`${self}/${name}`)?.body;
@@ -109,7 +109,7 @@ export class AcmeKeeper {
     for (const name of [...this.#own.keys()]) {
       const step = this.#next(name);
       if (step.kind === "fetch") await this.#fetch(name, step.node, step.has).catch((error) => (failure = error));
-      // One after the other, so that the server isn't asked for many at once. Others are fetched meanwhile.
+      // Place one order at a time to limit load on the ACME server. Fetches from peers continue meanwhile.
       if (step.kind !== "ask" || this.#isAsking) continue;
       this.#isAsking = true;
       void this.#ask(name)
@@ -156,19 +156,22 @@ export class AcmeKeeper {
     }
   }
 
-  /** Refusals count for all balancers together. */
+  /** All load balancers share one failure count. */
   #refusalsOf(name: string): number {
     const { self, view } = this.#options;
     const words = wordsOf(name, self, view.snapshot()).map(({ body }) => body);
     return Math.max(0, ...[this.#own.get(name), ...words].map((body) => body?.refusal?.times ?? 0));
   }
 
-  /** Tells every balancer what to answer, and waits until they do. */
+  /** Publishes a challenge response and waits until every load balancer serves it. */
   async #publish(name: string, token: string, answer: string): Promise<void> {
     const { self, view, clock, isServed } = this.#options;
     const own = this.#own.get(name);
     if (own === undefined)
-      throw new NetError("unavailable", { tried: `get a certificate for ${name}`, said: "nobody wants it" });
+      throw new NetError("unavailable", {
+        tried: `get a certificate for ${name}`,
+        said: "the hostname no longer needs a certificate",
+      });
     this.#say({ ...own, answers: [...(own.answers ?? []), answer] });
     const { nodes } = view.snapshot();
     const balancers = [
@@ -189,8 +192,8 @@ export class AcmeKeeper {
     const has = handOf(name, pem);
     if (has === undefined || (fingerprint !== undefined && has.fingerprint !== fingerprint)) {
       throw new NetError("invalid", {
-        tried: `take the certificate for ${name}`,
-        said: "it is another one, or damaged",
+        tried: `store the certificate for ${name}`,
+        said: "the certificate is corrupt or is not the one requested",
       });
     }
     store.write(name, pem);
@@ -204,7 +207,7 @@ export class AcmeKeeper {
   }
 }
 
-/** What balancers answer to the challenges of ACME servers now, by path. */
+/** Returns the active ACME challenge responses, keyed by URL path. */
 export function challengesIn({ certificates, nodes }: Snapshot): Map<string, string> {
   const answers = [...certificates.values()].flatMap(({ owner, body }) =>
     nodes.get(owner)?.liveness === "alive" ? (body.answers ?? []) : [],
@@ -212,7 +215,7 @@ export function challengesIn({ certificates, nodes }: Snapshot): Map<string, str
   return new Map(answers.map((answer) => [`/.well-known/acme-challenge/${answer.replace(/\..*/, "")}`, answer]));
 }
 
-/** Whether these may be others after a change. */
+/** Returns true if the delta may affect the challenge responses. */
 export function hasChallenges({ certificates: { added, changed, removed } }: ViewDelta): boolean {
   const bodies = [...added.map(({ value }) => value), ...removed.map(({ value }) => value)];
   const both = changed.flatMap(({ before, after }) => [before, after]);
@@ -227,7 +230,7 @@ function wordsOf(name: string, self: string, { certificates, nodes }: Snapshot):
   );
 }
 
-/** The certificate for a name in a text; undefined when there is none with its key. */
+/** Summarizes the certificate for `name`. Returns undefined unless `pem` contains both that certificate and its key. */
 function handOf(name: string, pem: string | undefined): CertificateInHand | undefined {
   if (pem === undefined) return undefined;
   const [identity] = identitiesOf(new Map([[name, { text: pem }]])).identities;

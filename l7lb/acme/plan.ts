@@ -1,31 +1,33 @@
 import type { CertificateBody, CertificateInHand } from "../../facts/fact.ts";
 
-/** A node that asks for so long has forgotten it. */
+/** An order older than this is considered abandoned. */
 const MAX_ORDER_MS = 600_000;
-/** Share of its life after which a certificate is renewed: LE's advice, and time enough for what may fail. */
+/** Renew after this fraction of the lifetime, as Let's Encrypt recommends. The remainder leaves time for retries. */
 const RENEWAL = 2 / 3;
 const FIRST_WAIT_MS = 300_000;
 const MAX_WAIT_MS = 86_400_000;
 
-/** What another balancer says of a certificate. */
+/** The certificate state that another load balancer has published. */
 export interface OtherWord {
   readonly node: string;
-  /** Gossip reaches it. */
+  /** True if the node is reachable by gossip. */
   readonly isAlive: boolean;
   readonly body: CertificateBody;
 }
 
-/** What a balancer does next for a certificate. */
+/** A load balancer's next action for one certificate. */
 export type Step =
   | { readonly kind: "rest" }
-  /** Another one asks, or the server has refused. */
+  /** Another node is ordering the certificate, or a failed order is in backoff. */
   | { readonly kind: "wait" }
-  /** Another one has it. */
+  /** Another node has a newer certificate. */
   | { readonly kind: "fetch"; readonly node: string; readonly has: CertificateInHand }
   | { readonly kind: "ask" };
 
-/** Every balancer comes to the same by itself: one asks the server, the others get the certificate from it. Of several
- *  that begin at once, before they have heard of each other, the one with the lowest id goes on. */
+/**
+ * Decides without a coordinator: one load balancer orders the certificate, and the others fetch it from that node. If
+ * several start an order concurrently, the node with the lowest ID proceeds.
+ */
 export function nextStep(self: string, own: CertificateBody, others: readonly OtherWord[], now: number): Step {
   const alive = others.filter(({ isAlive, body }) => isAlive && body.server === own.server);
   const [best] = alive
@@ -44,7 +46,7 @@ export function renewalOf({ from, until }: CertificateInHand): number {
   return from + (until - from) * RENEWAL;
 }
 
-/** How long nobody asks after so many refusals in a row; `wanted` by the server. */
+/** Returns the backoff in milliseconds after consecutive failures. `wanted` is the server's minimum delay. */
 export function waitAfter(times: number, wanted = 0): number {
   return Math.max(wanted, Math.min(MAX_WAIT_MS, FIRST_WAIT_MS * 3 ** (times - 1)));
 }

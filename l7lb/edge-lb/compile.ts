@@ -11,38 +11,38 @@ const TYPICAL_PORTS = { HTTP: 80, HTTPS: 443 } as const;
 const CHECK = { intervalSeconds: 2, timeoutSeconds: 2, fall: 3 } as const;
 
 export interface CompileOptions {
-  /** Of frontends that name no certificate of their own. */
+  /** The default for frontends that specify no certificate. */
   readonly tls: FrontendTls;
-  /** Absolute path of a certificate by its file name; undefined when there is none. */
+  /** Resolves a certificate's file name to an absolute path. Returns undefined if it does not exist. */
   readonly certificate: (name: string) => string | undefined;
 }
 
-/** A pool document without its servers, and who they are. */
+/** A compiled pool definition. Matchers select each backend's servers later. */
 export interface Compiled {
   readonly frontends: readonly Frontend[];
   readonly backends: readonly { readonly backend: Backend; readonly services: readonly Matcher[] }[];
 }
 
-/** Makes a pool of a document. Throws a ShapeError that names the place of what can't be served. */
+/** Compiles a pool definition. Throws a ShapeError with the path of the invalid field. */
 export function compile({ haproxy }: PoolDocument, options: CompileOptions): Compiled {
   const backends = haproxy.backends.map((backend, index) => within(`haproxy.backends[${index}]`, backendOf, backend));
   const names = new Set(backends.map(({ backend: { name } }) => name));
-  if (names.size < backends.length) throw new ShapeError("haproxy.backends", "two have one name");
+  if (names.size < backends.length) throw new ShapeError("haproxy.backends", "two backends have the same name");
   const frontends = haproxy.frontends.map((frontend, index) => {
     const at = `haproxy.frontends[${index}]`;
     const made = within(at, (each) => frontendOf(each, options), frontend);
     const missing = [made.fallback, ...(made.rules ?? []).map(({ backend }) => backend)].find(
       (name) => name !== undefined && !names.has(name),
     );
-    if (missing !== undefined) throw new ShapeError(`${at}.linkBackend`, `there is no backend ${missing}`);
+    if (missing !== undefined) throw new ShapeError(`${at}.linkBackend`, `backend ${missing} is not defined`);
     return made;
   });
   const ports = new Set(frontends.map(({ address, port }) => `${address} ${port}`));
-  if (ports.size < frontends.length) throw new ShapeError("haproxy.frontends", "two have one port");
+  if (ports.size < frontends.length) throw new ShapeError("haproxy.frontends", "two frontends use the same port");
   return { frontends, backends };
 }
 
-/** Puts the place before what is wrong with a part. */
+/** Prefixes validation errors with the field path `at`. */
 function within<T, R>(at: string, make: (part: T) => R, part: T): R {
   try {
     return make(part);
@@ -59,7 +59,7 @@ function frontendOf(said: FrontendDocument, options: CompileOptions): Frontend {
   const isHttp = protocol === "HTTP" || protocol === "HTTPS";
   const port = portOf(said);
   const ip = tryParseIp(bindAddress);
-  if (ip === undefined) throw new ShapeError("bindAddress", `${JSON.stringify(bindAddress)} is no IP address`);
+  if (ip === undefined) throw new ShapeError("bindAddress", `${JSON.stringify(bindAddress)} is not an IP address`);
   const address = bindAddress === "0.0.0.0" || bindAddress === "::" ? "" : formatIp(ip);
   const { defaultBackend, map = [] } = linkBackend;
   checkLinks(protocol, map);
@@ -78,22 +78,25 @@ function frontendOf(said: FrontendDocument, options: CompileOptions): Frontend {
   };
 }
 
-/** Without HTTP a client names no path, and a host only by TLS. */
+/** Path rules require HTTP. Hostname rules require HTTP or TLS. */
 function checkLinks(protocol: FrontendDocument["protocol"], map: readonly LinkDocument[]): void {
-  if (protocol === "TCP" && map.length > 0) throw new ShapeError("linkBackend.map", "TCP has no host names and paths");
+  if (protocol === "TCP" && map.length > 0)
+    throw new ShapeError("linkBackend.map", "a TCP frontend cannot route by hostname or path");
   if (protocol === "TLS" && map.some(({ pathBeg, pathEnd, pathReg }) => pathBeg || pathEnd || pathReg)) {
-    throw new ShapeError("linkBackend.map", "TLS has no paths; HTTPS has");
+    throw new ShapeError("linkBackend.map", "a TLS frontend cannot route by path; use HTTPS");
   }
 }
 
 function portOf({ bindPort = -1, protocol }: FrontendDocument): number {
   if (bindPort > 0) return bindPort;
   if (bindPort < 0 && (protocol === "HTTP" || protocol === "HTTPS")) return TYPICAL_PORTS[protocol];
-  throw new ShapeError("bindPort", "is missing: ports aren't chosen for you, since clients must know them");
+  throw new ShapeError("bindPort", "a fixed port is required, because clients must know where to connect");
 }
 
-/** `$SECRETS/shop.pem` and `$ENVFILE/…` are files of the folder of certificates; `$AUTOCERT` is what HTTPS has
- *  anyway. */
+/**
+ * `$SECRETS/shop.pem` and `$ENVFILE/…` refer to files in the certificate directory. `$AUTOCERT` selects the default
+ * certificates.
+ */
 function tlsOf({ certificates = [] }: FrontendDocument, { tls, certificate }: CompileOptions): FrontendTls {
   const files = certificates
     .filter((name) => name !== "$AUTOCERT")
@@ -101,7 +104,7 @@ function tlsOf({ certificates = [] }: FrontendDocument, { tls, certificate }: Co
       const name = path.slice(path.lastIndexOf("/") + 1);
       const found = certificate(name) ?? certificate(`${name}.pem`);
       if (found !== undefined) return found;
-      const problem = `there is no certificate ${name}; put it into the folder l7_certificates, with the ending .pem`;
+      const problem = `certificate ${name} not found; add it to the l7_certificates directory with the extension .pem`;
       throw new ShapeError(`certificates[${index}]`, problem);
     });
   return files.length === 0 ? tls : { certificates: files };
@@ -123,12 +126,12 @@ function ruleOf({ backend, hostEq, hostReg, pathBeg, pathEnd, pathReg }: LinkDoc
   };
 }
 
-/** Throws a ShapeError for what isn't a regular expression. */
+/** Throws a ShapeError if the regular expression is invalid. */
 export function patternOf(at: string, pattern: string): RegExp {
   try {
     return new RegExp(pattern);
   } catch {
-    throw new ShapeError(at, `${JSON.stringify(pattern.slice(0, 80))} is no regular expression`);
+    throw new ShapeError(at, `${JSON.stringify(pattern.slice(0, 80))} is not a valid regular expression`);
   }
 }
 
@@ -160,7 +163,7 @@ function balanceOf(text: string | undefined): Directive {
   return text ? values.balance(text) : directive`roundrobin`;
 }
 
-/** What isn't said is done, as with Edge-LB. */
+/** As in Edge-LB, omitted flags default to true. */
 function httpOf({ host, path: { fromPath, toPath } = {}, request = {}, response = {} }: RewriteDocument): HttpOptions {
   const rewrites = fromPath !== undefined && fromPath !== "" && request.rewritePath !== false;
   const from = rewrites ? values.path(fromPath) : "";
@@ -179,5 +182,5 @@ function httpOf({ host, path: { fromPath, toPath } = {}, request = {}, response 
 
 function refuseText(at: string, lines: readonly string[]): void {
   if (lines.length === 0) return;
-  throw new ShapeError(at, "is text for HAProxy's configuration, which isn't taken here; say it with the other fields");
+  throw new ShapeError(at, "raw HAProxy configuration is not supported; use the other fields instead");
 }

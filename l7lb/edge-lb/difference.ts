@@ -1,18 +1,18 @@
 import { type CompileOptions, compile } from "./compile.ts";
 import type { PoolDocument } from "./document.ts";
 
-/** What another document changes for who is connected. */
+/** The changes between two pool definitions, grouped by how they are applied. */
 export interface DocumentDifference {
-  /** Told to the running process. */
+  /** Changes applied through the runtime API. */
   readonly live: readonly string[];
-  /** What needs a new worker, beside which the old one serves its connections to their end. */
+  /** Changes that require a reload. The old worker drains its connections. */
   readonly reload: readonly string[];
 }
 
-/** Whatever the certificates are, on whichever node. */
+/** Accepts any certificate name, so that the comparison is the same on every node. */
 const ANYWHERE: CompileOptions = { tls: { list: "certificates" }, certificate: (name) => name };
 
-/** Compares two documents of one pool; undefined for none. Throws a ShapeError for one that can't be served. */
+/** Compares two versions of a pool definition, either of which may be absent. Throws a ShapeError if one is invalid. */
 export function differenceOf(before: PoolDocument | undefined, after: PoolDocument | undefined): DocumentDifference {
   const [old, next] = [partsOf(before), partsOf(after)];
   return { live: listChanges(old.live, next.live), reload: listChanges(old.reload, next.reload) };

@@ -1,9 +1,9 @@
 import { flag, integer, list, maybe, object, oneOf, type Parser, ShapeError, text } from "../../lib/shape.ts";
 
-// Pool documents of Edge-LB, version V2 of its API. What only says how its own tasks are started (cpus, constraints,
-// secrets, virtual networks, cloud providers) is read over: a pool here is a process of a node.
+// Edge-LB pool definitions, API version V2. Fields that schedule Edge-LB's own tasks (cpus, constraints, secrets,
+// virtual networks, cloud providers) are ignored, because a pool here is a process on a node.
 
-/** Characters of a document as it is stored: with all else it is one fact. */
+/** Maximum length of a stored definition in characters. It must fit in one fact with its metadata. */
 export const MAX_DOCUMENT = 30_000;
 const MAX_NAMES = 512;
 
@@ -30,7 +30,7 @@ export interface FrontendDocument {
   readonly linkBackend?: { readonly defaultBackend?: string; readonly map?: readonly LinkDocument[] };
 }
 
-/** Every part that is there must fit. */
+/** All specified conditions must match. */
 export interface LinkDocument {
   readonly backend: string;
   readonly hostEq?: string;
@@ -86,17 +86,17 @@ const protocol = oneOf("HTTP", "HTTPS", "TCP", "TLS");
 const name: Parser<string> = (value, at) => {
   const found = text(200)(value, at);
   if (/^[\w.-]+$/.test(found)) return found;
-  throw new ShapeError(at, `${JSON.stringify(found)} has signs beyond letters, digits, '.', '-' and '_'`);
+  throw new ShapeError(at, `${JSON.stringify(found)} may contain only letters, digits, '.', '-' and '_'`);
 };
 
-/** The name of a pool, which its process and its virtual IP have, too. */
+/** Parses a pool name, which also names the pool's process and virtual IP. */
 export const poolName: Parser<string> = (value, at) => {
   const found = text(63)(value, at);
   if (/^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$/.test(found)) return found;
-  throw new ShapeError(at, `${JSON.stringify(found)} is no name for a pool: write small letters, digits and '-'`);
+  throw new ShapeError(at, `${JSON.stringify(found)} is not a valid pool name: use lowercase letters, digits and '-'`);
 };
 
-/** Edge-LB writes what isn't set as null, too. */
+/** Edge-LB also represents unset fields as null. */
 function optional<T>(parser: Parser<T>) {
   return maybe<T>((value, at) => (value === null ? (undefined as T) : parser(value, at)));
 }
@@ -206,7 +206,7 @@ const document = object<PoolDocument>({
   }),
 });
 
-/** Reads a pool document. Throws a ShapeError that names the place. */
+/** Parses a pool definition. Throws a ShapeError with the path of the invalid field. */
 export function readDocument(value: unknown): PoolDocument {
   return document(value, "");
 }

@@ -6,23 +6,24 @@ import { applicationOf, placeOf, portsOf } from "../marathon-lb/application.ts";
 import type { Server } from "../pool.ts";
 import type { EndpointDocument, ServiceDocument } from "./document.ts";
 
-/** Which tasks a service of a pool document means, and where they are reached. */
+/** Selects the tasks and endpoints for one service in a pool definition. */
 export interface Matcher {
-  /** Set for an address or name that is no task. */
+  /** Set if the service is a static address or hostname instead of tasks. */
   readonly fixed?: { readonly address: string; readonly port: number; readonly weight: number };
-  /** The servers that a task is, one for each port that is meant; none for a task that isn't. */
+  /** Returns one server per selected port, or none if the task does not match. */
   readonly serversOf: (fact: TaskFact, isOwn: boolean) => Omit<Server, "weight">[];
-  /** Of its servers, as long as they get new connections. */
+  /** The weight of each server that is not draining. */
   readonly weight: number;
 }
 
-/** Throws a ShapeError that names what can't be used. */
+/** Throws a ShapeError with the path of the invalid field. */
 export function matcherOf({ marathon, mesos, endpoint = {} }: ServiceDocument): Matcher {
   const weight = weightOf(endpoint.miscStr);
   if (endpoint.type === "ADDRESS") {
     const { address = "", port = -1 } = endpoint;
-    if (!/^[\w.:-]{1,253}$/.test(address)) throw new ShapeError("endpoint.address", "is no address and no host name");
-    if (port < 1) throw new ShapeError("endpoint.port", "is missing");
+    if (!/^[\w.:-]{1,253}$/.test(address))
+      throw new ShapeError("endpoint.address", "expected an IP address or hostname");
+    if (port < 1) throw new ShapeError("endpoint.port", "a port is required");
     return { fixed: { address, port, weight }, serversOf: () => [], weight };
   }
   const tests = [
@@ -37,7 +38,7 @@ export function matcherOf({ marathon, mesos, endpoint = {} }: ServiceDocument): 
       taskID: ({ id }) => id,
     }),
   ];
-  if (tests.length === 0) throw new ShapeError("marathon", "and mesos are missing: which tasks are meant?");
+  if (tests.length === 0) throw new ShapeError("marathon", "a marathon or mesos task selector is required");
   return {
     weight,
     serversOf(fact, isOwn) {
@@ -49,7 +50,7 @@ export function matcherOf({ marathon, mesos, endpoint = {} }: ServiceDocument): 
 
 type Read = (task: Task) => string | undefined;
 
-/** Each field as it is, or as a pattern under its name with `Pattern`. */
+/** Builds an exact match for each field, and a regular expression match for its `Pattern` variant. */
 function conditions(
   at: string,
   said: Readonly<Partial<Record<string, string>>>,
@@ -70,7 +71,7 @@ function regularExpression(at: string, pattern: string): RegExp {
   try {
     return new RegExp(pattern);
   } catch {
-    throw new ShapeError(at, `${JSON.stringify(pattern.slice(0, 80))} is no regular expression`);
+    throw new ShapeError(at, `${JSON.stringify(pattern.slice(0, 80))} is not a valid regular expression`);
   }
 }
 
@@ -78,7 +79,7 @@ function isMarathon({ framework }: Task): boolean {
   return framework.name.startsWith("marathon");
 }
 
-/** Of a pod: `pod.instance-<uuid>.<container>`. */
+/** Extracts the container name from a pod task ID: `pod.instance-<uuid>.<container>`. */
 function containerOf({ id }: Task): string | undefined {
   return /\.instance-[0-9a-f-]{36}\.([^.]+)$/.exec(id)?.[1];
 }
@@ -103,10 +104,13 @@ function placeFor(fact: TaskFact, port: TaskPort, { type }: EndpointDocument, is
   return ip === undefined || number === undefined ? undefined : { ip, port: number, task: body.id };
 }
 
-/** Edge-LB takes HAProxy's words for a server here; its share of the requests is what they are used for. */
+/** Edge-LB accepts any HAProxy server option in `miscStr`. Only `weight`, the usual one, is supported. */
 function weightOf(text = ""): number {
   const [, digits] = /^\s*weight\s+(\d{1,3})\s*$/.exec(text) ?? [];
   if (text.trim() === "") return 1;
   if (digits !== undefined && Number(digits) <= 256) return Number(digits);
-  throw new ShapeError("endpoint.miscStr", `${JSON.stringify(text.slice(0, 80))} isn't taken; write "weight 20"`);
+  throw new ShapeError(
+    "endpoint.miscStr",
+    `${JSON.stringify(text.slice(0, 80))} is not supported; specify only a weight, such as "weight 20"`,
+  );
 }

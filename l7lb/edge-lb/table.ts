@@ -8,21 +8,21 @@ import type { PoolDocument } from "./document.ts";
 import type { Matcher } from "./match.ts";
 
 export interface DocumentTableOptions {
-  /** Addresses of the balancer's own node, canonical text. */
+  /** This node's addresses in canonical form. */
   readonly addresses: readonly string[];
   readonly compile: () => CompileOptions;
-  /** The address of a host name, as it was looked up last. */
+  /** Returns the most recently resolved address of a hostname. */
   readonly addressOf: (name: string) => string | undefined;
 }
 
-/** The servers of a backend by the key of their task, then those that are no tasks. */
+/** A backend with its matchers and its servers, keyed by task. */
 interface Members {
   readonly backend: Backend;
   readonly services: readonly Matcher[];
   readonly tasks: Map<string, readonly Server[]>;
 }
 
-/** The pool that a document describes. News of a task costs what the document has of services. */
+/** Maintains the pool for one definition. A task update takes time proportional to the number of services. */
 export class DocumentTable {
   readonly #options: DocumentTableOptions;
   readonly #document: PoolDocument;
@@ -31,7 +31,7 @@ export class DocumentTable {
   #compiled: Compiled;
   #members = new Map<string, Members>();
 
-  /** Throws a ShapeError that names the place of what can't be served. */
+  /** Throws a ShapeError with the path of the invalid field. */
   constructor(document: PoolDocument, options: DocumentTableOptions) {
     this.#document = document;
     this.#options = options;
@@ -46,7 +46,7 @@ export class DocumentTable {
     this.refresh();
   }
 
-  /** Gives the backends that have other servers now. */
+  /** Applies a delta and returns the backends whose servers changed. */
   change({ tasks, drains, nodes }: ViewDelta): ReadonlySet<string> {
     const touched = new Set<string>();
     for (const { key } of tasks.removed) this.#take(key, undefined, touched);
@@ -56,7 +56,7 @@ export class DocumentTable {
     return touched;
   }
 
-  /** Reads the document anew: certificates are others. Keeps what it had when they are gone. */
+  /** Recompiles after a certificate change. If a certificate is missing, throws and keeps the previous pool. */
   refresh(): void {
     this.#compiled = compile(this.#document, this.#options.compile());
     this.#members = new Map(
@@ -65,7 +65,7 @@ export class DocumentTable {
     for (const [key, fact] of this.#facts) this.#take(key, fact, new Set());
   }
 
-  /** Host names that are to be looked up. */
+  /** Yields the hostnames that need DNS resolution. */
   *names(): Generator<string> {
     for (const { services } of this.#compiled.backends) {
       for (const { fixed } of services) {
@@ -93,7 +93,7 @@ export class DocumentTable {
       ...[...tasks].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, servers]) => servers),
       ...this.#fixed(services),
     ];
-    // One that is in service counts before another that leaves the same place.
+    // If an active and a draining server share an endpoint, the active one wins.
     const ordered = all.sort((a, b) => (a.weight > 0 ? 1 : 0) - (b.weight > 0 ? 1 : 0));
     return { ...backend, servers: [...new Map(ordered.map((server) => [endpointOf(server), server])).values()] };
   }

@@ -5,29 +5,29 @@ import { formatIp } from "../../lib/address.ts";
 
 /** The application that a task is an instance of. */
 export interface Application {
-  /** Name of its framework. */
+  /** The framework name. */
   readonly framework: string;
-  /** As Marathon writes it: `/shop/web`. */
+  /** In Marathon's format, such as `/shop/web`. */
   readonly id: string;
 }
 
-/** What Marathon knows of an application beside its tasks. */
+/** A Marathon application definition, without its tasks. */
 export interface Definition {
-  /** By port index; 0 where it has none. */
+  /** Indexed by port index. 0 means no service port. */
   readonly servicePorts: readonly number[];
   readonly checks: readonly DefinedCheck[];
   readonly labels: Readonly<Record<string, string>>;
   readonly instances: number;
-  /** Wall clock, milliseconds since 1970; 0 when unknown. */
+  /** Unix time in milliseconds, or 0 if unknown. */
   readonly scaledAt: number;
 }
 
-/** A health check as Marathon has it. */
+/** A Marathon health check. */
 export interface DefinedCheck {
   readonly protocol: string;
   readonly path?: string | undefined;
   readonly portIndex?: number | undefined;
-  /** Fixed; wins over the index. */
+  /** A fixed port, which overrides `portIndex`. */
   readonly port?: number | undefined;
   readonly intervalSeconds: number;
   readonly timeoutSeconds: number;
@@ -38,25 +38,28 @@ const UUID = "[0-9a-f]{8}-[0-9a-f]{4}-([0-9a-f])[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]
 /** `shop_web.instance-<uuid>._app.1`, before Marathon 1.5 `shop_web.<uuid>`. */
 const MARATHON_TASK = new RegExp(`^(.+?)\\.(?:instance-|marathon-)?(${UUID})(?:\\..*)?$`);
 
-/** Tasks of Marathon name their application in their id, where a slash is an underscore, which no application has
- *  in its own. Tasks of others with one name are one application. */
+/**
+ * A Marathon task ID contains the application ID with slashes replaced by underscores, which application IDs cannot
+ * contain. Tasks from other frameworks are grouped by name.
+ */
 export function applicationOf({ id, name, framework }: Task): Application {
   const path = MARATHON_TASK.exec(id)?.[1];
   return { framework: framework.name, id: `/${path === undefined ? name : path.replaceAll("_", "/")}` };
 }
 
-/** When a task was started, as well as it can be known: by the clock in its id, else since when it is as it is.
- *  Microseconds since 1970. */
+/**
+ * Estimates a task's start as Unix time in microseconds. Uses the UUID timestamp in the task ID if there is one, or
+ * else the time of the last status change.
+ */
 export function startOf({ id, at = 0 }: Task): number {
   const [, , uuid = "", version] = MARATHON_TASK.exec(id) ?? [];
   if (version !== "1") return at;
   const [low = "", middle = "", high = ""] = uuid.split("-");
-  // RFC 9562: units of 100 ns since the Gregorian calendar began.
+  // RFC 9562: the timestamp counts 100 ns intervals since the start of the Gregorian calendar.
   return Number((BigInt(`0x${high.slice(1)}${middle}${low}`) - 0x01b21dd213814000n) / 10n);
 }
 
-/** The ports of a task in the order of its application's definition, as the indexes of labels count them. A port
- *  for two protocols is one. */
+/** Returns a task's ports in definition order, which label indexes refer to. A port with two protocols counts once. */
 export function portsOf(task: Task): (TaskPort | undefined)[] {
   const published = task.discovery?.ports ?? [];
   if (published.length === 0) return [...task.ports];
@@ -73,10 +76,10 @@ function portFor({ ports, mode }: Task, { number, scope, protocol }: DiscoveryPo
   return same.find((port) => port.protocol === "tcp") ?? same.find((port) => port.protocol === protocol);
 }
 
-/** Where the balancer reaches a port of a task: at one address, so that each task has one share. */
+/** Selects a single endpoint for a task port, so that a task with several addresses gets no extra traffic. */
 export function placeOf({ body: task }: TaskFact, port: TaskPort, isOwn: boolean) {
   const places = placesOf(task, port, isOwn);
-  // The first in the order of the runtime, as marathon-lb takes it.
+  // Like marathon-lb, use the first address that the runtime reports.
   const order = atContainer(task).addresses;
   const [first] = places.sort((a, b) => order.indexOf(formatIp(a.ip)) - order.indexOf(formatIp(b.ip)));
   return first === undefined ? undefined : { ip: formatIp(first.ip), port: first.port };

@@ -1,23 +1,23 @@
 import type { Backend, Frontend, FrontendTls, Pool, Route } from "../pool.ts";
 import type { Service } from "./service.ts";
 
-/** Ports that belong to all applications together. */
+/** The ports that all applications share. A value of 0 disables a port. */
 export interface SharedPorts {
-  /** 0: none. Host names lead to the backends of these. */
+  /** The HTTP and HTTPS ports route by hostname. */
   readonly http: number;
   readonly https: number;
-  /** Asks for the header `X-Marathon-App-Id`. */
+  /** Routes by the `X-Marathon-App-Id` header. */
   readonly application: number;
-  /** Ports of others that no service may take: statistics. */
+  /** Other reserved ports, such as the statistics port. */
   readonly taken: readonly number[];
-  /** Of HTTPS; without it there is none. */
+  /** If undefined, the HTTPS port is disabled. */
   readonly tls: FrontendTls | undefined;
 }
 
-/** What can't be served as its label says, because of somebody else or of a setting. */
+/** A label that conflicts with another service or with a setting. */
 export interface Conflict {
   readonly service: Service;
-  /** Without `HAPROXY_0_`. */
+  /** The label name without the `HAPROXY_0_` prefix. */
   readonly label: string;
   readonly problem: string;
   readonly remedy: string;
@@ -25,13 +25,12 @@ export interface Conflict {
 
 export interface Assembled {
   readonly pool: Pool;
-  /** Those of the pool, whose servers may be changed in place. */
+  /** A mutable reference to the pool's backends, for in-place server updates. */
   readonly backends: Map<string, Backend>;
   readonly conflicts: readonly Conflict[];
 }
 
-/** Puts the services of all applications, in their order, together into one pool. Of two that want one port the first
- *  has it; both keep their host names. */
+/** Combines services into one pool. If two request the same port, the first gets it. Both keep their hostnames. */
 export function assemble(services: readonly Service[], shared: SharedPorts): Assembled {
   const conflicts: Conflict[] = [];
   const backends = new Map<string, Backend>();
@@ -41,15 +40,15 @@ export function assemble(services: readonly Service[], shared: SharedPorts): Ass
   let fallback: Service | undefined;
   const holders = new Map<number, { readonly name: string; readonly address: string }[]>();
   const own = [shared.http, shared.https, shared.application, ...shared.taken].filter((port) => port !== 0);
-  for (const port of own) holders.set(port, [{ name: "the balancer itself", address: "" }]);
+  for (const port of own) holders.set(port, [{ name: "the load balancer itself", address: "" }]);
   const refuse = (service: Service, holder: string): void => {
-    const problem = `service port ${service.frontend?.port} belongs to ${holder}`;
-    const remedy = `choose another with the label HAPROXY_${service.index}_PORT`;
+    const problem = `service port ${service.frontend?.port} is already used by ${holder}`;
+    const remedy = `choose another port with the label HAPROXY_${service.index}_PORT`;
     conflicts.push({ service, label: "PORT", problem, remedy });
   };
   for (const service of services) {
     const { backend, frontend, application } = service;
-    // Two ports of one application that want the same service port.
+    // Two ports of one application request the same service port.
     if (backends.has(backend.name)) {
       refuse(service, application.id);
       continue;
@@ -60,7 +59,7 @@ export function assemble(services: readonly Service[], shared: SharedPorts): Ass
     const id = application.id.toLowerCase();
     if (backend.mode === "http" && !applications.has(id)) applications.set(id, backend.name);
     if (frontend === undefined) continue;
-    // Who asks for the port of all host names gets the requests that no host name claims.
+    // A service that requests the shared HTTP port becomes the default backend.
     if (frontend.port === shared.http && frontend.mode === "http" && fallback === undefined) {
       fallback = service;
       continue;
@@ -97,13 +96,11 @@ export function assemble(services: readonly Service[], shared: SharedPorts): Ass
 
 function withoutAuthorities(service: Service, { tls }: SharedPorts): Conflict[] {
   if (service.backend.http?.clientCertificate !== true || tls?.clientAuthorities !== undefined) return [];
-  const problem = "lets nobody in, since it isn't known who signs certificates of clients";
-  return [
-    { service, label: "CLIENT_CERTIFICATE", problem, remedy: "name a file by the setting l7_client_authorities" },
-  ];
+  const problem = "rejects all clients because no client CA is configured";
+  return [{ service, label: "CLIENT_CERTIFICATE", problem, remedy: "set l7_client_authorities to a CA file" }];
 }
 
-/** A port of its own that speaks TLS asks clients for their certificate, if its service wants one. */
+/** Makes a dedicated TLS port request client certificates if its service requires them. */
 function asking(frontend: Frontend, { http }: Backend, shared: FrontendTls | undefined): Frontend {
   const { clientAuthorities, revision } = shared ?? {};
   if (frontend.tls === undefined || http?.clientCertificate !== true || clientAuthorities === undefined)

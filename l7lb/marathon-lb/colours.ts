@@ -1,23 +1,24 @@
 import type { Definition } from "./application.ts";
 
-/** One of the two applications of a deployment from an old colour to a new one. */
+/** One of the two applications in a blue-green deployment. */
 export interface Colour<T> {
   readonly labels: Readonly<Record<string, string>>;
   readonly definition: Definition | undefined;
-  /** Its tasks that run, by id. */
+  /** The running tasks, sorted by ID. */
   readonly tasks: readonly T[];
 }
 
-/** What becomes of two colours: whose labels count, and which tasks of the old one get no new connections, because new
- *  ones have taken over. */
+/** The effective labels of a deployment, and the old tasks to drain because new tasks have replaced them. */
 export interface Merged<T> {
   readonly labels: Colour<T>["labels"];
   readonly definition: Definition | undefined;
   readonly drained: ReadonlySet<T>;
 }
 
-/** The rule by which marathon-lb merges applications with the same `HAPROXY_DEPLOYMENT_GROUP`. `isHealthy`: whether a
- *  task has taken over; one that is still starting hasn't. */
+/**
+ * Merges applications with the same `HAPROXY_DEPLOYMENT_GROUP` as marathon-lb does. `isHealthy` must return false for a
+ * task that is still starting.
+ */
 export function mergeColours<T>(
   colours: readonly [Colour<T>, ...Colour<T>[]],
   isHealthy: (task: T) => boolean,
@@ -27,7 +28,7 @@ export function mergeColours<T>(
     const [{ labels, definition }] = colours;
     return { labels, definition, drained: new Set() };
   }
-  // A deployment that was called off, or stops half way, goes back to the first.
+  // A canceled or partial deployment rolls back to the first application.
   const isReversed =
     second.labels["HAPROXY_DEPLOYMENT_NEW_INSTANCES"] !== undefined && scaledAt(first) > scaledAt(second);
   const [old, next] = isReversed ? [second, first] : [first, second];
@@ -49,7 +50,7 @@ function instancesOf({ definition, tasks }: Colour<unknown>): number {
   return definition?.instances ?? tasks.length;
 }
 
-/** How many instances there are to be in the end. */
+/** Returns the final instance count of the deployment. */
 function targetOf({ labels }: Colour<unknown>): number {
   const target = Number(labels["HAPROXY_DEPLOYMENT_TARGET_INSTANCES"] ?? 1);
   return labels["HAPROXY_DEPLOYMENT_NEW_INSTANCES"] === undefined || !Number.isInteger(target) ? 1 : target;

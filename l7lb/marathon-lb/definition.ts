@@ -1,8 +1,10 @@
 import { fieldOf } from "../../lib/shape.ts";
 import type { DefinedCheck, Definition } from "./application.ts";
 
-/** Reads an application as `GET /v2/apps` tells of it, in the form of any Marathon since 1.0; undefined when it has no
- *  id. What can't be read counts as missing. */
+/**
+ * Parses an application from `GET /v2/apps` of Marathon 1.0 or later. Returns undefined if it has no ID. Malformed
+ * fields are treated as missing.
+ */
 export function readDefinition(app: unknown): { readonly id: string; readonly definition: Definition } | undefined {
   const id = textOf(fieldOf(app, "id"));
   if (id === undefined) return undefined;
@@ -20,8 +22,7 @@ export function readDefinition(app: unknown): { readonly id: string; readonly de
   };
 }
 
-/** Containers with networks of their own have service ports beside those of their mappings; elsewhere the port
- *  itself is the service port. */
+/** With container networking, each port mapping has a `servicePort`. Otherwise the defined port is the service port. */
 function servicePortsOf(app: unknown): number[] {
   const container = fieldOf(app, "container");
   const docker = fieldOf(container, "docker");

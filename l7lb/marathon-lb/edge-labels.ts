@@ -1,6 +1,6 @@
 import type { LabelProblem, Labels } from "./port.ts";
 
-/** Labels of Edge-LB's auto pools below `edgelb.<group>.`, and the labels of marathon-lb that say the same. */
+/** Maps Edge-LB auto pool labels (after `edgelb.<group>.`) to their marathon-lb equivalents. */
 const SAME: Readonly<Record<string, string>> = {
   "frontend.port": "PORT",
   "frontend.certificates": "SSL_CERT",
@@ -10,8 +10,10 @@ const SAME: Readonly<Record<string, string>> = {
 };
 const TYPICAL_PORTS = ["80", "443"];
 
-/** Puts the labels of Edge-LB's auto pools into the words of marathon-lb: `edgelb.template` is the group, and each
- *  group of labels is one port, found by its name. `ports`: names of the task's ports. */
+/**
+ * Translates Edge-LB auto pool labels to marathon-lb labels. `edgelb.template` becomes `HAPROXY_GROUP`. Each label
+ * group configures one port, selected by name from `ports`.
+ */
 export function withEdgeLabels(
   labels: Labels,
   ports: readonly (string | undefined)[],
@@ -37,21 +39,21 @@ function labelsOf(
   const index = name === "" ? 0 : ports.indexOf(name);
   if (index < 0) {
     const label = `edgelb.${group}.backend.portName`;
-    refuse({ label, problem: "names no port of the task", remedy: "write the name of one", closes: false });
+    refuse({ label, problem: "does not match any task port", remedy: "use the name of a task port", closes: false });
     return {};
   }
   const same = Object.entries(SAME).map(([field, label]) => [label, said(field)] as const);
   const isTcp = /^(?:TCP|TLS)$/i.test(said("frontend.protocol"));
   const [unknown] = /\b(?:hostReg|pathEnd|pathReg)(?=:)/.exec(said("frontend.rules")) ?? [];
   if (unknown !== undefined) {
-    const [label, problem] = [`edgelb.${group}.frontend.rules`, `has ${unknown}, which labels can't say here`];
-    refuse({ label, problem, remedy: "use hostEq (*.example.com) and pathBeg, or a pool document", closes: false });
+    const [label, problem] = [`edgelb.${group}.frontend.rules`, `uses ${unknown}, which is not supported in labels`];
+    refuse({ label, problem, remedy: "use hostEq (*.example.com) and pathBeg, or a pool definition", closes: false });
     return {};
   }
   const rules = isTcp ? { MODE: "tcp" } : rulesOf(said("frontend.rules") || "pathBeg:/");
   if (rules === undefined) {
-    const [label, problem] = [`edgelb.${group}.frontend.rules`, "has other paths for other names"];
-    refuse({ label, problem, remedy: "give each pair a group of labels of its own", closes: false });
+    const [label, problem] = [`edgelb.${group}.frontend.rules`, "uses different paths for different hostnames"];
+    refuse({ label, problem, remedy: "use a separate label group for each hostname and path", closes: false });
     return {};
   }
   const [from = "", to = ""] = said("backend.rewriteHttp.path").split(":");
@@ -61,13 +63,13 @@ function labelsOf(
     ...Object.entries({ HTTP_BACKEND_PROXYPASS_PATH: from, HTTP_BACKEND_PROXYPASS_TO: to }),
   ];
   const isSaid = ([label, value]: readonly [string, string]): boolean => {
-    // The port of HTTPS has a certificate of its own making anyway.
+    // `$AUTOCERT` is redundant, because the HTTPS port falls back to a self-signed certificate.
     return value !== "" && value !== "$AUTOCERT" && !(label === "PORT" && TYPICAL_PORTS.includes(value));
   };
   return Object.fromEntries(all.filter(isSaid).map(([label, value]) => [`HAPROXY_${index}_${label}`, value]));
 }
 
-/** `hostEq:a.example|pathBeg:/a,hostEq:b.example|pathBeg:/a`; undefined where names have different paths. */
+/** Parses `hostEq:a.example|pathBeg:/a,hostEq:b.example|pathBeg:/a`. Returns undefined if paths differ by hostname. */
 function rulesOf(text: string): Labels | undefined {
   const rules = text.split(",").map((rule) => {
     const parts = rule.split("|").map((part) => [part.split(":")[0]?.trim(), part.slice(part.indexOf(":") + 1).trim()]);

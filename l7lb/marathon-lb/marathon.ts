@@ -6,20 +6,20 @@ import { fieldOf } from "../../lib/shape.ts";
 import type { Application, Definition } from "./application.ts";
 import { readDefinition } from "./definition.ts";
 
-/** Applications are read again at most so often, however many events come … */
+/** Minimum time between reads of the applications, regardless of the event rate. */
 const MIN_GAP_MS = 300;
-/** … and at least so often, in case that an event was lost: Marathon repeats none. */
+/** Maximum time between reads. Marathon does not resend lost events. */
 const MAX_GAP_MS = 60_000;
 const FIRST_RETRY_MS = 1000;
 const MAX_RETRY_MS = 30_000;
-/** A stream that says nothing for so long may be dead without knowing. */
+/** Reconnect after this much idle time, because the event stream may have failed silently. */
 const SILENCE_MS = 300_000;
 const ANSWER_MS = 46_000;
 const MAX_BYTES = 256 << 20;
 const MAX_REDIRECTS = 3;
-/** Events after which applications may be others than they were. */
+/** Events that can indicate an application change. */
 const EVENTS = ["api_post_event", "app_terminated_event", "deployment_success", "group_change_success"];
-/** And after these, tasks. */
+/** Events that can indicate a task change. */
 const TASK_EVENTS = ["status_update_event", "health_status_changed_event", "instance_health_changed_event"];
 
 export interface MarathonAnswer {
@@ -29,19 +29,18 @@ export interface MarathonAnswer {
 }
 
 export interface MarathonOptions {
-  /** URLs of the same Marathon: `http://marathon.mesos:8080`. At least one. */
+  /** One or more URLs of the same Marathon cluster, such as `http://marathon.mesos:8080`. */
   readonly urls: readonly string[];
   readonly get: (url: string, accept: string, signal: AbortSignal) => Promise<MarathonAnswer>;
   readonly clock: Clock;
   readonly random: () => number;
   readonly log: Log;
-  /** What was read last, so that ports are known while no Marathon answers; undefined when there is nothing. */
+  /** Loads the cached definitions, if any, so that service ports stay known while Marathon is unreachable. */
   readonly saved: () => Uint8Array | undefined;
   readonly save: (text: string) => void;
-  /** Told of all applications with their tasks, each time that they were read; absent where tasks are known from
-   *  elsewhere. */
+  /** Receives all applications and their tasks after each read. Omit this if tasks come from another source. */
   readonly onApps?: (apps: readonly unknown[]) => Promise<void>;
-  /** Told when any definition has changed. */
+  /** Called when an application definition changes. */
   readonly onChange: () => void;
 }
 
@@ -50,14 +49,14 @@ interface Known {
   readonly definitions: ReadonlyMap<string, Definition>;
 }
 
-/** What Marathon says of its applications beside their tasks: service ports and health checks. */
+/** Watches Marathon's application definitions for service ports and health checks. */
 export class Marathon {
   readonly #options: MarathonOptions;
   readonly #loop: Loop;
   readonly #ended = new AbortController();
   #known: Known;
   #text = "";
-  /** Which of the URLs is asked: the last that answered. */
+  /** Selects the URL to use. Advances after each failure. */
   #turn = 0;
   #problem: string | undefined;
   #readAt: number | undefined;
@@ -85,17 +84,17 @@ export class Marathon {
     return framework === this.#known.framework ? this.#known.definitions.get(id) : undefined;
   }
 
-  /** False until it has answered for the first time ever. */
+  /** True once definitions have been loaded from Marathon or from the cache. */
   get isKnown(): boolean {
     return this.#known.framework !== "";
   }
 
-  /** Why its word isn't known, or may be old; undefined when all is well. */
+  /** The last read error. If set, the definitions may be missing or stale. */
   get problem(): string | undefined {
     return this.#problem;
   }
 
-  /** Wall clock when it answered last, milliseconds since 1970; undefined before. */
+  /** Unix time of the last successful read in milliseconds. Undefined before the first. */
   get readAt(): number | undefined {
     return this.#readAt;
   }
@@ -113,7 +112,11 @@ export class Marathon {
     const apps = JSON.parse(await this.#body(onApps ? "/v2/apps?embed=apps.tasks" : "/v2/apps")) as unknown;
     const framework = fieldOf(info, "name");
     const list = fieldOf(apps, "apps");
-    if (!Array.isArray(list)) throw new NetError("invalid", { tried: "read Marathon's applications", said: "no list" });
+    if (!Array.isArray(list))
+      throw new NetError("invalid", {
+        tried: "read Marathon's applications",
+        said: "the response has no application list",
+      });
     const definitions = list.flatMap((app) => readDefinition(app) ?? []).sort((a, b) => (a.id < b.id ? -1 : 1));
     const text = JSON.stringify({ framework: typeof framework === "string" ? framework : "marathon", definitions });
     this.#readAt = clock.now();
@@ -143,12 +146,13 @@ export class Marathon {
     for await (const part of body) {
       parts.push(part);
       size += part.length;
-      if (size > MAX_BYTES) throw new NetError("exhausted", { tried: `read ${path}`, said: `over ${MAX_BYTES} bytes` });
+      if (size > MAX_BYTES)
+        throw new NetError("exhausted", { tried: `read ${path}`, said: `the response exceeds ${MAX_BYTES} bytes` });
     }
     return textOf(Buffer.concat(parts));
   }
 
-  /** Follows to the leading Marathon. */
+  /** Follows redirects to the Marathon leader. */
   async #ask(path: string, accept: string, signal: AbortSignal): Promise<MarathonAnswer> {
     const { urls, get } = this.#options;
     let url = `${(urls[this.#turn % urls.length] ?? "").replace(/\/+$/, "")}${path}`;
@@ -157,7 +161,7 @@ export class Marathon {
       const to = answer.status >= 300 && answer.status < 400 ? answer.header("location") : undefined;
       if (answer.status === 200) return answer;
       if (to === undefined || count === MAX_REDIRECTS) {
-        const remedy = answer.status === 401 ? "name a file with a login with the setting mesos_token_file" : undefined;
+        const remedy = answer.status === 401 ? "set mesos_token_file to a file with valid credentials" : undefined;
         const said = `status ${answer.status}`;
         throw new NetError("unavailable", { tried: `GET ${url}`, said, ...(remedy && { remedy }) });
       }
@@ -165,7 +169,7 @@ export class Marathon {
     }
   }
 
-  /** Any event leads to one more look. What they say isn't used: they come late, twice or never. */
+  /** Each event only triggers a read. Its payload is ignored, because events can be late, duplicated or lost. */
   async #listen(): Promise<void> {
     const { clock, random, onApps } = this.#options;
     const events = onApps ? [...EVENTS, ...TASK_EVENTS] : EVENTS;
@@ -186,7 +190,7 @@ export class Marathon {
           if (textOf(part).trim() !== "") this.#loop.request();
         }
       } catch {
-        // The reading of applications tells of a Marathon that doesn't answer.
+        // The read loop reports an unreachable Marathon.
       }
       this.#silence?.();
       const { promise, resolve } = Promise.withResolvers<void>();

@@ -3,11 +3,11 @@ import { type Directive, directive } from "../directive.ts";
 import type { HttpOptions, Mode } from "../pool.ts";
 import * as values from "./values.ts";
 
-/** What the labels of an application say of one of its ports. */
+/** The parsed labels for one application port. */
 export interface PortLabels {
   readonly enabled: boolean | undefined;
   readonly groups: readonly string[];
-  /** Service port that the label gives in the place of the application's own. */
+  /** Overrides the application's service port. */
   readonly port: number | undefined;
   readonly address: string;
   readonly certificates: readonly string[];
@@ -21,47 +21,47 @@ export interface PortLabels {
   readonly sticky: boolean;
   readonly redirectToHttps: boolean;
   readonly hsts: boolean;
-  /** The task speaks HTTP/2 without TLS. */
+  /** The task uses HTTP/2 without TLS (h2c). */
   readonly http2: boolean;
   readonly rateLimit: number | undefined;
   readonly compress: boolean;
-  /** Only clients with a certificate are let in. */
+  /** Requires a client certificate. */
   readonly clientCertificate: boolean;
   readonly auth: HttpOptions["auth"];
   readonly allowed: readonly string[];
   readonly stripped: string | undefined;
-  /** What takes the place of the prefix that is stripped. */
+  /** The replacement for the stripped path prefix. */
   readonly strippedTo: string;
   readonly locationBelow: string | undefined;
   readonly rootRedirect: string | undefined;
   readonly checkIndex: number | undefined;
 }
 
-/** A label that can't be used. */
+/** An invalid label. */
 export interface LabelProblem {
   readonly label: string;
   readonly problem: string;
   readonly remedy: string;
-  /** Without it the port would be open to more than the label says, so it isn't served. */
+  /** If true, the port is disabled, because ignoring the label would allow more access than intended. */
   readonly closes: boolean;
 }
 
 export type Labels = Readonly<Record<string, string>>;
 
-/** Stands for the value of a label that the facts of a task have no room for. */
+/** Placeholder for a label value that does not fit in a task fact. */
 export const UNREADABLE = "\0";
 
-/** Of these an empty value is a bad one: a variable that nobody has set would let everybody in. */
+/** These labels reject empty values. Otherwise an unset template variable would disable access control. */
 const NEVER_EMPTY: ReadonlySet<string> = new Set(["ENABLED", "AUTH", "CLIENT_CERTIFICATE"]);
 
-/** Reads the labels of port `index`. A bad one is told to `refuse`, and counts as if it weren't there. */
+/** Parses the labels for port `index`. Invalid labels are reported to `refuse` and treated as absent. */
 export function readPort(labels: Labels, index: number, refuse: (problem: LabelProblem) => void): PortLabels {
   const read = <T>(name: string, parse: (text: string) => T, fallback: T, closes = false, refused = fallback): T => {
     const label = `HAPROXY_${index}_${name}`;
     const text = Object.hasOwn(labels, label) ? labels[label] : undefined;
     if (text === undefined || (text.trim() === "" && !NEVER_EMPTY.has(name))) return fallback;
     if (text === UNREADABLE) {
-      refuse({ label, problem: "is too long, or no plain text", remedy: "shorten it", closes });
+      refuse({ label, problem: "is too long or is not plain text", remedy: "use a shorter, plain text value", closes });
       return refused;
     }
     try {
@@ -75,7 +75,7 @@ export function readPort(labels: Labels, index: number, refuse: (problem: LabelP
   const { paths, ignoreCase } = read("PATH", values.paths, { paths: [], ignoreCase: false }, true);
   const weight = read("BACKEND_WEIGHT", (text) => values.wholeNumber(text, -1e9, 1e9), 0);
   return {
-    // A bad one doesn't count as missing, which would leave it unnamed in strict mode.
+    // Treat an invalid value as true. Otherwise strict mode would skip the port without reporting the error.
     enabled: read<boolean | undefined>("ENABLED", values.flag, undefined, true, true),
     groups: groupsOf(labels[`HAPROXY_${index}_GROUP`] ?? labels["HAPROXY_GROUP"] ?? ""),
     port: read<number | undefined>("PORT", values.portNumber, undefined),
@@ -124,24 +124,29 @@ export function groupsOf(text: string): string[] {
 function mode(text: string): Mode {
   const said = text.trim().toLowerCase();
   if (said === "http" || said === "tcp") return said;
-  throw new values.BadValue(`${values.shown(text)} is no mode`, "write http or tcp");
+  throw new values.BadValue(`${values.shown(text)} is not a valid mode`, "use http or tcp");
 }
 
 function bindAddress(text: string): string {
   const said = text.trim();
   if (said === "*") return "";
   if (tryParseIp(said) !== undefined) return said;
-  throw new values.BadValue(`${values.shown(text)} is no address`, "write an IP address of the balancer, or *");
+  throw new values.BadValue(
+    `${values.shown(text)} is not an IP address`,
+    "use an IP address of the load balancer, or *",
+  );
 }
 
-/** Files of the folder of certificates: of a path only the last part counts, since the label's author may not name
- *  others. */
+/** Keeps only the base name of each path, so that labels cannot refer to files outside the certificate directory. */
 function certificateNames(text: string): string[] {
   const names = text.split(/[\s,]+/).filter((each) => each !== "" && each !== "crt");
-  // A port that was to speak TLS must not do without.
+  // Reject an empty list, so that a TLS port never falls back to plaintext.
   return (names.length === 0 ? [text] : names).map((each) => {
     const name = each.slice(each.lastIndexOf("/") + 1);
     if (/^[\w][\w.-]{0,127}$/.test(name)) return name;
-    throw new values.BadValue(`${values.shown(each)} is no file name`, "name a file of the folder of certificates");
+    throw new values.BadValue(
+      `${values.shown(each)} is not a valid file name`,
+      "specify a file in the l7_certificates directory",
+    );
   });
 }

@@ -6,25 +6,27 @@ import { withEdgeLabels } from "./edge-labels.ts";
 import { type LabelProblem, type PortLabels, readPort } from "./port.ts";
 import { unreadTemplates, withTemplates } from "./templates.ts";
 
-/** Cookie of marathon-lb's sticky sessions. */
+/** The cookie that marathon-lb uses for sticky sessions. */
 const COOKIE = "mesosphere_server_id";
 const HSTS_SECONDS = 15_768_000;
-/** HAProxy makes the first check of a new server within the interval. Where that is longer, waiting for it would keep
- *  good servers out for a minute; one that isn't there yet refuses connections, which go to others. */
+/**
+ * New servers wait for their first health check only if the check interval is at most this long. A longer interval
+ * could keep healthy servers idle for a minute. If a server is not listening yet, HAProxy retries on another.
+ */
 const PROVES_WITHIN_S = 5;
-/** Share of a server that nobody said anything of. */
+/** The default server weight. */
 const WEIGHT = 1;
 
-/** A task of an application, and what it is worth as a server. */
+/** A task and its load balancing state. */
 export interface Instance {
   readonly fact: TaskFact;
-  /** It runs on the balancer's own node. */
+  /** True if the task runs on this node. */
   readonly isOwn: boolean;
-  /** Gets no new connections. */
+  /** True if the task must not receive new connections. */
   readonly isDrained: boolean;
 }
 
-/** What an application is to the balancer. */
+/** An application with its effective labels and its tasks. */
 export interface Described {
   readonly application: Application;
   readonly labels: Readonly<Record<string, string>>;
@@ -33,22 +35,22 @@ export interface Described {
 }
 
 export interface ServiceOptions {
-  /** Groups that the balancer serves; `*`: all. */
+  /** The groups that the load balancer serves. `*` matches all groups. */
   readonly groups: readonly string[];
-  /** Ports are served only where a label says so. */
+  /** Serve only ports that a label explicitly enables. */
   readonly strict: boolean;
-  /** Labels may add lines to the configuration of their backend. */
+  /** Allow labels to add raw configuration lines to their backend. */
   readonly templates?: boolean;
-  /** Absolute path of a certificate by its file name; undefined when there is none. */
+  /** Resolves a certificate's file name to an absolute path. Returns undefined if it does not exist. */
   readonly certificate: (name: string) => string | undefined;
 }
 
-/** One port of an application as the balancer serves it. */
+/** One load-balanced application port. */
 export interface Service {
   readonly application: Application;
   readonly index: number;
   readonly backend: Backend;
-  /** Absent where it has no service port. */
+  /** Absent if there is no service port. */
   readonly frontend?: Frontend;
   readonly routes: readonly Route[];
 }
@@ -58,8 +60,10 @@ export interface Services {
   readonly problems: readonly LabelProblem[];
 }
 
-/** The services of an application: one for each of its ports that the balancer's groups have. A bad label is named, and
- *  everything else goes on. */
+/**
+ * Builds one service for each application port in the served groups. Invalid labels are reported and do not affect
+ * other ports.
+ */
 export function servicesOf(described: Described, options: ServiceOptions): Services {
   const { definition, instances } = described;
   const { templates = false } = options;
@@ -108,7 +112,7 @@ function serviceOf(
   const servers = serversOf(instances, index, checkIndex, check);
   if (servers === undefined) return undefined;
   const mode = said.mode ?? impliedMode(said, check, checkIndex !== index);
-  // Nobody could ask for it.
+  // A TCP service without a service port is unreachable.
   if (mode === "tcp" && port === undefined) return undefined;
   const unguarded = problemOfMode(mode, said, index);
   if (unguarded !== undefined) return void refuse(unguarded);
@@ -116,8 +120,13 @@ function serviceOf(
   const certificates = said.certificates.map((file) => [file, options.certificate(file)] as const);
   const missing = certificates.find(([, path]) => path === undefined)?.[0];
   if (missing !== undefined) {
-    const remedy = "put it into the folder of certificates (setting l7_certificates)";
-    refuse({ label: `HAPROXY_${index}_SSL_CERT`, problem: `there is no certificate ${missing}`, remedy, closes: true });
+    const remedy = "add the certificate to the l7_certificates directory";
+    refuse({
+      label: `HAPROXY_${index}_SSL_CERT`,
+      problem: `refers to the missing certificate ${missing}`,
+      remedy,
+      closes: true,
+    });
     return undefined;
   }
   const paths = certificates.flatMap(([, path]) => path ?? []);
@@ -148,7 +157,7 @@ function serviceOf(
   return { application, index, backend, ...(frontend && { frontend }), routes };
 }
 
-/** Undefined when no task has this port for TCP. */
+/** Returns undefined if no task has a TCP port at this index. */
 function serversOf(
   instances: readonly Instance[],
   index: number,
@@ -167,7 +176,7 @@ function serversOf(
     const place = placeOf(fact, port, isOwn);
     if (place === undefined) continue;
     const key = `${place.ip} ${place.port}`;
-    // A task that ends may have the address that another has already.
+    // A terminating task's address may already belong to a new task.
     if ((servers.get(key)?.weight ?? 0) > 0) continue;
     const checkPort = checked && placeOf(fact, checked, isOwn)?.port;
     servers.set(key, {
@@ -182,7 +191,7 @@ function serversOf(
   return [...servers.values()];
 }
 
-/** An index from the end is negative, and one that leads nowhere doesn't count. */
+/** Resolves a port index. Negative values count from the end, and out-of-range values fall back to `own`. */
 function wrapped(index: number, definition: Definition | undefined, own: number): number {
   const count = definition?.servicePorts.length ?? 0;
   const found = index < 0 ? index + count : index;
@@ -193,7 +202,7 @@ function checkFor(checks: readonly DefinedCheck[], index: number): DefinedCheck 
   return checks.find(({ port, portIndex }) => port !== undefined || portIndex === index);
 }
 
-/** The first label that keeps clients out by what they say in HTTP; undefined when none does. */
+/** Returns the first access control label that requires HTTP mode, if any. */
 function guardOf({ auth, clientCertificate, rateLimit }: PortLabels): string | undefined {
   if (auth !== undefined) return "AUTH";
   if (clientCertificate) return "CLIENT_CERTIFICATE";
@@ -203,8 +212,8 @@ function guardOf({ auth, clientCertificate, rateLimit }: PortLabels): string | u
 function problemOfMode(mode: Mode, said: PortLabels, index: number): LabelProblem | undefined {
   const guard = guardOf(said);
   if (mode === "http" || guard === undefined) return undefined;
-  const problem = `needs HTTP, and HAPROXY_${index}_MODE says tcp`;
-  return { label: `HAPROXY_${index}_${guard}`, problem, remedy: "take one of the two away", closes: true };
+  const problem = `requires HTTP, but HAPROXY_${index}_MODE is tcp`;
+  return { label: `HAPROXY_${index}_${guard}`, problem, remedy: "remove one of the two labels", closes: true };
 }
 
 function impliedMode(said: PortLabels, check: DefinedCheck | undefined, isOther: boolean): Mode {
@@ -261,15 +270,17 @@ function routesOf({ hosts, paths, ignoreCase, weight }: PortLabels, backend: str
   );
 }
 
-/** marathon-lb's own names, by which its users find their services in statistics: `shop_web_10101`. Those of other
- *  frameworks, and of ports without a service port, can't be mistaken for them. */
+/**
+ * Uses marathon-lb's backend names, such as `shop_web_10101`, so that statistics stay familiar. Other frameworks and
+ * ports without a service port use formats that cannot collide with these names.
+ */
 function nameOf({ framework, id }: Application, index: number, port: number | undefined): string {
   const isMarathon = framework === "marathon" && /^[\w./-]*$/.test(id);
   const path = isMarathon ? id.slice(1).replaceAll("/", "_") : `${plain(framework)}:${plain(id.slice(1))}`;
   return port === undefined ? `${path}.${index}` : `${path}_${port}`;
 }
 
-/** A name of its own for every text, of letters that HAProxy takes. */
+/** Escapes the characters that HAProxy does not allow in names, keeping different names distinct. */
 function plain(text: string): string {
   return text.replace(/[^\w.-]/gu, (sign) => `:${sign.codePointAt(0)?.toString(16)}:`).slice(0, 200);
 }

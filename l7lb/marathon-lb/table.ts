@@ -9,39 +9,39 @@ import { type LabelProblem, UNREADABLE } from "./port.ts";
 import { type Instance, type Service, type ServiceOptions, type Services, servicesOf } from "./service.ts";
 
 export interface LabelTableOptions extends ServiceOptions {
-  /** Addresses of the balancer's own node, canonical text. */
+  /** This node's addresses in canonical form. */
   readonly addresses: readonly string[];
   readonly shared: () => SharedPorts;
-  /** What Marathon says of an application; undefined when it isn't asked, or doesn't know it. */
+  /** Returns undefined if Marathon is not configured or does not have the application. */
   readonly definitionOf: (application: Application) => Definition | undefined;
 }
 
-/** What news of tasks came to. */
+/** The effect of a task update on the pool. */
 export interface TableChange {
-  /** Backends that have other servers now. */
+  /** The backends whose servers changed. */
   readonly backends: ReadonlySet<string>;
-  /** Something else is different: names, routes, options. */
+  /** True if anything other than servers changed, such as names, routes or options. */
   readonly pool: boolean;
 }
 
-/** A problem with where it comes from. */
+/** A label problem and the application that it belongs to. */
 export interface TableProblem extends Omit<LabelProblem, "closes"> {
   readonly application: string;
 }
 
-/** What is balanced as one: an application, or all of a deployment group. */
+/** The unit of load balancing: one application or a whole deployment group. */
 interface Unit extends Services {
   readonly tasks: Map<string, TaskFact>;
-  /** Those whose node can't be reached. */
+  /** Tasks on unreachable nodes. */
   readonly lost: Map<string, TaskFact>;
 }
 
-/** The services that labels of tasks ask for. News of one task costs what its application has of tasks. */
+/** Maintains the services defined by task labels. A task update takes time proportional to its application's size. */
 export class LabelTable {
   readonly #options: LabelTableOptions;
   readonly #drained = new Drained();
   readonly #units = new Map<string, Unit>();
-  /** Unit by key of the task. */
+  /** Maps task keys to unit names. */
   readonly #unitOf = new Map<string, string>();
   #assembled: Assembled | undefined;
 
@@ -49,7 +49,7 @@ export class LabelTable {
     this.#options = options;
   }
 
-  /** Starts from a whole view. */
+  /** Loads the initial snapshot. */
   begin({ tasks, lostTasks, drains, nodes }: Snapshot): void {
     const none = { changed: [], removed: [] };
     const added = <T>(map: Iterable<readonly [string, T]>) => [...map].map(([key, value]) => ({ key, value }));
@@ -74,7 +74,7 @@ export class LabelTable {
     return this.#rebuild(touched);
   }
 
-  /** Reads everything anew: definitions or certificates are others. */
+  /** Rebuilds all services after definitions or certificates change. */
   refresh(): TableChange {
     this.#assembled = undefined;
     return this.#rebuild(this.#units.keys());
@@ -85,7 +85,6 @@ export class LabelTable {
     return this.#assembled;
   }
 
-  /** A backend as it is now; undefined when there is none of this name. */
   backend(name: string): Backend | undefined {
     return this.#backends.get(name);
   }
@@ -98,9 +97,7 @@ export class LabelTable {
   *problems(): Generator<TableProblem> {
     for (const [application, { problems }] of this.#units) {
       for (const { closes, problem, ...rest } of problems) {
-        const cause = closes
-          ? `${problem}; the port isn't served, since it would be open to more than it says`
-          : problem;
+        const cause = closes ? `${problem}; the port is disabled to prevent unintended access` : problem;
         yield { application: application.slice(application.indexOf(" ") + 1), problem: cause, ...rest };
       }
     }
@@ -118,7 +115,7 @@ export class LabelTable {
 
   #enter(key: string, fact: TaskFact, lost: boolean): string | undefined {
     const { l7, state } = fact.body;
-    // Without labels a port counts only where all do.
+    // Unlabeled tasks are served only if the load balancer serves all groups.
     if (l7 === undefined && !this.#options.groups.includes("*")) return undefined;
     if (state !== "running" && state !== "killing") return undefined;
     const name = unitName(fact);
@@ -147,11 +144,11 @@ export class LabelTable {
       const after = this.#describe(unit);
       if (!Bun.deepEquals(shapeOf(unit), shapeOf(after))) pool = true;
       for (const { backend } of unit.services) this.#backends.delete(backend.name);
-      // Of two with one name the first counts, as in the pool.
+      // If two backends share a name, the first wins, as in `assemble`.
       for (const { backend } of after.services.toReversed()) {
         backends.add(backend.name);
         this.#backends.set(backend.name, backend);
-        // What is assembled has the servers of now.
+        // Keep the servers in the cached pool up to date.
         if (!pool && this.#assembled?.backends.has(backend.name)) this.#assembled.backends.set(backend.name, backend);
       }
       if (unit.tasks.size + unit.lost.size === 0) this.#units.delete(name);
@@ -162,7 +159,7 @@ export class LabelTable {
   }
 
   #describe({ tasks, lost }: Unit): Services {
-    // What is known last is better than nothing.
+    // If every task is on an unreachable node, keep using the last known tasks.
     const facts = [...(tasks.size > 0 ? tasks : lost)].sort(([a], [b]) => (a < b ? -1 : 1));
     const [first] = facts;
     if (first === undefined) return { services: [], problems: [] };
@@ -196,15 +193,17 @@ function unitName(fact: TaskFact): string {
   return `${framework} ${id}`;
 }
 
-/** The application of a task, or its deployment group in the place of that. */
+/** Returns the task's deployment group if it has one, or else its application. */
 function balancedAs({ body }: TaskFact): Application {
   const application = applicationOf(body);
   const group = body.l7?.values["HAPROXY_DEPLOYMENT_GROUP"]?.trim();
   return group ? { ...application, id: `/${group.replace(/^\//, "")}` } : application;
 }
 
-/** The labels with which an application was started last. While it is deployed anew its tasks have two kinds. What a
- *  single task says of its own start may be as new as its last change of health, so of each kind the oldest counts. */
+/**
+ * Returns the most recently deployed label set. During a deployment, old and new tasks have different labels. Each set
+ * is dated by its oldest task, because a task's timestamp may only reflect its last health change.
+ */
 function newestLabels(facts: readonly TaskFact[]): Readonly<Record<string, string>> {
   const kinds = new Map<string, { readonly labels: Readonly<Record<string, string>>; since: number }>();
   const starting = facts.filter(({ body }) => body.state === "running");
@@ -219,7 +218,7 @@ function newestLabels(facts: readonly TaskFact[]): Readonly<Record<string, strin
   return newest?.labels ?? {};
 }
 
-/** Everything but the servers. */
+/** Strips the servers, so that a comparison detects only structural changes. */
 function shapeOf({ services, problems }: Services): unknown {
   return [problems, services.map(({ backend: { servers: _, ...backend }, ...service }) => ({ ...service, backend }))];
 }

@@ -3,7 +3,7 @@ import type { Backend } from "../pool.ts";
 import type { LabelProblem, Labels } from "./port.ts";
 import { BadValue, shown } from "./values.ts";
 
-/** Labels that replace parts of marathon-lb's own configuration by text. */
+/** Matches the labels that override marathon-lb's configuration templates. */
 const TEMPLATE = new RegExp(
   `^HAPROXY_(?:\\d+_)?(?:${[
     "(?:FRONTEND|BACKEND|USERLIST|HTTP_FRONTEND|HTTPS_FRONTEND)_HEAD|FRONTEND_BACKEND_GLUE",
@@ -14,7 +14,7 @@ const TEMPLATE = new RegExp(
   ].join("|")})$`,
 );
 
-/** Those that concern one backend alone, by their name after `HAPROXY_0_BACKEND_`, and when marathon-lb uses each. */
+/** The backend templates, keyed by the suffix after `HAPROXY_0_BACKEND_`, with the condition for using each. */
 const OF_BACKEND: Readonly<Record<string, (backend: Backend) => boolean>> = {
   HEAD: () => true,
   HTTP_OPTIONS: ({ mode }) => mode === "http",
@@ -27,15 +27,17 @@ const OF_BACKEND: Readonly<Record<string, (backend: Backend) => boolean>> = {
   SERVER_TCP_HEALTHCHECK_OPTIONS: ({ check }) => check?.kind === "tcp",
 };
 
-/** What a line may begin with. None of these opens a section, or adds a server. */
+/** The keywords allowed at the start of a line. None of them can open a section or add a server. */
 const KEYWORDS = new Set([
   ...["acl", "balance", "compression", "cookie", "default-server", "fullconn", "hash-type", "no", "option", "redirect"],
   ...["http-after-response", "http-check", "http-request", "http-response", "http-reuse", "retries", "retry-on"],
   ...["stick", "stick-table", "tcp-check", "tcp-request", "tcp-response", "timeout"],
 ]);
 
-/** The backend of port `index` with the lines of its template labels, which come last and so override ours. A bad label
- *  is told to `refuse` and left out as a whole. */
+/**
+ * Appends the template labels for port `index` to the backend, where they override generated lines. An invalid label is
+ * reported to `refuse` and ignored entirely.
+ */
 export function withTemplates(
   backend: Backend,
   labels: Labels,
@@ -57,34 +59,36 @@ export function withTemplates(
   return result;
 }
 
-/** Headers that we add can't be overridden by a later line. */
+/** Drops the generated forwarding headers, because a later line cannot override them. */
 function withoutOwn(backend: Backend, name: string): Backend {
   if (name !== "HTTP_OPTIONS" || backend.http === undefined) return backend;
   return { ...backend, http: { ...backend.http, forwarded: { for: false, port: false, proto: false } } };
 }
 
 function linesOf(name: string, text: string, backend: Backend): Directive[] {
-  // Marathon gives line breaks as they are, facts as a backslash and an n.
+  // Marathon returns real line breaks, while facts encode them as `\n`.
   const lines = text.replaceAll("\t", " ").split(/\r?\n|\\n/);
-  if (lines.some((line) => /\p{Cc}/u.test(line))) throw new BadValue("is too long, or no plain text", "shorten it");
+  if (lines.some((line) => /\p{Cc}/u.test(line)))
+    throw new BadValue("is too long or is not plain text", "use a shorter, plain text value");
   return lines
     .map((line) => line.trim())
     .filter((line) => !/^(?:|#.*|backend \{backend\}|mode \{mode\})$/.test(line))
     .map((line) => filled(name.startsWith("SERVER_") ? forAllServers(line) : line, backend))
     .map((line) => {
       const [keyword = ""] = line.split(" ");
-      if (!KEYWORDS.has(keyword)) throw new BadValue(`has a line of ${shown(keyword)}`, "take that line out");
-      // Servers have no cookies of their own here.
+      if (!KEYWORDS.has(keyword))
+        throw new BadValue(`uses the unsupported keyword ${shown(keyword)}`, "remove that line");
+      // Slots have no static cookie values, so cookies must be dynamic.
       return trusted(keyword === "cookie" ? `${line} dynamic` : line);
     });
 }
 
-/** Name, address and id of a server are ours to give; its options hold for all. */
+/** Converts a server line to `default-server`. Keeps its options and drops the name, address and ID. */
 function forAllServers(line: string): string {
   return `default-server ${line.replace(/^server +\S+ +\S+?\{port\}| id \{serverId\}/g, "").trim()}`;
 }
 
-/** As Python's `str.format`, but braces around anything else than a name stand for themselves. */
+/** Works like Python's `str.format`, except that braces around anything other than a name are literal. */
 function filled(line: string, { name, mode, balance, check }: Backend): string {
   const values: Readonly<Record<string, string | number | undefined>> = {
     backend: name,
@@ -102,18 +106,19 @@ function filled(line: string, { name, mode, balance, check }: Backend): string {
   return line.replace(/\{\{|\}\}|\{([a-z]\w*)\}/g, (found, key: string | undefined) => {
     if (key === undefined) return found.charAt(0);
     const value = Object.hasOwn(values, key) ? values[key] : undefined;
-    if (value === undefined) throw new BadValue(`has ${shown(found)}, which has no value here`, "write the value");
+    if (value === undefined)
+      throw new BadValue(`uses the undefined placeholder ${shown(found)}`, "replace the placeholder with a value");
     return String(value);
   });
 }
 
-/** Template labels that aren't read: those of backends unless they are `allowed`, and all others. */
+/** Reports ignored template labels. Only backend templates are supported, and only if `allowed` is true. */
 export function unreadTemplates(labels: Labels, allowed: boolean): LabelProblem[] {
   return Object.keys(labels).flatMap((label) => {
     const isOfBackend = Object.hasOwn(OF_BACKEND, label.replace(/^HAPROXY_\d+_BACKEND_/, ""));
     if (!TEMPLATE.test(label) || (allowed && isOfBackend)) return [];
-    const problem = "is text for HAProxy's configuration, which labels can't change here";
-    const other = isOfBackend ? "allow it with the setting l7_templates" : "in a pool document";
-    return [{ label, problem, remedy: `say it with the other labels, or ${other}`, closes: false }];
+    const problem = "contains raw HAProxy configuration, which is not allowed in this label";
+    const other = isOfBackend ? "enable the l7_templates setting" : "use a pool definition";
+    return [{ label, problem, remedy: `use the standard labels, or ${other}`, closes: false }];
   });
 }

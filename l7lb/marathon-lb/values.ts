@@ -2,10 +2,9 @@ import { formatPrefix, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
 import { type Directive, directive, joined, word } from "../directive.ts";
 import type { HttpOptions } from "../pool.ts";
 
-// The grammars of marathon-lb's labels. Each takes a text and gives its value, or throws a BadValue that says what
-// would be good.
+// Parsers for marathon-lb label values. Each returns the parsed value or throws a BadValue.
 
-/** A value that can't be used: what is wrong with it, and what to write instead. */
+/** An invalid value, with a suggested fix. */
 export class BadValue extends Error {
   readonly remedy: string;
 
@@ -16,19 +15,19 @@ export class BadValue extends Error {
   }
 }
 
-/** Yes or no. What is neither, marathon-lb takes for no. */
+/** Parses a boolean. Rejects unrecognized values, which marathon-lb treats as false. */
 export function flag(text: string): boolean {
   if (/^(?:true|t|yes|y)$/i.test(text)) return true;
   if (/^(?:false|f|no|n|off|0)$/i.test(text)) return false;
-  throw new BadValue(`${shown(text)} is neither yes nor no`, "write true or false");
+  throw new BadValue(`${shown(text)} is not a boolean`, "use true or false");
 }
 
 export function wholeNumber(text: string, least: number, most: number): number {
   const number = /^[+-]?\d{1,9}$/.test(text.trim()) ? Number(text) : Number.NaN;
   if (number >= least && number <= most) return number;
   throw new BadValue(
-    `${shown(text)} is no number from ${least} to ${most}`,
-    `write one, such as ${Math.max(least, 1)}`,
+    `${shown(text)} is not an integer from ${least} to ${most}`,
+    `use a value such as ${Math.max(least, 1)}`,
   );
 }
 
@@ -38,8 +37,10 @@ export function portNumber(text: string): number {
 
 const HOST = /^(?:\*|(?:\*\.)?[a-z0-9_](?:[a-z0-9_-]{0,62})(?:\.[a-z0-9_][a-z0-9_-]{0,62})*)$/;
 
-/** Host names with commas or spaces between them; `*.example.com` stands for every name below it, `*` for every name. A
- *  port behind a name says nothing: the frontend's counts. */
+/**
+ * Parses hostnames separated by commas or spaces. `*.example.com` matches all subdomains, and `*` matches any name. A
+ * port suffix is ignored, because the frontend determines the port.
+ */
 export function hostNames(text: string): string[] {
   const names = text.split(/[\s,]+/).filter((name) => name !== "");
   return [...new Set(names.map(hostName))];
@@ -49,66 +50,73 @@ export function hostName(text: string): string {
   const plain = text.toLowerCase().replace(/:\d+$/, "").replace(/\.$/, "");
   const ascii = /^[\x20-\x7e]*$/.test(plain) ? plain : (URL.parse(`http://${plain}`)?.hostname ?? plain);
   if (ascii.length <= 253 && HOST.test(ascii)) return ascii;
-  throw new BadValue(`${shown(text)} is no host name`, "write names such as shop.example.com or *.shop.example.com");
+  throw new BadValue(
+    `${shown(text)} is not a valid hostname`,
+    "use names such as shop.example.com or *.shop.example.com",
+  );
 }
 
-/** Visible ASCII, but for what ends a URL's path. */
+/** Printable ASCII, excluding characters that terminate a URL path. */
 const PATH = /^\/[!$-~]*$/;
 
-/** What a path begins with, as the browser sends it. */
+/** Parses a path prefix in the encoded form that browsers send. */
 export function path(text: string): string {
   const trimmed = text.trim();
   if (trimmed.length <= 512 && PATH.test(trimmed) && !trimmed.includes("?")) return trimmed;
-  throw new BadValue(`${shown(text)} is no path`, "write one that begins with / and has no spaces, such as /cart");
+  throw new BadValue(
+    `${shown(text)} is not a valid path`,
+    "use a path that begins with / and has no spaces, such as /cart",
+  );
 }
 
-/** Paths with spaces between them, perhaps with `-i` first: capitals don't count then. */
+/** Parses space-separated paths. A leading `-i` makes them case-insensitive. */
 export function paths(text: string): { readonly paths: readonly string[]; readonly ignoreCase: boolean } {
   const words = text.split(/\s+/).filter((each) => each !== "");
   const ignoreCase = words[0] === "-i";
   const found = (ignoreCase ? words.slice(1) : words).map(path);
-  if (found.length === 0) throw new BadValue(`${shown(text)} has no path`, "write one behind -i, such as -i /cart");
+  if (found.length === 0) throw new BadValue(`${shown(text)} has no path`, "add a path after -i, such as -i /cart");
   return { paths: ignoreCase ? found.map((each) => each.toLowerCase()) : found, ignoreCase };
 }
 
-/** Prefixes of networks with spaces (or commas) between them. */
+/** Parses network prefixes separated by spaces or commas. */
 export function networks(text: string): string[] {
   const words = text.split(/[\s,]+/).filter((each) => each !== "");
-  // A list without any would let everybody in.
+  // Reject an empty list, which would allow all clients.
   return (words.length === 0 ? [text] : words).map((each) => {
     const prefix = tryParsePrefix(each);
     if (prefix !== undefined) return formatPrefix(prefix);
     if (tryParseIp(each) !== undefined) return each;
-    throw new BadValue(`${shown(each)} is no network`, "write networks such as 10.0.0.0/8 192.168.1.7");
+    throw new BadValue(`${shown(each)} is not a valid network`, "use networks such as 10.0.0.0/8 192.168.1.7");
   });
 }
 
 const PASSWORD = /^(?:[./0-9A-Za-z]{13}|\$(?:1|2[abxy]|5|6|y)\$[./0-9A-Za-z$,=]{1,200})$/;
 
-/** `realm:user:crypted password`. */
+/** Parses `realm:user:hash`. */
 export function credentials(text: string): NonNullable<HttpOptions["auth"]> {
-  const remedy = "write realm:user:hash, with a hash made by `openssl passwd -6`";
+  const remedy = "use realm:user:hash, with a hash made by `openssl passwd -6`";
   const [realm, user, hash, ...rest] = text.split(":").map((part) => part.trim());
-  // The value itself is a secret.
+  // The value is a secret, so errors must not include it.
   if (realm === undefined || user === undefined || hash === undefined || rest.length > 0)
-    throw new BadValue("it doesn't have exactly three parts with colons between them", remedy);
+    throw new BadValue("must have exactly three colon-separated parts", remedy);
   if (!/^[\x20-\x21\x23-\x5b\x5d-\x7e]{1,200}$/.test(realm))
-    throw new BadValue("its realm is empty, or has quotes or signs beyond ASCII", remedy);
-  if (!/^[\x21-\x7e]{1,200}$/.test(user)) throw new BadValue("its user name is empty or has spaces", remedy);
-  if (!PASSWORD.test(hash)) throw new BadValue("its password is not a hash of crypt(3)", remedy);
+    throw new BadValue("has a realm that is empty or contains quotes or non-ASCII characters", remedy);
+  if (!/^[\x21-\x7e]{1,200}$/.test(user))
+    throw new BadValue("has a user name that is empty or contains spaces", remedy);
+  if (!PASSWORD.test(hash)) throw new BadValue("has a password that is not a crypt(3) hash", remedy);
   return { realm, user, hash };
 }
 
 const NAME = "[A-Za-z0-9_.-]{1,64}";
-/** Those whose choice follows from the request: they keep most clients where they are when a server comes or goes. */
+/** Hash-based algorithms. Consistent hashing keeps most clients on their server when the server set changes. */
 const HASHED = new RegExp(`^(?:source|uri|url_param ${NAME}|hdr\\(${NAME}\\))$`);
 
-/** A way of balancing by HAProxy's name. */
+/** Parses the name of an HAProxy load balancing algorithm. */
 export function balance(text: string): Directive {
   const said = text.trim().replace(/\s+/g, " ");
   const [algorithm = "", ...rest] = said.split(" ");
   const known = [algorithm.toLowerCase(), ...rest].join(" ");
-  // The same but for its fixed weights, and our servers change theirs.
+  // static-rr is roundrobin with fixed weights, but slots need to change their weights at runtime.
   if (known === "static-rr") return directive`roundrobin`;
   if (["roundrobin", "leastconn", "first", "random"].includes(known)) return directive`${word(known)}`;
   if (HASHED.test(known)) {
@@ -119,12 +127,11 @@ export function balance(text: string): Directive {
       ? directive`${word(name)}${CONSISTENT}`
       : directive`${word(name)} ${word(argument)}${CONSISTENT}`;
   }
-  const remedy = "write roundrobin, leastconn, first, random, source, uri, url_param NAME or hdr(NAME)";
-  throw new BadValue(`${shown(text)} is no way of balancing`, remedy);
+  const remedy = "use roundrobin, leastconn, first, random, source, uri, url_param NAME or hdr(NAME)";
+  throw new BadValue(`${shown(text)} is not a supported load balancing algorithm`, remedy);
 }
 
-/** Options of a bind line that change nothing but how clients of this port are spoken to, with the form of their
- *  value. */
+/** The allowed bind options and their value patterns. These options affect only the clients of one port. */
 const BIND_OPTIONS: Readonly<Record<string, RegExp | undefined>> = {
   "accept-proxy": undefined,
   "defer-accept": undefined,
@@ -145,18 +152,18 @@ const BIND_OPTIONS: Readonly<Record<string, RegExp | undefined>> = {
   maxconn: /^[1-9]\d{0,6}$/,
 };
 
-/** Options of a bind line, as HAProxy writes them. */
+/** Parses bind options in HAProxy syntax. */
 export function bindOptions(text: string): Directive {
   const words = text.split(/\s+/).filter((each) => each !== "");
   const options: Directive[] = [];
   while (words.length > 0) {
     const name = words.shift() ?? "";
     const remedy = `choose from ${Object.keys(BIND_OPTIONS).join(", ")}`;
-    if (!Object.hasOwn(BIND_OPTIONS, name)) throw new BadValue(`${shown(name)} is no option for labels`, remedy);
+    if (!Object.hasOwn(BIND_OPTIONS, name)) throw new BadValue(`${shown(name)} is not a supported bind option`, remedy);
     const form = BIND_OPTIONS[name];
     const value = form === undefined ? undefined : (words.shift() ?? "");
     if (value !== undefined && form?.test(value) === false)
-      throw new BadValue(`${shown(value)} is no value of ${name}`, "write it as HAProxy's manual does");
+      throw new BadValue(`${shown(value)} is not a valid value for ${name}`, "use the syntax in the HAProxy manual");
     options.push(value === undefined ? directive`${word(name)}` : directive`${word(name)} ${word(value)}`);
   }
   return joined(options);

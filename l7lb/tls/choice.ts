@@ -1,27 +1,27 @@
 import type { FileProblem, Identity } from "./identities.ts";
 
 const DAY_MS = 86_400_000;
-/** Longer than any certificate lives. */
+/** Larger than any expiry time, so that priority outweighs expiry in `rank`. */
 const CENTURIES_MS = 1e15;
-/** Time before its end from which a certificate is complained of: renewals come in the last third of its life, and have
- *  failed then. */
+/** Warn this long before expiry. Renewal starts in the last third of the lifetime, so by then it has failed. */
 const WARN_MS = 14 * DAY_MS;
 const WARN_SHARE = 1 / 6;
 
-/** Files that come from an ACME server begin so, as if they were in a folder. */
+/** The virtual directory prefix that identifies ACME certificates. */
 export const FROM_ACME = "acme-server/";
 
-/** Which certificate is shown for which name. */
+/** The assignment of certificates to hostnames. */
 export interface Choice {
-  /** Shown to clients that ask for no name, or for one that nobody has; undefined when there is no certificate. */
+  /** Served if the client sends no SNI or no certificate matches. Undefined if there are no certificates. */
   readonly fallback: Identity | undefined;
-  /** For each identity that is the best for any name: those names. */
+  /** The hostnames for which each identity was selected. */
   readonly names: ReadonlyMap<Identity, readonly string[]>;
 }
 
-/** Of several certificates for a name the one counts that lives longest, the operator's own before those of an ACME
- *  server. One that isn't valid now counts only where there is no other. Names may have one for each algorithm: clients
- *  take what they know. */
+/**
+ * Selects one certificate per hostname and key algorithm, so that clients can negotiate the algorithm. Prefers
+ * currently valid certificates, then operator-supplied over ACME certificates, then the latest expiry.
+ */
 export function choose(identities: readonly Identity[], now: number): Choice {
   const best = new Map<string, Identity>();
   for (const identity of identities) {
@@ -39,7 +39,7 @@ export function choose(identities: readonly Identity[], now: number): Choice {
   };
 }
 
-/** `default.pem`, then one for every name, then the first file by its name. */
+/** Prefers `default.pem`, then a certificate for `*`, then the first file in name order. */
 function fallbackOf(identities: readonly Identity[]): Identity | undefined {
   const order = ({ file, certificate }: Identity): string => {
     const isNamed = /(?:^|\/)default(?:\.[^/]*)?$/.test(file) || file.startsWith("default/");
@@ -54,20 +54,18 @@ function rank({ file, certificate: { from, until } }: Identity, now: number): nu
   return (isOwn ? 2 : isGood ? 1 : 0) * CENTURIES_MS + until;
 }
 
-/** What is wrong with the lives of the certificates that are shown. */
+/** Reports served certificates that have expired, expire soon or are not yet valid. */
 export function lifeProblems({ names }: Choice, now: number): FileProblem[] {
   return [...names].flatMap(([{ file, certificate }, own]) => {
     const { from, until } = certificate;
     const day = (time: number): string => new Date(time).toISOString().slice(0, 10);
-    const remedy = "renew it; the new file is taken at once";
+    const remedy = "renew the certificate; the agent loads the new file automatically";
     if (until <= now)
-      return [{ file, problem: `it has expired on ${day(until)}: clients refuse it`, remedy, names: own }];
+      return [{ file, problem: `the certificate expired on ${day(until)}, so clients reject it`, remedy, names: own }];
     if (from > now) {
-      return [
-        { file, problem: `it isn't valid before ${day(from)}`, remedy: "see whether this host's clock is right" },
-      ];
+      return [{ file, problem: `the certificate is not valid before ${day(from)}`, remedy: "check this host's clock" }];
     }
     if (until - now > Math.min(WARN_MS, (until - from) * WARN_SHARE)) return [];
-    return [{ file, problem: `it expires on ${day(until)}`, remedy }];
+    return [{ file, problem: `the certificate expires on ${day(until)}`, remedy }];
   });
 }

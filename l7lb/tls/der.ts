@@ -1,6 +1,6 @@
-// The few forms of DER (X.690) that certificates and requests for them are made of.
+// Encoders for the subset of DER (X.690) used in certificates and certificate requests.
 
-/** One value: its tag, its length, its content. */
+/** Encodes one tag-length-value element. */
 export function der(tag: number, ...contents: readonly Uint8Array[]): Uint8Array {
   const content = Buffer.concat(contents);
   const { length } = content;
@@ -18,7 +18,7 @@ export function set(...parts: readonly Uint8Array[]): Uint8Array {
   return der(0x31, ...parts);
 }
 
-/** A whole number that isn't negative, as its bytes. */
+/** Encodes a non-negative integer from its big-endian bytes. */
 export function integer(...bytes: readonly number[]): Uint8Array {
   return der(0x02, Uint8Array.of(...((bytes[0] ?? 0) >= 0x80 ? [0] : []), ...bytes));
 }
@@ -35,7 +35,7 @@ export function utf8(text: string): Uint8Array {
   return der(0x0c, new TextEncoder().encode(text));
 }
 
-/** An object identifier: `2.5.29.17`. */
+/** Encodes an object identifier such as `2.5.29.17`. */
 export function identifier(text: string): Uint8Array {
   const [first = 0, second = 0, ...rest] = text.split(".").map(Number);
   return der(0x06, Uint8Array.of(...[40 * first + second, ...rest].flatMap(base128)));
@@ -47,7 +47,7 @@ function base128(number: number): number[] {
   return bytes;
 }
 
-/** A moment, milliseconds since 1970, in the form that certificates want for its year. */
+/** Encodes Unix time in milliseconds as UTCTime, or as GeneralizedTime from 2050 onward. */
 export function time(moment: number): Uint8Array {
   const text = new Date(moment).toISOString().replace(/[-:T]|\.\d+/g, "");
   const isShort = Number(text.slice(0, 4)) < 2050;

@@ -2,26 +2,26 @@ import { messageOf } from "../../lib/error.ts";
 import { isCertificate, type PemBlock, pemBlocks } from "./pem.ts";
 import { type Certificate, Memory, type PrivateKey, readCertificate, readPrivateKey } from "./x509.ts";
 
-/** What was read of a file; why it couldn't be. */
+/** A file's text, or the error from reading it. */
 export type FileContent = { readonly text: string } | { readonly problem: string };
 
-/** A certificate with all that a server needs to show it. */
+/** A server certificate with its chain and private key. */
 export interface Identity {
-  /** The file that it is known by, relative to the folder: `shop.pem`, `shop.example/fullchain.pem`. */
+  /** The primary file, relative to the certificate directory: `shop.pem`, `shop.example/fullchain.pem`. */
   readonly file: string;
-  /** Every file that has this certificate. */
+  /** All files that contain this certificate. */
   readonly files: readonly string[];
   readonly certificate: Certificate;
   /** Certificate, chain and private key. */
   readonly pem: string;
 }
 
-/** A file that can't be used, or not for long. */
+/** A certificate file that is unusable or expires soon. */
 export interface FileProblem {
   readonly file: string;
   readonly problem: string;
   readonly remedy: string;
-  /** Host names whose clients are turned away by it. */
+  /** The hostnames for which clients will reject the connection. */
   readonly names?: readonly string[];
 }
 
@@ -30,7 +30,7 @@ export interface Identities {
   readonly problems: readonly FileProblem[];
 }
 
-/** What was read before. */
+/** Caches of parsed PEM blocks. */
 export interface Known {
   readonly certificates: Memory<Certificate>;
   readonly keys: Memory<PrivateKey>;
@@ -48,8 +48,10 @@ interface Found {
 
 const MAX_CHAIN = 10;
 
-/** Makes identities of the files of a folder. Which key belongs to which certificate say the keys, not the names of the
- *  files: so all that write such files are understood, each in its own way. */
+/**
+ * Assembles identities from certificate files. Pairs certificates and keys by public key instead of by file name, which
+ * supports the file layout of any tool.
+ */
 export function identitiesOf(files: ReadonlyMap<string, FileContent>, known = newKnown()): Identities {
   const problems: FileProblem[] = [];
   const found = [...files]
@@ -62,19 +64,24 @@ export function identitiesOf(files: ReadonlyMap<string, FileContent>, known = ne
 
 function readFile(file: string, content: FileContent, known: Known, refuse: (problem: FileProblem) => void): Found[] {
   if ("problem" in content) {
-    refuse({ file, problem: content.problem, remedy: "make it readable, or remove it" });
+    refuse({ file, problem: content.problem, remedy: "make the file readable, or remove it" });
     return [];
   }
   const blocks = pemBlocks(content.text);
   if (blocks.length === 0) {
-    const problem = "it has no certificate in the form PEM";
-    refuse({ file, problem, remedy: `if it is DER: openssl x509 -inform der -in ${file} -out ${file}.pem` });
+    const problem = "the file contains no PEM certificate";
+    refuse({
+      file,
+      problem,
+      remedy: `if the file is in DER format, convert it: openssl x509 -inform der -in ${file} -out ${file}.pem`,
+    });
   }
   const certificates = blocks.flatMap((block) => {
     if (!isCertificate(block)) return [];
     return attempt(
       () => known.certificates.get(block.text, () => readCertificate(block)),
-      (said) => refuse({ file, problem: `a certificate of it is damaged: ${said}`, remedy: "write it anew" }),
+      (said) =>
+        refuse({ file, problem: `the file contains a corrupt certificate: ${said}`, remedy: "replace the file" }),
     );
   });
   const keys = blocks.flatMap((block) => (/PRIVATE KEY$/.test(block.label) ? keyIn(file, block, known, refuse) : []));
@@ -83,13 +90,13 @@ function readFile(file: string, content: FileContent, known: Known, refuse: (pro
 
 function keyIn(file: string, block: PemBlock, known: Known, refuse: (problem: FileProblem) => void): PrivateKey[] {
   if (block.label.startsWith("ENCRYPTED") || /ENCRYPTED/.test(block.text)) {
-    const remedy = `take the passphrase off: openssl pkey -in ${file} -out NEW`;
-    refuse({ file, problem: "its private key has a passphrase, which nobody would type", remedy });
+    const remedy = `remove the passphrase: openssl pkey -in ${file} -out NEW`;
+    refuse({ file, problem: "the private key has a passphrase, which is not supported", remedy });
     return [];
   }
   return attempt(
     () => known.keys.get(block.text, () => readPrivateKey(block)),
-    () => refuse({ file, problem: "its private key is damaged", remedy: "write it anew" }),
+    () => refuse({ file, problem: "the private key is corrupt", remedy: "replace the file" }),
   );
 }
 
@@ -102,7 +109,7 @@ function attempt<T>(read: () => T, refused: (said: string) => void): T[] {
   }
 }
 
-/** Files of one folder belong together. */
+/** Pairs the certificates and keys within one directory. */
 function identitiesIn(there: readonly Found[], problems: FileProblem[]): Identity[] {
   const keys = new Map(there.flatMap((each) => each.keys).map((key) => [key.key, key]));
   const all = there.flatMap(({ certificates }) => certificates);
@@ -124,8 +131,8 @@ function identitiesIn(there: readonly Found[], problems: FileProblem[]): Identit
       continue;
     }
     if (certificate.names.length === 0) {
-      const remedy = "have it made anew, with the host names as alternative names (subjectAltName)";
-      problems.push({ file, problem: "the certificate has no host name", remedy });
+      const remedy = "reissue the certificate with the hostnames in subjectAltName";
+      problems.push({ file, problem: "the certificate has no hostname", remedy });
       continue;
     }
     const chain = chainOf(certificate, (issuer) => [...best.chain, ...(bySubject.get(issuer) ?? [])]);
@@ -135,7 +142,7 @@ function identitiesIn(there: readonly Found[], problems: FileProblem[]): Identit
   return identities;
 }
 
-/** Signers from the certificate upwards, without the root, which clients have. */
+/** Builds the chain of intermediate certificates. Omits the root, which clients already have. */
 function chainOf(certificate: Certificate, named: (subject: string) => readonly Certificate[]): Certificate[] {
   const chain: Certificate[] = [];
   for (let last = certificate; chain.length < MAX_CHAIN; ) {
@@ -152,8 +159,8 @@ function withoutKey(file: string, there: readonly Found[]): FileProblem {
   const beside = there.filter(({ keys }) => keys.length > 0).map((each) => each.file);
   const near = beside.find((other) => other === file) ?? beside.find((other) => other.startsWith(stem));
   const wrong = near ?? (beside.length === 1 ? beside[0] : undefined);
-  const remedy = "put the key with which the certificate was asked for beside it, as .key or in the same file";
-  if (wrong === undefined) return { file, problem: "there is no private key for its certificate", remedy };
-  const whose = wrong === file ? "the private key in it" : `the private key in ${wrong}`;
-  return { file, problem: `${whose} is not that of its certificate`, remedy };
+  const remedy = "add the matching private key to the certificate file, or to a .key file in the same directory";
+  if (wrong === undefined) return { file, problem: "the certificate has no private key", remedy };
+  const whose = wrong === file ? "the private key in the file" : `the private key in ${wrong}`;
+  return { file, problem: `${whose} does not match the certificate`, remedy };
 }

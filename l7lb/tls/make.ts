@@ -6,7 +6,7 @@ const YEARS_MS = 10 * 365 * 86_400_000;
 const ECDSA_SHA256 = sequence(identifier("1.2.840.10045.4.3.2"));
 const SUBJECT_ALTERNATIVE_NAME = identifier("2.5.29.17");
 
-/** A new pair of keys: ECDSA on P-256, which every client knows. */
+/** Generates an ECDSA P-256 key pair, which all clients support. */
 export function newKey(): { readonly publicKey: KeyObject; readonly privateKey: KeyObject } {
   return generateKeyPairSync("ec", { namedCurve: "P-256" });
 }
@@ -15,7 +15,7 @@ export function pemOfKey(privateKey: KeyObject): string {
   return String(privateKey.export({ type: "pkcs8", format: "pem" }));
 }
 
-/** A certificate that nobody trusts, with its key: so that a port speaks TLS before there is a better one. */
+/** Creates a self-signed certificate and key, so that a TLS port works before a real certificate is available. */
 export function selfSigned(name: string, now: number): string {
   const { publicKey, privateKey } = newKey();
   const subject = sequence(set(sequence(identifier("2.5.4.3"), utf8(name))));
@@ -32,7 +32,7 @@ export function selfSigned(name: string, now: number): string {
   return pemOf("CERTIFICATE", signed(body, privateKey)) + pemOfKey(privateKey);
 }
 
-/** A request (PKCS #10, RFC 2986) for a certificate with these host names, DER. */
+/** Creates a DER certificate signing request for the hostnames (PKCS #10, RFC 2986). */
 export function certificateRequest(names: readonly string[], pair: ReturnType<typeof newKey>): Uint8Array {
   const extensions = sequence(identifier("1.2.840.113549.1.9.14"), set(sequence(alternativeNames(names))));
   const publicKey = pair.publicKey.export({ type: "spki", format: "der" });

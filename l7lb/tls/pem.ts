@@ -2,11 +2,11 @@
 export interface PemBlock {
   /** `CERTIFICATE`, `EC PRIVATE KEY`. */
   readonly label: string;
-  /** The block alone, with a newline at its end and no empty line in it. */
+  /** The block's text, with a trailing newline and no blank lines. */
   readonly text: string;
 }
 
-/** The blocks of a text, in their order. What stands between them is for people. */
+/** Returns the PEM blocks in order, ignoring any text between them. */
 export function pemBlocks(text: string): PemBlock[] {
   const blocks: PemBlock[] = [];
   let begun: { readonly label: string; readonly lines: string[] } | undefined;
@@ -25,13 +25,13 @@ export function isCertificate({ label }: PemBlock): boolean {
   return /^(?:TRUSTED |X509 )?CERTIFICATE$/.test(label);
 }
 
-/** DER as a PEM block. */
+/** Encodes DER as a PEM block. */
 export function pemOf(label: string, der: Uint8Array): string {
   const lines = der.toBase64().match(/.{1,64}/g) ?? [];
   return `-----BEGIN ${label}-----\n${lines.join("\n")}\n-----END ${label}-----\n`;
 }
 
-/** The certificates of a text, and its private key. */
+/** Splits PEM text into the certificate chain and the private key. */
 export function partsOf(text: string): { readonly chain: string; readonly key: string } {
   const isKey = ({ label }: PemBlock): boolean => label.endsWith("PRIVATE KEY");
   const join = (blocks: readonly PemBlock[]): string => blocks.map((block) => block.text).join("");

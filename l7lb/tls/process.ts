@@ -4,10 +4,10 @@ import type { Ask } from "../control.ts";
 import { partsOf } from "./pem.ts";
 import { isTooLong, type Shelf, type Shelved } from "./shelf.ts";
 
-/** Certificates that are asked for at once. */
+/** The number of certificates to query per request. */
 const ASKED = 50;
 
-/** Among what HAProxy says to a command that it has carried out. */
+/** Matches HAProxy's success responses. */
 const DONE = /^(?:Success!|New empty|Transaction (?:created|updated)|Entry .* deleted)/m;
 
 export interface ProcessOptions {
@@ -17,25 +17,27 @@ export interface ProcessOptions {
   readonly log: Log;
 }
 
-/** The certificates of one running HAProxy: tells it what the shelf has (HAProxy Management Guide 2.6, 9.3). */
+/** Synchronizes a running HAProxy with the certificate store (HAProxy Management Guide 2.6, section 9.3). */
 export class ProcessCertificates {
   readonly #options: ProcessOptions;
-  /** What the process has, by path: the text, or the fingerprint where that alone is known. Undefined until it was
-   *  asked. */
+  /**
+   * The certificates loaded in HAProxy, keyed by path. Each value is the PEM text if known, or else the fingerprint.
+   * Undefined until HAProxy has been queried.
+   */
   #known: Map<string, string> | undefined;
-  /** What of the shelf was told last. */
+  /** The store contents that were last applied. */
   #taken: ReadonlyMap<string, Shelved> | undefined;
 
   constructor(options: ProcessOptions) {
     this.#options = options;
   }
 
-  /** Another worker runs now. */
+  /** Discards the cached state after a new worker starts. */
   began(): void {
     this.#known = undefined;
   }
 
-  /** Brings the process to what the shelf has. */
+  /** Applies the store's contents to HAProxy. */
   async take(): Promise<void> {
     const { shelf } = this.#options;
     if (this.#known !== undefined && this.#taken === shelf.shelved) return;
@@ -43,7 +45,7 @@ export class ProcessCertificates {
     this.#known ??= await this.#learn();
     const known = this.#known;
     const there = await this.#lines();
-    // A process without our list speaks no TLS for names.
+    // If HAProxy has not loaded the crt-list, no frontend uses it.
     const wanted = there === undefined ? [] : lines;
     const named = new Set(wanted.map(pathIn));
     for (const [path, { text, fingerprint }] of shelved) {
@@ -56,13 +58,13 @@ export class ProcessCertificates {
       there ?? new Map(),
     );
     for (const path of known.keys()) {
-      // Refused while a port still has it.
+      // HAProxy rejects the deletion while a frontend still uses the certificate.
       if (!shelved.has(path) && (await this.#ask(`del ssl cert ${path}`)).includes("deleted")) known.delete(path);
     }
     this.#taken = shelved;
   }
 
-  /** New lines come first, so that no name is without a certificate meanwhile. */
+  /** Adds entries before removing old ones, so that every hostname always has a certificate. */
   async #list(wanted: readonly string[], there: ReadonlyMap<string, string>): Promise<void> {
     const { list } = this.#options.shelf;
     for (const line of wanted) if (!there.has(line)) await this.#tell(`add ssl crt-list ${list} <<\n${line}\n`);
@@ -72,13 +74,13 @@ export class ProcessCertificates {
     }
   }
 
-  /** One that is refused must not keep the others from being told. */
+  /** Logs a rejected certificate instead of throwing, so that the others are still updated. */
   async #replace(path: string, text: string, known: Map<string, string>): Promise<void> {
     const { log } = this.#options;
     const file = path.slice(path.lastIndexOf("/") + 1);
     const isNew = !known.has(path);
     const { chain, key } = partsOf(text);
-    // Each part has a command of its own, so that long chains have room.
+    // Send the chain and the key separately to leave room for long chains.
     const commands = [
       `set ssl cert ${path} <<\n${chain}`,
       `set ssl cert ${path}.key <<\n${key}`,
@@ -111,8 +113,10 @@ export class ProcessCertificates {
     return known;
   }
 
-  /** The lines of the list as the process has them, each with the name by which it is taken out; undefined when it has
-   *  no such list. */
+  /**
+   * Maps each loaded crt-list entry to the `path:line` reference that deletes it. Returns undefined if HAProxy has not
+   * loaded the list.
+   */
   async #lines(): Promise<Map<string, string> | undefined> {
     const said = await this.#ask(`show ssl crt-list -n ${this.#options.shelf.list}`);
     if (!said.startsWith("# ")) return undefined;
@@ -127,7 +131,10 @@ export class ProcessCertificates {
     const said = await this.#ask(command);
     if (DONE.test(said)) return;
     const [tried = ""] = command.split("\n");
-    throw new NetError("unavailable", { tried, said: said.trim().slice(0, 300) || "HAProxy says nothing" });
+    throw new NetError("unavailable", {
+      tried,
+      said: said.trim().slice(0, 300) || "HAProxy returned an empty response",
+    });
   }
 
   #ask(command: string): Promise<string> {
@@ -135,7 +142,7 @@ export class ProcessCertificates {
   }
 }
 
-/** The certificate of a line of the list. */
+/** Returns the certificate path of a crt-list entry. */
 function pathIn(line: string): string {
   return line.slice(0, line.indexOf(" "));
 }

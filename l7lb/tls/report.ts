@@ -1,20 +1,20 @@
 import type { FileProblem } from "./identities.ts";
 
-/** A certificate that clients see. */
+/** A certificate that is being served. */
 export interface CertificateReport {
-  /** In the operator's folder. */
+  /** The path relative to the certificate directory. */
   readonly file: string;
   readonly names: readonly string[];
-  /** Its last moment, milliseconds since 1970. */
+  /** The expiry as Unix time in milliseconds. */
   readonly until: number;
 }
 
-/** How the balancers of this node stand with TLS. */
+/** The TLS status of this node's load balancers. */
 export interface TlsReport {
   readonly certificates: readonly CertificateReport[];
   readonly problems: readonly FileProblem[];
-  /** Host names for which an ACME server gave no certificate, and why. */
+  /** The hostnames for which ACME issuance failed, with the errors. */
   readonly refusals: readonly { readonly name: string; readonly said: string }[];
-  /** Why the masters can't be reached through the pool `admin-router`; absent when they can, or needn't. */
+  /** The error that makes the masters unreachable through the `admin-router` pool, if any. */
   readonly adminRouter?: string;
 }

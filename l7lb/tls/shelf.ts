@@ -14,42 +14,45 @@ import type { CertificateReport } from "./report.ts";
 import { Trial, type TrialOptions } from "./trial.ts";
 import { readCertificate } from "./x509.ts";
 
-/** Host name of the certificate that is there before any other, and of the line that every list begins with: nobody can
- *  ask for it (RFC 2606). */
+/** A reserved hostname (RFC 2606) for the self-signed certificate and the first crt-list entry. */
 const NOBODY = "nobody.invalid";
 const CLIENTS = "clients";
 
 export interface ShelfOptions extends TrialOptions {
   readonly clock: Clock;
-  /** Whether a configuration still names this file. */
+  /** Returns true if an HAProxy configuration still refers to the file. */
   readonly isUsed: (path: string) => boolean;
 }
 
-/** Bytes of a command of HAProxy with its payload at most: what is longer than one of its buffers (`tune.bufsize`),
- *  whose end it needs itself, is dropped without a word. */
+/**
+ * Maximum size of a command and its payload in bytes. HAProxy silently drops commands that exceed `tune.bufsize` minus
+ * some reserved space.
+ */
 const MAX_COMMAND = 16_000;
 
-/** A certificate as processes are to have it. */
+/** A validated certificate in the store. */
 export interface Shelved {
   /** PEM: certificate, chain, private key. */
   readonly text: string;
   readonly fingerprint: string;
 }
 
-/** The certificates that HAProxy reads: each in a file of its own that is always whole and good. What the operator's
- *  folder has is taken over when HAProxy takes it; until then the former one stays. */
+/**
+ * Stores the certificates that HAProxy reads, each in one complete and valid file. A certificate replaces its previous
+ * version only after HAProxy has validated it.
+ */
 export class Shelf {
   readonly #options: ShelfOptions;
   readonly #trial: Trial;
   readonly #known = newKnown();
-  /** What the files on the shelf hold. */
+  /** Cached file contents, keyed by path. */
   readonly #texts = new Map<string, string>();
   #shelved: ReadonlyMap<string, Shelved> = new Map();
   #paths: ReadonlyMap<string, string> = new Map();
   #lines: readonly string[] = [];
   #reports: readonly CertificateReport[] = [];
   #problems: readonly FileProblem[] = [];
-  /** PEM. */
+  /** The client CA certificates in PEM format. */
   #clients = "";
 
   constructor(options: ShelfOptions) {
@@ -57,27 +60,27 @@ export class Shelf {
     this.#trial = new Trial(options);
   }
 
-  /** The file that says which certificate is for which name. */
+  /** The path of the crt-list file, which maps hostnames to certificates. */
   get list(): string {
     return `${this.#options.folder}/list`;
   }
 
-  /** The file of the certificate for who asks for no name that we have. No file of the operator has such a name. */
+  /** The path of the default certificate. It cannot collide with an operator-supplied file. */
   get #fallback(): string {
     return `${this.#options.folder}/:fallback.pem`;
   }
 
-  /** Its lines: the first is for who asks for no name that we have. */
+  /** The crt-list entries. The first is the default certificate. */
   get lines(): readonly string[] {
     return this.#lines;
   }
 
-  /** By path. */
+  /** Keyed by path. */
   get shelved(): ReadonlyMap<string, Shelved> {
     return this.#shelved;
   }
 
-  /** Differs when a certificate has changed that a running process can't be told: it takes a new worker. */
+  /** Changes whenever a certificate update requires a reload. */
   get revision(): string {
     const long = [...this.#shelved].filter(([path, { text }]) => isTooLong(path, text));
     const clients = this.#clients === "" ? [] : [Bun.hash(this.#clients).toString(16)];
@@ -92,17 +95,17 @@ export class Shelf {
     return this.#problems;
   }
 
-  /** The path of a certificate by any file of the operator's folder that has it; undefined when none does. */
+  /** Returns the stored path of the certificate in a source file, or undefined if there is none. */
   pathOf(file: string): string | undefined {
     return this.#paths.get(file);
   }
 
-  /** Path of the file with those who sign the certificates of clients; undefined where there are none. */
+  /** The path of the client CA file. Undefined if there are no client CAs. */
   get clientAuthorities(): string | undefined {
     return this.#clients === "" ? undefined : `${this.#options.folder}/${CLIENTS}`;
   }
 
-  /** Takes what the operator's folder holds now. */
+  /** Updates the store from the current contents of the source files. */
   async take(contents: ReadonlyMap<string, FileContent>, clients: FileContent = { text: "" }): Promise<void> {
     const { files, folder, clock } = this.#options;
     files.makeDirectory(folder, 0o700);
@@ -137,21 +140,21 @@ export class Shelf {
     });
   }
 
-  /** Good ones stay until there are others. `pem`: any certificate. */
+  /** Keeps the previous client CAs if the new ones are invalid. `pem` is any server certificate, for validation. */
   async #takeClients(clients: FileContent, pem: string): Promise<FileProblem[]> {
     const path = `${this.#options.folder}/${CLIENTS}`;
     const before = this.#read(path) ?? "";
     const blocks = "text" in clients ? pemBlocks(clients.text).filter(isCertificate) : [];
     const text = blocks.map((block) => block.text).join("");
     let problem = "problem" in clients ? clients.problem : undefined;
-    if ("text" in clients && clients.text !== "" && text === "") problem = "it has no certificate";
+    if ("text" in clients && clients.text !== "" && text === "") problem = "the CA file contains no certificate";
     if (text !== "" && text !== this.#clients && (await this.#trial.askOfClients(text, pem)) !== undefined) {
-      problem = "HAProxy doesn't take its certificates";
+      problem = "HAProxy rejected the CA certificates";
     }
     this.#clients = problem === undefined ? text : before;
     if (this.#clients !== before) this.#replace(path, this.#clients);
     if (problem === undefined) return [];
-    const remedy = "name a PEM file with the certificates of those who sign (setting l7_client_authorities)";
+    const remedy = "set l7_client_authorities to a PEM file with the client CA certificates";
     return [{ file: "client authorities", problem, remedy }];
   }
 
@@ -162,12 +165,14 @@ export class Shelf {
       const reason = /key too small|ca md too weak|unable to load SSL certificate/.test(said)
         ? ""
         : `: ${said.slice(0, 200)}`;
-      const problem = `HAProxy doesn't take the certificate (${certificate.algorithm})${reason}`;
-      return [{ file, problem, remedy: "have it made anew, with an RSA key of 2048 bits or more, or an ECDSA key" }];
+      const problem = `HAProxy rejected the certificate (${certificate.algorithm})${reason}`;
+      return [
+        { file, problem, remedy: "reissue the certificate with an RSA key of 2048 bits or more, or an ECDSA key" },
+      ];
     });
   }
 
-  /** What files held before, as far as it was good: it stays if what they hold now isn't. */
+  /** Returns the last valid versions of changed or broken files, for use if the new versions are rejected. */
   #former({ identities, problems }: Identities): Identity[] {
     const changed = identities.filter(({ file, pem }) => this.#read(this.#pathFor(file)) !== pem);
     const files = new Set([...changed, ...problems].map(({ file }) => file));
@@ -205,14 +210,17 @@ export class Shelf {
     this.#texts.set(path, text);
   }
 
-  /** One name for each file, of letters that need no quotes. HAProxy takes other endings for parts of a certificate. */
+  /**
+   * Maps a file to a unique path that needs no quoting. Always ends in `.pem`, because HAProxy treats other extensions
+   * as parts of a certificate.
+   */
   #pathFor(file: string): string {
     const plain = file.replace(/[^\w.-]/gu, (sign) => (sign === "/" ? ":" : `:${sign.codePointAt(0)?.toString(16)}:`));
     return `${this.#options.folder}/${plain.endsWith(".pem") ? plain : `${plain}:.pem`}`;
   }
 }
 
-/** Such a certificate, whose chain no command has room for, reaches a process only when it starts. */
+/** Returns true if the chain is too long for the runtime API, so that loading it requires a reload. */
 export function isTooLong(path: string, text: string): boolean {
   return path.length + partsOf(text).chain.length > MAX_COMMAND;
 }

@@ -2,43 +2,47 @@ import type { Files } from "../../lib/files.ts";
 import { type Directive, directive, word } from "../directive.ts";
 
 export interface TrialOptions {
-  /** Folder of ours in which files may be made for a moment. */
+  /** A private directory for temporary files. */
   readonly folder: string;
   readonly files: Files;
-  /** What HAProxy has against a configuration file; undefined when it would take it. */
+  /** Returns HAProxy's errors for a configuration file, or undefined if the file is valid. */
   readonly check: (file: string) => Promise<string | undefined>;
 }
 
-/** Has HAProxy look at certificates before it gets them. It is stricter than who reads them, and one that it refuses
- *  would keep every new worker from starting. */
+/**
+ * Validates certificates with HAProxy before they are used. HAProxy is stricter than the agent's parser, and one
+ * rejected certificate would prevent every new worker from starting.
+ */
 export class Trial {
   readonly #options: TrialOptions;
-  /** What it has against a certificate, by its text; undefined for a good one. Anew after each start of ours, since
-   *  HAProxy may be another one now. */
+  /**
+   * HAProxy's error for each PEM text, or undefined if it is valid. Not persisted, because HAProxy may be upgraded
+   * between agent runs.
+   */
   readonly #said = new Map<string, string | undefined>();
 
   constructor(options: TrialOptions) {
     this.#options = options;
   }
 
-  /** What HAProxy has against this certificate with its key; undefined when it takes it, or wasn't asked. */
+  /** Returns HAProxy's error for a certificate and key. Undefined if they are valid or have not been checked. */
   refusal(pem: string): string | undefined {
     return this.#said.get(pem);
   }
 
-  /** Asks about all that it wasn't asked about before, and forgets others. */
+  /** Validates new certificates and discards the results for any that are no longer in `pems`. */
   async ask(pems: readonly string[]): Promise<void> {
     const present = new Set(pems);
     for (const pem of this.#said.keys()) if (!present.has(pem)) this.#said.delete(pem);
     await this.#judge([...present].filter((pem) => !this.#said.has(pem)));
   }
 
-  /** What HAProxy has against those who sign certificates of clients. */
+  /** Returns HAProxy's error for the client CA certificates, if any. */
   askOfClients(authorities: string, pem: string): Promise<string | undefined> {
     return this.#try([pem], authorities);
   }
 
-  /** All at once, and halves of them where some are bad. */
+  /** Validates the whole batch, and bisects it on failure. */
   async #judge(pems: readonly string[]): Promise<void> {
     if (pems.length === 0) return;
     const said = await this.#try(pems);
@@ -62,7 +66,7 @@ export class Trial {
       const lines: Directive[] = [
         ...[directive`global`, directive`  tune.ssl.default-dh-param 2048`, directive`frontend trial`],
         ...[directive`  mode http`, directive`  timeout client 1s`],
-        // Nothing listens there: the file is only looked at.
+        // The configuration is only checked, so this port is never bound.
         ...paths.map((path) => directive`  bind 127.0.0.1:1 ssl crt ${word(path)}${verify}`),
       ];
       files.replace(config, `${lines.join("\n")}\n`, 0o600);

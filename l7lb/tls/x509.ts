@@ -3,34 +3,34 @@ import type { PemBlock } from "./pem.ts";
 
 /** A certificate without its key. */
 export interface Certificate {
-  /** SHA-1 of the whole, upper-case hexadecimal: what HAProxy tells of its certificates. */
+  /** The SHA-1 fingerprint in uppercase hexadecimal, as HAProxy reports it. */
   readonly fingerprint: string;
-  /** Host names in lower letters: `shop.example`, `*.shop.example`, `*`. */
+  /** Lowercase hostnames: `shop.example`, `*.shop.example`, `*`. */
   readonly names: readonly string[];
-  /** First and last moment of its life, milliseconds since 1970. */
+  /** The validity period, as Unix time in milliseconds. */
   readonly from: number;
   readonly until: number;
-  /** It may sign others. */
+  /** True for a CA certificate. */
   readonly isAuthority: boolean;
   /** `ec`, `rsa`. */
   readonly algorithm: string;
-  /** Names the key that it belongs to. */
+  /** A hash of the public key. */
   readonly key: string;
-  /** Whose it is, and who signed it: distinguished names. */
+  /** The subject and issuer are distinguished names. */
   readonly subject: string;
   readonly issuer: string;
   readonly pem: string;
   readonly isIssuedBy: (other: Certificate) => boolean;
 }
 
-/** A private key. Its text is in `pem` alone. */
+/** A private key. Only `pem` contains secret material. */
 export interface PrivateKey {
-  /** The same as that of the certificates it belongs to. */
+  /** A hash of the public key, equal to `key` in matching certificates. */
   readonly key: string;
   readonly pem: string;
 }
 
-/** What was read of the same text before. One certificate among a thousand changes at a time. */
+/** Caches parse results by text, because typically only one of many certificates changes at a time. */
 export class Memory<T> {
   #before = new Map<string, T>();
   #now = new Map<string, T>();
@@ -41,7 +41,7 @@ export class Memory<T> {
     return known;
   }
 
-  /** Forgets what wasn't asked for since the last call. */
+  /** Evicts the entries that were not used since the previous call. */
   turn(): void {
     this.#before = this.#now;
     this.#now = new Map();
@@ -51,7 +51,7 @@ export class Memory<T> {
 const OF_CERTIFICATE = new WeakMap<Certificate, X509Certificate>();
 const NAME = /^(?:\*|(?:\*\.)?[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})*)$/;
 
-/** Throws when the block holds no certificate. */
+/** Throws if the block is not a valid certificate. */
 export function readCertificate({ text }: PemBlock): Certificate {
   const found = new X509Certificate(text);
   const judged = new WeakMap<Certificate, boolean>();
@@ -77,7 +77,7 @@ export function readCertificate({ text }: PemBlock): Certificate {
   return certificate;
 }
 
-/** Throws when the block holds no private key, or one with a passphrase. */
+/** Throws if the block is not a valid, unencrypted private key. */
 export function readPrivateKey({ text }: PemBlock): PrivateKey {
   return { key: nameOfKey(createPublicKey(createPrivateKey(text))), pem: text };
 }
@@ -86,7 +86,7 @@ function isSignedBy(certificate: X509Certificate, issuer: X509Certificate | unde
   return issuer !== undefined && certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
 }
 
-/** Alternative names; the common name where there are none, as old certificates have it. */
+/** Returns the subject alternative names, or the common name for legacy certificates without them. */
 function namesOf({ subjectAltName, subject }: X509Certificate): string[] {
   const alternative = [...(subjectAltName ?? "").matchAll(/(?:^|, )DNS:([^,]*)/g)].map(([, name = ""]) => name);
   const common = subjectAltName === undefined ? (/(?:^|\n)CN=(.*)/.exec(subject ?? "")?.[1] ?? "") : "";

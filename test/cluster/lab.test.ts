@@ -280,7 +280,7 @@ describeLab("a static lab of three hosts", function () {
     const pid = (await status()).nodes[0]?.agent.pid;
     const second = await labs.run("lab", "exec", "--node", "1", "--", "dcos-net", "--config", config, "agent");
     expect(second.status).to.equal(1);
-    expect(second.stderr).to.include(`process ${pid} is the agent there`);
+    expect(second.stderr).to.include(`an agent is already running as process ${pid}`);
     expect((await status()).nodes[0]?.agent.healthy).to.equal(true);
   });
 

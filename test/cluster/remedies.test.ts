@@ -93,7 +93,7 @@ describeLab("what messages say to do in a cluster", function () {
 
   it("cleans up once the agent is stopped, as it says", async () => {
     const { stderr } = await fails(onHost(["cleanup", "--dry-run"]), "stop the agent first");
-    const pid = Number(/process (\d+) is the agent/.exec(stderr)?.[1]);
+    const pid = Number(/an agent is already running as process (\d+)/.exec(stderr)?.[1]);
     process.kill(pid, "SIGTERM");
     const clean = () => onHost(["cleanup", "--dry-run"]);
     const cleaned = await eventually(HANG_MS, clean, (result) => !result.stderr.includes("stop the agent first"));

@@ -57,7 +57,7 @@ describePeer("cleaning a host up", NEEDS, () => {
     const { status, stderr } = await run();
     expect(status).to.equal(1);
     expect(stderr).to.match(
-      /^dcos-net: cannot clean up this host: process \d+ is the agent there; stop the agent first/,
+      /^dcos-net: cannot clean up this host: an agent is already running as process \d+; stop the agent first/,
     );
     expect((await lab.node(1)).agent.healthy).to.equal(true);
   });

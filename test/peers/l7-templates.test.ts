@@ -47,7 +47,7 @@ for (const program of HAPROXIES) {
       for (const app of ["section", "unknown"]) {
         expect([await (await ask(app)).text(), await markOf(app)]).to.deep.equal([app, null]);
       }
-      expect(problems()).to.include("listen").and.include("{constructor}").and.include("HAProxy refuses it");
+      expect(problems()).to.include("listen").and.include("{constructor}").and.include("HAProxy rejected the backend");
     });
   });
 }

@@ -50,7 +50,7 @@ const DEAF = { task: "web.1", address: "9.0.1.2", port: 80, protocol: "tcp" as c
 const LISTENING = { protocol: "tcp" as const, ip: "0.0.0.0", port: 80, isDual: false };
 const IDLE = { vip: "web.marathon:80", tasks: 2, unhealthy: 2, drained: 0, lost: 0 };
 
-const NO_KEY = "there is no private key for its certificate";
+const NO_KEY = "the certificate has no private key";
 const EXPIRED = {
   file: "shop.pem",
   problem: "the certificate expired on 2025-12-31",
@@ -295,7 +295,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { tls: { problems: [], refusals: [{ name: "shop.example.com", said: "no valid A records found" }] } },
   ],
   "admin-router": [
-    { tls: { problems: [], refusals: [], adminRouter: "port 443 of this node belongs to another program" } },
+    { tls: { problems: [], refusals: [], adminRouter: "port 443 on this node is in use by another program" } },
   ],
   "l7-failing": [
     { balancers: [{ pool: "external", refused: [], problem: "cannot start HAProxy: executable not found" }] },

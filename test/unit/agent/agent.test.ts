@@ -69,7 +69,7 @@ describe("the agent", () => {
     return found;
   }
 
-  /** A neighbour that goes and comes, ten times a second. */
+  /** Removes and adds a neighbor entry ten times per second. */
   async function churn(seconds: number, dev = "vtep1024"): Promise<void> {
     const neighbor = { dev, ip: parseIp("10.0.0.9"), mac: "52:54:00:00:00:09", permanent: false };
     for (let tick = 0; tick < seconds * 10; tick++) {
@@ -79,25 +79,25 @@ describe("the agent", () => {
     }
   }
 
-  it("brings the overlay into force at its start", () => {
+  it("applies the overlay at startup", () => {
     expect(kernel.link("vtep1024")).to.include({ up: true });
     expect(status().counts).to.include({ passes: 1, peers: 1, repairs: 0 });
   });
 
-  it("makes few passes however many neighbours come and go", async () => {
+  it("limits the reconciliation rate during neighbor churn", async () => {
     const before = status().counts.passes;
     await churn(60);
     expect(status().counts.passes - before).to.be.within(10, 31);
   });
 
-  it("makes only its regular passes for neighbours that aren't on the tunnel", async () => {
+  it("runs no extra passes for neighbors on other interfaces", async () => {
     await clock.advance(5000);
     const before = status().counts.passes;
     await churn(60, "eth0");
     expect(status().counts.passes - before).to.equal(2);
   });
 
-  it("repairs a foreign deletion within 5 s, also while neighbours come and go", async () => {
+  it("repairs an external deletion within 5 s, even during neighbor churn", async () => {
     await churn(10);
     kernel.apply([{ do: "link.delete", dev: "m-dcos" }]);
     await churn(5);
@@ -105,7 +105,7 @@ describe("the agent", () => {
     expect(status().counts.repairs).to.be.greaterThan(0);
   });
 
-  it("takes a changed nodes file, and stays with the one before when it can't be used", async () => {
+  it("applies a changed nodes file and keeps the previous one if the change is invalid", async () => {
     writeNodes([...NODES, { name: "n3", address: "10.0.0.3" }]);
     await clock.advance(5000);
     expect(status().counts.peers).to.equal(2);
@@ -115,11 +115,11 @@ describe("the agent", () => {
     expect(status().counts.peers).to.equal(2);
   });
 
-  it("refuses to start twice in one run directory, naming the first", async () => {
-    expect(await start().catch(String)).to.include(`process ${process.pid} is the agent there`);
+  it("rejects a second agent in the same run directory and reports the first one's PID", async () => {
+    expect(await start().catch(String)).to.include(`an agent is already running as process ${process.pid}`);
   });
 
-  it("leaves no sign of itself when the nodes file can't be used at its start", async () => {
+  it("leaves nothing behind if the nodes file is invalid at startup", async () => {
     await agent.stop("restart");
     writeFileSync(join(folder, "nodes.json"), "{");
     expect(await start().catch(String)).to.include("nodes.json");
@@ -128,7 +128,7 @@ describe("the agent", () => {
     agent = await start();
   });
 
-  it("leaves the kernel as it is when it stops, and no timer", async () => {
+  it("keeps the kernel state and cancels all timers when it stops", async () => {
     await agent.stop("restart");
     expect(clock.pending()).to.equal(0);
     expect(kernel.link("vtep1024")).to.include({ up: true });

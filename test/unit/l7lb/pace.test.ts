@@ -2,8 +2,8 @@ import { expect } from "chai";
 import { Pace } from "../../../l7lb/pace.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
-describe("Pace", () => {
-  it("lets a few reloads pass at once, then one in five seconds", async () => {
+describe("the reload rate limit", () => {
+  it("allows a short burst, then one reload every five seconds", async () => {
     const clock = fakeClock();
     const pace = new Pace(clock);
     const times: number[] = [];
@@ -15,7 +15,7 @@ describe("Pace", () => {
     expect(times).to.deep.equal([0, 300, 600, 900, 5000, 10_000, 15_000]);
   });
 
-  it("forgets a storm after a quiet time", async () => {
+  it("restores the burst allowance after an idle period", async () => {
     const clock = fakeClock();
     const pace = new Pace(clock);
     for (let count = 0; count < 4; count++) pace.take();

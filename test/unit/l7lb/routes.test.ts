@@ -7,8 +7,8 @@ const route = (host: string, path: string, backend: string, more: Partial<Route>
 };
 const mapped = (...routes: Route[]) => mapsOf({ routes, applications: new Map() });
 
-describe("mapsOf", () => {
-  it("leaves the choice between paths to HAProxy, which takes the longest", () => {
+describe("HAProxy maps", () => {
+  it("keep overlapping paths for longest-prefix matching", () => {
     const { routes } = mapped(route("a.example", "/", "web"), route("a.example", "/cart", "cart"));
     expect(routes).to.deep.equal([
       ["a.example/", "web"],
@@ -16,7 +16,7 @@ describe("mapsOf", () => {
     ]);
   });
 
-  it("leaves out what a route of a higher weight covers", () => {
+  it("omit routes covered by a higher-weight route", () => {
     const { routes } = mapped(
       route("a.example", "/", "first", { weight: 5 }),
       route("a.example", "/cart", "cart", { weight: 1 }),
@@ -28,13 +28,13 @@ describe("mapsOf", () => {
     ]);
   });
 
-  it("gives a route that two want to the first", () => {
+  it("keep the first of two identical routes", () => {
     expect(mapped(route("a.example", "/", "one"), route("a.example", "/", "two")).routes).to.deep.equal([
       ["a.example/", "one"],
     ]);
   });
 
-  it("lets the longest path win, whether capitals count or not", () => {
+  it("let the longest path win regardless of case sensitivity", () => {
     const { routes, loose } = mapped(
       route("a.example", "/", "web", { ignoreCase: true }),
       route("a.example", "/Admin", "admin"),
@@ -46,7 +46,7 @@ describe("mapsOf", () => {
     ]);
   });
 
-  it("has no line for an application whose name would be read as two words", () => {
+  it("omit application IDs that contain whitespace", () => {
     const applications = new Map([
       ["/shop", "shop"],
       ["/shop evil", "one"],
@@ -55,7 +55,7 @@ describe("mapsOf", () => {
     expect(mapsOf({ routes: [], applications }).applications).to.deep.equal([["/shop", "shop"]]);
   });
 
-  it("keeps paths without capitals apart, and the longest wildcard first", () => {
+  it("separate case-insensitive paths and list the longest wildcard first", () => {
     const maps = mapped(
       route("*.example", "/", "all"),
       route("*.long.example", "/Guide", "guide", { ignoreCase: true }),

@@ -12,7 +12,7 @@ describe("planSlots", () => {
     expect(after).to.deep.equal([slot(1), slot(4), slot(3)]);
   });
 
-  it("starts what is new before it stops what is gone", () => {
+  it("enables new servers before disabling removed ones", () => {
     const { steps } = planSlots([slot(1), undefined], [server(2)]);
     expect(steps.map(({ index, weight }) => [index, weight])).to.deep.equal([
       [1, 1],
@@ -20,18 +20,18 @@ describe("planSlots", () => {
     ]);
   });
 
-  it("takes the slot of a server that is gone when there is no other", () => {
+  it("reuses a removed server's slot if no other slot is free", () => {
     const { steps, after, left } = planSlots([slot(1)], [server(2)]);
     expect(steps).to.deep.equal([{ index: 0, to: { ip: "10.0.0.1", port: 2 }, weight: 1 }]);
     expect(after).to.deep.equal([slot(2)]);
     expect(left).to.equal(0);
   });
 
-  it("says for how many servers there is no slot", () => {
+  it("counts the servers that have no slot", () => {
     expect(planSlots([slot(1)], [server(1), server(2), server(3)]).left).to.equal(2);
   });
 
-  it("keeps a drained server's slot, since it has connections", () => {
+  it("keeps a draining server's slot for its open connections", () => {
     const { steps, after } = planSlots([slot(1), undefined], [server(1, 0), server(2)]);
     expect(steps).to.deep.equal([
       { index: 1, to: { ip: "10.0.0.1", port: 2 }, weight: 1 },
@@ -40,7 +40,7 @@ describe("planSlots", () => {
     expect(after).to.deep.equal([slot(1, 0), slot(2)]);
   });
 
-  it("ends where it should from any state, and then has nothing to do", () => {
+  it("converges from any state and is idempotent", () => {
     for (let seed = 1; seed <= 200; seed++) {
       const random = (most: number): number => (seed * 7919 * (most + 13)) % most;
       const slots = Array.from({ length: 8 }, (_, index) =>
@@ -59,7 +59,7 @@ describe("planSlots", () => {
 });
 
 describe("slotsFor", () => {
-  it("changes only when there are too few", () => {
+  it("changes the slot count only if it is too small", () => {
     expect([
       slotsFor(0, 0),
       slotsFor(1, 0),

@@ -31,29 +31,34 @@ const REPORT = {
   pool: () => POOL,
   balancer: () => undefined,
   problems: () => [
-    { object: "/bad", at: "HAPROXY_0_VHOST", problem: '"bad example" is no host name', remedy: "write one" },
+    {
+      object: "/bad",
+      at: "HAPROXY_0_VHOST",
+      problem: '"bad example" is not a valid hostname',
+      remedy: "fix the label",
+    },
   ],
 };
 
 function brokenAt(host: string, path = "/", port = 80): string | undefined {
   const input = { pools: [REPORT], certificates: new Map(), suggest: nearest };
   const { hops } = traceUrl({ isTls: false, host, port, path }, input);
-  const broken = hops.find(({ ok, text }) => !ok && !text.includes("not as it should be"));
+  const broken = hops.find(({ ok, text }) => !ok && !text.includes("out of sync"));
   return broken && `${broken.hop}: ${broken.text}`;
 }
 
-describe("the walk of a URL", () => {
-  it("goes to the longest path and through wildcards", () => {
+describe("URL tracing", () => {
+  it("follows the longest path and wildcard hostnames", () => {
     expect(brokenAt("shop.example", "/cart/1")).to.equal(undefined);
     expect(brokenAt("a.b.wild.example")).to.equal(undefined);
   });
 
   for (const [host, path, port, wanted] of [
-    ["shop.example", "/", 81, /^frontend: no balancer of this node has port 81/],
+    ["shop.example", "/", 81, /^frontend: no load balancer on this node listens on port 81/],
     ["shpo.example", "/", 80, /^route: .* did you mean shop.example\?/],
-    ["idle.example", "/", 80, /^backend: none of the 1 tasks of idle gets requests/],
+    ["idle.example", "/", 80, /^backend: all 1 tasks of idle are terminating, unhealthy or drained/],
   ] as const) {
-    it(`is broken for ${host}:${port}${path}`, () => {
+    it(`reports the failing hop for ${host}:${port}${path}`, () => {
       expect(brokenAt(host, path, port)).to.match(wanted);
     });
   }

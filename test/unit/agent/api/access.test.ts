@@ -4,8 +4,8 @@ import { parseIp } from "../../../../lib/address.ts";
 import { jsonLog } from "../../../../lib/log.ts";
 import { FakeDisk } from "../../../fake-kernel/files.ts";
 
-describe("the settings of who may ask the HTTP API", () => {
-  it("take names and numbers of users, and host names; what is none is told of and opens nothing", () => {
+describe("API access settings", () => {
+  it("accept user names, UIDs and hostnames, and log invalid entries without granting access", () => {
     const files = new FakeDisk().files();
     files.makeDirectory("/etc");
     files.write("/etc/passwd", "root:x:0:0:root:/root:/bin/sh\nops:x:1000:1000::/home/ops:/bin/sh\n");
@@ -36,22 +36,22 @@ describe("the settings of who may ask the HTTP API", () => {
   });
 });
 
-describe("whose the asking socket is, on kernels without inet_diag", () => {
+describe("socket owner lookup without inet_diag", () => {
   const HEAD = "sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode";
   const row = (local: string, peer: string, user: number, inode: number) =>
     `   0: ${local} ${peer} 01 00000000:00000000 00:00000000 00000000  ${user}        0 ${inode} 2 00000000f0df5600 20 0 0 10 -1`;
-  /** From port 42102 of 127.0.0.1 to port 62080. */
+  /** A connection from 127.0.0.1:42102 to port 62080. */
   const [ASKER, API] = ["0100007F:A476", "0100007F:F280"];
   const owners = (...rows: readonly string[]) =>
     ownersIn([HEAD, ...rows, ""], { ip: parseIp("127.0.0.1"), port: 42_102 }, 62_080);
 
-  it("is in the kernel's tables, also for a socket of IPv6", () => {
+  it("finds the owners of IPv4 and IPv6 sockets in /proc", () => {
     expect(owners(row(ASKER, API, 1000, 77))).to.deep.equal([1000]);
     const mapped = (end: string) => `0000000000000000FFFF0000${end}`;
     expect(owners(row(mapped(ASKER), mapped(API), 1001, 78))).to.deep.equal([1001]);
   });
 
-  it("is nobody's once it has no process, though the table says root, nor that of another connection", () => {
+  it("ignores other connections and orphaned sockets listed as root", () => {
     expect(owners(row(ASKER, API, 0, 0))).to.deep.equal([]);
     expect(
       owners(row(API, ASKER, 0, 79), row("0100007F:A477", API, 0, 80), row(ASKER, "0100007F:F281", 0, 81)),

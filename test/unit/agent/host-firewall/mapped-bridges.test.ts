@@ -5,8 +5,8 @@ import { FakeDisk } from "../../../fake-kernel/files.ts";
 const mapper = (bridge: unknown) =>
   JSON.stringify({ type: "mesos-cni-port-mapper", delegate: { type: "bridge", bridge } });
 
-describe("bridges with host ports of Mesos", () => {
-  it("are those that configurations of its port mapper name, whatever else lies there", () => {
+describe("Mesos port mapper bridges", () => {
+  it("are read from port mapper configurations, ignoring other files", () => {
     const files = new FakeDisk().files();
     files.makeDirectory("/cni");
     expect(mappedBridges(files, "/cni")).to.deep.equal([]);

@@ -11,10 +11,10 @@ import { localFacts, sourceOf } from "../../../support/l7-source.ts";
 
 const SILENT: Log = { debug() {}, info() {}, warn() {}, error() {} };
 
-describe("a pool document with the name of the node's own balancer", () => {
-  it("is named, and neither served nor ended in its place", async () => {
+describe("a pool definition with a reserved name", () => {
+  it("is reported and neither replaces nor stops the built-in pool", async () => {
     const folder = mkdtempSync(join(tmpdir(), "pools-"));
-    // The files of the balancer of labels.
+    // The label pool's files.
     mkdirSync(`${folder}/run/l7/external`, { recursive: true });
     const defaults = Object.fromEntries(Object.entries(SCHEMA).map(([key, { fallback }]) => [key, fallback])) as Config;
     const source = sourceOf(localFacts("node", SILENT), []);

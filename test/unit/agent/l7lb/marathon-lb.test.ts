@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { gatherCertificates } from "../../../../agent/l7lb/marathon-lb.ts";
 
-describe("certificates as marathon-lb is given them", () => {
+describe("marathon-lb certificates", () => {
   let folder: string;
 
   beforeEach(() => {
@@ -12,7 +12,7 @@ describe("certificates as marathon-lb is given them", () => {
   });
   afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-  it("have the names by which labels know them, and lines where a variable has none", () => {
+  it("keep the file names that labels use and have escaped newlines expanded", () => {
     const into = join(folder, "into");
     const texts = new Map([["cert.pem", "one\\ntwo\n"]]);
     const file = join(folder, "site.pem");
@@ -24,7 +24,7 @@ describe("certificates as marathon-lb is given them", () => {
     expect(readFileSync(join(into, "site.pem"), "utf8")).to.equal("renewed");
   });
 
-  it("are gone when they are given no more", () => {
+  it("are removed when they are no longer configured", () => {
     const into = join(folder, "into");
     gatherCertificates(into, { texts: new Map([["cert.pem", "one"]]), paths: [] });
     expect(gatherCertificates(into, { texts: new Map(), paths: [] })).to.equal(false);

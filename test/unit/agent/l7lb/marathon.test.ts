@@ -4,7 +4,7 @@ import { readConfig } from "../../../../host/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { jsonLog } from "../../../../lib/log.ts";
 
-describe("the setting l7_marathon", () => {
+describe("the l7_marathon setting", () => {
   const log = jsonLog(
     "test",
     "error",
@@ -16,18 +16,18 @@ describe("the setting l7_marathon", () => {
     return marathonOf({ config, files: linuxFiles, log, onChange: () => {} });
   };
 
-  it("asks nobody where it is empty", () => {
+  it("disables the Marathon client if empty", () => {
     expect(use("")).to.equal(undefined);
   });
 
-  it("takes no passwords, which would stand in logs, and doesn't repeat them", () => {
+  it("rejects a URL with a password without revealing the password", () => {
     expect(() => use("http://one:8080, http://me:hunter2@two:8080"))
-      .to.throw(/name a file with that by the setting mesos_token_file/)
+      .to.throw(/set mesos_token_file to a file that contains them/)
       .with.property("message")
       .that.does.not.include("hunter2");
   });
 
-  it("names what is no URL", () => {
-    expect(() => use("marathon.mesos")).to.throw(/"marathon.mesos" is no URL/);
+  it("reports an invalid URL", () => {
+    expect(() => use("marathon.mesos")).to.throw(/"marathon.mesos" is not an HTTP or HTTPS URL/);
   });
 });

@@ -5,7 +5,7 @@ import { nextStep, type OtherWord, waitAfter } from "../../../../l7lb/acme/plan.
 const DAY = 86_400_000;
 const NOW = 1000 * DAY;
 
-/** A certificate of 90 days that is so many days old. */
+/** A 90-day certificate with the given age in days. */
 const aged = (days: number) => ({
   fingerprint: "A".repeat(40),
   from: NOW - days * DAY,
@@ -20,8 +20,8 @@ const stepOf = (own: CertificateBody, ...others: OtherWord[]): string => {
   return step.kind === "fetch" ? `fetch ${step.node}` : step.kind;
 };
 
-describe("who asks an ACME server for a certificate", () => {
-  it("is one of those that have none, and whoever has it is asked by the others", () => {
+describe("ACME order coordination", () => {
+  it("lets one node order the certificate and the others fetch it", () => {
     expect(stepOf(word())).to.equal("ask");
     expect(stepOf(word(), other("a", { asking: NOW - 1000 }))).to.equal("wait");
     expect(stepOf(word(), other("a", { has: aged(0) }), other("z", { has: aged(5) }))).to.equal("fetch a");
@@ -29,26 +29,26 @@ describe("who asks an ACME server for a certificate", () => {
     expect(stepOf(word({ has: aged(0) }), other("a", { has: aged(0) }))).to.equal("rest");
   });
 
-  it("is the one with the lowest id of those that begin at once", () => {
+  it("selects the lowest node ID among concurrent orders", () => {
     const own = word({ asking: NOW });
     expect(stepOf(own, other("z", { asking: NOW - 5 }))).to.equal("ask");
     expect(stepOf(own, other("a", { asking: NOW + 5 }))).to.equal("wait");
   });
 
-  it("is another when it is gone, has forgotten it, or asks a test server", () => {
+  it("takes over if the ordering node is unreachable, has timed out or uses another server", () => {
     expect(stepOf(word(), other("a", { asking: NOW - 1000 }, false))).to.equal("ask");
     expect(stepOf(word(), other("a", { has: aged(0) }, false))).to.equal("ask");
     expect(stepOf(word(), other("a", { asking: NOW - 3_600_000 }))).to.equal("ask");
     expect(stepOf(word(), other("a", { has: aged(0), server: "staging" }))).to.equal("ask");
   });
 
-  it("renews after two thirds of a certificate's life", () => {
+  it("renews after two thirds of the certificate's lifetime", () => {
     expect(stepOf(word({ has: aged(59) }))).to.equal("rest");
     expect(stepOf(word({ has: aged(61) }))).to.equal("ask");
     expect(stepOf(word({ has: aged(61) }), other("a", { has: aged(61) }))).to.equal("ask");
   });
 
-  it("waits after a refusal, whoever was refused, longer each time", () => {
+  it("backs off exponentially after a failure on any node", () => {
     const refusal = { said: "no", times: 1, until: NOW + 1000 };
     expect(stepOf(word({ refusal }))).to.equal("wait");
     expect(stepOf(word(), other("z", { refusal }))).to.equal("wait");

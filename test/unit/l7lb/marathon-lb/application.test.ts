@@ -4,7 +4,7 @@ import { sampleTask } from "../../../support/facts.ts";
 
 const UUID = "0b5c1f0e-7d0c-11ee-9a52-7f1d3c2b6a90";
 
-describe("the application of a task", () => {
+describe("a task's application", () => {
   for (const [id, wanted] of [
     [`shop_web.instance-${UUID}._app.1`, "/shop/web"],
     [`shop_web.v2.instance-${UUID}._app.12`, "/shop/web.v2"],
@@ -17,15 +17,15 @@ describe("the application of a task", () => {
     });
   }
 
-  it("was started when its id says", () => {
+  it("takes the start time from the task ID", () => {
     const started = startOf(sampleTask({ id: `shop.${UUID}`, at: 5 }));
     expect(new Date(started / 1000).toISOString()).to.equal("2023-11-07T01:21:57.873Z");
     expect(startOf(sampleTask({ id: "shop.1", at: 5 }))).to.equal(5);
   });
 });
 
-describe("the ports of a task", () => {
-  it("are in the order of discovery, one for two protocols", () => {
+describe("task ports", () => {
+  it("follow discovery order and count a port with two protocols once", () => {
     const ports = [
       { protocol: "udp" as const, host: 31_001, container: 53, vips: [] },
       { protocol: "tcp" as const, host: 31_001, container: 53, vips: [] },

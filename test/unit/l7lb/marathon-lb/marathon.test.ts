@@ -7,7 +7,7 @@ const SILENT: Log = { debug() {}, info() {}, warn() {}, error() {} };
 const SHOP = { framework: "marathon", id: "/shop" };
 const app = (port: number) => ({ id: "/shop", portDefinitions: [{ port }], labels: { HAPROXY_GROUP: "external" } });
 
-/** A Marathon with its faults: what each URL answers is decided by the test. */
+/** A fake Marathon. The test controls each URL's response, including failures. */
 class Fake {
   readonly asked: string[] = [];
   readonly streams: ((text: string | undefined) => void)[] = [];
@@ -36,7 +36,7 @@ class Fake {
     }
   }
 
-  /** Sends text on the newest stream; undefined cuts it. */
+  /** Sends text on the latest event stream, or disconnects it if the text is undefined. */
   send(text: string | undefined): void {
     this.streams.at(-1)?.(text);
   }
@@ -68,8 +68,8 @@ function start(fake: Fake, clock: FakeClock, saved?: string) {
   return { marathon, kept, changes: () => changes };
 }
 
-describe("what Marathon says of its applications", () => {
-  it("is read at once, and again after an event, however often that comes", async () => {
+describe("the Marathon client", () => {
+  it("reads applications at startup and after a burst of events", async () => {
     const [fake, clock] = [new Fake(), fakeClock()];
     const { marathon, changes } = start(fake, clock);
     await clock.advance(1000);
@@ -87,7 +87,7 @@ describe("what Marathon says of its applications", () => {
     await marathon.stop();
   });
 
-  it("is asked again when the stream is cut, and from time to time without any event", async () => {
+  it("reads again after a stream disconnect, and periodically without events", async () => {
     const [fake, clock] = [new Fake(), fakeClock()];
     const { marathon } = start(fake, clock);
     await clock.advance(1000);
@@ -102,7 +102,7 @@ describe("what Marathon says of its applications", () => {
     await marathon.stop();
   });
 
-  it("comes from the leader, and from another when one fails", async () => {
+  it("follows redirects to the leader and fails over to another URL", async () => {
     const [fake, clock] = [new Fake(), fakeClock()];
     const moved = { status: 302, header: () => "http://leader:8080/v2/apps" };
     fake.answer = (url) => {
@@ -119,7 +119,7 @@ describe("what Marathon says of its applications", () => {
     await marathon.stop();
   });
 
-  it("stays as it was last while none answers, over a restart, too", async () => {
+  it("keeps the last definitions during an outage, even across a restart", async () => {
     const [fake, clock] = [new Fake(), fakeClock()];
     const first = start(fake, clock);
     await clock.advance(1000);

@@ -9,7 +9,7 @@ function read(labels: Record<string, string>) {
 }
 
 describe("readPort", () => {
-  it("takes values as marathon-lb does", () => {
+  it("parses values as marathon-lb does", () => {
     const { said, problems } = read({
       HAPROXY_GROUP: "external, internal",
       HAPROXY_0_VHOST: "Shop.Example.com, www.example.com  *.example.org",
@@ -62,7 +62,7 @@ describe("readPort", () => {
     ["SSL_CERT", ",", true],
   ];
   for (const [name, value, closes] of BAD) {
-    it(`names ${name}=${value}, and reads the others`, () => {
+    it(`reports ${name}=${value} and still parses the other labels`, () => {
       const { said, problems } = read({
         HAPROXY_GROUP: "external",
         HAPROXY_0_STICKY: "true",
@@ -74,16 +74,16 @@ describe("readPort", () => {
     });
   }
 
-  it("doesn't repeat a password", () => {
+  it("keeps passwords out of errors", () => {
     const { problems } = read({ HAPROXY_0_AUTH: "realm:user:open-sesame" });
     expect(JSON.stringify(problems)).not.to.contain("sesame");
   });
 });
 
 describe("unreadTemplates", () => {
-  it("names labels that are text for a configuration", () => {
+  it("reports labels that contain raw HAProxy configuration", () => {
     const labels = { HAPROXY_0_BACKEND_HEAD: "x", HAPROXY_HTTP_FRONTEND_ACL: "x", HAPROXY_0_VHOST: "x" };
-    // Marathon takes any name.
+    // Marathon accepts any label name.
     Object.assign(labels, { "HAPROXY_HTTP_FRONTEND_\u001b[2J": "x" });
     expect(unreadTemplates(labels, false).map(({ label }) => label)).to.deep.equal([
       "HAPROXY_0_BACKEND_HEAD",

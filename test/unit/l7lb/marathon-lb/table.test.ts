@@ -27,7 +27,7 @@ class Node {
     this.view.subscribe((delta) => void this.changes.push(this.table.change(delta)));
   }
 
-  /** `started`: the order in which Marathon has started the tasks. */
+  /** `started` is the task's position in Marathon's launch order. */
   put(app: string, started: number, labels: Readonly<Record<string, string>>, more: Partial<Task> = {}): void {
     const id = `${app}.instance-${String(1000 * started).padStart(8, "0")}${UUID}._app.1`;
     const ports = [{ protocol: "tcp" as const, container: 8000 + started, vips: [] }];
@@ -42,8 +42,8 @@ class Node {
   }
 }
 
-describe("the table of labels", () => {
-  it("says whether more than servers has changed", () => {
+describe("LabelTable", () => {
+  it("distinguishes server changes from structural changes", () => {
     const node = new Node();
     const labels = { HAPROXY_0_VHOST: "shop.example", HAPROXY_0_PORT: "10001" };
     node.put("shop", 1, labels);
@@ -53,7 +53,7 @@ describe("the table of labels", () => {
     expect(node.servers("shop_10001")).to.deep.equal(["8001 0", "8002 1"]);
   });
 
-  it("follows the labels of the newest tasks", () => {
+  it("uses the labels of the newest tasks", () => {
     const node = new Node();
     const hosts = () => node.table.assembled().pool.routes.map(({ host }) => host);
     node.put("shop", 1, { HAPROXY_0_VHOST: "old.example" });
@@ -63,7 +63,7 @@ describe("the table of labels", () => {
     expect(hosts()).to.deep.equal(["new.example"]);
   });
 
-  it("gives nothing to what is unhealthy or drained", () => {
+  it("sends no traffic to unhealthy or drained tasks", () => {
     const node = new Node();
     const labels = { HAPROXY_0_PORT: "10001" };
     node.put("shop", 1, labels, { health: "unhealthy" });
@@ -77,7 +77,7 @@ describe("the table of labels", () => {
     expect(node.servers("shop_10001")).to.deep.equal(["8001 0", "8002 0", "8003 1"]);
   });
 
-  it("replaces one colour by the other as the new one comes up", () => {
+  it("drains old tasks as new ones start in a blue-green deployment", () => {
     const node = new Node();
     const labels = (started: string) => ({
       HAPROXY_DEPLOYMENT_GROUP: "shop",
@@ -96,7 +96,7 @@ describe("the table of labels", () => {
 
   const AUTH = "Staff:ann:$5$Zx3$9sPHtjS.iEl8iY.M//s.Ew6jugDJredMO755MPmxbp0";
 
-  it("asks for a password on a port without host names, and closes one that can't ask", () => {
+  it("enforces authentication on a port without hostnames, and disables the port in TCP mode", () => {
     const node = new Node();
     node.put("a", 1, { HAPROXY_0_PORT: "10001", HAPROXY_0_AUTH: AUTH });
     node.put("b", 1, { HAPROXY_0_PORT: "10002", HAPROXY_0_AUTH: AUTH, HAPROXY_0_MODE: "tcp" });
@@ -109,7 +109,7 @@ describe("the table of labels", () => {
     expect(labels).to.deep.equal(["/b HAPROXY_0_AUTH", "/c HAPROXY_0_CLIENT_CERTIFICATE"]);
   });
 
-  it("names a port whose switch can't be read, and doesn't serve it, strict or not", () => {
+  it("reports and disables a port with an invalid ENABLED label, with or without strict mode", () => {
     for (const strict of [false, true]) {
       const node = new Node(strict);
       node.put("a", 1, { HAPROXY_0_PORT: "10001", HAPROXY_0_ENABLED: "on" });
@@ -118,7 +118,7 @@ describe("the table of labels", () => {
     }
   });
 
-  it("never leads to a port of a task by the rules of another", () => {
+  it("never applies one port's rules to another port", () => {
     const node = new Node();
     const ports = [8001, 8002].map((container) => ({ protocol: "tcp" as const, container, vips: [] }));
     node.put("a", 1, { HAPROXY_0_PORT: "10001", HAPROXY_1_PORT: "10001", HAPROXY_1_AUTH: AUTH }, { ports });
@@ -127,13 +127,13 @@ describe("the table of labels", () => {
     expect([...node.table.problems()].map(({ label }) => label)).to.deep.equal(["HAPROXY_1_PORT"]);
   });
 
-  it("names a service that wants certificates of clients which nobody could check", () => {
+  it("reports a service that requires client certificates without a client CA", () => {
     const node = new Node();
     node.put("a", 1, { HAPROXY_0_VHOST: "a.example", HAPROXY_0_CLIENT_CERTIFICATE: "true" });
     expect([...node.table.problems()].map(({ remedy }) => remedy).join()).to.contain("l7_client_authorities");
   });
 
-  it("leaves a port to the first that asks, and names the other", () => {
+  it("assigns a contested port to the first service and reports the others", () => {
     const node = new Node();
     for (const app of ["a", "b"]) node.put(app, 1, { HAPROXY_0_PORT: "10001", HAPROXY_0_VHOST: `${app}.example` });
     node.put("c", 1, { HAPROXY_0_PORT: "9090" });

@@ -5,7 +5,7 @@ import type { Identity } from "../../../../l7lb/tls/identities.ts";
 const DAY = 86_400_000;
 const NOW = Date.parse("2030-06-15T12:00:00Z");
 
-/** A certificate that lives from so many days before now until so many after. */
+/** A certificate whose validity period is given in days relative to now. */
 function identity(
   file: string,
   names: readonly string[],
@@ -33,8 +33,8 @@ function chosen(...identities: Identity[]) {
   return { fallback: fallback?.file, names: Object.fromEntries([...names].map(([{ file }, all]) => [file, all])) };
 }
 
-describe("the choice among certificates", () => {
-  it("takes for each name the one that lives longest", () => {
+describe("certificate selection", () => {
+  it("selects the latest expiry for each hostname", () => {
     const old = identity("old.pem", ["a.example", "b.example"], [-80, 10]);
     expect(chosen(old, identity("new.pem", ["a.example"]))).to.deep.equal({
       fallback: "new.pem",
@@ -42,7 +42,7 @@ describe("the choice among certificates", () => {
     });
   });
 
-  it("takes one that isn't valid now only where there is no other", () => {
+  it("uses a certificate outside its validity period only as a last resort", () => {
     const [early, late] = [
       identity("early.pem", ["a.example"], [5, 500]),
       identity("late.pem", ["b.example"], [-90, -1]),
@@ -53,12 +53,12 @@ describe("the choice among certificates", () => {
     });
   });
 
-  it("keeps one for each algorithm", () => {
+  it("keeps one certificate per key algorithm", () => {
     const rsa = identity("rsa.pem", ["a.example"], [-10, 80], "rsa");
     expect(Object.keys(chosen(rsa, identity("ec.pem", ["a.example"])).names)).to.have.members(["rsa.pem", "ec.pem"]);
   });
 
-  it("shows default.pem to who asks for no name, else one for every name, else the first", () => {
+  it("falls back to default.pem, then a catch-all certificate, then the first file", () => {
     const [a, b] = [identity("a.pem", ["a.example"]), identity("b.pem", ["*"])];
     expect(chosen(a).fallback).to.equal("a.pem");
     expect(chosen(a, b).fallback).to.equal("b.pem");
@@ -66,14 +66,14 @@ describe("the choice among certificates", () => {
     expect(chosen().fallback).to.equal(undefined);
   });
 
-  it("complains of an end that is near for the life of the certificate", () => {
+  it("scales the expiry warning to the certificate's lifetime", () => {
     const problems = (...days: [number, number]): string[] =>
       lifeProblems(choose([identity("a.pem", ["a.example"], days)], NOW), NOW).map(({ problem }) => problem);
     expect(problems(-70, 20)).to.deep.equal([]);
-    expect(problems(-77, 13)).to.deep.equal(["it expires on 2030-06-28"]);
+    expect(problems(-77, 13)).to.deep.equal(["the certificate expires on 2030-06-28"]);
     expect(problems(-4, 2)).to.deep.equal([]);
-    expect(problems(-5.5, 0.5)).to.deep.equal(["it expires on 2030-06-16"]);
-    expect(problems(-91, -1)).to.deep.equal(["it has expired on 2030-06-14: clients refuse it"]);
-    expect(problems(1, 90)).to.deep.equal(["it isn't valid before 2030-06-16"]);
+    expect(problems(-5.5, 0.5)).to.deep.equal(["the certificate expires on 2030-06-16"]);
+    expect(problems(-91, -1)).to.deep.equal(["the certificate expired on 2030-06-14, so clients reject it"]);
+    expect(problems(1, 90)).to.deep.equal(["the certificate is not valid before 2030-06-16"]);
   });
 });

@@ -9,7 +9,7 @@ const GOOD = selfSigned("good.example", ISSUED_AT);
 const OTHER = selfSigned("other.example", ISSUED_AT);
 const { chain, key } = partsOf(GOOD);
 
-/** Files that people might leave there: cut off, mixed up, or something else altogether. */
+/** Generates truncated, scrambled and unrelated files. */
 const anyText = fc.oneof(
   fc.string({ maxLength: 200 }),
   fc.tuple(fc.constantFrom(GOOD, OTHER, chain, key), fc.nat(1200)).map(([text, end]) => text.slice(0, end)),
@@ -21,8 +21,8 @@ const anyFile = fc.oneof(
   fc.constant<FileContent>({ problem: "EACCES: permission denied" }),
 );
 
-describe("certificates in files", () => {
-  it("are found whatever lies beside them", () => {
+describe("certificate discovery", () => {
+  it("finds valid certificates among invalid files", () => {
     fc.assert(
       fc.property(fc.array(anyFile, { maxLength: 5 }), (others) => {
         const files = new Map(others.map((content, index) => [`file${index}.pem`, content]));
@@ -33,7 +33,7 @@ describe("certificates in files", () => {
     );
   });
 
-  it("belong to the keys of their own folder alone", () => {
+  it("pairs certificates only with keys in the same directory", () => {
     const files = new Map([
       ["a/cert.pem", { text: chain }],
       ["b/key.pem", { text: key }],
@@ -42,13 +42,13 @@ describe("certificates in files", () => {
     expect(identitiesOf(new Map([...files, ["a/key.pem", { text: key }]])).identities).to.have.length(1);
   });
 
-  it("say what is wrong with a pair that doesn't fit", () => {
+  it("reports a mismatched certificate and key", () => {
     const files = new Map([
       ["shop.crt", { text: chain }],
       ["shop.key", { text: partsOf(OTHER).key }],
     ]);
     expect(identitiesOf(files).problems.map(({ file, problem }) => [file, problem])).to.deep.equal([
-      ["shop.crt", "the private key in shop.key is not that of its certificate"],
+      ["shop.crt", "the private key in shop.key does not match the certificate"],
     ]);
   });
 });

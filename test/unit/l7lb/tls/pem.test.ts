@@ -4,8 +4,8 @@ import { partsOf, pemBlocks, pemOf } from "../../../../l7lb/tls/pem.ts";
 const CERTIFICATE = pemOf("CERTIFICATE", new Uint8Array(100).fill(7));
 const KEY = pemOf("EC PRIVATE KEY", new Uint8Array(50).fill(9));
 
-describe("PEM files", () => {
-  it("have blocks among text for people, with any ends of lines, and no empty line in them", () => {
+describe("PEM parsing", () => {
+  it("ignores surrounding text and blank lines, and accepts any line ending", () => {
     const text = `subject=CN = shop\n${CERTIFICATE.replaceAll("\n", "\r\n\r\n")}Bag Attributes\n  ${KEY.replaceAll("\n", "\n  ")}`;
     expect(pemBlocks(text)).to.deep.equal([
       { label: "CERTIFICATE", text: CERTIFICATE },
@@ -13,14 +13,14 @@ describe("PEM files", () => {
     ]);
   });
 
-  it("may end in the middle of a block, which then counts for nothing", () => {
+  it("ignores a truncated block", () => {
     expect(pemBlocks(KEY + CERTIFICATE.slice(0, -20)).map(({ label }) => label)).to.deep.equal(["EC PRIVATE KEY"]);
     expect(pemBlocks(`${CERTIFICATE.slice(0, 60)}\n${KEY}`).map(({ label }) => label)).to.deep.equal([
       "EC PRIVATE KEY",
     ]);
   });
 
-  it("have certificates and key in any order", () => {
+  it("accepts certificates and the key in any order", () => {
     expect(partsOf(KEY + CERTIFICATE + CERTIFICATE)).to.deep.equal({ chain: CERTIFICATE + CERTIFICATE, key: KEY });
   });
 });
