@@ -46,9 +46,9 @@ import { openStore, storePath } from "./store.ts";
 import type { SourceReport, TaskSources, TaskVoice } from "./task-sources.ts";
 import { Whispers } from "./whisper.ts";
 
-/** Wait of a change for others that come with it, before the cluster is computed again, milliseconds. */
+/** Minimum time to batch changes before recomputing the cluster. */
 const GATHER_MS = 20;
-/** In a large cluster it is so many times as long as the last computation took, up to a limit. */
+/** In a large cluster, the delay grows to this multiple of the last computation's duration. */
 const GATHER_PER_WORK = 4;
 const MAX_GATHER_MS = 1000;
 const SETTLE_POLL_MS = 50;
@@ -58,9 +58,9 @@ const HOST_POLL_MS = 1000;
 
 export interface ClusterModeOptions {
   readonly config: MemberSettings;
-  /** This node, human-readable. */
+  /** Display name of this node. */
   readonly name: string;
-  /** Release of its Linux kernel, for the others. */
+  /** Kernel release, published to the other nodes. */
   readonly linux: string;
   readonly kernel: Kernel;
   readonly files: Files;
@@ -72,15 +72,16 @@ interface ClusterModeParts extends ClusterModeOptions {
   readonly prepared: Prepared;
   readonly member: ClusterMember;
   readonly whispers: Whispers;
-  /** For the allocations, on masters. */
+  /** Stores overlay allocations on masters. */
   readonly store: LeaderStore;
-  /** On the state directory; released at the end. */
+  /** Lock on the state directory, released on stop. */
   readonly lock: FileLock;
 }
 
-/** Makes this node a member of its cluster: it shows what its former self knew, joins the others, publishes what it is
- *  and sees, and, as a master, runs for the leadership of the overlay. Throws a NetError when a setting, a file or the
- *  port can't be used. */
+/**
+ * Starts this node as a gossip member: restores the snapshot, joins the cluster and publishes the local facts. A master
+ * also runs for overlay leader. Throws a NetError if a setting, a file or the gossip port is unusable.
+ */
 export async function startClusterMode(options: ClusterModeOptions): Promise<ClusterMode> {
   const { name, config, kernel, files, log } = options;
   const lock = holdStateDir(config, files);
@@ -132,12 +133,11 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
   }
 }
 
-/** Where a node keeps what it knows of its cluster. */
 export function snapshotPath(stateDir: string): string {
   return `${stateDir}/facts.snapshot`;
 }
 
-/** The cluster of a node that is a member of it. */
+/** The cluster source for nodes that use gossip. */
 export class ClusterMode implements ClusterSource {
   readonly #self: { -readonly [K in keyof OwnNode]: OwnNode[K] } & { readonly addresses: string[] };
   readonly facts: ClusterMember;
@@ -159,7 +159,7 @@ export class ClusterMode implements ClusterSource {
   #gathering: Cancel | undefined;
   #gatherMs = GATHER_MS;
   #attempts = 0;
-  /** What was said of leadership last. */
+  /** Last observed epoch and leadership problem, for change detection. */
   #leads = "";
   #onChange = () => {};
 
@@ -187,7 +187,7 @@ export class ClusterMode implements ClusterSource {
       wish: () => addressWish(config, this.#others()),
       onChange: (facts) => this.#onHost(facts),
     });
-    // From here on nothing throws: what runs now must be stopped.
+    // Nothing below may throw, because it starts background work that only `stop` cancels.
     this.#snapshots = new SnapshotKeeper({
       path: snapshotPath(config.state_dir),
       state: () => member.gossip.state(),
@@ -221,12 +221,12 @@ export class ClusterMode implements ClusterSource {
     return `gossip on ${this.facts.address}`;
   }
 
-  /** True once it is known who is in the cluster. */
+  /** True once the initial sync is complete. */
   get isSettled(): boolean {
     return this.#settling.isSettled;
   }
 
-  /** How often this node's assignment was put into the kernel. */
+  /** Number of reconciliation passes for this node's assignment. */
   get attempts(): number {
     return this.#attempts;
   }
@@ -282,13 +282,15 @@ export class ClusterMode implements ClusterSource {
     };
   }
 
-  /** Frees first and forgets then: were it the other way round, a failing store would leave allocations of nodes that
-   *  nobody knows. */
+  /**
+   * Releases the allocations before removing the nodes. In the reverse order, a store failure would leave allocations
+   * for unknown nodes.
+   */
   async forget(ids: readonly string[]): Promise<void> {
     const leader = this.#leadership?.leader();
     if (leader === undefined) {
-      const remedy = "ask the leading master";
-      throw new NetError("unavailable", { tried: "forget nodes", said: "this node doesn't lead the overlay", remedy });
+      const remedy = "send the request to the leading master";
+      throw new NetError("unavailable", { tried: "forget nodes", said: "this node is not the overlay leader", remedy });
     }
     await leader.forget(ids);
     for (const id of ids) this.facts.forget(id);
@@ -302,7 +304,7 @@ export class ClusterMode implements ClusterSource {
     this.#onChange = onChange;
   }
 
-  /** Something of members or facts changed. Called in the middle of gossip's steps. */
+  /** Schedules a refresh after members or facts change. Called during a gossip step, so it defers the work. */
   onChange(): void {
     this.#snapshots.note();
     this.#gathering ??= this.#clock.schedule(this.#gatherMs, () => {
@@ -314,15 +316,17 @@ export class ClusterMode implements ClusterSource {
     });
   }
 
-  /** Takes changed secrets and a changed overlay configuration. What can't be used changes nothing, and is tried again:
-   *  it counts from when the file is corrected. */
+  /**
+   * Reloads the secrets and the overlay configuration. If a file is invalid, the current value stays in effect and the
+   * load is retried until the file is fixed.
+   */
   reload(): void {
     const { config, files, log, prepared, retries } = this.#options;
-    void retries.attempt("take the secrets of the cluster", () => {
+    void retries.attempt("reload the cluster secrets", () => {
       this.facts.transport.useKeys(clusterKeys(config, files));
     });
     if (prepared.network === undefined) return;
-    void retries.attempt("take the configuration of the overlays", () => {
+    void retries.attempt("reload the overlay configuration", () => {
       this.#leadership?.reconfigure(overlayNetwork(config, log));
     });
   }
@@ -332,7 +336,7 @@ export class ClusterMode implements ClusterSource {
     this.#ownFacts.passed(outcome);
   }
 
-  /** Unless `leaving`, the others are told nothing: a node that is only restarted must not look like one that goes. */
+  /** Notifies the other nodes only if `leaving` is set, so that a restart does not look like a departure. */
   async stop(leaving: boolean): Promise<void> {
     this.#gathering?.();
     for (const cancel of this.#cancels) cancel();
@@ -364,22 +368,22 @@ export class ClusterMode implements ClusterSource {
     });
   }
 
-  /** Endpoints of members other than this node, those that are heard first. */
+  /** Returns the endpoints of the seeds, followed by the other live members. */
   #others(): string[] {
     const alive = [...this.facts.members()].filter(({ id, status }) => id !== this.#self.id && status === "alive");
     return [...this.#options.prepared.seeds, ...alive.map(({ address }) => address)];
   }
 
-  /** The host is somewhere else, or called otherwise, than before. */
+  /** Handles a change of the host's name or addresses. */
   #onHost({ name, addresses }: HostFacts): void {
     const { config, log } = this.#options;
     this.#self.name = name;
-    // In place: whoever was handed the addresses goes on with the present ones.
+    // Update in place, because other components hold a reference to this array.
     this.#self.addresses.splice(0, Number.POSITIVE_INFINITY, ...textsOf(addresses));
     log.warn("this host has changed", { name, addresses: this.#self.addresses });
     this.facts.move(endpointOf(config, addresses));
     this.#ownFacts.sayHost({ name, addresses: [...this.#self.addresses] });
-    // Tasks are told with the addresses of their node.
+    // Published tasks include the node's addresses, so restart the task sources.
     this.#restarted = this.#restarted.then(async () => {
       await this.#sources.stop();
       this.#sources = this.#taskSources();
@@ -425,8 +429,10 @@ export class ClusterMode implements ClusterSource {
     });
   }
 
-  /** Computes the cluster again if what it depends on has changed. A cluster in which this node has no part doesn't
-   *  take the place of one in which it has: containers go on talking. */
+  /**
+   * Recomputes the cluster if its inputs changed. If this node has lost its assignment, the previous cluster stays in
+   * effect so that containers keep their connectivity.
+   */
   #look(): void {
     const view = this.facts.view.snapshot();
     if (this.isSettled && this.#isStale && isWhole(view)) {
@@ -439,12 +445,12 @@ export class ClusterMode implements ClusterSource {
     this.#onChange();
   }
 
-  /** Whether this node leads, and why not, changes without any news of members or facts. */
+  /** Leadership can change without a member or fact update, so it must be polled. */
   #lookAtLeadership(): void {
     const leads = `${this.#leadership?.leader()?.epoch ?? ""} ${this.#leadership?.problem() ?? ""}`;
     if (leads === this.#leads) return;
     this.#leads = leads;
-    // One that has ceased to lead may have to yield to an epoch that it has seen already.
+    // A former leader may now have to yield to an epoch that it has already seen.
     this.#isStale = true;
     this.#look();
   }
@@ -465,10 +471,10 @@ export class ClusterMode implements ClusterSource {
     if (this.#host.problem !== undefined) return this.#host.problem;
     const own = this.facts.view.snapshot().assignments.get(this.self.id);
     const refusals = own === undefined ? [] : refusalsIn(own);
-    if (refusals.length > 0) return `the overlay's leader refused: ${refusals.join("; ")}`;
+    if (refusals.length > 0) return `the overlay leader rejected the allocation request: ${refusals.join("; ")}`;
     if (own !== undefined) return undefined;
-    if (!this.isSettled) return "not yet known who is in the cluster";
-    return "no assignment for this node yet: the overlay's leader has not answered";
+    if (!this.isSettled) return "waiting for the initial sync with the cluster";
+    return "no assignment for this node yet: the overlay leader has not responded";
   }
 }
 

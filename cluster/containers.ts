@@ -2,8 +2,10 @@ import { leaseNetwork } from "../cnm-driver/lease.ts";
 import { NetworkDirectory } from "../ipam/directory.ts";
 import type { Files } from "../lib/files.ts";
 
-/** Counts the containers on this node that hold addresses of an overlay, CNI's and Docker's: by the leases, which CNI
- *  plugins keep without the agent. */
+/**
+ * Counts the local CNI and Docker containers on an overlay. It reads the leases on disk, because the CNI plugins
+ * allocate addresses without the agent.
+ */
 export class ContainerCounter {
   readonly #files: Files;
   readonly #dataDir: string;
@@ -15,12 +17,12 @@ export class ContainerCounter {
   }
 
   count(overlay: string): number {
-    // Docker's leases of the two families are apart, and a container has one of each at most.
+    // Docker stores IPv4 and IPv6 leases separately, and a container has at most one of each.
     const docker = ([4, 6] as const).map((family) => this.#holders(leaseNetwork(overlay, family)));
     return this.#holders(overlay) + Math.max(...docker);
   }
 
-  /** Reads the leases only if any came or went since the last time. */
+  /** Counts lease holders. Rescans the directory only if its modification time changed. */
   #holders(network: string): number {
     const path = `${this.#dataDir}/${network}`;
     const mark = this.#files.stat(path)?.modifiedNs;

@@ -3,7 +3,7 @@ import type { NodeFacts } from "./node-facts.ts";
 
 type Target = DrainFact["body"]["target"];
 
-/** What this node was asked to drain: facts of its own, which its next self goes on with. */
+/** Drains requested on this node. They are published as facts and survive a restart. */
 export class Drains {
   readonly #facts: NodeFacts;
   readonly #now: () => number;
@@ -15,7 +15,7 @@ export class Drains {
     facts.publisher.flush();
   }
 
-  /** Throws a NetError `invalid` for an id that can't be published. */
+  /** Throws a NetError `invalid` if the ID cannot be published. */
   add(target: Target, id: string): DrainFact {
     const since = this.#now();
     const { id: owner, publisher } = this.#facts;

@@ -7,11 +7,12 @@ import { clusterOf, type NodeAddresses } from "../overlay/leader/cluster-view.ts
 import { dcosNodeAddress } from "../overlay/leader/dcos-id.ts";
 import { assignmentOfBody, networkOfBody } from "../overlay/leader/fact-body.ts";
 
-/** The cluster for the node `self`, from the facts of all; undefined while this node has no assignment. Nodes that
- *  can't be reached are in it until they are forgotten. The configuration is the one in this node's own assignment:
- *  every assignment of one leadership carries it. A node that says nothing at this moment, as one that has just
- *  restarted, is where it was in the `former` cluster, and one that is still under DC/OS' daemon where that knows it.
- *  `overlayMtu` in bytes. */
+/**
+ * Builds the cluster from the view, or returns undefined if node `self` has no assignment. The overlay configuration
+ * comes from that assignment; all assignments of an epoch include it. `overlayMtu` is in bytes.
+ * Unreachable nodes are included until they are forgotten. A node without a node fact, for example just after a
+ * restart, keeps its address from `former`. A node that still runs the DC/OS daemon uses its DC/OS address.
+ */
 export function clusterFromFacts(
   view: Snapshot,
   self: string,
@@ -32,22 +33,24 @@ export function clusterFromFacts(
   });
 }
 
-/** False when all that this file makes of a snapshot is the same after the delta. */
+/** Returns false if the delta cannot affect the result of any function in this file. */
 export function concernsOverlay({ nodes, assignments }: ViewDelta): boolean {
   const read = ({ fact: { body } }: NodeView) => [body.addresses, body.speaks.overlayEpoch];
   const changed = nodes.changed.filter(({ before, after }) => !Bun.deepEquals(read(before), read(after)));
   return !isQuiet(assignments) || !isQuiet({ ...nodes, changed });
 }
 
-/** Greatest epoch of which a leader says that all its assignments are published; 0 when none does. */
+/** Returns the highest epoch that a leader has declared fully published, or 0 if there is none. */
 export function claimedEpoch({ nodes }: Snapshot): number {
   let claimed = 0;
   for (const { fact } of nodes.values()) claimed = Math.max(claimed, fact.body.speaks.overlayEpoch ?? 0);
   return claimed;
 }
 
-/** False while a new leader's assignments are on their way and its claim, which comes after them, isn't here: what the
- *  former leader takes back may be missing then, though no node is gone. */
+/**
+ * Returns false between a new leader's first assignment and its completeness claim. In that interval, a live node may
+ * have no assignment, because the previous leader has already withdrawn it.
+ */
 export function isWhole(view: Snapshot): boolean {
   const claimed = claimedEpoch(view);
   for (const { body } of view.assignments.values()) if (body.epoch > claimed) return false;
@@ -63,7 +66,7 @@ function addressesIn({ nodes }: Snapshot, id: string): NodeAddresses | undefined
   return underlayAddresses(addresses);
 }
 
-/** The first address of each family, IPv4 as the one to which the tunnel's packets go, where there is one. */
+/** Selects the first address of each family. The tunnel uses IPv4 if available. */
 export function underlayAddresses(addresses: readonly Ip[]): NodeAddresses | undefined {
   const [v4, v6] = ([4, 6] as const).map((wanted) => addresses.find(({ family }) => family === wanted));
   return v4 === undefined ? v6 && { address: v6, address6: undefined } : { address: v4, address6: v6 };

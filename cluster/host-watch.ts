@@ -8,7 +8,6 @@ const HOST_NAME = "/proc/sys/kernel/hostname";
 /** Bounds the route lookups of one poll in a large cluster. */
 const MAX_PEERS = 16;
 
-/** What a host says of itself. */
 export interface HostFacts {
   readonly name: string;
   readonly addresses: OwnAddresses;
@@ -17,9 +16,9 @@ export interface HostFacts {
 export interface HostWatchOptions {
   readonly kernel: Kernel;
   readonly files: Files;
-  /** As the node started with it. */
+  /** The name and addresses at startup. */
   readonly facts: HostFacts;
-  /** As the addresses are chosen now; changes as members come. */
+  /** Returns the current address selection criteria, which change as members join. */
   readonly wish: () => AddressWish;
   /** Defaults to the kernel's routing table. */
   readonly lookup?: SourceLookup;
@@ -30,7 +29,7 @@ export interface HostWatchOptions {
  *  it. While that address is missing, the node follows the route to its peers; if it returns, the node moves back. */
 export class HostWatch {
   readonly #options: HostWatchOptions;
-  /** The host's name, when the node is called by it. */
+  /** The hostname, if the node uses it as its name. */
   #hostName: string | undefined;
   #facts: HostFacts;
   #preferred: OwnAddresses;
@@ -49,12 +48,12 @@ export class HostWatch {
     this.#hostName = name === options.facts.name ? name : undefined;
   }
 
-  /** Why the others can't reach this node; undefined while its address is there. */
+  /** The reason why this node has no usable address, if any. */
   get problem(): string | undefined {
     return this.#problem;
   }
 
-  /** Looks once; does nothing while a look is under way. */
+  /** Polls once, unless a poll is already running. */
   async look(): Promise<void> {
     if (this.#isLooking) return;
     this.#isLooking = true;

@@ -10,22 +10,21 @@ const MAX_NAME = 60;
 export interface IdentityOptions extends Omit<TransportOptions, "node"> {
   readonly files: Files;
   readonly stateDir: string;
-  /** Of the host. */
+  /** The hostname. */
   readonly name: string;
-  /** `address:port` at which the others reach this node. */
+  /** This node's advertised `address:port`. */
   readonly endpoint: string;
   readonly seeds: readonly string[];
-  /** What its former self knew. */
+  /** State saved by the previous run. */
   readonly state: NodeState | undefined;
 }
 
 /**
- * The id of this node, kept in its state directory; a new one begins with the name that the host has then, so that
- * people recognise it: `web01-3f9a2b7c44d1`.
- *
- * A machine that was copied has the id of the one it was copied from. That one keeps it, if it runs, and this node
- * takes a new one. It is looked for only when this node isn't where its former self was. Rejects as {@link nodeId}, and
- * as {@link startTransport}.
+ * Returns the node ID from the state directory, creating it if necessary. A new ID starts with the hostname to make it
+ * recognizable: `web01-3f9a2b7c44d1`.
+ * A cloned machine inherits the original's ID. If this node's address differs from the previous run, it searches for a
+ * running node with the same ID, and generates a new ID if it finds one. Rejects with the errors of {@link nodeId} and
+ * {@link startTransport}.
  */
 export async function ownId(options: IdentityOptions): Promise<string> {
   const { files, stateDir, log } = options;
@@ -42,7 +41,7 @@ export async function ownId(options: IdentityOptions): Promise<string> {
   return own;
 }
 
-/** The id that an agent made there; undefined when none has. */
+/** Returns the stored node ID, or undefined if no agent has created one. */
 export function savedId(files: Files, stateDir: string): string | undefined {
   return storedNodeId(files, pathOf(stateDir));
 }

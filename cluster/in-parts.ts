@@ -6,8 +6,10 @@ interface Work {
   readonly onDone: () => void;
 }
 
-/** Does one work after the other, step by step. What is short is done at once; what takes long lets others go on in
- *  between, and what is asked for meanwhile waits for its end. */
+/**
+ * Runs jobs in order, one step at a time. A short job completes synchronously. A long job yields to the event loop
+ * between steps, and later jobs wait for it.
+ */
 export class InParts {
   readonly #clock: Clock;
   readonly #works: Work[] = [];
@@ -18,18 +20,17 @@ export class InParts {
     this.#clock = clock;
   }
 
-  /** True while something isn't done. */
   get isBusy(): boolean {
     return this.#works.length > 0;
   }
 
-  /** `onDone` is called after the last step, when this work doesn't count as busy any more. */
+  /** Queues a job. `onDone` runs after the job has finished and left the queue. */
   add(steps: Iterator<unknown>, onDone: () => void): void {
     this.#works.push({ steps, onDone });
     if (!this.#isWorking && this.#next === undefined) this.#go();
   }
 
-  /** Gives up what isn't done. */
+  /** Discards unfinished jobs. */
   stop(): void {
     this.#next?.();
     this.#next = undefined;

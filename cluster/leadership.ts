@@ -18,25 +18,27 @@ export interface LeadershipOptions {
   readonly store: LeaderStore;
   readonly network: OverlayNetwork;
   readonly tunnel: Tunnel;
-  /** Puts the claim into this node's fact that its assignments are all up to this epoch, or takes it out. */
+  /** Declares in the node fact that all assignments of `epoch` are published. Undefined withdraws the claim. */
   readonly claim: (epoch: number | undefined) => void;
   readonly clock: Clock;
   readonly random: () => number;
   readonly log: Log;
 }
 
-/** A master's part in the overlay: runs for leadership, tells the leader of the nodes, and publishes what it decides as
- *  this node's assignment facts. Begins when the membership is settled, so that no node passes for gone. */
+/**
+ * Runs for overlay leader on a master, passes node updates to the allocator, and publishes its assignments as facts.
+ * Starts after the initial sync, so that no live node is mistaken for a departed one.
+ */
 export class Leadership {
   readonly #options: LeadershipOptions;
   readonly #campaign: Campaign;
   readonly #unsubscribe: () => void;
-  /** What the leader of the present term has decided, for when the configuration changes. */
+  /** Assignments of the current term, kept for republishing after a configuration change. */
   readonly #decided = new Map<string, Assignment>();
-  /** Problems of the assignments that can't be published, by node. */
+  /** Publication errors by node ID. */
   readonly #unpublished = new Map<string, string>();
   #network: OverlayNetwork;
-  /** Of the last term whose assignments this node publishes, its former self's included; 0 for none. */
+  /** The last epoch whose assignments this node publishes, possibly from a previous run. 0 if there is none. */
   #epoch: number;
 
   constructor(options: LeadershipOptions) {
@@ -73,7 +75,7 @@ export class Leadership {
     return this.#campaign.problem() ?? this.leader()?.networkProblem ?? unpublished;
   }
 
-  /** Takes another configuration. A refused one is logged; the present one stays in force. */
+  /** Applies a new configuration. If it is rejected, logs the error and keeps the current one. */
   reconfigure(network: OverlayNetwork): void {
     this.#campaign.reconfigure(network).catch((error: unknown) => {
       this.#options.log.error("overlay configuration refused", { problem: messageOf(error) });
@@ -85,7 +87,7 @@ export class Leadership {
     await this.#campaign.stop();
   }
 
-  /** Takes back what this node said as leader, once a later one has published everything. */
+  /** Withdraws this node's assignments once a later leader has published a complete set. */
   yieldTo(epoch: number): void {
     if (this.#epoch === 0 || epoch <= this.#epoch || this.leader() !== undefined) return;
     const { member, claim } = this.#options;
@@ -103,7 +105,7 @@ export class Leadership {
     if (fact !== undefined) this.#campaign.observe(fact);
   }
 
-  /** A node that has gone may have been the obstacle to another, for instance at the same address. */
+  /** Retries rejected nodes. A departed node may have blocked them, for example by using the same address. */
   #observeRefused(): void {
     const { nodes } = this.#options.member.view.snapshot();
     for (const id of this.leader()?.registry.refusals.keys() ?? []) {
@@ -112,7 +114,9 @@ export class Leadership {
     }
   }
 
-  /** All of it is stored already. The claim comes last, so that who reads it has everything before it. */
+  /**
+   * Publishes assignments that are already stored. The claim is written last, so receiving it implies having them all.
+   */
   #publish({ assignments, withdrawn, network }: Publication): void {
     const { member, claim } = this.#options;
     const epoch = assignments[0]?.epoch ?? network?.epoch ?? this.#epoch;
@@ -124,7 +128,7 @@ export class Leadership {
       this.#unpublished.delete(id);
     }
     if (network !== undefined) this.#network = network.network;
-    // A configuration is part of every assignment.
+    // Every assignment includes the configuration, so a new configuration republishes all of them.
     for (const each of network === undefined ? assignments : this.#decided.values()) this.#say(each);
     for (const id of withdrawn) member.publisher.take({ kind: "assignment", key: id });
     member.publisher.flush();
@@ -132,7 +136,7 @@ export class Leadership {
     claim(epoch);
   }
 
-  /** What an earlier term of this node said and this one doesn't repeat is taken back with its first publication. */
+  /** Withdraws the previous term's assignments, except those that the new term's first publication repeats. */
   #beginTerm(epoch: number): void {
     for (const id of this.#decided.keys()) this.#options.member.publisher.take({ kind: "assignment", key: id });
     this.#decided.clear();
@@ -151,12 +155,12 @@ export class Leadership {
     } catch (error) {
       const problem = messageOf(error);
       log.error("assignment not published", { node: key, problem });
-      this.#unpublished.set(key, `node ${key} has no part of the overlays: ${problem}`);
+      this.#unpublished.set(key, `node ${key} has no overlay assignment: ${problem}`);
     }
   }
 }
 
-/** What the leader needs of a node; undefined unless it is alive and has an address for tunnel packets. */
+/** Returns a node's allocation request, or undefined unless the node is alive and has an underlay address. */
 function liveNode(node: NodeView | undefined): NodeRequest | undefined {
   return node?.liveness === "alive" ? wishOf(node.fact) : undefined;
 }

@@ -10,16 +10,18 @@ import type { NodeFacts } from "./node-facts.ts";
 
 export interface LocalFactsOptions {
   readonly id: string;
-  /** What the former self published; undefined when there was none. */
+  /** State saved by the previous run, if any. */
   readonly former?: NodeState | undefined;
   readonly clock: Pick<Clock, "now">;
   readonly log: Log;
-  /** Told of every change of what this node publishes. */
+  /** Called whenever the published facts change. */
   readonly onChange?: () => void;
 }
 
-/** The facts of a node that no other hears: what it publishes is in its own view at once, and in `state` for its next
- *  self. */
+/**
+ * Fact storage for a node without gossip. Published facts appear in the local view immediately, and `state` exports
+ * them for the next run.
+ */
 export class LocalFacts implements NodeFacts {
   readonly id: string;
   readonly view = new FactView();
@@ -45,7 +47,7 @@ export class LocalFacts implements NodeFacts {
     if (unsaid.length > 0) this.#write(unsaid.map((key) => ({ key, value: undefined })));
   }
 
-  /** What this node publishes, in the order in which it did. */
+  /** Returns the published facts in write order. */
   state(): NodeState {
     const entries = [...this.#published.values()];
     const logs = [{ owner: this.id, generation: 1, version: this.#version, entries }];
@@ -54,7 +56,7 @@ export class LocalFacts implements NodeFacts {
 
   #write(values: readonly GossipedValue[]): void {
     for (const { key, value } of values) {
-      // Written again it comes last.
+      // Delete first, so that a rewritten key moves to the end of the map.
       this.#published.delete(key);
       if (value !== undefined) this.#published.set(key, { key, version: ++this.#version, value });
     }

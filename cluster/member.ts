@@ -14,62 +14,61 @@ import type { NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import { PacedView } from "./paced-view.ts";
 
-/** Time after which a conflict that isn't seen any more is over, milliseconds. */
+/** An ID conflict is cleared if it has not recurred for this long. */
 const CONFLICT_MS = 30_000;
-const DISPLACED = "it had it before: restart the agent here, and this node gets an id of its own";
+const DISPLACED = "that node had the ID first: restart the agent on this node to generate a new ID";
 
 export interface MemberOptions {
   readonly id: string;
-  /** Where the others reach it: `10.0.0.1:62501`. */
+  /** Advertised address, such as `10.0.0.1:62501`. */
   readonly address: string;
-  /** Where to listen: `0.0.0.0:62501`. */
+  /** Listen address, such as `0.0.0.0:62501`. */
   readonly listen: string;
   readonly seeds: readonly string[];
   readonly keys: KeyRing;
-  /** What its former self knew. */
+  /** State saved by the previous run. */
   readonly state: NodeState | undefined;
   readonly clock: Clock;
   readonly random: () => number;
   readonly log: Log;
-  /** Told, in the middle of a step, of every change of members and facts: notes it and returns. */
+  /** Called during a gossip step whenever members or facts change. Must defer any real work. */
   readonly onChange: () => void;
-  /** Deals with hosts that aren't members yet. */
+  /** Handles join and peer RPC connections. */
   readonly visit?: TransportOptions["visit"];
 }
 
-/** A member as this node sees it now. */
+/** This node's current view of a member. */
 export interface KnownMember {
   readonly id: string;
   readonly address: string;
   readonly status: MemberStatus;
-  /** Wall clock since when, milliseconds since 1970; for a remembered one, when the snapshot was saved. */
+  /** Unix time of the last status change, in milliseconds. For a remembered member, the time of the snapshot. */
   readonly since: number;
 }
 
-/** Counts since the start, for metrics. */
+/** Metric counters since startup. */
 export interface MemberCounts {
   refusedFacts: number;
   overLimit: number;
   nameConflicts: number;
 }
 
-/** This node as a member of the cluster: gossip on one side, the merged view of all facts and the publisher of its own
- *  ones on the other. */
+/** Connects the gossip protocol to the merged fact view and to the publisher of local facts. */
 export class ClusterMember {
   readonly id: string;
   readonly view = new FactView();
   readonly publisher: Publisher;
   readonly gossip: GossipNode;
   readonly counts: MemberCounts = { refusedFacts: 0, overLimit: 0, nameConflicts: 0 };
-  /** Without the former state, which is as large as all facts. */
+  /** Excludes the saved state, which would keep a copy of all facts in memory. */
   readonly #options: Omit<MemberOptions, "state">;
   readonly #savedAt: number | undefined;
   readonly #members = new Map<string, KnownMember>();
-  /** The same as a list, which stays one object until a member changes. */
+  /** Cached member list. Its identity changes only when a member changes. */
   #listed: readonly KnownMember[] | undefined;
   readonly #paced: PacedView;
   #transport: Transport | undefined;
-  /** What is wrong with the id, and until when that counts, monotonic milliseconds. */
+  /** The current ID conflict and its expiry, in monotonic milliseconds. */
   #conflict: { readonly problem: string; readonly until: number } | undefined;
 
   private constructor({ state, ...options }: MemberOptions) {
@@ -79,7 +78,7 @@ export class ClusterMember {
     this.#options = options;
     this.#members.set(id, { id, address, status: "alive", since: clock.now() });
     this.#paced = new PacedView(this.view, clock, options.onChange);
-    // Before gossip, which shows what the former self knew while it is made.
+    // Create the publisher first, because the GossipNode constructor emits the restored facts.
     this.publisher = new Publisher({
       owner: id,
       now: () => clock.now(),
@@ -98,7 +97,7 @@ export class ClusterMember {
     this.#paced.flush();
   }
 
-  /** Shows what the former self knew, then listens and joins. Throws a NetError when the port is taken. */
+  /** Restores the saved state, then listens and joins. Throws a NetError if the port is in use. */
   static async start(options: MemberOptions): Promise<ClusterMember> {
     const member = new ClusterMember(options);
     const { listen, keys, clock, log, visit } = options;
@@ -108,16 +107,16 @@ export class ClusterMember {
   }
 
   get transport(): Transport {
-    if (this.#transport === undefined) throw new Error("a member is handed out after its transport has started");
+    if (this.#transport === undefined) throw new Error("the gossip transport has not started");
     return this.#transport;
   }
 
-  /** Where the others reach this node. */
+  /** This node's advertised address. */
   get address(): string {
     return this.gossip.self.address;
   }
 
-  /** The others reach this node at another address from now on. */
+  /** Changes the advertised address. */
   move(address: string): void {
     if (address === this.address) return;
     this.transport.closeStreams();
@@ -126,7 +125,7 @@ export class ClusterMember {
     this.#listed = undefined;
   }
 
-  /** What is wrong with this node's id; undefined while no other node has it. */
+  /** Describes the conflict if another node has this node's ID. */
   get conflict(): string | undefined {
     const isOver = this.#conflict === undefined || this.#options.clock.monotonic() >= this.#conflict.until;
     return isOver ? undefined : this.#conflict?.problem;
@@ -137,7 +136,7 @@ export class ClusterMember {
     return this.#listed;
   }
 
-  /** Makes the view show all that gossip has brought; under load it lags by a fraction of a second. */
+  /** Applies all received updates to the view, which can lag by a fraction of a second under load. */
   flush(): void {
     this.#paced.flush();
   }
@@ -146,20 +145,20 @@ export class ClusterMember {
     return this.#members.get(id)?.status === "alive";
   }
 
-  /** True when another node was heard since the start. */
+  /** Returns true if this node has had contact with another node since startup. */
   hasHeard(): boolean {
     return [...this.#members.values()].some(({ id, status }) => id !== this.id && status !== "remembered");
   }
 
-  /** True when others should be there: seeds beside this node itself, or members of the snapshot. */
+  /** Returns true if the seeds or the snapshot list any other node. */
   expectsOthers(): boolean {
     const { seeds, address } = this.#options;
     return this.#members.size > 1 || seeds.some((seed) => seed !== address);
   }
 
-  /** Takes back what the former self said of these kinds and this one hasn't said again. */
+  /** Withdraws facts of these kinds that the previous run published and this run has not. */
   forgetUnsaid(kinds: readonly Fact["kind"][]): void {
-    // Asked for again and again, with a hundred thousand facts, when everything has long been said.
+    // Fast path: this is called repeatedly, and a node can have 100,000 facts.
     const isAllSaid = this.publisher.waiting === 0 && this.publisher.size === this.gossip.replica.count(this.id);
     if (isAllSaid) return;
     const prefixes = kinds.map((kind) => factName({ kind, key: "" }));
@@ -170,14 +169,15 @@ export class ClusterMember {
     this.#write(unsaid.map(({ key }) => ({ key, value: undefined })));
   }
 
-  /** Takes a node that is gone for good out of the whole cluster's store; unknown ones are ignored. Throws a NetError
-   *  while it may be alive. */
+  /**
+   * Removes a departed node from the whole cluster. Ignores unknown IDs. Throws a NetError if the node may be alive.
+   */
   forget(id: string): void {
     if (this.#members.has(id)) this.transport.send(this.gossip.forget(id));
     this.#paced.flush();
   }
 
-  /** Leaves the network. With `goodbye` the others count this node as gone at once. */
+  /** Stops gossip. If `goodbye` is set, the other nodes immediately mark this node as left. */
   stop(goodbye: boolean): void {
     this.transport.stop(goodbye);
     this.#paced.flush();
@@ -202,11 +202,11 @@ export class ClusterMember {
       case "conflict":
         this.#onConflict(
           event.address,
-          "it is a copy of this one: restart the agent there, or remove its file node-id",
+          "that node is a clone of this one: restart its agent, or remove its node-id file",
         );
         break;
       case "displaced":
-        // For good: this node is silent now.
+        // This conflict never expires, because this node has stopped gossiping.
         this.#onConflict(event.address, DISPLACED, Number.POSITIVE_INFINITY);
         break;
     }
@@ -217,7 +217,7 @@ export class ClusterMember {
     const onRefused = (error: NetError): void => this.#refused(error.message);
     const known = (bytes: Uint8Array) => this.publisher.writes(bytes);
     this.#paced.take(changesFromGossip(owner, values, onRefused, known));
-    // Whoever publishes reads the view next.
+    // Publishers expect to read their own writes.
     if (owner === this.id) this.#paced.flush();
   }
 
@@ -234,7 +234,7 @@ export class ClusterMember {
 
   #onConflict(address: string, remedy: string, lastsMs = CONFLICT_MS): void {
     this.counts.nameConflicts += 1;
-    const problem = `the node at ${address} has the id of this one, ${this.id}; ${remedy}`;
+    const problem = `the node at ${address} has the same ID as this node, ${this.id}; ${remedy}`;
     if (this.conflict !== problem) this.#options.log.error("another node has the id of this one", { address, remedy });
     this.#conflict = { problem, until: this.#options.clock.monotonic() + lastsMs };
   }
@@ -245,7 +245,9 @@ export class ClusterMember {
   }
 }
 
-/** What the view learns of an owner. Nothing of one that is only remembered: its facts are shown as they were. */
+/**
+ * Converts a member status to a liveness change. A remembered member produces none, so its saved facts stay visible.
+ */
 function judgement(owner: string, status: MemberStatus): FactChange[] {
   switch (status) {
     case "remembered":

@@ -15,10 +15,10 @@ import { VERSION } from "../lib/version.ts";
 import type { TaskSettings } from "./settings.ts";
 import type { SourceOptions } from "./task-sources.ts";
 
-/** Bytes of a token file: DC/OS service tokens have about a thousand. */
+/** Maximum token file size in bytes. A DC/OS service token takes about 1,000. */
 const TOKEN_LIMIT = 16 << 10;
 
-/** Tasks of this node by its own Mesos agent, if the settings name one. */
+/** Returns a source for the local Mesos agent's tasks, if `mesos_agent` is set. */
 export function mesosAgentSource(options: SourceOptions): Source | undefined {
   const { config, agent, files, clock, random, hearsMaster } = options;
   if (config.mesos_agent === "") return undefined;
@@ -33,7 +33,7 @@ export function mesosAgentSource(options: SourceOptions): Source | undefined {
   });
 }
 
-/** Tasks of the whole cluster by the leading Mesos master, if the settings say how to find it. */
+/** Returns a source for all tasks known to the leading Mesos master, if `mesos_master` is set. */
 export function mesosMasterSource({ config, files, clock, random }: SourceOptions): Source | undefined {
   if (config.mesos_master === "") return undefined;
   const caller = mesosCaller(config, files, clock);
@@ -51,18 +51,18 @@ function leaderFinder(config: TaskSettings, caller: Caller): LeaderFinder {
   );
 }
 
-/** The origin of a base URL. Throws a NetError `invalid` that names the setting. */
+/** Returns a URL's origin. Throws a NetError `invalid` that names the setting. */
 function baseOf(setting: string, text: string): string {
   const url = URL.parse(text);
   if (url !== null && (url.protocol === "http:" || url.protocol === "https:")) return url.origin;
   throw new NetError("invalid", {
     tried: `use the setting ${setting}`,
-    said: `${JSON.stringify(text.slice(0, 100))} is no URL of http or https`,
-    remedy: "give one such as http://10.0.0.5:5051",
+    said: `${JSON.stringify(text.slice(0, 100))} is not an HTTP or HTTPS URL`,
+    remedy: "use a URL such as http://10.0.0.5:5051",
   });
 }
 
-/** Who asks Mesos: with the login and the certificates of the settings. */
+/** Creates a Mesos HTTP client with the configured credentials and certificates. */
 export function mesosCaller(config: TaskSettings, files: Files, clock: Clock): Caller {
   const { mesos_ca_file: caFile, mesos_cert_file: certFile, mesos_key_file: keyFile } = config;
   const { mesos_token_file: tokenFile } = config;
@@ -80,7 +80,7 @@ export function mesosCaller(config: TaskSettings, files: Files, clock: Clock): C
   };
 }
 
-/** The value of the Authorization header; read for each request, because tokens are renewed. */
+/** Returns the Authorization header value. The file is read for each request, because tokens are rotated. */
 function readLogin(files: Files, path: string): string | undefined {
   const bytes = files.read(path, TOKEN_LIMIT);
   return bytes === undefined ? undefined : authorizationOf(new TextDecoder().decode(bytes));
@@ -91,7 +91,7 @@ async function namesOf(address: string): Promise<readonly string[]> {
     const { hostname } = await lookupService(address, 0);
     return hostname === address ? [] : [hostname];
   } catch {
-    // Without a name only the address can be in the certificate.
+    // Without a reverse DNS name, the certificate must match the IP address.
     return [];
   }
 }

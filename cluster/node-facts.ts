@@ -2,12 +2,12 @@ import type { Fact } from "../facts/fact.ts";
 import type { Publisher } from "../facts/publisher.ts";
 import type { FactView } from "../facts/view.ts";
 
-/** The facts that a node knows, and those that it publishes itself. */
+/** A node's access to facts: the merged view for reading and the publisher for writing. */
 export interface NodeFacts {
-  /** Id of this node. */
+  /** This node's ID. */
   readonly id: string;
   readonly view: FactView;
   readonly publisher: Publisher;
-  /** Takes back what the former self published of these kinds and this one hasn't. */
+  /** Withdraws facts of these kinds that the previous run published and this run has not. */
   forgetUnsaid(kinds: readonly Fact["kind"][]): void;
 }

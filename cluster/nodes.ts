@@ -9,15 +9,17 @@ import type { Cluster, ClusterNode } from "../overlay/cluster.ts";
 import { parseNodesFile } from "../overlay/nodes-file.ts";
 import type { KnownCluster } from "./source.ts";
 
-/** The cluster that the nodes file at `path` describes, for the node called `node`. Throws a NetError when the file is
- *  missing, wrong, or without this node. What is only odd is logged. */
+/**
+ * Reads a nodes file and logs any duplicate keys. Throws a NetError if the file is missing, is invalid or does not list
+ * `node`.
+ */
 export function readCluster(path: string, node: string, log?: Log): Cluster {
   const content = readTextFile(path);
   if (content === undefined) {
     throw new NetError("not-found", {
       tried: `read nodes file ${path}`,
-      said: "there is no such file",
-      remedy: "write it, name another with --nodes FILE, or set cluster_secret_file for a cluster without such a file",
+      said: "the file does not exist",
+      remedy: "create the file, select another with --nodes FILE, or set cluster_secret_file to use gossip instead",
     });
   }
   const cluster = parseNodesFile(content, path);
@@ -25,8 +27,8 @@ export function readCluster(path: string, node: string, log?: Log): Cluster {
   if (cluster.nodes.some(({ name }) => name === node)) return cluster;
   throw new NetError("not-found", {
     tried: `find node ${JSON.stringify(node)} in ${path}`,
-    said: "no node there has this name",
-    remedy: "add it, or give with --node the name that this host has there",
+    said: "the file has no node with this name",
+    remedy: "add the node to the file, or pass this host's listed name with --node",
   });
 }
 
@@ -40,12 +42,14 @@ export interface NodesFileOptions {
   readonly clock: Clock;
 }
 
-/** The nodes file, looked at every `pollMs` milliseconds once it is watched. One that can't be used is reported, and the
- *  one before stays in force; throws a NetError when there is none before it. */
+/**
+ * Loads the nodes file and, after `watch`, polls it every `pollMs`. An invalid update is reported and the last valid
+ * version stays in effect. The constructor throws a NetError if the initial file is invalid.
+ */
 export class NodesFile {
   readonly #options: NodesFileOptions;
   #known: KnownCluster;
-  /** What told the file in force, or the refused one, from another. */
+  /** Signature of the last version read, whether or not it was valid. */
   #mark: string;
   #problem: string | undefined;
   #onChange = () => {};
@@ -66,11 +70,11 @@ export class NodesFile {
     return this.#problem;
   }
 
-  /** This node as the file has it. */
+  /** Returns this node's entry. */
   own(): ClusterNode {
     const { node } = this.#options;
     const own = this.#known.cluster.nodes.find(({ name }) => name === node);
-    if (own === undefined) throw new Error("a nodes file without this node is refused");
+    if (own === undefined) throw new Error("the validated nodes file does not list this node");
     return own;
   }
 
@@ -96,7 +100,7 @@ export class NodesFile {
   #use(): void {
     const { files, path, node, log } = this.#options;
     try {
-      // The mark is taken first: a change in between is seen at the next look.
+      // Stat before reading, so that the next poll detects a concurrent change.
       this.#mark = markOf(files.stat(path));
       const cluster = readCluster(path, node, log);
       this.#known = { cluster, isComplete: true };

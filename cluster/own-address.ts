@@ -2,20 +2,22 @@ import type { Kernel, LinkAddress } from "../kernel/kernel.ts";
 import { equalIp, formatIp, type Ip, tryParseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 
-/** Addresses of this node on the underlay. */
+/** This node's underlay addresses. */
 export interface OwnAddresses {
-  /** Of IPv6 where the hosts have no IPv4 between them. */
+  /** IPv4, unless the underlay is IPv6-only. */
   readonly address: Ip;
   readonly address6: Ip | undefined;
 }
 
-/** Start of the alias of every link that this program makes: their addresses are not the node's own. */
+/** Alias prefix of the links that dcos-net creates. Their addresses are never underlay addresses. */
 const OWN_ALIAS = "dcos-net";
-/** Links of DC/OS that have no alias: of its DNS server and of virtual IPs. */
+/** The DC/OS links for DNS and virtual IPs, which have no alias. */
 const DCOS_LINKS: ReadonlySet<string> = new Set(["spartan", "minuteman"]);
 
-/** Where packets without a destination would go: asked only for the address that they would start from. Of the
- *  documentation range (RFC 5737), so no host has it. */
+/**
+ * Destinations for looking up the default route's source address. They are in the documentation ranges (RFC 5737, RFC
+ * 3849), so no host uses them.
+ */
 const NOWHERE = { 4: "192.0.2.1", 6: "2001:db8::1" } as const;
 
 /** Link kinds that attach containers and virtual machines to a bridge. */
@@ -24,17 +26,19 @@ const GUEST_LINK_KINDS: ReadonlySet<string | undefined> = new Set(["veth", "tun"
 /** Returns the source address of the route to a destination, or undefined if there is no route. */
 export type SourceLookup = (destination: string) => Promise<string | undefined>;
 
-/** How the address of a node is chosen. */
+/** Criteria for selecting the node's address. */
 export interface AddressWish {
-  /** The one to take; empty: it is found. */
+  /** The configured address. If empty, the address is detected. */
   readonly advertise: string;
-  /** Addresses of others, best first: packets to them start from the one that is looked for. */
+  /** Peer addresses in order of preference. Detection uses the source address of the route to a peer. */
   readonly toward: readonly string[];
 }
 
-/** Where the others reach this node: the address that is set, or the one from which packets to others start, as the
- *  kernel's routes say, or the only one that there is. Beside one of IPv4 there is the first IPv6 address of global
- *  scope on the same link. Throws a NetError `invalid` when there is none, or not the one that is set. */
+/**
+ * Selects the advertised address: the configured one, else the source address of the route to a peer, else the host's
+ * only address. An IPv4 address is paired with the first global IPv6 address on the same link. Throws a NetError
+ * `invalid` if no address qualifies or the host lacks the configured one.
+ */
 export async function ownAddresses(
   kernel: Kernel,
   { advertise, toward }: AddressWish,
@@ -51,9 +55,11 @@ export async function ownAddresses(
   };
 }
 
-/** Of IPv6 only where the others are known by such addresses and nothing else will do: a host that has no IPv4 address
- *  yet, or for a moment, mustn't leave the others' tunnel. Without a route, a bridge qualifies only if no other link
- *  has an address and the bridge has an uplink port: other hosts cannot reach a bridge such as docker0. */
+/**
+ * Detects the node's address. IPv6 is selected only if all peers use it and no IPv4 address is suitable, so that a host
+ * that briefly lacks IPv4 stays on its peers' tunnel. Without a route, a bridge qualifies only if no other link has an
+ * address and the bridge has an uplink port: other hosts cannot reach a bridge such as docker0.
+ */
 async function foundAddress(
   kernel: Kernel,
   present: readonly LinkAddress[],
@@ -115,7 +121,7 @@ async function sourceAddress(toward: string): Promise<string | undefined> {
     socket.close();
     return address;
   } catch {
-    // No route leads there.
+    // No route to the destination.
     return undefined;
   }
 }
@@ -127,6 +133,6 @@ function unusable(text: string, present: readonly LinkAddress[]): NetError {
   return new NetError("invalid", {
     tried: text === "" ? "find the address of this node" : `use ${text.slice(0, 60)} as the address of this node`,
     said: `this host has: ${names.join(", ") || "no IPv4 address"}`,
-    remedy: "set advertise_address to the address at which the other nodes reach this one; it may be of IPv6",
+    remedy: "set advertise_address to the IPv4 or IPv6 address at which the other nodes can reach this node",
   });
 }

@@ -4,17 +4,17 @@ import type { NodeFacts } from "./node-facts.ts";
 import type { PassOutcome } from "./source.ts";
 import type { TaskVoice } from "./task-sources.ts";
 
-/** What a node says of itself. */
+/** The descriptive fields of a node fact. */
 export interface NodeWord {
   readonly name: string;
   readonly role: NodeBody["role"];
-  /** Canonical text, best first. */
+  /** Canonical addresses in order of preference. */
   readonly addresses: readonly string[];
   readonly wish: OverlayWish;
   readonly versions: Readonly<Record<string, string>>;
 }
 
-/** What this node says of itself: its node fact, and how each overlay stands here. */
+/** Publishes this node's node fact and the local status of each overlay. */
 export class OwnFacts {
   readonly #facts: NodeFacts;
   #word: NodeWord;
@@ -23,46 +23,46 @@ export class OwnFacts {
   #tasks: TaskVoice = { agents: [] };
   #troubles: readonly NodeTrouble[] = [];
   #statuses: readonly StatusBody[] = [];
-  /** Overlays of which something is published. */
+  /** Overlays that have a published status. */
   #told: readonly string[] = [];
 
   constructor(facts: NodeFacts, word: NodeWord, containers: ContainerCounter) {
     this.#facts = facts;
     this.#word = word;
     this.#containers = containers;
-    // The assignments that its former self published are published still, and so the claim holds.
+    // The previous run's assignments are still published, so its claim remains valid.
     this.#overlayEpoch = facts.view.snapshot().nodes.get(facts.id)?.fact.body.speaks.overlayEpoch;
     this.#sayNode();
   }
 
-  /** The host has another name or other addresses. */
+  /** Publishes a change of the host's name or addresses. */
   sayHost(host: Pick<NodeWord, "name" | "addresses">): void {
     this.#word = { ...this.#word, ...host };
     this.#sayNode();
   }
 
-  /** All assignments of this leadership are published; undefined: this node publishes none any more. */
+  /** Declares that all assignments of `epoch` are published. Undefined withdraws the claim. */
   claimOverlay(epoch: number | undefined): void {
     if (this.#overlayEpoch === epoch) return;
     this.#overlayEpoch = epoch;
     this.#sayNode();
   }
 
-  /** The tasks that this claims to be complete are published. */
+  /** Declares which task lists are complete. Call after publishing the tasks. */
   claimTasks(voice: TaskVoice): void {
     if (Bun.deepEquals(this.#tasks, voice)) return;
     this.#tasks = voice;
     this.#sayNode();
   }
 
-  /** What other nodes notice of what is wrong here. */
+  /** Publishes the local problems that affect other nodes. */
   sayTroubles(troubles: readonly NodeTrouble[]): void {
     if (Bun.deepEquals(this.#troubles, troubles)) return;
     this.#troubles = troubles;
     this.#sayNode();
   }
 
-  /** A pass has ended. */
+  /** Publishes the result of a reconciliation pass. */
   passed({ cluster, failure }: PassOutcome): void {
     const own = cluster.nodes.find(({ name }) => name === this.#facts.id);
     const held = cluster.overlays.map(({ name }) => name).filter((name) => own?.subnets.has(name));
@@ -75,7 +75,7 @@ export class OwnFacts {
     this.#facts.forgetUnsaid(["status"]);
   }
 
-  /** Publishes how the overlays stand, with the containers that there are now. */
+  /** Publishes each overlay's status with its current container count. */
   sayStatuses(): void {
     const { publisher } = this.#facts;
     const present = new Set(this.#statuses.map(({ overlay }) => overlay));

@@ -1,15 +1,17 @@
 import type { FactChange, FactView } from "../facts/view.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 
-/** Readers that take longer than this get a pause of some times as long, milliseconds. */
+/** If subscribers take longer than this, the next update is delayed in proportion to their run time. */
 const SLOW_MS = 2;
 const PAUSE_PER_WORK = 4;
 const MAX_PAUSE_MS = 250;
-/** More changes in one delta would keep the node from answering the others. */
+/** A larger batch would block the event loop and delay gossip replies. */
 const MAX_STAGED = 500;
 
-/** Shows news at once while that is cheap, and in batches while it isn't. A node that joins hears a thousand owners one
- *  after the other, and a service with a backend on each would be built a thousand times. */
+/**
+ * Applies updates to the view immediately while subscribers are fast, and in batches otherwise. Without batching, a
+ * node that joins a 1,000-node cluster would rebuild a service with a backend on each node 1,000 times.
+ */
 export class PacedView {
   readonly #view: FactView;
   readonly #clock: Clock;
@@ -32,7 +34,7 @@ export class PacedView {
     else this.#timer ??= this.#clock.schedule(pauseMs, () => this.flush());
   }
 
-  /** Shows all that was taken. */
+  /** Applies all staged changes. */
   flush(): void {
     this.#timer?.();
     this.#timer = undefined;

@@ -1,11 +1,13 @@
 import type { PoolFact } from "../facts/fact.ts";
 import type { NodeFacts } from "./node-facts.ts";
 
-/** Deleted pools are remembered for so long, so that a node that was away doesn't bring them back, milliseconds. */
+/** Lifetime of a deleted pool's tombstone, which stops a returning node from restoring the pool. */
 const REMEMBERED_MS = 30 * 86_400_000;
 
-/** The pool documents of layer 7. Each node says in facts of its own what it knows; of a pool the latest word counts,
- *  whoever said it, so that no node, and no master, is needed for it to go on. */
+/**
+ * Replicates layer 7 pool definitions. Each node publishes its own copy and the latest write wins, so a pool does not
+ * depend on any single node or master.
+ */
 export class PoolDocuments {
   readonly #facts: NodeFacts;
   readonly #now: () => number;
@@ -20,7 +22,7 @@ export class PoolDocuments {
     facts.publisher.flush();
   }
 
-  /** The latest word on each pool, deleted ones included, by name. */
+  /** Returns the latest version of each pool by name, including tombstones. */
   latest(): Map<string, PoolFact> {
     const latest = new Map<string, PoolFact>();
     for (const fact of this.#facts.view.snapshot().pools.values()) {
@@ -30,14 +32,17 @@ export class PoolDocuments {
     return latest;
   }
 
-  /** Writes a document, or deletes the pool. Throws a NetError `invalid` for one that can't be published. */
+  /**
+   * Writes a definition, or deletes the pool if `document` is undefined. Throws a NetError `invalid` if the definition
+   * cannot be published.
+   */
   write(name: string, document: string | undefined): void {
     const before = this.latest().get(name)?.body.at ?? 0;
     const at = Math.max(this.#now(), before + 1);
     this.#facts.publisher.publish("pool", { name, at, ...(document !== undefined && { document }) });
   }
 
-  /** Says what others say, too, so that it outlives them. */
+  /** Republishes other nodes' definitions, so that they survive the removal of those nodes. */
   adopt(): void {
     const { id, view, publisher } = this.#facts;
     const { pools } = view.snapshot();

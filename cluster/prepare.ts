@@ -23,22 +23,22 @@ import { readKeys } from "./secret.ts";
 import { parseSeeds } from "./seeds.ts";
 import type { MemberSettings } from "./settings.ts";
 
-/** Members of before of whom one is surely still on this node's network. */
+/** Number of saved members used for address detection. At least one should still be on this node's network. */
 const ASKED_MEMBERS = 8;
 
-/** What a member of a cluster needs to start, read and checked. */
+/** Validated startup parameters for a cluster member. */
 export interface Prepared {
   readonly id: string;
-  /** Human-readable. */
+  /** Display name. */
   readonly name: string;
   readonly addresses: OwnAddresses;
-  /** `address:port` at which the others reach it. */
+  /** Advertised `address:port`. */
   readonly endpoint: string;
   readonly listen: string;
   readonly seeds: readonly string[];
   readonly keys: KeyRing;
   readonly wish: OverlayWish;
-  /** On masters. */
+  /** Set on masters only. */
   readonly network: OverlayNetwork | undefined;
 }
 
@@ -47,14 +47,16 @@ export interface PrepareOptions {
   readonly config: MemberSettings;
   readonly kernel: Kernel;
   readonly files: Files;
-  /** What the node's former self knew. */
+  /** State saved by the previous run. */
   readonly state: NodeState | undefined;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** Reads everything that the cluster mode's settings name. Throws a NetError at the first that can't be used; nothing
- *  runs then. */
+/**
+ * Loads and validates the cluster settings and the files they refer to. Throws a NetError at the first error and leaves
+ * nothing running.
+ */
 export async function prepare({ name, config, kernel, files, state, clock, log }: PrepareOptions): Promise<Prepared> {
   const keys = clusterKeys(config, files);
   const seeds = parseSeeds(config.join, config.gossip_port);
@@ -64,7 +66,7 @@ export async function prepare({ name, config, kernel, files, state, clock, log }
   const { advertise, toward } = addressWish(config, others);
   const addresses = await ownAddresses(kernel, { advertise, toward });
   const endpoint = endpointOf(config, addresses);
-  // Of all addresses, a host without IPv4 has those of IPv6.
+  // On an IPv6-only host, the wildcard address means all IPv6 addresses.
   const isIpv6 = isForAll(config.gossip_address) && addresses.address.family === 6;
   const listen = formatEndpoint(isIpv6 ? "::" : config.gossip_address, config.gossip_port);
   const randomBytes = (count: number) => crypto.getRandomValues(new Uint8Array(count));
@@ -84,14 +86,14 @@ export async function prepare({ name, config, kernel, files, state, clock, log }
   return { id, name, addresses, endpoint, listen, seeds, keys, wish: wishOf(config), network };
 }
 
-/** How this node's address is chosen; `others` are endpoints of other members, best first. */
+/** Returns the address selection criteria. `others` lists peer endpoints in order of preference. */
 export function addressWish(config: MemberSettings, others: readonly string[]): AddressWish {
   const { advertise_address: advertise, gossip_address: listen } = config;
   const isSet = advertise !== "" || isForAll(listen) || tryParseIp(listen)?.family !== 4;
   return { advertise: isSet ? advertise : listen, toward: others.map((other) => parseEndpoint(other).host) };
 }
 
-/** Where gossip reaches this node: where it listens, if that is one address; its tunnel may have another. */
+/** Returns the advertised gossip endpoint. A specific listen address takes precedence over the tunnel's address. */
 export function endpointOf({ gossip_address, gossip_port }: MemberSettings, { address }: OwnAddresses): string {
   return formatEndpoint(isForAll(gossip_address) ? formatIp(address) : gossip_address, gossip_port);
 }
@@ -105,7 +107,7 @@ export function clusterKeys(config: MemberSettings, files: Files): KeyRing {
   return readKeys(files, { secret, former, identity });
 }
 
-/** The overlays that this master is to hand out. Throws a NetError with every problem of the file. */
+/** Loads a master's overlay configuration. Throws a NetError that lists every problem in the file. */
 export function overlayNetwork({ overlay_network_file: path }: MemberSettings, log: Log): OverlayNetwork {
   if (path === "") return parseOverlayNetwork(DEFAULT_NETWORK);
   const content = readTextFile(path);
@@ -114,27 +116,32 @@ export function overlayNetwork({ overlay_network_file: path }: MemberSettings, l
     for (const problem of repeatedKeys(content, path)) log.warn("odd overlay configuration", { problem });
     return network;
   }
-  const remedy = "write it, or leave overlay_network_file empty for the overlays that DC/OS has by default";
+  const remedy = "create the file, or leave overlay_network_file empty to use the default DC/OS overlays";
   throw new NetError("not-found", {
     tried: `read overlay configuration ${path}`,
-    said: "there is no such file",
+    said: "the file does not exist",
     remedy,
   });
 }
 
-/** Takes the state directory for this process, making it first. Throws a NetError `conflict` when another has it. */
+/** Creates and locks the state directory. Throws a NetError `conflict` if another process holds the lock. */
 export function holdStateDir({ state_dir: dir }: MemberSettings, files: Files): FileLock {
   files.makeDirectory(dir, 0o700);
   try {
     return files.lock(`${dir}/lock`, 0);
   } catch (error) {
     if (!(error instanceof NetError) || error.code !== "busy") throw error;
-    const remedy = "stop that one first, or give this one a state_dir of its own";
-    throw new NetError("conflict", { tried: `use ${dir}`, said: "another agent uses it", remedy, cause: error });
+    const remedy = "stop the other agent, or set a different state_dir";
+    throw new NetError("conflict", {
+      tried: `use ${dir}`,
+      said: "another agent is using the directory",
+      remedy,
+      cause: error,
+    });
   }
 }
 
-/** What this node wants of the overlays, by its role unless the setting overlay_subnets says otherwise. */
+/** Returns this node's allocation request, which depends on its role unless `overlay_subnets` overrides it. */
 export function wishOf({
   role,
   overlay_subnets: subnets,
@@ -143,6 +150,6 @@ export function wishOf({
 }
 
 function notAnAddress(text: string): NetError {
-  const remedy = "set gossip_address to an address of this host, or to 0.0.0.0 for all";
-  return new NetError("invalid", { tried: `listen on ${text.slice(0, 60)}`, said: "it isn't an IP address", remedy });
+  const remedy = "set gossip_address to an address of this host, or to 0.0.0.0 for all addresses";
+  return new NetError("invalid", { tried: `listen on ${text.slice(0, 60)}`, said: "not an IP address", remedy });
 }

@@ -5,17 +5,19 @@ import { assignmentOfBody, networkOfBody } from "../overlay/leader/fact-body.ts"
 import type { NodeRecord } from "../overlay/leader/registry.ts";
 import { underlayAddresses } from "./facts-cluster.ts";
 
-/** Stands for the address of a node that says nothing any more. */
+/** Placeholder address for a node that no longer has a node fact. */
 const UNKNOWN = parseIp("0.0.0.0");
 
-/** What has been handed out, as all nodes remember it: every assignment in force, with the address of its node.
- *  Undefined when no node has any. */
+/**
+ * Reconstructs the allocations from the assignments and node addresses in the view. Returns undefined if the view has
+ * no assignments.
+ */
 export function rememberedAllocations({ assignments, nodes }: Snapshot): Allocations | undefined {
   const bodies = [...assignments.values()].map(({ body }) => body).toSorted((a, b) => b.epoch - a.epoch);
   const newest = bodies.map(networkOfBody).find((network) => network !== undefined);
   if (newest === undefined) return undefined;
   const isAlive = (id: string) => nodes.get(id)?.liveness === "alive";
-  // Of two nodes with one address the living one has it.
+  // If two nodes have the same address, the live node keeps it.
   const ordered = bodies.toSorted((a, b) => Number(isAlive(b.node)) - Number(isAlive(a.node)));
   const taken = new Set<string>([formatIp(UNKNOWN)]);
   const records = ordered.flatMap((body): NodeRecord[] => {

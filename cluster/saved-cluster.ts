@@ -14,19 +14,21 @@ import type { MemberSettings } from "./settings.ts";
 
 type SavedSettings = Pick<MemberSettings, "state_dir" | "overlay_mtu">;
 
-/** A cluster, and this node's id in it. */
+/** A cluster and this node's ID in it. */
 export interface OwnCluster {
   readonly cluster: Cluster;
   readonly node: string;
 }
 
-/** The cluster as the agent of this node saved it last, at most a few seconds ago while it runs. Throws a NetError
- *  `not-found` when there is none, or no assignment for this node. */
+/**
+ * Loads the cluster from the snapshot, which is at most a few seconds behind a running agent. Throws a NetError
+ * `not-found` if the snapshot is missing or has no assignment for this node.
+ */
 export function savedCluster(files: Files, config: SavedSettings): OwnCluster {
   return ownCluster(files, config, savedView(files, config.state_dir));
 }
 
-/** The same from the facts that count now, as an agent tells them; undefined when that is the agent of another node. */
+/** Builds the cluster from a running agent's facts. Returns undefined if they include no assignment for this node. */
 export function toldCluster(files: Files, config: SavedSettings, facts: readonly Fact[]): OwnCluster | undefined {
   const own = savedId(files, config.state_dir);
   if (!facts.some(({ kind, key }) => kind === "assignment" && key === own)) return undefined;
@@ -37,31 +39,31 @@ export function toldCluster(files: Files, config: SavedSettings, facts: readonly
 
 function ownCluster(files: Files, { state_dir: dir, overlay_mtu: mtu }: SavedSettings, view: Snapshot): OwnCluster {
   const node = savedId(files, dir);
-  if (node === undefined) throw missing(`${dir}/node-id`, "no agent has made one there");
+  if (node === undefined) throw missing(`${dir}/node-id`, "the agent has not created a node ID");
   const cluster = clusterFromFacts(view, node, mtu === 0 ? undefined : mtu);
-  if (cluster === undefined) throw missing(snapshotPath(dir), `it has no assignment for this node, ${node}`);
+  if (cluster === undefined) throw missing(snapshotPath(dir), `the snapshot has no assignment for this node, ${node}`);
   return { cluster, node };
 }
 
-/** What the masters have handed out, by the same view. Throws a NetError `not-found` when it has nothing. */
+/** Loads the allocations from the snapshot. Throws a NetError `not-found` if it has none. */
 export function savedAllocations(files: Files, { state_dir: dir }: Pick<MemberSettings, "state_dir">): Allocations {
   const allocations = rememberedAllocations(savedView(files, dir));
-  if (allocations === undefined) throw missing(snapshotPath(dir), "no node has an assignment there");
+  if (allocations === undefined) throw missing(snapshotPath(dir), "the snapshot has no assignments");
   return allocations;
 }
 
 function savedView(files: Files, stateDir: string): Snapshot {
   const path = snapshotPath(stateDir);
   const state = loadSnapshot(files, path);
-  if (state === undefined) throw missing(path, "no agent has saved one there");
+  if (state === undefined) throw missing(path, "the agent has not saved a snapshot");
   const view = new FactView();
-  // What can't be read was told by the agent already.
+  // Skip invalid facts, which the agent has already logged.
   for (const { owner, entries } of state.logs) view.apply(changesFromGossip(owner, entries, () => {}));
   view.apply(state.members.map(({ name: owner }) => ({ type: "owner", owner, liveness: "alive" })));
   return view.snapshot();
 }
 
 function missing(path: string, said: string): NetError {
-  const remedy = "see `dcos-net status`, or name a static cluster with --nodes FILE";
-  return new NetError("not-found", { tried: `read the view of the cluster in ${path}`, said, remedy });
+  const remedy = "run `dcos-net status`, or select a static cluster with --nodes FILE";
+  return new NetError("not-found", { tried: `read the cluster state from ${path}`, said, remedy });
 }

@@ -1,4 +1,4 @@
-/** Where the tasks of this node, and of its cluster, are known from: settings by the names of the manual. */
+/** Task source settings. All settings in this file are described in docs/configuration.md. */
 export interface TaskSettings {
   readonly task_dir: string;
   readonly docker_tasks: "on" | "off";
@@ -13,7 +13,7 @@ export interface TaskSettings {
   readonly mesos_key_file: string;
 }
 
-/** What a node of a static cluster needs: settings by the names of the manual. */
+/** Settings for a node in a static cluster. */
 export interface StaticSettings extends TaskSettings {
   readonly nodes_file: string;
   readonly nodes_poll_ms: number;
@@ -21,7 +21,7 @@ export interface StaticSettings extends TaskSettings {
   readonly data_dir: string;
 }
 
-/** What a node needs to be a member of a cluster: settings by the names of the manual. */
+/** Settings for a node that uses gossip. */
 export interface MemberSettings extends TaskSettings {
   readonly role: "master" | "agent";
   readonly state_dir: string;
@@ -39,7 +39,7 @@ export interface MemberSettings extends TaskSettings {
   readonly overlay_mtu: number;
   readonly vxlan_vni: number;
   readonly vxlan_port: number;
-  /** Only told to hosts that join: all nodes must have the same. */
+  /** Used here only in join responses, because the pools must match on all nodes. */
   readonly l4lb_pool: string;
   readonly l4lb_pool6: string;
 }

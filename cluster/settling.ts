@@ -1,26 +1,28 @@
 import type { Clock } from "../lib/clock.ts";
 
-/** What is known of the membership at a moment. */
+/** Current progress of the initial sync. */
 export interface MembershipSigns {
-  /** Another node holds the same content as this one: GossipNode.hasCaughtUp. */
+  /** A peer has matched this node's content. See GossipNode.hasCaughtUp. */
   readonly hasCaughtUp: boolean;
-  /** Much is still on its way: GossipNode.isCatchingUp. */
+  /** A large backlog is being received. See GossipNode.isCatchingUp. */
   readonly isCatchingUp: boolean;
-  /** Another node was heard since the start. */
+  /** This node has had contact with another node since startup. */
   readonly hasHeard: boolean;
-  /** Others should be there: seeds, or members in the snapshot. */
+  /** The seeds or the snapshot list other nodes. */
   readonly expectsOthers: boolean;
 }
 
-/** A node without any other known is the first of its cluster: others would have come to it by then. */
+/** Timeout if no peers are known. Existing members would have made contact by then, so this node is the first. */
 const FIRST_MS = 3000;
-/** Others are expected and none answers: this node is cut off, or the first to come back. */
+/** Timeout if known peers do not respond. This node is partitioned or is the first to restart. */
 export const CUT_OFF_MS = 15_000;
-/** Others were heard, but contents never were equal, because they change all the time. */
+/** Timeout if peers respond but constant updates keep the content from ever matching. */
 const BUSY_MS = 30_000;
 
-/** Decides when it is known who is in the cluster. Before that, what isn't known may merely not have arrived: nothing
- *  is taken away, no node counts as gone, and none leads. */
+/**
+ * Decides when the initial sync is complete. Until then, missing data may still be in transit, so the agent removes
+ * nothing, treats no node as departed and does not run for leader.
+ */
 export class Settling {
   readonly #clock: Pick<Clock, "monotonic">;
   readonly #startedAt: number;
@@ -35,7 +37,7 @@ export class Settling {
     return this.#isSettled;
   }
 
-  /** Takes the signs of this moment; true when the membership is settled, as it then stays. */
+  /** Returns true if the initial sync is complete. The result never reverts to false. */
   look({ hasCaughtUp, isCatchingUp, hasHeard, expectsOthers }: MembershipSigns): boolean {
     const patience = hasHeard ? BUSY_MS : expectsOthers ? CUT_OFF_MS : FIRST_MS;
     this.#isSettled ||= hasCaughtUp || (!isCatchingUp && this.#clock.monotonic() - this.#startedAt >= patience);

@@ -7,13 +7,12 @@ import type { Log } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
 import type { Retries } from "../lib/retries.ts";
 
-/** Least wait between two saves, milliseconds. After a save that took long the wait is a multiple of that, so that
- *  saving costs a hundredth of the processor's time at most, however much changes. */
+/** Minimum interval between saves. The delay grows with the last save's duration, to limit saving to 1% of CPU time. */
 const MIN_GAP_MS = 250;
 const GAP_PER_SAVE = 100;
-/** But a save may take long because the disk is busy: what is read of it by others is a few seconds old at most. */
+/** Caps that delay, so that readers of the snapshot are only a few seconds behind even if the disk is slow. */
 const MAX_PAUSE_MS = 5000;
-/** So that its age tells how long the node was away. */
+/** Save even without changes, so that the snapshot's age shows how long the node was down. */
 const MAX_GAP_MS = 300_000;
 const FIRST_RETRY_MS = 5000;
 const MAX_RETRY_MS = 60_000;
@@ -25,15 +24,16 @@ export interface SnapshotKeeperOptions {
   readonly clock: Clock;
   readonly random: () => number;
   readonly log: Log;
-  /** Knows what wasn't saved. */
+  /** Records failed saves. */
   readonly retries: Retries;
 }
 
-const SAVING = "save the last view of the cluster";
+const SAVING = "save the cluster snapshot";
 
-/** What the node's former self knew; undefined when there is no snapshot, or when it is damaged, which is logged: the
- *  node then learns everything from the others. Throws a NetError `unsupported` for one of a newer release: going on
- *  would overwrite it. */
+/**
+ * Loads the previous run's state. Returns undefined if the snapshot is missing or corrupt; corruption is logged, and
+ * the node resyncs from its peers. Throws a NetError `unsupported` for a newer format, to avoid overwriting it.
+ */
 export function formerState(files: Files, path: string, log: Log): NodeState | undefined {
   try {
     return loadSnapshot(files, path);
@@ -44,12 +44,12 @@ export function formerState(files: Files, path: string, log: Log): NodeState | u
   }
 }
 
-/** Keeps what the node knows of the cluster on disk, for its next self. */
+/** Saves the cluster state to disk for the next run. */
 export class SnapshotKeeper {
   readonly #options: SnapshotKeeperOptions;
   readonly #loop: Loop;
   #asked: Cancel | undefined;
-  /** Time that the last save has worked, without its pauses, milliseconds. */
+  /** Duration of the last save, excluding pauses. */
   #workedMs = 0;
   #resume: (() => void) | undefined;
   #isStopping = false;
@@ -73,7 +73,7 @@ export class SnapshotKeeper {
     });
   }
 
-  /** Something changed. */
+  /** Schedules a save after a change. */
   note(): void {
     const { clock } = this.#options;
     const pauseMs = Math.min(MAX_PAUSE_MS, GAP_PER_SAVE * this.#workedMs);
@@ -83,7 +83,7 @@ export class SnapshotKeeper {
     });
   }
 
-  /** Saves a last time. */
+  /** Stops the loop and writes a final snapshot. */
   async stop(): Promise<void> {
     const { files, path, state, log } = this.#options;
     this.#asked?.();
@@ -97,7 +97,7 @@ export class SnapshotKeeper {
     }
   }
 
-  /** What is known at its beginning, with a pause after each step, in which it may change. */
+  /** Saves the state as of the start of the call, yielding to the event loop after each step. */
   async #save(): Promise<void> {
     const { files, path, state, clock } = this.#options;
     let startedAt = clock.monotonic();
@@ -112,7 +112,7 @@ export class SnapshotKeeper {
     this.#workedMs = workedMs + clock.monotonic() - startedAt;
   }
 
-  /** Until the next turn of the event loop, or the end. */
+  /** Waits for the next event loop turn or for `stop`. */
   async #pause(): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const cancel = this.#options.clock.schedule(0, resolve);

@@ -10,105 +10,110 @@ import type { PoolDocuments } from "./pool-documents.ts";
 import type { SourceReport } from "./task-sources.ts";
 import type { Whispers } from "./whisper.ts";
 
-/** A cluster as the agent is to put it into the kernel. Never changed after it was made: another object is another
- *  state of knowledge. */
+/** The desired cluster state for the kernel. Immutable, so callers can detect changes by object identity. */
 export interface KnownCluster {
   readonly cluster: Cluster;
-  /** False while it may be known in part only, as after a start: then nothing is taken away. */
+  /** False while the view may be partial, such as after startup. Reconciliation then removes nothing. */
   readonly isComplete: boolean;
 }
 
-/** How a pass went. */
+/** The result of a reconciliation pass. */
 export interface PassOutcome {
   readonly cluster: Cluster;
-  /** Why not everything is as the cluster demands; undefined when it is. */
+  /** The reason for failure, or undefined if the kernel is in sync. */
   readonly failure: string | undefined;
 }
 
-/** The members of a cluster, in a few numbers for the status. */
+/** Membership summary for the status report. */
 export interface ClusterSummary {
   readonly alive: number;
-  /** Known, but not reached now. */
+  /** Number of known members that are not currently reachable. */
   readonly unreachable: number;
-  /** Whether it is known who is there. */
+  /** True once the initial sync is complete. */
   readonly isSettled: boolean;
-  /** A hash of all that the node knows of the cluster, hexadecimal: equal on nodes that know the same. */
+  /** Hexadecimal hash of all replicated state. Nodes that are in sync have the same hash. */
   readonly content: string;
-  /** Epoch of the overlay's leadership whose word counts; undefined when no master has led yet. */
+  /** Epoch of this node's assignment, or undefined if no leader has made one. */
   readonly epoch: number | undefined;
   /** Set on masters. */
   readonly leader: { readonly leads: boolean; readonly problem: string | undefined } | undefined;
 }
 
-/** This node as its cluster knows it. */
+/** This node's identity in the cluster. */
 export interface OwnNode {
   readonly id: string;
-  /** Human-readable. */
+  /** Display name. */
   readonly name: string;
   readonly role: "master" | "agent";
-  /** On the underlay, canonical text, best first; at least one. */
+  /** Canonical underlay addresses in order of preference. Never empty. */
   readonly addresses: readonly string[];
-  /** Wall clock, milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly startedAt: number;
 }
 
-/** What a master knows besides. */
+/** Additional state reported by masters. */
 export interface MasterReport {
   readonly network: OverlayNetwork;
-  /** Set while it leads. */
+  /** Set while this master is the leader. */
   readonly leading: { readonly epoch: number; readonly registry: Registry } | undefined;
   readonly problem: string | undefined;
 }
 
-/** How gossip does. */
+/** Gossip statistics. */
 export interface GossipReport extends MemberCounts {
   readonly counts: Readonly<TransportCounts>;
   readonly pendingRumors: number;
   readonly slowness: number;
 }
 
-/** Where the agent has its cluster from: the static nodes file, or the facts of all nodes. All features work from this
- *  alone, so that none needs to know which of the two it is. */
+/**
+ * Provides cluster state from either gossip or a nodes file. Agent features depend only on this interface, so they work
+ * with both.
+ */
 export interface ClusterSource {
   readonly self: OwnNode;
-  /** Where the cluster is known from, human-readable. */
+  /** Describes the source for display. */
   readonly origin: string;
   readonly facts: NodeFacts;
   readonly drains: Drains;
-  /** Pool documents of layer 7. */
+  /** Layer 7 pool definitions. */
   readonly pools: PoolDocuments;
-  /** What nodes tell each other alone; nothing in a static cluster. */
+  /** Private node-to-node requests. Unavailable in a static cluster. */
   readonly whispers: Pick<Whispers, "ask" | "listen">;
-  /** True once it is known who is in the cluster; stays true. */
+  /** True once the initial sync is complete. Never reverts to false. */
   readonly isSettled: boolean;
-  /** How often this node's part was put into the kernel. */
+  /** Number of reconciliation passes for this node's assignment. */
   readonly attempts: number;
-  /** The cluster as it is known now, the same object until that changes; undefined while nothing is known: then the
-   *  kernel is left as it is. */
+  /**
+   * Returns the same object until the cluster changes. Returns undefined if the cluster is not known yet, in which case
+   * the agent leaves the kernel unchanged.
+   */
   current(): KnownCluster | undefined;
-  /** What is wrong, or what is waited for; undefined when all is well. */
+  /** Describes the current error or pending step. Returns undefined if the source is healthy. */
   problem(): string | undefined;
   /** Undefined for a static cluster. */
   summary(): ClusterSummary | undefined;
-  /** Whom this node hears or has heard, itself included. In a static cluster it hears no other. */
+  /** Returns the known gossip members, including this node. A static cluster returns only this node. */
   members(): Iterable<KnownMember>;
-  /** Where tasks are known from. */
+  /** Returns the status of each task source. */
   taskSources(): readonly SourceReport[];
   /** Undefined for a static cluster. */
   gossip(): GossipReport | undefined;
-  /** Undefined on nodes that are no masters, and in a static cluster. */
+  /** Undefined unless this node is a master in a gossip cluster. */
   master(): MasterReport | undefined;
-  /** Takes nodes that are gone for good out of the cluster. Rejects with a NetError, and frees nothing: `busy` when one
-   *  of them may be alive, `unavailable` when this node doesn't lead, or when the store fails. */
+  /**
+   * Removes departed nodes from the cluster. On failure, releases nothing and rejects with a NetError: `busy` if a node
+   * may be alive, or `unavailable` if this node is not the leader or the store fails.
+   */
   forget(ids: readonly string[]): Promise<void>;
-  /** Calls `onChange` from now on, in a turn of its own, whenever something of the above is different. */
+  /** Registers a callback that runs asynchronously whenever the state above changes. */
   watch(onChange: () => void): void;
-  /** Tells the other nodes what is wrong here and concerns them; worst first. */
+  /** Publishes the local problems that affect other nodes, most severe first. */
   tell(troubles: readonly NodeTrouble[]): void;
-  /** Reads files again that may have changed. */
+  /** Reloads the source's configuration files. */
   reload(): void;
-  /** Called after each pass. */
+  /** Called after each reconciliation pass. */
   passed(outcome: PassOutcome): void;
-  /** `leaving`: this node goes for good, or for long, and the others are to know it at once. */
+  /** Set `leaving` for a permanent or long shutdown, to notify the other nodes immediately. */
   stop(leaving: boolean): Promise<void>;
 }

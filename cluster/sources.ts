@@ -6,10 +6,10 @@ import type { Source } from "../facts/sources/source.ts";
 import { mesosAgentSource, mesosMasterSource } from "./mesos-sources.ts";
 import { type SourceOptions, TaskSources, type TaskSourcesOptions } from "./task-sources.ts";
 
-/** Longest wait for an answer of the Docker engine, milliseconds. */
+/** Timeout for Docker Engine API requests. */
 const DOCKER_LIMIT_MS = 10_000;
 
-/** Every source that there is: what the settings ask for is made, the others give undefined. */
+/** Task source factories. Each returns undefined if its source is disabled. */
 const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
   ({ config, agent, files, clock, random }) =>
     config.task_dir === ""
@@ -23,8 +23,7 @@ const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
   mesosMasterSource,
 ];
 
-/** The sources that the settings ask for, publishing what they see. Throws a NetError `invalid` for settings that can't
- *  be used. */
+/** Creates the enabled task sources. Throws a NetError `invalid` for invalid settings. */
 export function taskSources(
   options: Omit<SourceOptions, "hearsMaster"> & Omit<TaskSourcesOptions, "sources">,
 ): TaskSources {

@@ -27,7 +27,7 @@ export interface StaticClusterOptions {
   readonly config: StaticSettings;
   /** Name of this node in the nodes file. */
   readonly name: string;
-  /** Release of its Linux kernel. */
+  /** Kernel release. */
   readonly linux: string;
   readonly files: Files;
   readonly log: Log;
@@ -36,8 +36,10 @@ export interface StaticClusterOptions {
   readonly retries: Retries;
 }
 
-/** The cluster that a nodes file describes. Its nodes hear nothing of each other: each knows the tasks that its own
- *  sources tell of, and who is there from the file. Throws a NetError when the file can't be used. */
+/**
+ * The cluster source for a nodes file. Nodes exchange no state: each reads the membership from the file and sees only
+ * the tasks from its own sources. The constructor throws a NetError if the file is unusable.
+ */
 export class StaticCluster implements ClusterSource {
   readonly self: OwnNode;
   readonly origin: string;
@@ -46,7 +48,10 @@ export class StaticCluster implements ClusterSource {
   readonly pools: PoolDocuments;
   readonly whispers = {
     async ask(node: string): Promise<never> {
-      throw new NetError("unsupported", { tried: `ask ${node}`, said: "nodes of a static cluster don't talk" });
+      throw new NetError("unsupported", {
+        tried: `query node ${node}`,
+        said: "a static cluster does not support peer RPC",
+      });
     },
     listen(): void {},
   };
@@ -56,7 +61,7 @@ export class StaticCluster implements ClusterSource {
   readonly #snapshots: SnapshotKeeper | undefined;
   readonly #ownFacts: OwnFacts;
   readonly #sources: TaskSources;
-  /** What the view has of the nodes file. */
+  /** The facts from the nodes file that are currently in the view. */
   #shown: readonly Fact[] = [];
   #shownCluster: Cluster | undefined;
   readonly #countContainers: Cancel;
@@ -71,7 +76,7 @@ export class StaticCluster implements ClusterSource {
     const addresses = addressesOf(this.#file.own());
     this.self = { id: name, name, role: "agent", addresses, startedAt: clock.now() };
     files.makeDirectory(stateDir, 0o700);
-    // Beside that of a node that gossips, which may come back to it.
+    // A separate file preserves the gossip snapshot in case the node switches back.
     const saved = `${stateDir}/own-facts.snapshot`;
     const former = formerState(files, saved, log);
     this.facts = new LocalFacts({ id: name, former, clock, log, onChange: () => this.#snapshots?.note() });
@@ -96,7 +101,7 @@ export class StaticCluster implements ClusterSource {
       log,
       claim: (voice) => this.#ownFacts.claimTasks(voice),
     });
-    // From here on nothing throws: what runs now must be stopped.
+    // Nothing below may throw, because it starts background work that only `stop` cancels.
     this.#snapshots = new SnapshotKeeper({
       path: saved,
       state: () => this.facts.state(),
@@ -145,11 +150,11 @@ export class StaticCluster implements ClusterSource {
   }
 
   async forget(): Promise<void> {
-    const said = `the nodes of this cluster are those of ${this.origin}`;
-    throw new NetError("unsupported", { tried: "forget nodes", said, remedy: "take them out of that file" });
+    const said = `the cluster's membership is defined in ${this.origin}`;
+    throw new NetError("unsupported", { tried: "forget nodes", said, remedy: "remove the nodes from that file" });
   }
 
-  /** Nobody hears it. */
+  /** A static cluster has no peers to notify. */
   tell(): void {}
 
   watch(onChange: () => void): void {
@@ -175,7 +180,7 @@ export class StaticCluster implements ClusterSource {
     await this.#snapshots?.stop();
   }
 
-  /** Brings what the nodes file says into the view. */
+  /** Updates the view from the nodes file. */
   #show(): void {
     const { name, clock } = this.#options;
     const { cluster } = this.#file.current();

@@ -6,18 +6,20 @@ import { assignmentBody } from "../overlay/leader/fact-body.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
 import { defaultWish } from "../overlay/leader/types.ts";
 
-/** Addresses of a node of a static cluster, canonical text, IPv4 first. */
+/** Returns a node's addresses in canonical form, IPv4 first. */
 export function addressesOf({ address, address6 }: ClusterNode): string[] {
   return [address, address6].flatMap((ip) => (ip === undefined ? [] : formatIp(ip)));
 }
 
-/** Nodes of a static cluster run containers, and have their parts of all overlays. */
+/** Every node in a static cluster runs containers and has a subnet in each overlay. */
 export const STATIC_WISH = defaultWish("agent");
-/** A static cluster has no leader, so there is one epoch forever. */
+/** A static cluster has no leader, so the epoch never changes. */
 const EPOCH = 1;
 
-/** What the nodes of a static cluster would say if they did: each what it is and which part of the overlays it has. Of
- *  the node `self` only the latter, for it says itself what it is. */
+/**
+ * Synthesizes a node fact and an assignment for each node in a static cluster. Node `self` gets only an assignment,
+ * because it publishes its own node fact.
+ */
 export function staticFacts(cluster: Cluster, self: string, observedAt: number): Fact[] {
   return cluster.nodes.flatMap((node) => {
     const { name } = node;
@@ -30,7 +32,7 @@ export function staticFacts(cluster: Cluster, self: string, observedAt: number):
   });
 }
 
-/** What leads a view from one static cluster to the next. */
+/** Returns the changes that update a view from `before` to `after`. */
 export function staticChanges(before: readonly Fact[], after: readonly Fact[]): FactChange[] {
   const now = new Set(after.map((fact) => `${fact.owner} ${factName(fact)}`));
   const gone = before.filter((fact) => !now.has(`${fact.owner} ${factName(fact)}`));

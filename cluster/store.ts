@@ -12,13 +12,13 @@ import { parseZooKeeperUrl } from "../overlay/leader/zookeeper-url.ts";
 import { claimedEpoch } from "./facts-cluster.ts";
 import { rememberedAllocations } from "./remembered.ts";
 
-/** Silence after which ZooKeeper lets another master lead. */
+/** ZooKeeper session timeout, after which another master can become the leader. */
 const SESSION_MS = 6000;
 
 export interface PlainStoreOptions {
   /** `file`, or a ZooKeeper URL. */
   readonly store: string;
-  /** The file. */
+  /** Path of the file store. */
   readonly path: string;
   readonly self: string;
   readonly files: Files;
@@ -30,12 +30,14 @@ export interface StoreOptions extends PlainStoreOptions {
   readonly log: Log;
 }
 
-/** Time between two looks at whether a first term really is the first, milliseconds. */
+/** Interval at which a master that started a new cluster checks for an existing one. */
 const FIRST_POLL_MS = 1000;
 
-/** The store that the setting `overlay_store` names, for a master that knows its cluster. A store in which nothing is
- *  stored isn't used where assignments are in force: it would give away again what nodes use. Throws a NetError
- *  `invalid` for a setting that names none. */
+/**
+ * Opens the store selected by `overlay_store`, with safety checks against the view. A master never leads from an empty
+ * store while assignments exist, because it would reallocate subnets that are in use. Throws a NetError `invalid` for
+ * an invalid setting.
+ */
 export function openStore(options: StoreOptions): LeaderStore {
   const { view, self, files, path, clock, log } = options;
   const store = plainStore(options);
@@ -46,8 +48,10 @@ export function openStore(options: StoreOptions): LeaderStore {
       .assignments.values()
       .every(({ owner }) => owner === self);
 
-  /** A master that got no answer took itself for the first of its cluster. When others turn up that have assignments,
-   *  what it has stored is worth nothing, and it begins again with theirs. */
+  /**
+   * A master that finds no peers assumes that the cluster is new. If another leader's assignments appear later, it sets
+   * its store aside and starts over from those assignments.
+   */
   function watchFirst(term: Term): void {
     const cancel = every(clock, FIRST_POLL_MS, async () => {
       if (isFirst()) return;
@@ -71,7 +75,7 @@ export function openStore(options: StoreOptions): LeaderStore {
       await term.resign();
       const remembered = rememberedAllocations(view());
       if (!isFile || remembered === undefined) throw emptyStore(view());
-      // This host has lost its disk: its own former self was the only one that could write anything down.
+      // This host lost its disk. It was the store's only writer, so restoring from the view is safe.
       await restoreAllocations(store, remembered, signal);
       log.warn("allocations learned from the other nodes", { nodes: remembered.records.length });
       return store.lead(signal, onWaiting, inForce);
@@ -79,17 +83,16 @@ export function openStore(options: StoreOptions): LeaderStore {
   };
 }
 
-/** The store without a look at the cluster. */
+/** Opens the store without checking it against the view. */
 export function plainStore({ store, path, self, files, clock }: PlainStoreOptions): LeaderStore {
   if (store === "file") return fileStore(files, path);
   if (!store.startsWith("zk://")) {
-    const remedy = "give file, or for example zk://10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181/dcos-net";
-    throw new NetError("invalid", { tried: "use overlay_store", said: "it is neither file nor a zk:// URL", remedy });
+    const remedy = "use file, or a URL such as zk://10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181/dcos-net";
+    throw new NetError("invalid", { tried: "use overlay_store", said: "expected file or a zk:// URL", remedy });
   }
   return zooKeeperStore({ url: parseZooKeeperUrl(store), clock, sessionMs: SESSION_MS, name: self });
 }
 
-/** Where the file is. */
 export function storePath(stateDir: string): string {
   return `${stateDir}/overlay.store`;
 }
@@ -97,15 +100,17 @@ export function storePath(stateDir: string): string {
 function emptyStore({ assignments }: Snapshot): NetError {
   return new NetError("conflict", {
     tried: "lead the overlay",
-    said: `the store is empty, but ${assignments.size} nodes have assignments from an earlier one`,
+    said: `the store is empty, but ${assignments.size} nodes have assignments from an earlier store`,
     remedy:
-      "set overlay_store to the one that was used; if that is lost, stop the agent, and run " +
+      "set overlay_store to the previous store; if that store is lost, stop the agent and run " +
       "`dcos-net overlay backup FILE` and `dcos-net overlay restore FILE`",
   });
 }
 
-/** Two masters with a file each would hand out the same addresses. Others don't count that are gone and whose word this
- *  file supersedes, nor the former self of a host that was installed again: it had this node's address. */
+/**
+ * Throws if another master exists, because two file stores would allocate the same addresses. An unreachable master is
+ * ignored if this store supersedes its epoch, or if it had this node's address (a reinstalled host).
+ */
 function refuseSecondFile({ self, files, path, view }: StoreOptions): void {
   const { nodes } = view();
   const own = nodes.get(self)?.fact.body.addresses[0];
@@ -118,15 +123,15 @@ function refuseSecondFile({ self, files, path, view }: StoreOptions): void {
   if (others.length === 0) return;
   const alive = others.filter(([, { liveness }]) => liveness === "alive");
   throw new NetError("conflict", {
-    tried: "lead the overlay with allocations in a file",
-    said: `there are other masters: ${others
+    tried: "lead the overlay with a file store",
+    said: `the cluster has other masters: ${others
       .map(([id]) => id)
       .slice(0, 10)
       .join(", ")}`,
     remedy:
       alive.length > 0
-        ? "set overlay_store on all masters to one ZooKeeper (zk://...), or make one node the only master"
-        : "start them again; if they are gone for good, stop this agent, and run `dcos-net overlay backup FILE` and " +
-          "`dcos-net overlay restore FILE` here",
+        ? "set overlay_store on all masters to the same ZooKeeper URL (zk://...), or make one node the only master"
+        : "restart those masters; if they are lost, stop this agent and run `dcos-net overlay backup FILE` and " +
+          "`dcos-net overlay restore FILE` on this node",
   });
 }

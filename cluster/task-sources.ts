@@ -15,15 +15,15 @@ import { InParts } from "./in-parts.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { TaskSettings } from "./settings.ts";
 
-/** What a source is made of. */
+/** Dependencies of a task source. */
 export interface SourceOptions {
   readonly config: TaskSettings;
-  /** This node as its tasks name it. */
+  /** The agent ID and addresses to record in local tasks. */
   readonly agent: LocalAgent;
   readonly files: Files;
   readonly clock: Clock;
   readonly random: () => number;
-  /** True while a node of the cluster has the word of a Mesos master. */
+  /** Returns true while any node in the cluster receives updates from a Mesos master. */
   readonly hearsMaster: () => boolean;
 }
 
@@ -32,40 +32,39 @@ export interface TaskSourcesOptions {
   readonly member: NodeFacts;
   readonly clock: Clock;
   readonly log: Log;
-  /** Publishes what this node claims to know completely; called after the tasks that it is about. */
+  /** Publishes this node's authority. Called after the corresponding tasks are published. */
   readonly claim: (voice: TaskVoice) => void;
-  /** Told when something goes wrong with a source, and when that is over. */
+  /** Called when a source fails or recovers. */
   readonly onProblem?: (() => void) | undefined;
 }
 
-/** Whose tasks this node knows completely. */
+/** Identifies the Mesos agents and master for which this node has a complete task list. */
 export type TaskVoice = Pick<NodeVoice, "agents" | "masterSince" | "leading">;
 
-/** How a source does. */
+/** The status of a task source. */
 export interface SourceReport {
   readonly name: string;
   readonly tasks: number;
   readonly problem: string | undefined;
 }
 
-/** Time between two looks through all that this node says, when sources tell of changes only, milliseconds: a look
- *  costs as much as there are tasks. */
+/** Minimum interval between scans for stale local facts after incremental updates. A scan visits every task. */
 const FORGET_GAP_MS = 5000;
-/** Time between two comparisons with all that other nodes tell, milliseconds: longer than any news of Mesos takes. */
+/** Interval between audits of the tasks that other nodes report. Must exceed the delay of any Mesos update. */
 const AUDIT_MS = 30_000;
-/** Tasks that are published at once. With all that names and virtual IPs make of them they take some milliseconds. */
+/** Tasks per batch. One batch takes a few milliseconds, including the DNS and virtual IP updates. */
 const PART = 32;
-/** Time until what gossip refused is tried again, milliseconds. */
+/** Retry interval for writes that gossip rejected. */
 const RETRY_MS = 2000;
 
-/** The task sources of this node, publishing what they see. */
+/** Runs this node's task sources and publishes their tasks. */
 export class TaskSources {
   readonly #options: TaskSourcesOptions;
   readonly #running: readonly Running[];
   readonly #ends: TaskEnds;
   readonly #cancels: Cancel[] = [];
   #forgotAt = Number.NEGATIVE_INFINITY;
-  /** A source has told its whole set since what the former self told was last looked through. */
+  /** True if a source has delivered a full task list since the last scan for stale facts. */
   #hasWhole = false;
   #refused: string | undefined;
 
@@ -108,9 +107,11 @@ export class TaskSources {
     this.#options.member.publisher.tasks.retire();
   }
 
-  /** When every source has told its whole set, what the former self told beyond that is gone; some of it may come back
-   *  later from others. `isWhole`: a source has told its whole set just now. While one is being published, what was
-   *  claimed before stays: it is neither complete nor refused. */
+  /**
+   * Runs after each source update; `isWhole` marks a full task list. Once every source has delivered one, withdraws the
+   * tasks left over from the previous run. The scan repeats because peers can reintroduce such tasks. The authority
+   * claim stays unchanged while an update is being published.
+   */
   #onTold(isWhole: boolean): void {
     this.#hasWhole ||= isWhole;
     if (this.#running.some(({ isPublishing }) => isPublishing)) return;
@@ -126,7 +127,7 @@ export class TaskSources {
     member.forgetUnsaid(["task"]);
   }
 
-  /** Where a master tells of a later state of this node's tasks than their agent did, the agent is asked at once. */
+  /** Polls the local Mesos agent immediately if a master reports a newer state for one of its tasks. */
   #compare({ tasks }: ViewDelta): void {
     const later = [...tasks.added.map(({ value }) => value), ...tasks.changed.map(({ after }) => after)];
     const agents = new Set(later.flatMap(({ body }) => (body.observer === "master" ? body.agent.id : [])));
@@ -136,7 +137,7 @@ export class TaskSources {
     }
   }
 
-  /** Also claims what has become complete without any news of tasks. */
+  /** Retries pending writes and refreshes the authority claim, which can change without a task update. */
   #retry(): void {
     const { publisher } = this.#options.member;
     if (publisher.waiting > 0) publisher.flush();
@@ -148,7 +149,7 @@ export class TaskSources {
     this.#refused = problem;
   }
 
-  /** Nothing is claimed to be complete while some of it waits to be published. */
+  /** Returns this node's authority. No task list is declared complete while writes are pending. */
   #voice(): TaskVoice {
     const voices = this.#running.flatMap(({ source }) => source.voice?.() ?? []);
     const leading = voices.flatMap((voice) => voice.leading ?? []).at(-1);
@@ -169,18 +170,18 @@ interface RunningParts {
   readonly clock: Clock;
   readonly log: Log;
   readonly onProblem: () => void;
-  /** Called after the source has told something, and whether that was its whole set. */
+  /** Called after an update is published. `isWhole` is true for a full task list. */
   readonly onTold: (isWhole: boolean) => void;
 }
 
-/** One source with what it told last. */
+/** A running source and its latest state. */
 class Running implements SourceSink {
   readonly source: Source;
   readonly #parts: RunningParts;
   readonly #sink: PublishingSink;
   readonly #work: InParts;
   #problem: string | undefined;
-  /** Why one of its tasks can't be published. */
+  /** The reason why a task could not be published, if any. */
   #refusal: string | undefined;
   #hasBegun = false;
   #suspects: Suspects = new Map();
@@ -203,7 +204,7 @@ class Running implements SourceSink {
     return this.#hasBegun;
   }
 
-  /** True while some of what the source has told isn't said yet. */
+  /** True while updates from the source are waiting to be published. */
   get isPublishing(): boolean {
     return this.#work.isBusy;
   }
@@ -216,7 +217,7 @@ class Running implements SourceSink {
     this.source.start(this);
   }
 
-  /** Says no more of what the source has told. */
+  /** Discards unpublished updates. */
   stop(): void {
     this.#work.stop();
   }
@@ -239,7 +240,9 @@ class Running implements SourceSink {
     this.#hasBegun = true;
   }
 
-  /** Of many tasks the new ones come first, so that no virtual IP is without backends in between. */
+  /**
+   * Publishes a large delta's additions before its removals, so that no virtual IP is briefly left without backends.
+   */
   *#changing(delta: TaskDelta): Generator<void> {
     const { put, removed } = delta;
     if (put.length + removed.length <= PART) {
@@ -270,7 +273,7 @@ class Running implements SourceSink {
     for (const agent of agents) this.#parts.ends.whole(agent, moment, (key) => this.#sink.has(key));
   }
 
-  /** Of tasks that no master sees, nobody else tells. */
+  /** Records task ends for Mesos sources only. No other node reports tasks that the Mesos master cannot see. */
   #ended(ends: TaskDelta["removed"]): void {
     const voice = this.source.voice?.();
     if (voice !== undefined) this.#parts.ends.ended(ends, voice.agents === undefined ? "master" : "node");

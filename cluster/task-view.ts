@@ -12,20 +12,19 @@ export interface TaskViewOptions {
   /** Directory of task definitions. */
   readonly directory: string;
   readonly node: string;
-  /** Addresses of this node, canonical text, best first. */
+  /** This node's canonical addresses in order of preference. */
   readonly addresses: readonly string[];
   readonly files: Files;
   readonly log: Log;
   readonly clock: Clock;
 }
 
-/** What there is to know without any cluster. */
 export interface TaskView {
   readonly view: FactView;
   stop(): Promise<void>;
 }
 
-/** A view of this node alone, with its tasks as a directory of files defines them. */
+/** Creates a standalone view that contains only this node and the tasks from a directory of task files. */
 export function taskView({ directory, node, addresses, files, log, clock }: TaskViewOptions): TaskView {
   const { view, publisher } = new LocalFacts({ id: node, clock, log });
   const wish = defaultWish("master");

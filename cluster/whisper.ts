@@ -11,10 +11,10 @@ import { validateJson } from "../lib/schema.ts";
 import { KeyAgreement } from "./join/agreement.ts";
 import type { KnownMember } from "./member.ts";
 
-// What one member tells another and nobody else: private keys of certificates. Facts would show it to all. A member
-// connects to the gossip port of another, says VISIT and the fingerprint of the cluster's key, and goes on with a
-// sealed gossip stream. In it come a question and an answer, which is sealed once more, for keys that end with the
-// connection: who learns the cluster's secret later can't open what was recorded.
+// Peer RPC transfers certificate private keys between two members. Facts are unsuitable because they reach every node.
+// The client connects to the gossip port, sends RPC_MAGIC and the cluster key's fingerprint, and exchanges one request
+// and one response over an encrypted gossip stream. The response is encrypted again with ephemeral keys, so a cluster
+// secret that leaks later cannot decrypt recorded responses.
 
 const LIMIT_MS = 10_000;
 const MAX_BYTES = 64 * 1024;
@@ -23,7 +23,7 @@ const MAX_VISITS = 16;
 const request = v.object({ key: v.string(), question: v.string() });
 const response = v.object({ key: v.string(), sealed: v.string() });
 
-/** What this node says to a question of another; undefined when it isn't told. */
+/** Returns the response to a peer's request, or undefined to decline it. */
 export type Answer = (question: string) => string | undefined;
 
 const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
@@ -39,9 +39,9 @@ async function askMember(endpoint: string, keys: KeyRing, question: string, cloc
   connection.send(Buffer.from(JSON.stringify({ question, key: agreement.publicKey })));
   const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
   const failed = (said: string): void => {
-    reject(new NetError("unavailable", { tried: `ask the node at ${endpoint} for what is kept from others`, said }));
+    reject(new NetError("unavailable", { tried: `fetch the certificate from the node at ${endpoint}`, said }));
   };
-  const cancel = clock.schedule(LIMIT_MS, () => failed("it doesn't answer"));
+  const cancel = clock.schedule(LIMIT_MS, () => failed("the request timed out"));
   const { host: hostname, port } = parseEndpoint(endpoint);
   const connecting = Bun.connect({
     hostname,
@@ -60,7 +60,7 @@ async function askMember(endpoint: string, keys: KeyRing, question: string, cloc
         }
       },
       drain: () => connection.drain(),
-      close: () => failed("it closes the connection: it has nothing to tell, or another release"),
+      close: () => failed("the node closed the connection; it lacks the certificate or runs a different release"),
       error: (_, { message }) => failed(message),
       connectError: (_, { message }) => failed(message),
     },
@@ -76,40 +76,40 @@ async function askMember(endpoint: string, keys: KeyRing, question: string, cloc
 }
 
 export interface WhisperOptions {
-  /** The keys of the cluster now. */
+  /** Returns the current cluster keys. */
   readonly keys: () => KeyRing;
   readonly members: () => Iterable<KnownMember>;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** What members tell one another and nobody else. */
+/** Client and server for private requests between members. */
 export class Whispers {
   readonly #options: WhisperOptions;
   readonly #strangers: (from: string, wire: Wire) => Visitor;
   #answer: Answer = () => undefined;
   #visits = 0;
 
-  /** `strangers`: takes those who are no members. */
+  /** `fallback` handles connections that do not present a cluster key fingerprint. */
   constructor(options: WhisperOptions, strangers: (from: string, wire: Wire) => Visitor) {
     this.#options = options;
     this.#strangers = strangers;
   }
 
-  /** Asks a node. Rejects with a NetError `unavailable` when it doesn't answer, or doesn't tell. */
+  /** Sends a request to a node. Rejects with a NetError `unavailable` if the node does not respond or declines. */
   async ask(node: string, question: string): Promise<string> {
     const { keys, members, clock } = this.#options;
     const member = [...members()].find(({ id, status }) => id === node && status === "alive");
     if (member !== undefined) return askMember(member.address, keys(), question, clock);
-    throw new NetError("unavailable", { tried: `ask the node ${node}`, said: "it can't be reached" });
+    throw new NetError("unavailable", { tried: `query node ${node}`, said: "the node is unreachable" });
   }
 
-  /** Has `answer` say what this node tells others. */
+  /** Sets the handler for incoming requests. */
   listen(answer: Answer): void {
     this.#answer = answer;
   }
 
-  /** Takes over a connection that began with {@link VISIT}. */
+  /** Handles a connection that started with {@link RPC_MAGIC}. */
   visit(from: string, wire: Wire): Visitor {
     let begun = new Uint8Array(0);
     let visitor: Visitor | undefined;
@@ -156,7 +156,7 @@ export class Whispers {
       },
       drain: () => connection.drain(),
       closed: () => {
-        // A socket that fails is told of twice.
+        // A failed socket calls this twice: on error and on close.
         if (cancel === undefined) return;
         cancel();
         cancel = undefined;

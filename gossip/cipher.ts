@@ -3,18 +3,20 @@ import { createCipheriv, createDecipheriv } from "node:crypto";
 const ALGORITHM = "aes-256-gcm";
 const NONCE_BYTES = 12;
 
-/** Bytes that sealing adds. */
+/** Size of the authentication tag. */
 export const TAG_BYTES = 16;
 
-/** Encrypts and authenticates (AES-256-GCM, NIST SP 800-38D) `plain`, authenticates `head` with it. A counter must never be
- *  used twice with one key. */
+/**
+ * Encrypts `plain` with AES-256-GCM (NIST SP 800-38D), using `head` as associated data. Never reuse a counter with the
+ * same key.
+ */
 export function sealWith(key: Uint8Array, counter: number, head: Uint8Array, plain: Uint8Array): Uint8Array {
   const cipher = createCipheriv(ALGORITHM, key, nonceOf(counter), { authTagLength: TAG_BYTES });
   cipher.setAAD(head);
   return Buffer.concat([cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
 }
 
-/** The plain content; undefined when anything of it or of `head` was changed. */
+/** Returns the plaintext, or undefined if the ciphertext or `head` fails authentication. */
 export function openWith(
   key: Uint8Array,
   counter: number,

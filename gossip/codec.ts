@@ -7,20 +7,21 @@ import type { Delta } from "./owner-log.ts";
 import { WIRE } from "./settings.ts";
 import { Counter, Reader, type Sink, Writer } from "./wire.ts";
 
-// Version 1 is that of release eb7dac5: the sender, then messages without lengths, so that one of an unknown type costs
-// the packet. Version 2 gives the sender and each message a length: what a newer release adds, at the end of either or
-// as a type of its own, is skipped by an older one. What it can't say becomes version 3.
-//
-// Every packet says up to which version its sender reads. A node speaks version 1 to whom it hasn't heard yet, and
-// answers in the newest that both read, so nothing has to be remembered when a node is upgraded or goes back.
+// Version 1 (release eb7dac5) has no length prefixes, so one unknown message type invalidates the whole packet. Version
+// 2 prefixes the header and each message with a length, which lets older releases skip appended fields and new message
+// types. Any other change requires version 3.
+// Every packet announces the highest version that its sender supports. A node initiates in version 1 and replies in the
+// highest shared version, so upgrades and downgrades need no per-peer state.
 
-/** The version that every release reads: what a node says unasked is in it. */
+/** The version that every release supports. Used for all packets except replies. */
 export const COMMON_VERSION = 1;
 /** The newest version that this release reads and writes. */
 export const NEWEST_VERSION = 2;
 
-/** In version 1 it is said by a message that eb7dac5 takes and ignores: a "nack" for a ping that is never sent,
- *  numbered with this and the version. */
+/**
+ * Version 1 announces the supported version as a "nack" whose sequence number is this offset plus the version. No ping
+ * uses such a number, so eb7dac5 ignores the message.
+ */
 const READS = 2 ** 52;
 
 const TYPES = [
@@ -41,7 +42,7 @@ const TYPES = [
 const NAME = /^[A-Za-z0-9._@:-]{1,253}$/;
 const ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[0-9a-f:.]{2,45}\]):\d{1,5}$/;
 
-/** A packet as bytes, not yet sealed. */
+/** Serializes a packet without encrypting it. */
 export function encodePacket({ sender, messages, reads }: Packet, version: number = COMMON_VERSION): Uint8Array {
   const out = new Writer();
   out.byte(version);
@@ -61,8 +62,10 @@ export function encodePacket({ sender, messages, reads }: Packet, version: numbe
   return out.finish();
 }
 
-/** The packet in these bytes. Throws a NetError `invalid` at anything that {@link encodePacket}, or that of a newer
- *  release, would not have written, as a whole: nothing of a packet with a mistake is used. */
+/**
+ * Parses a packet from this or a newer release. If any part is malformed, rejects the whole packet with a NetError
+ * `invalid`.
+ */
 export function decodePacket(bytes: Uint8Array): Packet {
   const input = new Reader(bytes, "gossip packet");
   const version = input.byte();
@@ -70,7 +73,7 @@ export function decodePacket(bytes: Uint8Array): Packet {
   if (version === NEWEST_VERSION) return getExtensible(input);
   throw new NetError("unsupported", {
     tried: "read a gossip packet",
-    said: `it has version ${version}; this program reads ${COMMON_VERSION} to ${NEWEST_VERSION}`,
+    said: `the packet has version ${version}; this release supports ${COMMON_VERSION} to ${NEWEST_VERSION}`,
     remedy: "run the same release on all nodes",
   });
 }
@@ -82,7 +85,7 @@ function getCommon(input: Reader): Packet {
   while (!input.atEnd) {
     checkCount(input, messages);
     const type = TYPES[input.byte()];
-    if (type === undefined || type === "claim") throw input.refusal("it has a message of unknown type");
+    if (type === undefined || type === "claim") throw input.refusal("unknown message type");
     const message = getBody(input, type);
     if (message.type === "nack" && message.sequence > READS) reads = message.sequence - READS;
     else messages.push(message);
@@ -105,14 +108,14 @@ function getExtensible(input: Reader): Packet {
 }
 
 function checkCount(input: Reader, { length }: readonly Message[]): void {
-  if (length === WIRE.list) throw input.refusal(`it has more than ${WIRE.list} messages`);
+  if (length === WIRE.list) throw input.refusal(`the packet has more than ${WIRE.list} messages`);
 }
 
 function announcementOf(reads: number): Message {
   return { type: "nack", sequence: READS + reads };
 }
 
-/** Bytes that a packet without messages takes, in the version that takes most. */
+/** Returns the maximum size of an empty packet across all versions, in bytes. */
 export function sizeOfEmpty(sender: MemberRecord): number {
   const common = sizeOf((counter) => {
     putSender(counter, sender);
@@ -121,7 +124,7 @@ export function sizeOfEmpty(sender: MemberRecord): number {
   return 1 + common;
 }
 
-/** Bytes that a message takes in a packet, in the version that takes most. */
+/** Returns the maximum encoded size of a message across all versions, in bytes. */
 export function sizeOfMessage(message: Message): number {
   const length = sizeOf((counter) => putBody(counter, message));
   return 1 + sizeOf((counter) => counter.varint(length)) + length;
@@ -133,17 +136,17 @@ function sizeOf(put: (counter: Counter) => void): number {
   return counter.length;
 }
 
-/** Throws a NetError `invalid` unless `name` can be a node's name: 1 to 253 letters, digits, `.`, `_`, `-`, `@`, `:`. */
+/** Throws a NetError `invalid` unless `name` consists of 1 to 253 letters, digits, `.`, `_`, `-`, `@` or `:`. */
 export function checkName(name: string): void {
-  if (!NAME.test(name)) throw new NetError("invalid", { tried: `use ${JSON.stringify(name)} as the name of a node` });
+  if (!NAME.test(name)) throw new NetError("invalid", { tried: `use ${JSON.stringify(name)} as a node name` });
 }
 
 /** Throws a NetError `invalid` unless `address` is a literal address with a port: `10.0.0.1:62501`, `[fd00::1]:62501`. */
 export function checkAddress(address: string): void {
   if (isAddress(address)) return;
   throw new NetError("invalid", {
-    tried: `use ${JSON.stringify(address)} as the address of a node`,
-    remedy: "write it as 10.0.0.1:62501 or [fd00::1]:62501",
+    tried: `use ${JSON.stringify(address)} as a node address`,
+    remedy: "use the format 10.0.0.1:62501 or [fd00::1]:62501",
   });
 }
 
@@ -347,7 +350,7 @@ function getCoverage(input: Reader): Coverage {
   const bucket = input.byte();
   const part = input.varint();
   const parts = input.varint();
-  if (bucket >= BUCKETS || part >= parts) throw input.refusal("a part of a digest is malformed");
+  if (bucket >= BUCKETS || part >= parts) throw input.refusal("a digest range is malformed");
   return { bucket, part, parts };
 }
 
@@ -365,19 +368,19 @@ function getList<T>(input: Reader, get: (input: Reader) => T): T[] {
 
 function getName(input: Reader): string {
   const name = input.text(WIRE.name);
-  if (!NAME.test(name)) throw input.refusal("the name of a node is malformed");
+  if (!NAME.test(name)) throw input.refusal("a node name is malformed");
   return name;
 }
 
 function getOptionalName(input: Reader): string {
   const name = input.text(WIRE.name);
-  if (name !== "" && !NAME.test(name)) throw input.refusal("the name of a node is malformed");
+  if (name !== "" && !NAME.test(name)) throw input.refusal("a node name is malformed");
   return name;
 }
 
 function getAddress(input: Reader): string {
   const address = input.text(WIRE.address);
-  if (!isAddress(address)) throw input.refusal("the address of a node is malformed");
+  if (!isAddress(address)) throw input.refusal("a node address is malformed");
   return address;
 }
 
@@ -392,7 +395,7 @@ function sum(input: Reader, a: number, b: number): number {
   return a + b;
 }
 
-/** The reason in a refusal of {@link decodePacket}, for a log line. */
+/** Extracts the cause of a {@link decodePacket} error for logging. */
 export function refusalOf(error: unknown): string {
   return error instanceof NetError ? (error.said ?? error.message) : messageOf(error);
 }

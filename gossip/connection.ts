@@ -1,15 +1,15 @@
 import type { Role, StreamSeal } from "./stream-seal.ts";
 
-/** What a connection needs of its socket: writes some of the bytes and says how many (negative: it is closed). */
+/** The socket operations that a connection uses. `write` returns the bytes written, or a negative number if closed. */
 export interface Wire {
   write(bytes: Uint8Array): number;
   end(): void;
 }
 
-/** Bytes that wait for a slow receiver, at most; beyond, the connection is given up. */
+/** Send buffer limit in bytes. The connection is closed if a slow receiver causes it to be exceeded. */
 const MAX_WAITING = 8 * 1024 * 1024;
 
-/** One TCP connection between nodes: its seal, and what waits to be sent. */
+/** An encrypted TCP connection between two nodes, with a send buffer. */
 export class Connection {
   readonly id: string;
   /** Monotonic time of the last use. */
@@ -17,7 +17,7 @@ export class Connection {
   readonly #role: Role;
   readonly #seal: StreamSeal;
   #wire: Wire | undefined;
-  /** Contents that wait for the other side's first bytes. */
+  /** Plaintext frames queued until the handshake completes. */
   readonly #unsealed: Uint8Array[] = [];
   #waiting: Uint8Array = new Uint8Array(0);
   #waitingBytes = 0;
@@ -30,13 +30,13 @@ export class Connection {
     this.#seal = seal;
   }
 
-  /** The socket is there. Who opened the connection speaks first. */
+  /** Attaches the connected socket. The initiator starts the handshake. */
   open(wire: Wire): void {
     this.#wire = wire;
     if (this.#role === "initiator") this.#sayHello();
   }
 
-  /** Takes bytes; returns the contents of complete frames. Throws a NetError as {@link StreamSeal.receive} does. */
+  /** Consumes received bytes and returns any complete frames. See {@link StreamSeal.receive} for errors. */
   receive(bytes: Uint8Array): Uint8Array[] {
     const contents = this.#seal.receive(bytes);
     if (this.#seal.isOpen && !this.#saidHello) this.#sayHello();
@@ -44,7 +44,7 @@ export class Connection {
     return contents;
   }
 
-  /** Sends content, now or when the connection is ready. */
+  /** Sends a frame, or queues it until the handshake completes. */
   send(content: Uint8Array): void {
     if (this.#seal.isOpen) this.#write(this.#seal.seal(content));
     else this.#unsealed.push(content);
@@ -52,7 +52,7 @@ export class Connection {
     if (this.#waitingBytes > MAX_WAITING) this.close();
   }
 
-  /** The socket takes bytes again. */
+  /** Flushes the send buffer when the socket becomes writable. */
   drain(): void {
     const bytes = this.#waiting;
     this.#waiting = new Uint8Array(0);

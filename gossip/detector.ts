@@ -14,21 +14,21 @@ export interface DetectorOptions {
   readonly random: () => number;
   readonly root: () => Root;
   readonly send: (to: string, message: Message) => void;
-  /** A member answered neither directly nor through helpers. */
+  /** Called when both the direct and the indirect probes of a member fail. */
   readonly onFailure: (record: MemberRecord) => void;
 }
 
-/** A ping that waits for its answer. */
+/** A ping that is waiting for an ack. */
 interface Probe {
   readonly sequence: number;
   readonly target: MemberRecord;
   askHelpersAt: number;
   failsAt: number;
-  /** Helpers that were asked and have said nothing yet. */
+  /** Number of indirect probe helpers that have not responded. */
   silentHelpers: number;
 }
 
-/** A ping made for another node. */
+/** A ping sent on behalf of another node. */
 interface Relay {
   readonly sequence: number;
   readonly origin: string;
@@ -36,13 +36,15 @@ interface Relay {
   failsAt: number;
 }
 
-/** Most that the local health factor can be (Lifeguard section IV.A). */
+/** Upper bound of the local health score (Lifeguard section IV.A). */
 const WORST_HEALTH = 8;
-/** Pings made for others at a time; more are not served, so that no node can make this one flood another. */
+/** Limits concurrent relayed pings, so that a peer cannot use this node to flood another. */
 const MAX_RELAYS = 512;
 
-/** The failure detector of SWIM: probes members one by one, directly, then through helpers. With Lifeguard's local
- *  health: a node whose own probes fail without a word from the helpers either doubts itself and waits longer. */
+/**
+ * The SWIM failure detector. It probes each member in turn, first directly and then through helper nodes. If the
+ * helpers do not respond either, the fault may be local, so the detector extends its timeouts (Lifeguard).
+ */
 export class Detector {
   readonly #options: DetectorOptions;
   readonly #order: ProbeOrder;
@@ -58,17 +60,17 @@ export class Detector {
     this.#nextProbeAt = now + options.random() * options.settings.probeIntervalMs;
   }
 
-  /** 1 when this node does well, up to 9 when it should doubt itself. */
+  /** Timeout multiplier, from 1 (healthy) to 9. */
   get slowness(): number {
     return 1 + this.#unhealth;
   }
 
-  /** Notes that this node was late: it contradicts a suspicion, or was not running. */
+  /** Lowers local health, for example after this node stalled or had to refute a suspicion. */
   worsen(): void {
     this.#unhealth = Math.min(WORST_HEALTH, this.#unhealth + 1);
   }
 
-  /** Monotonic time at which {@link tick} has something to do. */
+  /** Returns the monotonic time at which {@link tick} is next due. */
   due(): number {
     let due = this.#nextProbeAt;
     for (const probe of this.#probes) due = Math.min(due, probe.askHelpersAt, probe.failsAt);
@@ -96,7 +98,7 @@ export class Detector {
     this.ping(target.address, target.name, sequence);
   }
 
-  /** Sends a ping without a deadline: to a member counted dead, or to a seed whose name isn't known. */
+  /** Sends a ping without tracking a deadline, for example to a dead member or to a seed whose name is unknown. */
   ping(address: string, target: string, sequence = ++this.#sequence): void {
     this.#options.send(address, { type: "ping", sequence, target, root: this.#options.root() });
   }
@@ -120,7 +122,7 @@ export class Detector {
     if (probe !== undefined && probe.silentHelpers > 0) probe.silentHelpers--;
   }
 
-  /** Pings for another node. */
+  /** Performs an indirect probe for `origin`. */
   onPingRequest(origin: string, originSequence: number, target: string, address: string, now: number): void {
     if (this.#relays.length >= MAX_RELAYS) return;
     const sequence = ++this.#sequence;
@@ -128,7 +130,7 @@ export class Detector {
     this.ping(address, target, sequence);
   }
 
-  /** Grants all waiting probes more time: this node itself was not running for so many milliseconds. */
+  /** Extends all probe deadlines after this node stalled for `ms`. */
   postpone(ms: number): void {
     for (const probe of this.#probes) {
       probe.askHelpersAt += ms;
@@ -140,7 +142,7 @@ export class Detector {
   #advance(probe: Probe, now: number): void {
     if (now >= probe.failsAt) {
       this.#probes.splice(this.#probes.indexOf(probe), 1);
-      // Helpers that say nothing, not even that they got no answer, point at this node's own connection.
+      // If a helper did not even send a nack, this node's own connectivity may be at fault.
       if (probe.silentHelpers > 0) this.worsen();
       const present = this.#options.members.get(probe.target.name);
       if (present !== undefined && isPresent(present)) this.#options.onFailure(present);

@@ -1,5 +1,4 @@
-/** A 32-bit hash of a text: FNV-1a with a final mix, so that texts that differ little differ in all bits. Not for
- *  secrets: whoever can choose the texts can make two alike. */
+/** Returns a 32-bit FNV-1a hash with a final avalanche step. Not cryptographic: collisions are easy to construct. */
 export function hashText(text: string): number {
   let hash = 0x811c9dc5;
   for (let index = 0; index < text.length; index++) {
@@ -8,13 +7,13 @@ export function hashText(text: string): number {
   return mix(hash);
 }
 
-/** One 32-bit number from a hash and a safe integer ≥ 0. */
+/** Combines a hash with a non-negative safe integer into a new 32-bit hash. */
 export function hashNumber(hash: number, value: number): number {
   const low = mix(hash ^ Math.imul(value >>> 0, 0x9e3779b1));
   return mix(low ^ Math.imul(Math.floor(value / 0x1_0000_0000) + 0x7f4a7c15, 0x85ebca77));
 }
 
-/** Spreads the bits of a 32-bit number: the finalizer of MurmurHash3. */
+/** The 32-bit MurmurHash3 finalizer. */
 export function mix(value: number): number {
   let bits = value;
   bits = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b);

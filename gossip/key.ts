@@ -2,16 +2,18 @@ import { hkdfSync } from "node:crypto";
 import { equalBytes } from "../lib/bytes.ts";
 import { NetError } from "../lib/error.ts";
 
-/** What the nodes of one cluster have in common. */
+/** The key shared by all nodes in a cluster. */
 export interface ClusterKey {
-  /** Says which key a packet is sealed with; tells nothing of the key. */
+  /** Identifies the key in packet headers without revealing it. */
   readonly fingerprint: Uint8Array;
-  /** 32 bytes from which the keys of senders and streams are derived. */
+  /** 32 bytes from which session and stream keys are derived. */
   readonly material: Uint8Array;
 }
 
-/** Keys of a node: it seals with the first and opens with all, so that keys change without loss: give all nodes the new
- *  key as second, then make it the first everywhere, then take the old one away. */
+/**
+ * A node encrypts with the primary key and decrypts with any key. To rotate keys without packet loss, add the new key
+ * on all nodes, make it primary everywhere, then remove the old key.
+ */
 export interface KeyRing {
   readonly primary: ClusterKey;
   readonly others: readonly ClusterKey[];
@@ -20,15 +22,16 @@ export interface KeyRing {
 export const FINGERPRINT_BYTES = 4;
 const MIN_SECRET = 16;
 
-/** The key of a cluster, from its secret and its identity (HKDF with SHA-256, RFC 5869). Nodes with another identity,
- *  or without one (`undefined`), get another key although they have the same secret. Throws a NetError `invalid` at a
- *  secret of less than 16 bytes. */
+/**
+ * Derives the cluster key from the secret and the optional cluster identity (HKDF-SHA-256, RFC 5869). A different or
+ * missing identity produces a different key. Throws a NetError `invalid` if the secret is shorter than 16 bytes.
+ */
 export function deriveClusterKey(secret: Uint8Array, identity: string | undefined): ClusterKey {
   if (secret.length < MIN_SECRET) {
     throw new NetError("invalid", {
-      tried: "derive the key of the cluster",
-      said: `the secret has ${secret.length} bytes; ${MIN_SECRET} are the least`,
-      remedy: "make one with: head -c 32 /dev/urandom | base64",
+      tried: "derive the cluster key",
+      said: `the secret has ${secret.length} bytes; the minimum is ${MIN_SECRET}`,
+      remedy: "generate a secret with: head -c 32 /dev/urandom | base64",
     });
   }
   // Protocol input: changing these labels changes the keys and breaks compatibility with released versions.
@@ -37,7 +40,7 @@ export function deriveClusterKey(secret: Uint8Array, identity: string | undefine
   return { material: bytes.subarray(0, 32), fingerprint: bytes.subarray(32) };
 }
 
-/** Bytes derived from a key for one purpose. */
+/** Derives a subkey for one purpose. */
 export function derive(material: Uint8Array, salt: Uint8Array, purpose: string, length = 32): Uint8Array {
   // Protocol input: the prefix and every `purpose` are pinned by test/golden/crypto-vectors.json.
   return hkdf(material, salt, `dcos-net gossip 1 ${purpose}`, length);
@@ -48,7 +51,7 @@ export function hkdf(material: Uint8Array, salt: Uint8Array, info: Uint8Array | 
   return new Uint8Array(hkdfSync("sha256", material, salt, info, length));
 }
 
-/** The key of the ring with this fingerprint; undefined when it has none. */
+/** Finds a key in the ring by fingerprint. */
 export function keyOf(ring: KeyRing, fingerprint: Uint8Array): ClusterKey | undefined {
   return [ring.primary, ...ring.others].find((key) => equalBytes(key.fingerprint, fingerprint));
 }

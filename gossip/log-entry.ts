@@ -1,15 +1,14 @@
 import { equalBytes } from "../lib/bytes.ts";
 
-/** A fact as it travels: opaque bytes under a key, or the removal of it (`value` undefined). Never changed once
- *  made. */
+/** An immutable key with an opaque value, as replicated by gossip. An undefined `value` marks a tombstone. */
 export interface LogEntry {
   readonly key: string;
-  /** Version of its owner that this write made. */
+  /** The owner's log version after this write. */
   readonly version: number;
   readonly value: Uint8Array | undefined;
 }
 
-/** An entry whose value is the JSON of an object that the node's reader holds anyway, and is encoded when asked for. */
+/** An entry that saves memory by sharing the consumer's decoded object and encoding it as JSON on demand. */
 class DecodedEntry implements LogEntry {
   readonly key: string;
   readonly version: number;
@@ -30,8 +29,10 @@ class DecodedEntry implements LogEntry {
 
 const UTF8 = new TextEncoder();
 
-/** The same entry without bytes of its own, if `decoded` gives exactly these. It doesn't when a newer release has
- *  written fields that this one drops: they must be passed on. */
+/**
+ * Returns an entry backed by `decoded` if that object encodes to exactly the same bytes. Otherwise returns the
+ * original, so that unknown fields from a newer release are still forwarded.
+ */
 export function backedBy(entry: LogEntry, decoded: object): LogEntry {
   const { value } = entry;
   if (value === undefined) return entry;
@@ -39,12 +40,12 @@ export function backedBy(entry: LogEntry, decoded: object): LogEntry {
   return equalBytes(backed.value, value) ? backed : entry;
 }
 
-/** Length of the value, without encoding it; undefined for a removal. */
+/** Returns the value's length without encoding it, or undefined for a tombstone. */
 export function valueBytes(entry: Pick<LogEntry, "value">): number | undefined {
   return entry instanceof DecodedEntry ? entry.bytes : entry.value?.length;
 }
 
-/** False for a removal, and for no entry. */
+/** Returns false for a tombstone or a missing entry. */
 export function hasValue(entry: LogEntry | undefined): boolean {
   return entry !== undefined && valueBytes(entry) !== undefined;
 }

@@ -1,25 +1,25 @@
 import { hashNumber, hashText } from "./hash.ts";
 
-/** What is said of a member. In this order later ones win over earlier ones of the same generation and incarnation. */
+/** Member states in ascending order of precedence, for records with the same generation and incarnation. */
 export const STATES = ["alive", "suspect", "dead", "left", "forgotten"] as const;
 export type MemberState = (typeof STATES)[number];
 
-/** One statement about a member, as it travels. Never changed after it was made, so it can be shared. */
+/** A member's state as sent on the wire. Immutable, so it can be shared. */
 export interface MemberRecord {
   /** Name of the node, unique in the cluster. */
   readonly name: string;
-  /** Where it can be reached: `10.0.0.1:62501` or `[fd00::1]:62501`. */
+  /** Advertised address, such as `10.0.0.1:62501` or `[fd00::1]:62501`. */
   readonly address: string;
-  /** Grows with each start of the node (its wall clock then, in milliseconds, or more), so a later self supersedes. */
+  /** Increases on each restart, so that a new run supersedes the last. At least the Unix start time in milliseconds. */
   readonly generation: number;
-  /** Grows when the node contradicts a suspicion (SWIM section 4.2); only the node itself raises it. */
+  /** Incremented only by the node itself, to refute a suspicion (SWIM section 4.2). */
   readonly incarnation: number;
   readonly state: MemberState;
-  /** A hash of name, generation, incarnation and verdict; suspicion counts as alive, because it passes. */
+  /** Hash of the name, generation, incarnation and state. `suspect` is transient and hashes as `alive`. */
   readonly fingerprint: number;
 }
 
-/** A record with its fingerprint. */
+/** Creates a record and computes its fingerprint. */
 export function memberRecord(
   name: string,
   address: string,
@@ -32,19 +32,19 @@ export function memberRecord(
   return { name, address, generation, incarnation, state, fingerprint };
 }
 
-/** The same member with another state. */
+/** Returns a copy of the record with a different state. */
 export function inState(record: MemberRecord, state: MemberState): MemberRecord {
   return memberRecord(record.name, record.address, record.generation, record.incarnation, state);
 }
 
-/** True when `news` is later than `known`: a higher generation, then a higher incarnation, then a graver state. */
+/** Returns true if `update` overrides `known`. Compares the generation, then the incarnation, then the state. */
 export function supersedes(news: MemberRecord, known: MemberRecord): boolean {
   if (news.generation !== known.generation) return news.generation > known.generation;
   if (news.incarnation !== known.incarnation) return news.incarnation > known.incarnation;
   return STATES.indexOf(news.state) > STATES.indexOf(known.state);
 }
 
-/** True while a member counts as part of the cluster: alive, or merely suspected. */
+/** A suspected member still counts as part of the cluster. */
 export function isPresent(record: MemberRecord): boolean {
   return record.state === "alive" || record.state === "suspect";
 }

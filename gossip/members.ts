@@ -2,14 +2,16 @@ import { isPresent, type MemberRecord } from "./member.ts";
 import type { Names } from "./names.ts";
 import type { Summary } from "./summary.ts";
 
-/** The members that a node knows, at most one record for each name. Absent members (dead, left, forgotten) keep the
- *  moment since when they are so. Members from the snapshot are *remembered*: kept apart, and not passed on, until
- *  a live member mentions them. */
+/**
+ * The member table, with one record per name. It tracks when each member became absent (dead, left or forgotten).
+ * Members loaded from the snapshot are *remembered*: they are stored separately and are not gossiped until a live
+ * member mentions them.
+ */
 export class Members {
   readonly #names: Names;
   readonly #summary: Summary;
   readonly #records: (MemberRecord | undefined)[] = [];
-  /** Monotonic time since when a member is absent, by the number of its name. */
+  /** Monotonic time at which each member became absent, by name index. */
   readonly #absentSince = new Map<number, number>();
   readonly #remembered = new Map<string, MemberRecord>();
   #present = 0;
@@ -20,12 +22,12 @@ export class Members {
     this.#summary = summary;
   }
 
-  /** Members that are alive or suspected, this node included. */
+  /** Number of alive or suspected members, including this node. */
   get present(): number {
     return this.#present;
   }
 
-  /** All members, whatever their state. */
+  /** Number of members in any state. */
   get count(): number {
     return this.#count;
   }
@@ -39,7 +41,7 @@ export class Members {
     return this.#records[index];
   }
 
-  /** Puts a record in the place of the present one. `since` is when it became absent, if it is. */
+  /** Adds or replaces a record. For an absent member, `since` is the time at which it became absent. */
   set(record: MemberRecord, since: number): void {
     const index = this.#names.indexOf(record.name);
     const before = this.#records[index];
@@ -53,7 +55,6 @@ export class Members {
     this.#summary.replace(this.#names.bucketOf(index), before?.fingerprint ?? 0, record.fingerprint);
   }
 
-  /** Takes a member out of the table. */
   delete(name: string): void {
     const index = this.#names.find(name);
     const before = index === undefined ? undefined : this.#records[index];
@@ -65,19 +66,19 @@ export class Members {
     this.#summary.replace(this.#names.bucketOf(index), before.fingerprint, 0);
   }
 
-  /** Monotonic time since when a member is absent; undefined when it is present or unknown. */
+  /** Returns the monotonic time at which a member became absent, or undefined if it is present or unknown. */
   absentSince(name: string): number | undefined {
     const index = this.#names.find(name);
     return index === undefined ? undefined : this.#absentSince.get(index);
   }
 
-  /** Sets since when an absent member is so, where another node knows it to be longer. */
+  /** Backdates a member's absence when a peer reports an earlier time. */
   setAbsentSince(name: string, since: number): void {
     const index = this.#names.find(name);
     if (index !== undefined && this.#absentSince.has(index)) this.#absentSince.set(index, since);
   }
 
-  /** Every absent member with the moment since when it is. */
+  /** Yields each absent member and the time at which it became absent. */
   *absent(): Generator<readonly [MemberRecord, number]> {
     for (const [index, since] of this.#absentSince) {
       const record = this.#records[index];
@@ -85,7 +86,7 @@ export class Members {
     }
   }
 
-  /** Every member that a live one mentioned. */
+  /** Yields all members except remembered ones. */
   *all(): Generator<MemberRecord> {
     for (const record of this.#records) if (record !== undefined) yield record;
   }
@@ -102,7 +103,7 @@ export class Members {
     return this.#remembered;
   }
 
-  /** A random present member that `accept` takes; undefined when none is found in a few tries and one search. */
+  /** Returns a random present member that satisfies `accept`, if any. Samples first, then falls back to a full scan. */
   pick(random: () => number, accept: (record: MemberRecord) => boolean): MemberRecord | undefined {
     const length = this.#records.length;
     for (let attempt = 0; attempt < 16; attempt++) {

@@ -4,11 +4,10 @@ import type { Members } from "./members.ts";
 import type { GossipSettings } from "./settings.ts";
 import { Suspicion } from "./suspicion.ts";
 
-/** How a statement about a member came: from itself in the head of a packet, as fresh news, or out of a comparison of
- *  what both sides know, where it may be old. */
+/** The origin of a member record: the member's own packet header, a recent rumor, or a possibly stale digest. */
 export type StatementSource = "self" | "rumor" | "digest";
 
-/** How members are reported. `remembered`: known from the snapshot only; `left`: it said so itself. */
+/** Externally reported status. A `remembered` member is known only from the snapshot; `left` means a graceful leave. */
 export type MemberStatus = "alive" | "remembered" | "unreachable" | "left" | "forgotten";
 
 export interface MembershipOptions {
@@ -17,26 +16,26 @@ export interface MembershipOptions {
   readonly settings: GossipSettings;
   readonly now: () => number;
   readonly random: () => number;
-  /** Passes news on to the cluster. */
+  /** Gossips a record to the cluster. */
   readonly spread: (record: MemberRecord, by: string) => void;
-  /** Tells one member what is said of it, so that it can contradict. */
+  /** Sends a member the record about itself, so that it can refute the record. */
   readonly tell: (address: string, record: MemberRecord) => void;
   /** Probes a suspected member now. */
   readonly probe: (record: MemberRecord) => void;
   readonly onStatus: (record: MemberRecord, status: MemberStatus) => void;
-  /** This node took a new generation or incarnation; `isSuspected` when it contradicted a suspicion. */
+  /** Called when this node's generation or incarnation increases. `isSuspected` is true if it refuted a suspicion. */
   readonly onRenewal: (self: MemberRecord, isSuspected: boolean) => void;
-  /** Another node uses this node's name. */
+  /** Called if another node uses this node's name. */
   readonly onConflict: (address: string) => void;
   readonly onFull: (name: string) => void;
 }
 
-/** Members that one packet may call dead before they are probed one by one; beyond, they are only notified. */
+/** Maximum probes triggered by the death reports in one packet. Further members are only notified. */
 const PROBED_AT_ONCE = 8;
-/** Absence that ends within this time is not taken over from others, milliseconds: it would be forgotten at once. */
+/** An unknown absent member is ignored if it would be forgotten within this time. */
 const ALMOST_FORGOTTEN_MS = 60_000;
 
-/** The rules by which a node believes what is said of members. */
+/** The membership state machine, which decides whether to accept, verify or refute each member record. */
 export class Membership {
   readonly #options: MembershipOptions;
   readonly #suspicions = new Map<string, Suspicion>();
@@ -57,13 +56,15 @@ export class Membership {
     return this.#self;
   }
 
-  /** Monotonic time of the next verdict. */
+  /** Returns the monotonic time at which the next suspicion expires. */
   due(): number {
     return this.#due;
   }
 
-  /** Takes a statement about a member. `by` is who suspects it or found it dead; `absentSeconds` how long it has
-   *  been. */
+  /**
+   * Processes a member record. `by` names the node that reported it suspect or dead, and `absentSeconds` is how long
+   * the member has been absent.
+   */
   learn(record: MemberRecord, source: StatementSource, by: string, absentSeconds = 0): void {
     if (record.name === this.#self.name) {
       this.#learnSelf(record);
@@ -76,12 +77,12 @@ export class Membership {
     else this.#learnKnown(record, known, source, by, absentSeconds);
   }
 
-  /** Starts to take a packet: see {@link PROBED_AT_ONCE}. */
+  /** Resets the per-packet probe count. See {@link MAX_PROBES_PER_PACKET}. */
   startPacket(): void {
     this.#challenged = 0;
   }
 
-  /** A probe of this node failed. */
+  /** Suspects a member after a local probe of it fails. */
   suspect(record: MemberRecord): void {
     const by = this.#self.name;
     const accused = record.state === "suspect" ? record : inState(record, "suspect");
@@ -90,7 +91,7 @@ export class Membership {
     else this.#accept(accused, by, 0);
   }
 
-  /** Turns suspicions that ran out into verdicts. */
+  /** Marks members as dead when their suspicions expire. */
   tick(now: number): void {
     if (now < this.#due) return;
     for (const [name, suspicion] of this.#suspicions) {
@@ -101,24 +102,24 @@ export class Membership {
     this.#settle();
   }
 
-  /** Grants all suspicions more time: this node itself was not running for so many milliseconds. */
+  /** Extends all suspicion deadlines after this node stalled for `ms`. */
   postpone(ms: number): void {
     for (const suspicion of this.#suspicions.values()) suspicion.postpone(ms);
     this.#settle();
   }
 
-  /** Takes a generation above a former self's, of whom other members still have facts. */
+  /** Raises this node's generation to supersede a previous run whose facts peers still hold. */
   renewAbove(generation: number): void {
     if (!this.#isLeaving) this.#renew(Math.max(generation, this.#self.generation) + 1, 0, false);
   }
 
-  /** Takes another address, and with it a new generation, as after a start. */
+  /** Changes this node's address and starts a new generation, as a restart would. */
   move(address: string): void {
     this.#self = memberRecord(this.#self.name, address, this.#self.generation, this.#self.incarnation, "alive");
     this.renewAbove(this.#self.generation);
   }
 
-  /** Says goodbye: the others count this node as gone at once. */
+  /** Announces a graceful leave, which peers accept immediately. */
   leave(): MemberRecord {
     this.#isLeaving = true;
     this.#self = inState(this.#self, "left");
@@ -127,21 +128,23 @@ export class Membership {
     return this.#self;
   }
 
-  /** Takes a member out of the store for good. Throws a NetError `conflict` while it may be alive, `not-found` when it
-   *  isn't known. */
+  /**
+   * Removes a member from the cluster. Throws a NetError: `conflict` if it may be alive, or `not-found` if it is
+   * unknown.
+   */
   forget(name: string): void {
     const { members } = this.#options;
     const record = members.get(name) ?? members.remembered().get(name);
     const tried = `forget the node ${name}`;
     if (record === undefined) throw new NetError("not-found", { tried, said: "no node of that name is known" });
     if (members.get(name) !== undefined && isPresent(record)) {
-      const remedy = "stop it first, and wait until it counts as unreachable";
-      throw new NetError("conflict", { tried, said: `it is ${record.state}`, remedy });
+      const remedy = "stop the node and wait until it is reported as unreachable";
+      throw new NetError("conflict", { tried, said: `the node is ${record.state}`, remedy });
     }
     this.#accept(inState(record, "forgotten"), "", 0);
   }
 
-  /** Lets go of members that are absent for the stated time, and of remembered ones that no member knows. */
+  /** Expires members that have been absent for `forgetAfterMs`, and remembered members that no peer has mentioned. */
   housekeeping(): void {
     const { members, now, settings, onStatus } = this.#options;
     for (const [record, since] of [...members.absent()]) {
@@ -161,7 +164,7 @@ export class Membership {
   #learnNew(record: MemberRecord, source: StatementSource, by: string, absentSeconds: number): void {
     const { members, settings, onFull } = this.#options;
     const absentMs = absentSeconds * 1000;
-    // A death that wasn't asked about is old news of a member long gone, unless a comparison says how old it is.
+    // Treat the death of an unknown member as stale, unless a digest shows that it is recent enough.
     const isOld = source !== "digest" || absentMs >= settings.forgetAfterMs - ALMOST_FORGOTTEN_MS;
     if (!isPresent(record) && isOld && !members.remembered().has(record.name)) return;
     if (members.count >= settings.maxMembers) {
@@ -196,7 +199,7 @@ export class Membership {
   ): void {
     const { members, now, tell } = this.#options;
     if (record.fingerprint !== known.fingerprint) {
-      // Its own word, but an old one: it must learn what is said of it to contradict.
+      // The sender's own record is outdated. Send it the current one to refute.
       if (source === "self" && !isPresent(known)) tell(record.address, known);
       return;
     }
@@ -206,16 +209,19 @@ export class Membership {
     if (since < (members.absentSince(known.name) ?? 0)) members.setAbsentSince(known.name, since);
   }
 
-  /** Another member calls one dead, perhaps since long, that is alive for all that is known here. After a split of the
-   *  network that's what both halves say of each other, so it is not believed but shown to the member, who contradicts
-   *  it if it can. */
+  /**
+   * Verifies a death report for a member that is alive locally. After a partition, each side reports the other as dead,
+   * so the report is forwarded to the member for refutation instead of being accepted.
+   */
   #challenge(record: MemberRecord, known: MemberRecord): void {
     this.#options.tell(known.address, record);
     if (++this.#challenged <= PROBED_AT_ONCE) this.#options.probe(known);
   }
 
-  /** True for a death that is not believed at once: a true one comes after a suspicion that this node heard of long
-   *  enough before, so that the member could answer. */
+  /**
+   * Returns true if a death report needs verification. A report is trusted only if this node has suspected the member
+   * long enough for it to respond.
+   */
   #isChallenge(record: MemberRecord, known: MemberRecord): boolean {
     if (record.state === "forgotten") return isPresent(known);
     if (record.state !== "dead" || !isPresent(known)) return false;
@@ -268,7 +274,7 @@ export class Membership {
   }
 
   #learnSelfSuspected(record: MemberRecord): void {
-    // Suspicion has the fingerprint of life, so it must be looked at by itself.
+    // Suspect and alive records have the same fingerprint, so check the state explicitly.
     const isAccused = record.state === "suspect" && !supersedes(this.#self, record);
     if (isAccused && !this.#isLeaving) this.#renew(this.#self.generation, record.incarnation + 1, true);
   }

@@ -2,12 +2,12 @@ import type { MemberRecord } from "./member.ts";
 import type { Delta } from "./owner-log.ts";
 import type { Root } from "./summary.ts";
 
-/** How far a node has the facts of an owner: everything of `generation` up to `version`. */
+/** A position in an owner's log: the node has all writes of `generation` up to `version`. */
 export interface Position {
   readonly owner: string;
   readonly generation: number;
   readonly version: number;
-  /** Removals up to this version need not be sent: what the node has was built without what they removed. */
+  /** Tombstones up to this version are unnecessary, because the node's copy never contained the deleted facts. */
   readonly base: number;
 }
 
@@ -18,56 +18,55 @@ export interface Coverage {
   readonly parts: number;
 }
 
-/** What a node knows of one name. */
+/** The sender's member record and log position for one node. */
 export interface DigestEntry {
   readonly record: MemberRecord;
-  /** Seconds since the member is absent; 0 when it is present. */
+  /** How long the member has been absent, or 0 if it is present. */
   readonly absentSeconds: number;
-  /** Position of its facts; generation 0 when none are known. */
+  /** Generation of the member's log, or 0 if the sender has none of its facts. */
   readonly generation: number;
   readonly version: number;
 }
 
-/** Everything that nodes say to each other. */
 export type Message =
-  /** Are you there? `target` is who is meant; empty when only the address is known. */
+  /** Direct probe. `target` is the expected node name, or empty if only the address is known. */
   | { readonly type: "ping"; readonly sequence: number; readonly target: string; readonly root: Root }
   | { readonly type: "ack"; readonly sequence: number; readonly root: Root }
-  /** Please ping for me: my direct ping got no answer. */
+  /** Requests an indirect probe after a direct probe timed out. */
   | { readonly type: "ping-request"; readonly sequence: number; readonly target: string; readonly address: string }
-  /** The ping that you asked for got no answer; but I am well. */
+  /** Reports a failed indirect probe, which also shows that the helper is reachable. */
   | { readonly type: "nack"; readonly sequence: number }
-  /** News of a member. `by` is who suspects it or found it dead; otherwise empty. */
+  /** Membership update. `by` names the node that reported the member suspect or dead, and is otherwise empty. */
   | { readonly type: "member"; readonly record: MemberRecord; readonly by: string }
   | { readonly type: "delta"; readonly delta: Delta }
-  /** There is something newer, too large to be pushed. */
+  /** Announces an update that is too large to push. */
   | { readonly type: "news"; readonly position: Position }
-  /** Our contents differ: these are my bucket hashes. */
+  /** The sender's bucket hashes, sent when the root hashes differ. */
   | { readonly type: "buckets"; readonly hashes: Uint32Array }
-  /** What I know of some names; `reply` asks for what you know better. */
+  /** The sender's state for a set of nodes. If `reply` is set, the receiver returns any newer entries. */
   | {
       readonly type: "digest";
       readonly cover: readonly Coverage[];
       readonly entries: readonly DigestEntry[];
       readonly reply: boolean;
     }
-  /** Send me what follows these positions. */
+  /** Requests the log entries after these positions. */
   | { readonly type: "request"; readonly wants: readonly Position[] }
-  /** End of the answer to a request; `more` when not everything fitted. */
+  /** Ends the response to a request. `more` is set if the response was truncated. */
   | { readonly type: "end"; readonly more: boolean }
-  /** To another node with the same name: I have it since this moment, milliseconds since 1970. Since version 2. */
+  /** Resolves a name conflict (version 2). `since` is when the sender took the name, as Unix time in milliseconds. */
   | { readonly type: "claim"; readonly since: number };
 
-/** What one datagram or one stream frame carries. */
+/** The payload of one datagram or stream frame. */
 export interface Packet {
-  /** The sender's statement about itself; always alive. */
+  /** The sender's own record, always in the alive state. */
   readonly sender: MemberRecord;
   readonly messages: readonly Message[];
-  /** Newest version of the wire format that the sender reads. */
+  /** Highest wire format version that the sender supports. */
   readonly reads: number;
 }
 
-/** Datagrams may be lost, doubled and reordered, and are small; streams are none of that. */
+/** Datagrams are small and can be lost, duplicated or reordered. Streams are reliable and ordered. */
 export type Via = "datagram" | "stream";
 
 /** A packet to be sent. */
@@ -75,8 +74,8 @@ export interface Outgoing {
   readonly via: Via;
   readonly to: string;
   readonly packet: Packet;
-  /** Bytes that the packet takes encoded at most, not yet sealed. */
+  /** Upper bound of the encoded size in bytes, before encryption. */
   readonly size: number;
-  /** Version of the wire format, one that the receiver reads. */
+  /** A wire format version that the receiver supports. */
   readonly version: number;
 }

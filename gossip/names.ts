@@ -1,10 +1,12 @@
 import { hashText } from "./hash.ts";
 
-/** Buckets over which names are spread for comparing content. */
+/** Number of hash buckets for anti-entropy comparisons. */
 export const BUCKETS = 128;
 
-/** Every node name that was seen, each with a small number, so that tables over names are arrays. Numbers are never
- *  reused while the process lives. The simulator shares one between all its nodes. */
+/**
+ * Interns node names as small integers, so that per-node tables can be arrays. A process never reuses an index. All
+ * nodes in a simulation share one instance.
+ */
 export class Names {
   readonly #index = new Map<string, number>();
   readonly #names: string[] = [];
@@ -15,7 +17,7 @@ export class Names {
     return this.#names.length;
   }
 
-  /** The number of a name; gives it one when it is new. */
+  /** Returns a name's index, allocating one if necessary. */
   indexOf(name: string): number {
     const known = this.#index.get(name);
     if (known !== undefined) return known;
@@ -28,7 +30,7 @@ export class Names {
     return index;
   }
 
-  /** The number of a name; undefined when it was never seen. */
+  /** Returns a name's index, or undefined if the name is unknown. */
   find(name: string): number | undefined {
     return this.#index.get(name);
   }
@@ -37,7 +39,7 @@ export class Names {
     return this.#names[index] ?? "";
   }
 
-  /** The 32-bit hash of the name with this number. */
+  /** Returns the 32-bit hash of the name at `index`. */
   hashOf(index: number): number {
     return this.#hashes[index] ?? 0;
   }
@@ -46,12 +48,12 @@ export class Names {
     return this.hashOf(index) % BUCKETS;
   }
 
-  /** Numbers of all names of a bucket. */
+  /** Returns the indexes of all names in a bucket. */
   inBucket(bucket: number): readonly number[] {
     return this.#buckets[bucket] ?? [];
   }
 
-  /** Which of `parts` equal parts of its bucket a name belongs to. */
+  /** Returns the part that contains a name when its bucket is split into `parts` equal parts. */
   partOf(index: number, parts: number): number {
     return parts === 1 ? 0 : Math.floor(this.hashOf(index) / BUCKETS) % parts;
   }

@@ -6,38 +6,39 @@ import type { Message, Outgoing, Packet, Via } from "./message.ts";
 import { BUCKETS } from "./names.ts";
 
 export interface NamesakeOptions {
-  /** The name that this node would take. */
+  /** The name that this node intends to use. */
   readonly name: string;
-  /** Where the others reach this node. */
+  /** This node's advertised address. */
   readonly address: string;
-  /** Where a node of that name was, as far as is known here. */
+  /** The last known address for the name. */
   readonly former: string | undefined;
-  /** Members of the cluster that may know it. */
+  /** Addresses of the members to query. */
   readonly peers: readonly string[];
   readonly clock: Pick<Clock, "monotonic">;
-  /** Called once, with the address of the other node; undefined when there is none. */
+  /** Called once with the duplicate's address, or with undefined if none was found. */
   readonly onEnd: (address: string | undefined) => void;
 }
 
-/** Wait for any answer of a peer, milliseconds. */
+/** Timeout for the first response from any peer. */
 const PEER_MS = 1000;
-/** Wait for the rest of an answer, milliseconds: what a peer knows of the name comes with its first sign of life. */
+/** Additional wait after the first response. It is short because a peer sends its record together with its ack. */
 const REST_MS = 150;
-/** Wait for the node that is said to have the name, milliseconds. */
+/** Timeout for a response from a possible duplicate. */
 const NAMESAKE_MS = 1500;
 const AGAIN_MS = 250;
 const MAX_PEERS = 16;
-/** Parts of a bucket of names, so that a peer's answer is of hardly any other name. */
+/** Splits the bucket finely, so that a response rarely includes other names. */
 const PARTS = 65_536;
 
-/** Finds out, before this node takes its name, whether another one has it and runs: then this machine is a copy of that
- *  one. It asks peers where the name is, and whoever is there whether it is so called. It calls itself by the name with
- *  generation 0, which no member believes that knows better, so the other node isn't disturbed. All in messages that
- *  every release understands. */
+/**
+ * Detects a cloned machine at startup by searching for a running node with this node's name. It queries peers for the
+ * name's address, then pings that address. Its packets use generation 0, which never supersedes a real record, so the
+ * original node is unaffected. Every release supports these messages.
+ */
 export class NamesakeSearch {
   readonly #options: NamesakeOptions;
   readonly #self: MemberRecord;
-  /** Whom to ask whether it has the name. */
+  /** Addresses of possible duplicates. */
   readonly #suspects = new Set<string>();
   #askAt: number;
   #endsAt: number;
@@ -88,7 +89,7 @@ export class NamesakeSearch {
 
   #learn(record: MemberRecord): void {
     if (record.name !== this.#self.name || record.generation === 0) return;
-    // Whatever state it is said to be in: it may be cut off from those who say so, or have come back since.
+    // Ignore the reported state: the node may be partitioned from this peer, or may have restarted since.
     if (record.address !== this.#self.address) this.#suspect(record.address);
   }
 

@@ -14,53 +14,54 @@ import { DEFAULT_SETTINGS, type GossipSettings } from "./settings.ts";
 import type { NodeState } from "./state.ts";
 import { type Root, Summary } from "./summary.ts";
 
-/** What a node tells its program. */
+/** Events that a node emits to the application. */
 export type GossipEvent =
   | { readonly type: "member"; readonly record: MemberRecord; readonly status: MemberStatus }
   | { readonly type: "facts"; readonly owner: string; readonly changes: readonly ValueChange[] }
-  /** An owner's facts, or a member (`owner`), exceed a bound and are not taken. */
+  /** A member or its facts were rejected because they exceed a limit. */
   | { readonly type: "refused"; readonly owner: string; readonly reason: string }
   /** Another node uses this node's name. */
   | { readonly type: "conflict"; readonly address: string }
-  /** Another node has had this node's name for longer: this one is silent from now on. */
+  /** Another node had this node's name first, so this node has stopped gossiping. */
   | { readonly type: "displaced"; readonly address: string };
 
 export interface NodeOptions {
   /** Name of the node, unique in the cluster: 1 to 253 letters, digits, `.`, `_`, `-`, `@`, `:`. */
   readonly name: string;
-  /** Where the others reach it: `10.0.0.1:62501`. */
+  /** Advertised address, such as `10.0.0.1:62501`. */
   readonly address: string;
-  /** Addresses of nodes to join through; this node's own is ignored. */
+  /** Addresses to contact when joining. This node's own address is ignored. */
   readonly seeds: readonly string[];
   readonly clock: Pick<Clock, "now" | "monotonic">;
-  /** 0 ≤ number < 1. */
+  /** Returns a number in [0, 1). */
   readonly random: () => number;
   readonly emit: (event: GossipEvent) => void;
   readonly decoded?: ReplicaOptions["decoded"];
   readonly settings?: GossipSettings;
   /** Shared between the nodes of a simulation. */
   readonly names?: Names;
-  /** What the node's former self left behind. */
+  /** State saved by the previous run. */
   readonly state?: NodeState;
 }
 
-/** Lateness from which a node counts as having stood still, milliseconds. */
+/** A step that runs this late indicates that the process stalled. */
 const STANDSTILL_MS = 400;
 const HOUSEKEEPING_MS = 10_000;
-/** Addresses that the present members together try in one round at least: a few would take long to hit the one that
- *  lives among many dead. */
+/**
+ * Minimum reconnection attempts per round across all present members. Without it, a small group would be slow to find
+ * one live node among many dead ones.
+ */
 const RECONNECTS = 16;
-/** Pieces of one write that are pushed; a larger write is announced and fetched. */
+/** Maximum datagrams pushed for one write. A larger write is announced, and peers fetch it. */
 const PUSHED_PIECES = 6;
-/** Peers with equal content, one after the other, after which rumors are not sent any more. */
+/** Rumors are dropped after this many consecutive peers have matching content. */
 const SETTLED_AFTER = 3;
-/** Datagrams to one member in one round while there are rumors that were never sent. */
+/** Multiplies the per-round datagram limit while unsent rumors remain. */
 const ROUND_DATAGRAMS = 4;
 
 /**
- * One node of the cluster, as a machine without clock, network and chance of its own: each step takes what happened and
- * returns the packets to be sent. Its program calls {@link tick} at {@link nextWake}, and {@link receive} for each
- * packet.
+ * The gossip protocol as a deterministic state machine. It performs no I/O: time and randomness are injected, and each
+ * step returns the packets to send. Call {@link tick} at {@link nextWake} and {@link receive} for each packet.
  */
 export class GossipNode {
   readonly #options: NodeOptions;
@@ -85,7 +86,7 @@ export class GossipNode {
   #isJoiner = false;
   #equalInARow = 0;
   #hasCaughtUp = false;
-  /** Since when it has its name, milliseconds since 1970. */
+  /** When this node took its name, as Unix time in milliseconds. */
   readonly #since: number;
   #isDisplaced = false;
 
@@ -150,47 +151,47 @@ export class GossipNode {
     this.#housekeepingAt = now() + HOUSEKEEPING_MS;
   }
 
-  /** The node's present statement about itself. */
+  /** This node's current member record. */
   get self(): MemberRecord {
     return this.#membership.self;
   }
 
-  /** The members, to read. */
+  /** The member table. Callers must not modify it. */
   get members(): Members {
     return this.#members;
   }
 
-  /** The facts, to read; {@link write} writes. */
+  /** The replicated facts. Modify them only through {@link write}. */
   get replica(): Replica {
     return this.#replica;
   }
 
-  /** The hash of all content, to compare nodes. */
+  /** Content hashes for comparing nodes. */
   get summary(): Summary {
     return this.#summary;
   }
 
-  /** True once another node held the same content as this one: since then nothing is missing here that others know. */
+  /** True once this node's content has matched a peer's at least once. */
   get hasCaughtUp(): boolean {
     return this.#hasCaughtUp;
   }
 
-  /** True while much is known to be missing, and is on its way. */
+  /** True while this node is receiving a large backlog. */
   get isCatchingUp(): boolean {
     return this.#reconciler.isCatchingUp();
   }
 
-  /** Factor by which the node stretches its own timeouts, 1 to 9: above 1 it has reason to doubt itself. */
+  /** Timeout multiplier from 1 to 9. A value above 1 indicates degraded local health. */
   get slowness(): number {
     return this.#detector.slowness;
   }
 
-  /** Rumors under way. */
+  /** Number of rumors queued for sending. */
   get pendingRumors(): number {
     return this.#rumors.size;
   }
 
-  /** Monotonic time at which {@link tick} has something to do. */
+  /** Returns the monotonic time at which {@link tick} is next due. */
   nextWake(): number {
     if (this.#isDisplaced) return Number.POSITIVE_INFINITY;
     return Math.min(
@@ -203,7 +204,7 @@ export class GossipNode {
     );
   }
 
-  /** Does what is due. */
+  /** Runs all expired timers. */
   tick(): Outgoing[] {
     if (this.#isDisplaced) return [];
     const now = this.#step();
@@ -217,7 +218,7 @@ export class GossipNode {
     return outgoing;
   }
 
-  /** Takes a packet. `from` is the address that a datagram came from, or the name of the stream. */
+  /** Processes a packet. `from` is the datagram's source address or the stream's ID. */
   receive(via: Via, from: string, packet: Packet): Outgoing[] {
     this.#step();
     const { sender, reads } = packet;
@@ -225,7 +226,7 @@ export class GossipNode {
     if (this.#isDisplaced || (isNamesake && sender.address === this.self.address)) return [];
     const version = Math.min(reads, NEWEST_VERSION);
     if (isNamesake && version > COMMON_VERSION && this.#yields(from, packet)) return [];
-    // A node that knew no other has no news for any, so what it learns first isn't spread.
+    // A joining node learns only records that the cluster already has, so it does not spread them.
     this.#isJoiner = this.#members.present === 1;
     this.#membership.startPacket();
     this.#learn(sender, "self", "");
@@ -234,21 +235,21 @@ export class GossipNode {
     return this.#finish(from, version);
   }
 
-  /** Writes facts of this node. Throws a NetError, changing nothing, when they can't be: see {@link Replica.write}. */
+  /** Writes local facts atomically. See {@link Replica.write} for errors. */
   write(changes: readonly ValueChange[]): Outgoing[] {
     const before = this.#replica.write(changes);
     if (before !== undefined) this.#spreadWrite(before);
     return this.#finish();
   }
 
-  /** The others reach this node at another address from now on. */
+  /** Changes the advertised address. */
   move(address: string): Outgoing[] {
     checkAddress(address);
     this.#membership.move(address);
     return this.#finish();
   }
 
-  /** Says goodbye to the others. The node takes no further part afterwards. */
+  /** Announces a graceful leave. Do not use the node afterwards. */
   leave(): Outgoing[] {
     const record = this.#membership.leave();
     const outgoing: Outgoing[] = [];
@@ -263,19 +264,19 @@ export class GossipNode {
     return outgoing;
   }
 
-  /** Takes a node that is gone for good out of the whole cluster's store. Throws a NetError while it may be alive. */
+  /** Removes a departed node from the whole cluster. Throws a NetError if the node may be alive. */
   forget(name: string): Outgoing[] {
     this.#membership.forget(name);
     return this.#finish();
   }
 
-  /** What to keep for the node's next self. */
+  /** Returns the state to save for the next run. */
   state(): NodeState {
     const logs = [...this.#replica.owners()].map((owner) => {
       const { generation, version } = this.#replica.shown(owner);
       return { owner, generation, version, entries: this.#replica.facts(owner) };
     });
-    // With this node itself, so that its next self knows where it was, unless the name is another's.
+    // Include this node, so that the next run can detect an address change, unless it lost a name conflict.
     const isKept = (record: MemberRecord) =>
       isPresent(record) && !(this.#isDisplaced && record.name === this.self.name);
     const present = [...this.#members.all()].filter(isKept);
@@ -333,19 +334,21 @@ export class GossipNode {
         this.#reconciler.onEnd(via, from, message.more);
         return;
       case "claim":
-        // Taken before all else, and from namesakes alone.
+        // Already handled at the start of `receive`, and only for senders with this node's name.
         return;
     }
   }
 
   #onConflict(address: string): void {
     this.#options.emit({ type: "conflict", address });
-    // Only who has this name, too, answers that; then both say since when.
+    // Only a node with the same name acknowledges this ping. Both nodes then exchange claims.
     this.#detector.ping(address, this.self.name);
   }
 
-  /** Two nodes have one name, as when a machine was copied: who has it for longer keeps it. True when that is the other
-   *  one. */
+  /**
+   * Resolves a name conflict, such as between cloned machines, in favor of the node that had the name first. Returns
+   * true if this node loses.
+   */
   #yields(from: string, { sender, messages }: Packet): boolean {
     const claim = messages.find((message) => message.type === "claim");
     const difference = claim === undefined ? 0 : claim.since - this.#since;
@@ -360,7 +363,7 @@ export class GossipNode {
     this.#membership.learn(record, source, by);
   }
 
-  /** Compares contents. Several random peers in a row that have the same show that the rumors have done their work. */
+  /** Compares root hashes. Several consecutive matches with random peers indicate that the rumors have spread. */
   #compare(from: string, root: Root): void {
     const isEqual = this.#summary.isEqual(root);
     this.#equalInARow = isEqual ? this.#equalInARow + 1 : 0;
@@ -369,13 +372,13 @@ export class GossipNode {
     this.#reconciler.compare(from, root);
   }
 
-  /** Probes a suspected member, and tells it of the suspicion in the same datagram. */
+  /** Probes a suspected member and includes the suspicion in the same datagram. */
   #question(record: MemberRecord): void {
     this.#detector.probe(record, this.#lastStepAt);
     this.#send("datagram", record.address, { type: "member", record, by: "" });
   }
 
-  /** Answers a ping that is meant for this node; one for a former user of its address stays unanswered. */
+  /** Acknowledges a ping, unless it targets a node that previously had this address. */
   #onPing(from: string, sequence: number, target: string): void {
     if (target !== "" && target !== this.self.name) return;
     this.#send("datagram", from, { type: "ack", sequence, root: this.#summary.root() });
@@ -425,7 +428,7 @@ export class GossipNode {
     this.#addRumor(`news ${position.owner}`, { type: "news", position });
   }
 
-  /** Pushes a write in pieces that fit datagrams, or announces it when it is larger than that makes sense for. */
+  /** Pushes a write as datagram-sized deltas, or only announces it if it is too large. */
   #spreadWrite(before: Position): void {
     const pieces: Delta[] = [];
     let { version } = before;
@@ -447,8 +450,10 @@ export class GossipNode {
     this.#flushAt = Math.min(this.#flushAt, due);
   }
 
-  /** One round of rumors to a few random members. What was told to few goes on soon: after its first rounds hardly a
-   *  member is left that others haven't told. */
+  /**
+   * Sends one round of rumors to random members. The interval between rounds backs off exponentially, because most
+   * members have received a rumor after its first few rounds.
+   */
   #flush(now: number, outgoing: Outgoing[]): void {
     const { fanout, gossipDelayMs, gossipIntervalMs, datagramBytes } = this.#settings;
     const limit = timesToSend(this.#members.present);
@@ -471,7 +476,7 @@ export class GossipNode {
     this.#flushAt = this.#rumors.size > 0 ? now + gapMs : Number.POSITIVE_INFINITY;
   }
 
-  /** Tries to join through a seed, or through a member of the snapshot, while no other is known. */
+  /** Contacts a seed or a remembered member for as long as no other member is present. */
   #join(now: number): void {
     if (now < this.#joinAt) return;
     const { seeds, random } = this.#options;
@@ -484,7 +489,7 @@ export class GossipNode {
     if (target !== undefined) this.#reconciler.exchangeAll(target);
   }
 
-  /** Tries to reach a member that counts as dead, or a seed that no present member is: so partitions heal. */
+  /** Pings dead members and missing seeds, so that partitions heal. */
   #reconnect(now: number): void {
     if (now < this.#reconnectAt) return;
     const { random } = this.#options;
@@ -521,7 +526,9 @@ export class GossipNode {
     this.#reconciler.housekeeping();
   }
 
-  /** Begins a step. A node that stood still (stopped, swapped out) must not blame the others for its own silence. */
+  /**
+   * Starts a step. If the process was stopped or swapped out, extends the deadlines to avoid suspecting healthy peers.
+   */
   #step(): number {
     const now = this.#options.clock.monotonic();
     const late = now - Math.max(this.nextWake(), this.#lastStepAt);
@@ -540,8 +547,10 @@ export class GossipNode {
     else messages.push(message);
   }
 
-  /** Packs what the step wants to say: as few packets as fit the bounds, rumors in the room that is left. `peer` is
-   *  answered in this version of the wire format. */
+  /**
+   * Packs the queued messages into as few packets as possible and fills spare space with rumors. Packets to `peer` use
+   * wire format `version`.
+   */
   #finish(peer = "", version: number = COMMON_VERSION): Outgoing[] {
     const versionFor = (to: string): number => (to === peer ? version : COMMON_VERSION);
     const outgoing: Outgoing[] = [];

@@ -1,7 +1,7 @@
 import { backedBy, hasValue, type LogEntry, valueBytes } from "./log-entry.ts";
 import { utf8Length } from "./wire.ts";
 
-/** All that an owner wrote with versions in (from, to], as far as it is still valid, in the order of versions. */
+/** An owner's writes with versions in (from, to], in version order. Overwritten entries are omitted. */
 export interface Delta {
   readonly owner: string;
   readonly generation: number;
@@ -9,40 +9,44 @@ export interface Delta {
   readonly to: number;
   /** The owner's highest version that the sender knows. */
   readonly latest: number;
-  /** Highest version of a removal that the sender no longer has. */
+  /** Highest version of any tombstone that the sender has discarded. */
   readonly floor: number;
   readonly entries: readonly LogEntry[];
 }
 
-/** Upper bound of the bytes that an entry takes in a delta. */
+/** Returns an upper bound of an entry's encoded size in bytes. */
 function entrySize(entry: Pick<LogEntry, "key" | "value">): number {
   return utf8Length(entry.key) + (valueBytes(entry) ?? 0) + 16;
 }
 
-/** Bytes of a delta besides its entries, at most. */
+/** Maximum size of a delta's header in bytes. */
 const DELTA_OVERHEAD = 300;
 
 const INDEX_FROM = 24;
-/** One replaced entry among so many is left where it was. A node that starts writes all its facts again: to close each
- *  gap at once would move all the others every time. */
+/**
+ * Compact the log once more than one entry in this many is obsolete. A restarting node rewrites all its facts, so
+ * compacting on every write would take quadratic time.
+ */
 const KEPT_PER_GAP = 8;
 
-/** The facts of one owner in the order of their versions. Who has the log up to a version has every write up to it, or
- *  a later write of the same key: so a position is one number, and what follows it is one delta. */
+/**
+ * One owner's facts in version order. A copy at version N contains every write up to N, or a later write to the same
+ * key. A single number therefore identifies a position, and a single delta brings a copy up to date.
+ */
 export class OwnerLog {
   readonly owner: string;
   readonly generation: number;
   #version = 0;
-  /** Highest version of a removal that is no longer kept: who is behind it must start over. */
+  /** Highest version of any discarded tombstone. A peer behind this version must resync from the start. */
   #floor = 0;
   #bytes = 0;
   #removalBytes = 0;
-  /** By version. With an index, those that aren't in it were replaced. */
+  /** Sorted by version. If `#index` exists, entries missing from it are obsolete. */
   #entries: LogEntry[] = [];
   #gaps = 0;
-  /** By key, once there are so many that a search takes long. */
+  /** Entries by key. Built once the log is too large for a linear search. */
   #index: Map<string, LogEntry> | undefined;
-  /** Monotonic time when a removal came, by its version. */
+  /** Monotonic arrival time of each tombstone, by version. */
   #removals: Map<number, number> | undefined;
 
   constructor(owner: string, generation: number) {
@@ -54,17 +58,17 @@ export class OwnerLog {
     return this.#version;
   }
 
-  /** Removals up to this version aren't here any more, or never were. */
+  /** Tombstones up to this version were discarded or never received. */
   get floor(): number {
     return this.#floor;
   }
 
-  /** Bytes of keys and values. */
+  /** Total size of the keys and values. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Facts without removals, and their bytes, as they would be with these writes, which differ in their keys. */
+  /** Returns the count and size of the live facts as they would be after `writes`, whose keys must be distinct. */
   sizeWith(writes: Iterable<Pick<LogEntry, "key" | "value">>): { readonly count: number; readonly bytes: number } {
     let count = this.#entries.length - this.#gaps - (this.#removals?.size ?? 0);
     let bytes = this.#bytes - this.#removalBytes;
@@ -81,7 +85,7 @@ export class OwnerLog {
     return { count, bytes };
   }
 
-  /** Facts and kept removals, by version. */
+  /** Returns facts and tombstones in version order. */
   entries(): readonly LogEntry[] {
     this.#closeGaps();
     return this.#entries;
@@ -91,7 +95,7 @@ export class OwnerLog {
     return this.#index === undefined ? this.#entries.find((entry) => entry.key === key) : this.#index.get(key);
   }
 
-  /** Writes the next entry; its version must be above the present one. Returns the entry that it replaces. */
+  /** Appends an entry, whose version must exceed the log's. Returns the entry that it replaces. */
   put(entry: LogEntry, now: number): LogEntry | undefined {
     const before = this.get(entry.key);
     if (before !== undefined) this.#take(before);
@@ -110,7 +114,7 @@ export class OwnerLog {
     return before;
   }
 
-  /** Drops the bytes of a fact where an object that never changes can stand for them. */
+  /** Frees a fact's bytes if the immutable object `decoded` can reproduce them. */
   back(key: string, decoded: object): void {
     const entry = this.get(key);
     if (entry === undefined) return;
@@ -119,17 +123,17 @@ export class OwnerLog {
     this.#index?.set(key, backed);
   }
 
-  /** Notes that everything up to `version` is known: what lay between was replaced by what is here. */
+  /** Advances the log to `version`. Any skipped versions were overwritten. */
   reach(version: number): void {
     this.#version = Math.max(this.#version, version);
   }
 
-  /** Notes that the log was built from one without the removals up to `version`. */
+  /** Records that the log was copied from a peer that lacked the tombstones up to `version`. */
   raiseFloor(version: number): void {
     this.#floor = Math.max(this.#floor, version);
   }
 
-  /** Drops removals that came before `moment`, and the earliest of more than `most`. */
+  /** Discards tombstones received before `cutoff`, then the oldest ones until at most `maxCount` remain. */
   dropRemovals(moment: number, most: number): void {
     if (this.#removals === undefined) return;
     let surplus = this.#removals.size - most;
@@ -144,8 +148,10 @@ export class OwnerLog {
     if (this.#removals.size === 0) this.#removals = undefined;
   }
 
-  /** What follows `version`, as much as fits into `limit` bytes but one entry at least; undefined when nothing follows.
-   *  Starts from 0 for whoever is behind a removal that is no longer kept, unless he began after it (`base`). */
+  /**
+   * Returns the entries after `version`, or undefined if the peer is up to date. The delta is limited to `limit` bytes,
+   * except for its first entry. It starts from 0 if the peer missed a discarded tombstone that `base` does not cover.
+   */
   delta(version: number, base: number, limit: number): Delta | undefined {
     if (version >= this.#version) return undefined;
     const from = version < this.#floor && base < this.#floor ? 0 : version;

@@ -1,5 +1,7 @@
-/** The order in which slots 0 … n−1 are visited: all once in each round, in an order drawn again for each round. A
- *  random start and a random step that has no divisor in common with n give such an order without keeping a list. */
+/**
+ * Visits slots 0 to n−1 once per round, in a new random order each round. A random start and a random step coprime to n
+ * generate the permutation without storing it.
+ */
 export class ProbeOrder {
   readonly #random: () => number;
   #length = 0;
@@ -11,7 +13,7 @@ export class ProbeOrder {
     this.#random = random;
   }
 
-  /** The next slot of 0 … length−1; -1 when there is none. */
+  /** Returns the next slot, or -1 if `length` is 0. */
   next(length: number): number {
     if (length === 0) return -1;
     if (this.#left === 0 || length !== this.#length) this.#startRound(length);

@@ -18,11 +18,11 @@ export interface ReconcilerOptions {
   readonly now: () => number;
   readonly send: (via: Via, to: string, message: Message) => void;
   readonly learn: (record: MemberRecord, absentSeconds: number) => void;
-  /** A peer has facts of this node itself that it doesn't know: a former self wrote them. */
+  /** Called if a peer holds newer facts under this node's name, which a previous run must have written. */
   readonly onFormerSelf: (generation: number) => void;
 }
 
-/** What a peer has and this node has not. */
+/** A log range that a peer has and this node is missing. */
 interface Lack {
   readonly mine: Position;
   readonly theirs: Position;
@@ -30,37 +30,39 @@ interface Lack {
 
 interface PendingRequest {
   readonly theirs: Position;
-  /** Monotonic time when it was last asked for; −∞ when it never was. */
+  /** Monotonic time of the last request, or −∞ if none was sent. */
   askedAt: number;
-  /** It came as news, so the others are to hear of it too. */
+  /** True if the update was announced by a rumor, which this node must forward. */
   readonly isNews: boolean;
 }
 
-/** Names in a digest above which it goes by stream. */
+/** A digest with more names than this is sent over a stream. */
 const DATAGRAM_NAMES = 96;
-/** Datagrams of one answer; a longer one goes by stream. */
+/** A response that needs more datagrams than this is sent over a stream. */
 const ANSWER_DATAGRAMS = 4;
-/** Positions in one request; above the second number it goes by stream. */
+/** Maximum positions per request: in total and, below, over UDP. */
 const MAX_WANTS = 512;
 const DATAGRAM_WANTS = 64;
-/** Time for an answer before the same is asked for again, milliseconds. */
+/** Minimum wait before repeating a request. */
 const PATIENCE_MS = 300;
-/** Time after which an unanswered request is given up, milliseconds. */
+/** An unanswered request is abandoned after this time. */
 const FORLORN_MS = 60_000;
-/** With more owners than this missing, a node asks one peer alone, until that is silent for so many milliseconds. */
+/** A node that is missing more than `owners` logs fetches from a single peer, until that peer times out. */
 const BACKLOG = { owners: 128, patienceMs: 2000 } as const;
-/** Bytes of a datagram kept for its head. */
+/** Bytes reserved for the packet header. */
 const HEAD = 350;
 
-/** Makes two nodes' contents equal, at a cost proportional to the difference: they compare one hash with each ping;
- *  when it differs, the hashes of buckets; then, for buckets that differ, who is where; and then each asks for what it
- *  lacks. The asking side sets the pace, so no buffer fills. */
+/**
+ * Anti-entropy between two nodes, at a cost proportional to their difference. Each ping carries a root hash. On a
+ * mismatch, the nodes compare bucket hashes, then the log positions in differing buckets, and each requests its missing
+ * entries. The requester controls the rate, so buffers cannot overflow.
+ */
 export class Reconciler {
   readonly #options: ReconcilerOptions;
-  /** What is known to exist elsewhere and lacks here, with the time when it was last asked for. */
+  /** Missing log ranges by owner. */
   readonly #wanted = new Map<string, PendingRequest>();
   #startedAt = Number.NEGATIVE_INFINITY;
-  /** Who was last asked by stream and still owes the answer. */
+  /** The peer with an outstanding stream request. */
   #source: { readonly peer: string; readonly askedAt: number } | undefined;
 
   constructor(options: ReconcilerOptions) {
@@ -75,7 +77,7 @@ export class Reconciler {
     send("datagram", peer, { type: "buckets", hashes: summary.buckets.slice() });
   }
 
-  /** Tells a peer, by stream, all that this node knows, and asks for what it knows better: the way to join. */
+  /** Sends a full digest over a stream and requests the peer's newer entries. Used to join the cluster. */
   exchangeAll(peer: string): void {
     const all = Array.from({ length: BUCKETS }, (_, bucket) => bucket);
     this.#sendBuckets("stream", peer, all);
@@ -109,15 +111,17 @@ export class Reconciler {
     this.#request(via, peer, lacks, false);
   }
 
-  /** There is something newer that was too large to be pushed, or something before it is missing. */
+  /** Fetches an update that was too large to push or that follows a gap. */
   onNews(via: Via, peer: string, news: Position, isNews: boolean): void {
     if (this.#options.members.get(news.owner) === undefined) return;
     const lack = this.#lack(news);
     if (lack !== undefined) this.#request(via, peer, [lack], isNews);
   }
 
-  /** Notes that facts of an owner came. `asked` when this node had asked for them; `news` is a position to be told to
-   *  others. */
+  /**
+   * Records the arrival of an owner's facts. In the result, `asked` is true if this node requested them, and `news` is
+   * a position to announce to peers.
+   */
   onTaken(owner: string): { readonly asked: boolean; readonly news: Position | undefined } {
     const wanted = this.#wanted.get(owner);
     if (wanted === undefined) return { asked: false, news: undefined };
@@ -142,7 +146,7 @@ export class Reconciler {
     send("stream", peer, { type: "end", more: answer.more });
   }
 
-  /** Goes on asking where an answer ended because it was full, and for what did not fit into the last request. */
+  /** Requests the rest of a truncated response, and any positions that did not fit in the last request. */
   onEnd(via: Via, peer: string, more: boolean): void {
     if (this.#source?.peer === peer) this.#source = undefined;
     const rest: Position[] = [];
@@ -155,7 +159,7 @@ export class Reconciler {
     this.#ask(via, peer, rest);
   }
 
-  /** Drops requests that were fulfilled or never will be. */
+  /** Drops fulfilled and expired requests. */
   housekeeping(): void {
     const { now } = this.#options;
     for (const [owner, { theirs, askedAt }] of this.#wanted) {
@@ -163,17 +167,17 @@ export class Reconciler {
     }
   }
 
-  /** True while one peer is sending a large backlog. Every other one would send the same digests and facts again. */
+  /** Returns true while one peer is sending a large backlog. Querying other peers would only fetch duplicates. */
   isCatchingUp(): boolean {
     if (this.#source === undefined || this.#wanted.size <= BACKLOG.owners) return false;
     return this.#options.now() - this.#source.askedAt < BACKLOG.patienceMs;
   }
 
-  /** What is missing here up to a peer's position; undefined when nothing does. */
+  /** Returns the range that this node is missing up to a peer's position, if any. */
   #lack(theirs: Position): Lack | undefined {
     const { replica, self, onFormerSelf } = this.#options;
     const mine = replica.position(theirs.owner);
-    // A former self's facts must go when the new one has none; where there are none, nothing lacks.
+    // An empty new generation matters only if it removes facts from the previous one.
     if (theirs.version === 0 && mine.version === 0) return undefined;
     const isSame = theirs.generation === mine.generation;
     const isLater = isSame ? theirs.version > mine.version : theirs.generation > mine.generation;
@@ -190,7 +194,7 @@ export class Reconciler {
     return mine.generation === entry.generation ? mine.version > entry.version : mine.generation > entry.generation;
   }
 
-  /** Names that the covered parts of buckets have here and the digest has not. */
+  /** Returns the locally known members that fall within the digest's coverage but are missing from it. */
   #unmentioned(cover: readonly Coverage[], mentioned: ReadonlySet<number>): number[] {
     const { members, names } = this.#options;
     return cover.flatMap(({ bucket, part, parts }) =>
@@ -236,8 +240,10 @@ export class Reconciler {
     flush();
   }
 
-  /** Deltas for as many of the wants as fit; undefined when one is larger than `each` or not all fit and `each` is
-   *  finite. */
+  /**
+   * Builds deltas of up to `total` bytes. If the per-delta limit `each` is finite, the response cannot be partial:
+   * returns undefined if either limit is exceeded.
+   */
   #answer(wants: readonly Position[], total: number, each: number): { deltas: Delta[]; more: boolean } | undefined {
     const { replica } = this.#options;
     const deltas: Delta[] = [];
@@ -276,7 +282,7 @@ export class Reconciler {
     batch.flush();
   }
 
-  /** Sends whole buckets; one that is too large for a packet is cut into parts by the hash of names. */
+  /** Sends a digest of the buckets. A bucket that is too large for one packet is split by name hash. */
   #sendBuckets(via: Via, peer: string, buckets: readonly number[]): void {
     const { names } = this.#options;
     const batch = this.#batch(via, peer, true);
@@ -292,7 +298,7 @@ export class Reconciler {
     batch.flush();
   }
 
-  /** Collects pieces of a digest into messages of the right size. */
+  /** Batches digest entries into messages that fit in a packet. */
   #batch(via: Via, peer: string, reply: boolean) {
     const { send, settings } = this.#options;
     const room = (via === "datagram" ? settings.datagramBytes : settings.frameBytes) - HEAD;

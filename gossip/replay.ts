@@ -1,13 +1,15 @@
 const BITS = 1024;
 const WORDS = BITS / 32;
 
-/** Which counters of a sender were seen (RFC 6479): each is accepted once, in any order, unless it is so far behind the
- *  highest that it can't be told any more. */
+/**
+ * A sliding anti-replay window (RFC 6479). Accepts each counter once, in any order, and rejects counters older than the
+ * window.
+ */
 export class ReplayWindow {
   readonly #bits = new Uint32Array(WORDS);
   #highest = -1;
 
-  /** True, and noted, when this counter was not accepted before. */
+  /** Records a counter. Returns false if it is a duplicate or too old. */
   accept(counter: number): boolean {
     if (counter <= this.#highest - BITS) return false;
     for (let next = Math.max(this.#highest + 1, counter - BITS + 1); next <= counter; next++) this.#set(next, false);

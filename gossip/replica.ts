@@ -9,54 +9,58 @@ import { type GossipSettings, WIRE } from "./settings.ts";
 import type { Summary } from "./summary.ts";
 import { utf8Length } from "./wire.ts";
 
-/** A fact that came, changed or went (`value` undefined). */
+/** An added or updated fact, or a deletion if `value` is undefined. */
 export interface ValueChange {
   readonly key: string;
   readonly value: Uint8Array | undefined;
 }
 
-/** What became of a delta. `gap`: something before it is missing; `refused`: it would exceed a bound. */
+/** The result of applying a delta. `gap` means that earlier entries are missing; `refused` that it exceeds a limit. */
 export type ApplyResult = "applied" | "staged" | "old" | "gap" | "refused";
 
 export interface ReplicaOptions {
-  /** Name of this node: the one owner that is written here. */
+  /** This node's name. Only its own log can be written locally. */
   readonly self: string;
   readonly names: Names;
   readonly summary: Summary;
   readonly settings: GossipSettings;
   /** Monotonic milliseconds. */
   readonly now: () => number;
-  /** Called with each change of an owner's facts, the own ones included. */
+  /** Called whenever any owner's facts change, including this node's. */
   readonly onChange: (owner: string, changes: readonly ValueChange[]) => void;
-  /** What the reader has made of a fact that it was told of. Where its JSON is the fact, that isn't held twice. */
+  /** Returns the consumer's decoded copy of a fact, so that the replica can avoid storing the same data twice. */
   readonly decoded?: ((owner: string, key: string) => object | undefined) | undefined;
-  /** Called once when an owner's facts exceed a bound and are not taken any more. */
+  /** Called once when an owner exceeds a limit. Its further updates are rejected. */
   readonly onRefused: (owner: string, reason: string) => void;
 }
 
-/** A log that is being received to take the place of the present one: of a new generation, or from the start because
- *  removals were missed. Readers see the former facts until it is complete, so nothing flashes. */
+/**
+ * A partially received replacement log, for a new generation or a resync after missed tombstones. Readers see the old
+ * log until the new one is complete, so facts never disappear temporarily.
+ */
 interface Stage {
   readonly log: OwnerLog;
   readonly target: number;
 }
 
-/** The facts of all owners on this node. */
+/** This node's copy of every owner's facts. */
 export class Replica {
   readonly #options: ReplicaOptions;
   readonly #logs = new Map<string, OwnerLog>();
   readonly #stages = new Map<string, Stage>();
-  /** Owners whose facts came from the snapshot and whom no live member mentioned yet: shown, but not offered to
-   *  others. */
+  /**
+   * Owners loaded from the snapshot that no live member has mentioned yet. Their facts are visible locally but are not
+   * sent to peers.
+   */
   readonly #unconfirmed = new Set<string>();
-  /** Owners beyond a bound, with the generation that was. */
+  /** The generation in which each rejected owner exceeded a limit. */
   readonly #refused = new Map<string, number>();
 
   constructor(options: ReplicaOptions) {
     this.#options = options;
   }
 
-  /** Begins the node's own log with a generation higher than any before; facts that it had are written again. */
+  /** Starts a new, higher generation of the local log and copies the existing facts into it. */
   begin(generation: number): void {
     const { self, now } = this.#options;
     const former = this.#logs.get(self);
@@ -68,8 +72,10 @@ export class Replica {
     this.#replace(self, log);
   }
 
-  /** Writes facts of this node; what is unchanged costs nothing. Returns the position before, undefined when nothing
-   *  changed. Throws a NetError, changing nothing, when a key or value is malformed or a bound would be exceeded. */
+  /**
+   * Writes local facts, skipping unchanged values. Returns the previous position, or undefined if nothing changed.
+   * Throws a NetError and writes nothing if a key or value is malformed or a limit would be exceeded.
+   */
   write(changes: readonly ValueChange[]): Position | undefined {
     const { self, now } = this.#options;
     const log = this.#own();
@@ -85,7 +91,7 @@ export class Replica {
     return before;
   }
 
-  /** Takes another node's news of an owner (never of this node itself). */
+  /** Applies a delta from a peer. Its owner must not be this node. */
   apply(delta: Delta): ApplyResult {
     const { owner, generation, from, to } = delta;
     if (this.#refused.get(owner) === generation) return "refused";
@@ -104,37 +110,37 @@ export class Replica {
     return this.#applyStage({ log: new OwnerLog(owner, generation), target: delta.latest }, delta);
   }
 
-  /** From where this node needs the facts of an owner. */
+  /** Returns the position from which to request an owner's facts. */
   position(owner: string): Position {
     return positionOf(owner, this.#stages.get(owner)?.log ?? this.#logs.get(owner));
   }
 
-  /** Up to where this node can give the facts of an owner; generation 0 when it has none to give. */
+  /** Returns the position up to which this node can serve an owner's facts. Generation 0 means none. */
   held(owner: string): Position {
     return positionOf(owner, this.#unconfirmed.has(owner) ? undefined : this.#logs.get(owner));
   }
 
-  /** Up to where this node shows the facts of an owner to its readers. */
+  /** Returns the position that is visible to local readers. */
   shown(owner: string): Position {
     return positionOf(owner, this.#logs.get(owner));
   }
 
-  /** What follows a position, at most `limit` bytes (but one fact at least); undefined when nothing does. */
+  /** Returns the entries after a position, if any. Only the first entry may exceed `limit` bytes. */
   delta({ owner, generation, version, base }: Position, limit: number): Delta | undefined {
     const log = this.#unconfirmed.has(owner) ? undefined : this.#logs.get(owner);
     if (log === undefined || generation > log.generation) return undefined;
     if (generation === log.generation) return log.delta(version, base, limit);
-    // A new self without facts is reported too, for it takes away those of the former one.
+    // Send a new generation even if it is empty, because it removes the previous generation's facts.
     const nothing = { owner, generation: log.generation, from: 0, to: 0, latest: 0, floor: 0, entries: [] };
     return log.delta(0, 0, limit) ?? nothing;
   }
 
-  /** Number of facts of an owner, without removals. */
+  /** Counts an owner's facts, excluding tombstones. */
   count(owner: string): number {
     return this.#logs.get(owner)?.sizeWith([]).count ?? 0;
   }
 
-  /** Facts of an owner, without removals. */
+  /** Returns an owner's facts, excluding tombstones. */
   facts(owner: string): readonly LogEntry[] {
     return this.#logs.get(owner)?.entries().filter(hasValue) ?? [];
   }
@@ -147,7 +153,7 @@ export class Replica {
     return this.#logs.keys();
   }
 
-  /** Bytes of keys and values of all owners. */
+  /** Returns the total size of all keys and values. */
   bytes(): number {
     let bytes = 0;
     for (const log of this.#logs.values()) bytes += log.bytes;
@@ -155,7 +161,7 @@ export class Replica {
     return bytes;
   }
 
-  /** Forgets an owner with all its facts. */
+  /** Removes an owner and all its facts. */
   drop(owner: string): void {
     const log = this.#logs.get(owner);
     this.#stages.delete(owner);
@@ -167,7 +173,7 @@ export class Replica {
     this.#report(owner, log, undefined);
   }
 
-  /** Puts facts from the snapshot in place, before anything else happens. */
+  /** Loads an owner's facts from the snapshot. Call before any other operation. */
   restore(owner: string, generation: number, version: number, entries: readonly LogEntry[]): void {
     const log = new OwnerLog(owner, generation);
     for (const entry of entries) log.put(entry, this.#options.now());
@@ -178,14 +184,14 @@ export class Replica {
     this.#report(owner, undefined, log);
   }
 
-  /** Notes that a live member mentioned this owner: its facts are offered to others from now on. */
+  /** Starts serving an owner's restored facts, after a live member has mentioned the owner. */
   confirm(owner: string): void {
     const log = this.#logs.get(owner);
     if (log === undefined || !this.#unconfirmed.delete(owner)) return;
     this.#summarise(owner, undefined, log);
   }
 
-  /** Drops removals older than their stated life. */
+  /** Discards expired and excess tombstones. */
   housekeeping(): void {
     const { tombstoneLifeMs, maxRemovalsPerOwner } = this.#options.settings;
     const moment = this.#options.now() - tombstoneLifeMs;
@@ -194,7 +200,7 @@ export class Replica {
 
   #own(): OwnerLog {
     const log = this.#logs.get(this.#options.self);
-    if (log === undefined) throw new Error("the own log has not begun");
+    if (log === undefined) throw new Error("the local log is not initialized");
     return log;
   }
 
@@ -215,13 +221,15 @@ export class Replica {
     });
   }
 
-  /** False also for a new beginning, because more removals were dropped meanwhile. */
+  /**
+   * Returns true if the delta extends the staged log. A resync restarts if the sender has discarded more tombstones.
+   */
   #continues({ log }: Stage, delta: Delta): boolean {
     const isAnew = delta.from === 0 && delta.floor > log.floor;
     return delta.generation === log.generation && this.#follows(log, delta) && !isAnew;
   }
 
-  /** True when the log has all that comes before the delta. */
+  /** Returns true if there is no gap between the log and the delta. */
   #follows(log: OwnerLog, { from }: Delta): boolean {
     return from <= log.version;
   }
@@ -267,7 +275,7 @@ export class Replica {
     return true;
   }
 
-  /** Puts a whole log in the place of the former one and reports what differs between them. */
+  /** Replaces an owner's log and reports the differences. */
   #replace(owner: string, log: OwnerLog): OwnerLog {
     const former = this.#logs.get(owner);
     this.#summarise(owner, former, log);
@@ -288,7 +296,7 @@ export class Replica {
     this.#tell(owner, changes, log?.entries());
   }
 
-  /** `stored`: the entries that are new in the owner's log. */
+  /** Notifies the consumer, then shares memory with its decoded copies of the newly `stored` entries. */
   #tell(owner: string, changes: readonly ValueChange[], stored: readonly ValueChange[] = changes): void {
     const { onChange, decoded } = this.#options;
     if (changes.length > 0) onChange(owner, changes);
@@ -314,7 +322,7 @@ export class Replica {
     summary.replace(names.bucketOf(names.indexOf(owner)), before, after);
   }
 
-  /** 0 for a log without facts, and for one that is not offered to others. */
+  /** Returns 0 for an empty or unconfirmed log. */
   #fingerprint(log: OwnerLog | undefined, canBeUnconfirmed = true): number {
     if (log === undefined || log.version === 0 || (canBeUnconfirmed && this.#unconfirmed.has(log.owner))) return 0;
     const { names } = this.#options;
@@ -327,7 +335,7 @@ function positionOf(owner: string, log: OwnerLog | undefined): Position {
   return { owner, generation: log?.generation ?? 0, version: log?.version ?? 0, base: log?.floor ?? 0 };
 }
 
-/** True for a delta from the start that is to take the place of what is here, which misses removals. */
+/** Returns true if the delta starts a full resync because the local log has missed tombstones. */
 function beginsAnew(log: OwnerLog, { from, floor }: Delta): boolean {
   return from === 0 && log.version > 0 && log.version < floor && log.floor < floor;
 }
@@ -343,6 +351,6 @@ function isSame(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
 function tooLarge(key: string, length: number, value: Uint8Array | undefined): NetError {
   return new NetError("invalid", {
     tried: `publish the fact ${JSON.stringify(key.slice(0, 80))}`,
-    said: `its key has ${length} bytes and its value ${value?.length ?? 0}; 1 to ${WIRE.key} and up to ${WIRE.value} can be`,
+    said: `the key has ${length} bytes (allowed: 1 to ${WIRE.key}) and the value has ${value?.length ?? 0} (limit: ${WIRE.value})`,
   });
 }

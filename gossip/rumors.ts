@@ -4,27 +4,30 @@ interface Rumor {
   readonly key: string;
   readonly message: Message;
   readonly size: number;
-  /** How often it was sent. */
+  /** Number of transmissions so far. */
   sent: number;
 }
 
-/** Rumors kept at a time. Beyond, the oldest is dropped: who doesn't hear of it finds it in the next comparison, which
- *  for many changes at once is the cheaper way anyhow. */
+/**
+ * Queue limit, above which the oldest rumor is dropped. Anti-entropy still delivers the update, and is cheaper for
+ * bursts of changes.
+ */
 const MAX_RUMORS = 256;
 
-/** News on their way through the cluster: each is sent a limited number of times, what was sent least goes first
- *  (SWIM section 4.1). */
+/**
+ * The broadcast queue. Each rumor is sent a limited number of times, and rumors with the fewest transmissions go first
+ * (SWIM section 4.1).
+ */
 export class Rumors {
-  /** Rumors by how often they were sent. */
+  /** Rumors grouped by transmission count. */
   readonly #tiers: Set<Rumor>[] = [];
   readonly #byKey = new Map<string, Rumor>();
 
-  /** Rumors that are still to be sent. */
   get size(): number {
     return this.#byKey.size;
   }
 
-  /** Adds a rumor in the place of one with the same key. `size` is what the message takes in a packet, bytes. */
+  /** Adds a rumor, replacing any with the same key. `size` is the encoded size in bytes. */
   add(key: string, message: Message, size: number): void {
     const [oldest] = this.#byKey.values();
     if (this.#byKey.size >= MAX_RUMORS && oldest !== undefined) this.#drop(oldest);
@@ -35,25 +38,27 @@ export class Rumors {
     this.#tier(0).add(rumor);
   }
 
-  /** Drops every rumor but suspicions: the others have it all already. */
+  /** Drops all rumors except suspicions. Call once peers are known to be in sync. */
   settle(): void {
     for (const rumor of this.#byKey.values()) {
       if (rumor.message.type !== "member" || rumor.message.record.state !== "suspect") this.#drop(rumor);
     }
   }
 
-  /** True while some rumor was never sent. */
+  /** Returns true if any rumor has not been sent yet. */
   hasFresh(): boolean {
     return this.leastSent() === 0;
   }
 
-  /** How often the rumor was sent that was sent least; -1 without rumors. */
+  /** Returns the lowest transmission count, or -1 if the queue is empty. */
   leastSent(): number {
     return this.#tiers.findIndex(({ size }) => size > 0);
   }
 
-  /** Adds rumors to `messages` that fit into `room` bytes, and counts them as sent; each is sent `limit` times. Returns
-   *  the room that is left. */
+  /**
+   * Appends up to `room` bytes of rumors to `messages` and returns the remaining space. A rumor leaves the queue after
+   * `limit` transmissions.
+   */
   take(room: number, limit: number, messages: Message[]): number {
     let left = room;
     const taken: Rumor[] = [];
@@ -92,8 +97,9 @@ export class Rumors {
   }
 }
 
-/** How often each node sends a rumor so that, at 1 % loss, all of `members` nodes but about one in ten thousand get
- *  it. */
+/**
+ * Returns the number of transmissions per node with which a rumor reaches about 99.99% of members at 1% packet loss.
+ */
 export function timesToSend(members: number): number {
   return Math.ceil(1.2 * Math.log(members + 1)) + 1;
 }

@@ -3,11 +3,10 @@ import { openWith, sealWith, TAG_BYTES } from "./cipher.ts";
 import { derive, FINGERPRINT_BYTES, type KeyRing, keyOf } from "./key.ts";
 import { ReplayWindow } from "./replay.ts";
 
-// A sealed datagram: "DN", format, fingerprint of the cluster key, session, counter, sealed content. The session is
-// drawn at each start of a node and gives it a key of its own, so that counters of different nodes can't meet under one
-// key.
+// Datagram layout: "DN", format, cluster key fingerprint, session ID, counter, ciphertext. Each node derives a key from
+// a random session ID at startup, so two nodes never use the same counter with the same key.
 
-/** The first bytes of everything that nodes send: "DN" and the format of the seal. */
+/** Prefix of every gossip datagram and stream: "DN" and the encryption format. */
 export const MAGIC = Uint8Array.of(0x44, 0x4e, 1);
 export const SESSION_BYTES = 16;
 const COUNTER_BYTES = 6;
@@ -17,34 +16,36 @@ const HEAD_BYTES = COUNTER_AT + COUNTER_BYTES;
 // Protocol input: changing this label changes the key and breaks compatibility with released versions.
 const PURPOSE = "datagrams of a session";
 
-/** Bytes that the seal adds to a datagram. */
+/** Encryption overhead per datagram. */
 export const SEAL_BYTES = HEAD_BYTES + TAG_BYTES;
 
-/** Sessions that are remembered; the one not heard of for longest goes first. */
+/** Size of the session cache. The least recently used session is evicted first. */
 const MAX_SESSIONS = 40_000;
 
-/** What became of a datagram. `foreign`: sealed with a key that this node doesn't have, by its fingerprint; `format`:
- *  by a release with another format; `forged`: changed or made up; `noise`: nothing of ours. */
+/**
+ * The result of decrypting a datagram. `foreign`: unknown key fingerprint. `format`: unsupported encryption format.
+ * `forged`: authentication failed. `noise`: not a gossip datagram.
+ */
 export type OpenedDatagram =
   | { readonly kind: "content"; readonly content: Uint8Array }
   | { readonly kind: "foreign"; readonly fingerprint: string }
   | { readonly kind: "format"; readonly format: number }
   | { readonly kind: "forged" | "replayed" | "noise" };
 
-/** Seals the datagrams of this node. */
+/** Encrypts outgoing datagrams. */
 export class DatagramSealer {
   readonly #session: Uint8Array;
   #head = new Uint8Array(0);
   #key = new Uint8Array(0);
   #counter = 0;
 
-  /** `session` is random, drawn again at each start. */
+  /** `session` must be a new random value on each start. */
   constructor(ring: KeyRing, session: Uint8Array) {
     this.#session = session;
     this.use(ring);
   }
 
-  /** Goes over to another ring. The counter goes on. */
+  /** Switches to a new key ring without resetting the counter. */
   use({ primary }: KeyRing): void {
     const head = new Uint8Array(HEAD_BYTES);
     head.set(MAGIC);
@@ -69,7 +70,7 @@ interface Session {
   readonly window: ReplayWindow;
 }
 
-/** Opens the datagrams of other nodes, each once. */
+/** Decrypts incoming datagrams and rejects replays. */
 export class DatagramOpener {
   #ring: KeyRing;
   readonly #sessions = new Map<string, Session>();
@@ -78,7 +79,7 @@ export class DatagramOpener {
     this.#ring = ring;
   }
 
-  /** Goes over to another ring. */
+  /** Switches to a new key ring. */
   use(ring: KeyRing): void {
     this.#ring = ring;
   }
@@ -97,7 +98,7 @@ export class DatagramOpener {
     const counter = view.getUint16(0) * 0x1_0000_0000 + view.getUint32(2);
     const content = openWith(key, counter, head, bytes.subarray(HEAD_BYTES));
     if (content === undefined) return { kind: "forged" };
-    // Only what is authentic may take part of the memory, or the window.
+    // Only authenticated datagrams may allocate a session or advance the replay window.
     const session = known ?? { key, window: new ReplayWindow() };
     this.#keep(id, session);
     return session.window.accept(counter) ? { kind: "content", content } : { kind: "replayed" };

@@ -1,57 +1,56 @@
-/** Timings and bounds of the protocol. All nodes of a cluster should have the same; they needn't change together. */
+/** Protocol timings and limits. They should match across a cluster, but can be changed one node at a time. */
 export interface GossipSettings {
-  /** Time between two probes that a node starts, milliseconds. */
+  /** Interval between a node's probes. */
   readonly probeIntervalMs: number;
-  /** Wait for a direct answer before helpers are asked, milliseconds. */
+  /** Timeout for a direct probe, after which indirect probes start. */
   readonly directTimeoutMs: number;
-  /** Wait for any answer, from the start of the probe, before the target is suspected, milliseconds. */
+  /** Total timeout for a probe, after which the target is suspected. */
   readonly probeTimeoutMs: number;
-  /** Helpers asked when the direct probe got no answer. */
+  /** Number of helpers used for an indirect probe. */
   readonly indirectProbes: number;
-  /** Length of a suspicion that enough others confirm, milliseconds. */
+  /** Timeout for a fully confirmed suspicion. */
   readonly suspicionMinMs: number;
-  /** Length of a suspicion that no other member confirms, milliseconds. */
+  /** Timeout for an unconfirmed suspicion. */
   readonly suspicionMaxMs: number;
-  /** Independent confirmations that shorten a suspicion to its least length. */
+  /** Number of independent confirmations that reduce the suspicion timeout to its minimum. */
   readonly confirmations: number;
-  /** Nodes, on average, that probe a newly suspected member at once to confirm or to let it answer. */
+  /** Average number of nodes that immediately probe a newly suspected member. */
   readonly opinions: number;
-  /** Least time between two rounds of sending rumors, so that news that comes together travels together; milliseconds.
-   *  It doubles with each round in which nothing is new. */
+  /** Minimum interval between rumor rounds, which batches updates. Doubles after each round without a new rumor. */
   readonly gossipDelayMs: number;
-  /** Longest time between two rounds while there are rumors, milliseconds. */
+  /** Maximum interval between rounds while rumors are queued. */
   readonly gossipIntervalMs: number;
-  /** Members that get rumors in one round. */
+  /** Number of members that receive rumors in each round. */
   readonly fanout: number;
-  /** Least time between two comparisons of content that a node starts, milliseconds. */
+  /** Minimum interval between the anti-entropy exchanges that a node starts. */
   readonly reconcileGapMs: number;
-  /** Time between two attempts to reach a member that is counted dead, or a seed, milliseconds. */
+  /** Interval between attempts to reach dead members and missing seeds. */
   readonly reconnectIntervalMs: number;
-  /** Time between two attempts to join through a seed while no other member is known, milliseconds. */
+  /** Interval between join attempts while no other member is known. */
   readonly joinIntervalMs: number;
-  /** Time after which owners known only from the snapshot count as unreachable, once a peer was heard, milliseconds. */
+  /** Time after the first peer contact at which remembered members become unreachable. */
   readonly rememberMs: number;
-  /** Time after its death at which a node and its facts leave the store, milliseconds. */
+  /** Retention period for a dead node and its facts. */
   readonly forgetAfterMs: number;
-  /** Time that the removal of a fact is kept, milliseconds. */
+  /** Retention period for a deleted fact's tombstone. */
   readonly tombstoneLifeMs: number;
-  /** Largest plain content of a datagram, bytes: with header and seal it fits an Ethernet frame of 1500. */
+  /** Maximum plaintext per datagram. With headers and encryption, it fits a 1500-byte MTU. */
   readonly datagramBytes: number;
-  /** Largest plain content of a stream frame that carries several things, bytes. */
+  /** Maximum plaintext per stream frame, unless a single message is larger. */
   readonly frameBytes: number;
-  /** Members that a node keeps; more are refused. */
+  /** Size limit of the member table. Additional members are rejected. */
   readonly maxMembers: number;
-  /** Facts of one owner; removed ones don't count. A Mesos master reports all tasks of its cluster. */
+  /** Excludes tombstones. Must be large, because a Mesos master publishes every task in its cluster. */
   readonly maxFactsPerOwner: number;
-  /** Removals of one owner that are kept; the earliest go first. */
+  /** Tombstone limit. The oldest are discarded first. */
   readonly maxRemovalsPerOwner: number;
-  /** Bytes of keys and values of one owner. */
+  /** Limit on the total size of an owner's keys and values. */
   readonly maxBytesPerOwner: number;
 }
 
 const HOUR = 3_600_000;
 
-/** For nodes of one data centre. See README.md for how the figures follow from each other. */
+/** Defaults for a single data center. README.md explains how the timings interact. */
 export const DEFAULT_SETTINGS: GossipSettings = {
   probeIntervalMs: 300,
   directTimeoutMs: 250,
@@ -78,18 +77,18 @@ export const DEFAULT_SETTINGS: GossipSettings = {
   maxBytesPerOwner: 256 * 1024 * 1024,
 };
 
-/** Bounds of the wire format, the same for every cluster: a message beyond them is malformed. */
+/** Fixed limits of the wire format. A message that exceeds one is malformed. */
 export const WIRE = {
-  /** Characters of a node's name. */
+  /** Characters in a node name. */
   name: 253,
-  /** Characters of an address with port. */
+  /** Characters in an `address:port` string. */
   address: 64,
-  /** Bytes of a fact's key. */
+  /** Bytes in a fact key. */
   key: 1024,
-  /** Bytes of a fact's value. */
+  /** Bytes in a fact value. */
   value: 60_000,
-  /** Messages of a packet, and members of any list in one. */
+  /** Messages in a packet, or items in any list. */
   list: 4096,
-  /** Bytes of a sealed stream frame. */
+  /** Bytes in an encrypted stream frame. */
   frame: 128 * 1024,
 } as const;

@@ -9,7 +9,7 @@ import { WIRE } from "./settings.ts";
 import type { NodeState, SavedLog } from "./state.ts";
 import { Reader, Writer } from "./wire.ts";
 
-// The file: "dcos-net facts ", format, SHA-256 of what follows, content.
+// File layout: "dcos-net facts ", format number, SHA-256 of the content, content.
 
 // Part of the file format: changing this text makes existing snapshots unreadable.
 const MAGIC = new TextEncoder().encode("dcos-net facts ");
@@ -21,48 +21,47 @@ const PIECE_BYTES = 256 * 1024;
 const NOTHING = new Uint8Array(0);
 const FORMAT = 2;
 
-/** Reads the content of a file of one format. */
 type ReadContent = (input: Reader) => NodeState;
 
-/** Formats that can be read. Format 1 had no members: whom to contact was in the configuration alone. */
+/** Parsers by format number. Format 1 has no member list; nodes relied on their configured seeds. */
 const FORMATS: ReadonlyMap<number, ReadContent> = new Map([
   [1, (input) => getState(input, false)],
   [FORMAT, (input) => getState(input, true)],
 ]);
 
-/** The bytes of a snapshot. */
 export function encodeSnapshot(state: NodeState): Uint8Array {
   const content = Buffer.concat(Array.from(piecesOf(state), (piece) => piece.slice()));
   return Buffer.concat([headOf(createHash("sha256").update(content).digest()), content]);
 }
 
-/** The state in these bytes. Throws a NetError: `unsupported` at a newer format, `invalid` at a damaged file. */
+/** Parses a snapshot. Throws a NetError: `unsupported` for a newer format, or `invalid` for a corrupt file. */
 export function decodeSnapshot(bytes: Uint8Array, path: string): NodeState {
   if (bytes.length < HEAD_BYTES || !equalBytes(bytes.subarray(0, MAGIC.length), MAGIC)) {
-    throw damaged(path, "it isn't a snapshot of facts");
+    throw damaged(path, "the file is not a fact snapshot");
   }
   const format = bytes[MAGIC.length] ?? 0;
   const read = FORMATS.get(format);
   if (read === undefined) throw tooNew(path, format);
   const content = bytes.subarray(HEAD_BYTES);
   if (!equalBytes(createHash("sha256").update(content).digest(), bytes.subarray(MAGIC.length + 1, HEAD_BYTES))) {
-    throw damaged(path, "its checksum doesn't fit its content");
+    throw damaged(path, "checksum mismatch");
   }
-  const input = new Reader(content, "snapshot of facts");
+  const input = new Reader(content, "fact snapshot");
   const state = read(input);
-  if (!input.atEnd) throw damaged(path, "it is longer than its content");
+  if (!input.atEnd) throw damaged(path, "the file has trailing data");
   return state;
 }
 
-/** Writes the snapshot in one step: after a crash or a power cut the file is the old one or the new one. */
+/** Writes the snapshot atomically. A crash or power failure leaves either the old or the new file. */
 export function saveSnapshot(files: Files, path: string, state: NodeState): Promise<void> {
   return replaceDurably(files, path, encodeSnapshot(state));
 }
 
-/** The same in many steps of a millisecond or two each, so that other work can be done in between: the content is
- *  written beside the file and takes its place in the last step. It is encoded twice, because its hash comes first and
- *  it may be too much to hold. A step that gives a promise is over when that has resolved. Who doesn't go to the end
- *  calls `return`. */
+/**
+ * Writes the snapshot atomically in steps of 1 to 2 ms, so that other work can run in between. The content is encoded
+ * twice, because its hash comes first and it may be too large to buffer. Await each yielded promise before continuing.
+ * To abort, call `return`, which removes the temporary file.
+ */
 export function* savingSnapshot(
   files: Files,
   path: string,
@@ -81,7 +80,7 @@ export function* savingSnapshot(
       files.append(part, piece);
       yield;
     }
-    // Before the name, which could otherwise survive a power cut alone.
+    // Flush first, or a power failure could persist the rename without the data.
     yield files.flush(part);
     files.rename(part, path);
   } finally {
@@ -89,7 +88,7 @@ export function* savingSnapshot(
   }
 }
 
-/** Reads the snapshot; undefined when there is none. Throws as {@link decodeSnapshot} does. */
+/** Reads the snapshot, or returns undefined if it does not exist. See {@link decodeSnapshot} for errors. */
 export function loadSnapshot(files: Files, path: string): NodeState | undefined {
   const bytes = files.read(path, MAX_FILE);
   return bytes === undefined ? undefined : decodeSnapshot(bytes, path);
@@ -99,7 +98,7 @@ function headOf(hash: Uint8Array): Uint8Array {
   return Buffer.concat([MAGIC, Uint8Array.of(FORMAT), hash]);
 }
 
-/** The content, each piece valid until the next one is asked for. */
+/** Yields the content in chunks. Each chunk is valid only until the next iteration. */
 function* piecesOf({ savedAt, generation, members, logs }: NodeState): Generator<Uint8Array> {
   const out = new Writer(2 * PIECE_BYTES);
   out.varint(savedAt);
@@ -165,14 +164,14 @@ function getList<T>(input: Reader, get: (input: Reader) => T): T[] {
 }
 
 function damaged(path: string, said: string): NetError {
-  const remedy = "move it away; the node then learns everything from the others";
+  const remedy = "move the file aside; the node will resync from its peers";
   return new NetError("invalid", { tried: `read the snapshot ${path}`, said, remedy });
 }
 
 function tooNew(path: string, format: number): NetError {
   return new NetError("unsupported", {
     tried: `read the snapshot ${path}`,
-    said: `it has format ${format}; this release reads ${[...FORMATS.keys()].join(" and ")}`,
-    remedy: "run the release that wrote it, or move it away; the node then learns everything from the others",
+    said: `the file has format ${format}; this release supports ${[...FORMATS.keys()].join(" and ")}`,
+    remedy: "run the release that wrote the file, or move the file aside to resync from the other nodes",
   });
 }

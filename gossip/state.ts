@@ -1,22 +1,22 @@
 import type { LogEntry } from "./log-entry.ts";
 import type { MemberRecord } from "./member.ts";
 
-/** What a node keeps over a restart. */
+/** State that persists across restarts. */
 export interface NodeState {
-  /** Wall clock when it was taken, milliseconds since 1970: its age is shown while facts come from it. */
+  /** Unix time in milliseconds. Used to report the age of restored facts. */
   readonly savedAt: number;
-  /** Highest generation of the node itself so far. */
+  /** This node's highest generation so far. */
   readonly generation: number;
   /** Members that were present. */
   readonly members: readonly MemberRecord[];
   readonly logs: readonly SavedLog[];
 }
 
-/** The facts of one owner, without removals. */
+/** One owner's facts, excluding tombstones. */
 export interface SavedLog {
   readonly owner: string;
   readonly generation: number;
   readonly version: number;
-  /** In the order of versions. */
+  /** Sorted by version. */
   readonly entries: readonly LogEntry[];
 }

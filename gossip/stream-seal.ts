@@ -5,9 +5,9 @@ import { derive, FINGERPRINT_BYTES, type KeyRing, keyOf } from "./key.ts";
 import { MAGIC } from "./seal.ts";
 import { WIRE } from "./settings.ts";
 
-// A stream begins, in both directions, with "DN", format, fingerprint of the cluster key and 16 random bytes. Then come
-// frames: length of the sealed content in four bytes, sealed content. Both sides' random bytes go into the key of each
-// direction, so nothing recorded from another connection opens here.
+// Each side first sends "DN", the format, the cluster key fingerprint and a 16-byte nonce. Each subsequent frame is a
+// four-byte length followed by ciphertext. The key for each direction depends on both nonces, so frames from another
+// connection cannot be replayed.
 
 export const STREAM_NONCE_BYTES = 16;
 const HELLO_BYTES = MAGIC.length + FINGERPRINT_BYTES + STREAM_NONCE_BYTES;
@@ -15,8 +15,7 @@ const LENGTH_BYTES = 4;
 
 export type Role = "initiator" | "acceptor";
 
-/** The seal of one connection. Bytes go in as they arrive, frames come out; at anything that isn't authentic it throws
- *  and the connection is of no use any more. */
+/** Encryption and framing for one connection. After an authentication error, the connection must be closed. */
 export class StreamSeal {
   readonly #role: Role;
   readonly #ring: KeyRing;
@@ -27,38 +26,39 @@ export class StreamSeal {
   #sent = 0;
   #received = 0;
 
-  /** `nonce` is random, drawn for this connection. */
+  /** `nonce` must be a new random value for each connection. */
   constructor(role: Role, ring: KeyRing, nonce: Uint8Array) {
     this.#role = role;
     this.#ring = ring;
     this.#nonce = nonce;
   }
 
-  /** True once frames can be sealed: the other side's first bytes have come. */
+  /** True once the peer's handshake has arrived and frames can be encrypted. */
   get isOpen(): boolean {
     return this.#sendKey !== undefined;
   }
 
-  /** What this side sends first. */
+  /** Returns this side's handshake. */
   hello(): Uint8Array {
     return Buffer.concat([MAGIC, this.#ring.primary.fingerprint, this.#nonce]);
   }
 
-  /** Takes bytes of the other side; returns the contents of the frames that are complete. Throws a NetError:
-   *  `permission` when the other side has another key, `unsupported` when it has another format, `invalid` when
-   *  anything is forged. */
+  /**
+   * Consumes received bytes and returns the plaintext of any complete frames. Throws a NetError: `permission` for an
+   * unknown key, `unsupported` for an unknown format, or `invalid` if authentication fails.
+   */
   receive(chunk: Uint8Array): Uint8Array[] {
     this.#buffer = this.#buffer.length === 0 ? chunk : Buffer.concat([this.#buffer, chunk]);
     if (this.#receiveKey === undefined && !this.#takeHello()) return [];
     const contents: Uint8Array[] = [];
     for (let content = this.#takeFrame(); content !== undefined; content = this.#takeFrame()) contents.push(content);
-    // What is left must not keep the whole chunk in memory, nor change with it.
+    // Copy the remainder, so that it neither retains nor aliases the caller's chunk.
     this.#buffer = new Uint8Array(this.#buffer);
     return contents;
   }
 
   seal(content: Uint8Array): Uint8Array {
-    if (this.#sendKey === undefined) throw new Error("the stream isn't open yet");
+    if (this.#sendKey === undefined) throw new Error("the stream handshake is not complete");
     const head = new Uint8Array(LENGTH_BYTES);
     new DataView(head.buffer).setUint32(0, content.length + TAG_BYTES);
     return Buffer.concat([head, sealWith(this.#sendKey, this.#sent++, head, content)]);
@@ -67,12 +67,12 @@ export class StreamSeal {
   #takeHello(): boolean {
     const bytes = this.#buffer;
     const isOurs = bytes.subarray(0, 2).every((byte, index) => byte === MAGIC[index]);
-    if (!isOurs) throw refusal("invalid", "it isn't a dcos-net stream");
-    if (bytes.length > 2 && bytes[2] !== MAGIC[2]) throw refusal("unsupported", `it has format ${bytes[2]}`);
+    if (!isOurs) throw refusal("invalid", "not a dcos-net stream");
+    if (bytes.length > 2 && bytes[2] !== MAGIC[2]) throw refusal("unsupported", `unsupported format ${bytes[2]}`);
     if (bytes.length < HELLO_BYTES) return false;
     const fingerprint = bytes.subarray(MAGIC.length, MAGIC.length + FINGERPRINT_BYTES);
     const key = keyOf(this.#ring, fingerprint);
-    if (key === undefined) throw refusal("permission", `it is sealed with the key ${toHex(fingerprint)}`);
+    if (key === undefined) throw refusal("permission", `the stream uses unknown key ${toHex(fingerprint)}`);
     const theirs = bytes.subarray(MAGIC.length + FINGERPRINT_BYTES, HELLO_BYTES);
     const salt = Buffer.concat(this.#role === "initiator" ? [this.#nonce, theirs] : [theirs, this.#nonce]);
     const other = this.#role === "initiator" ? "acceptor" : "initiator";
@@ -87,7 +87,7 @@ export class StreamSeal {
     const bytes = this.#buffer;
     if (this.#receiveKey === undefined || bytes.length < LENGTH_BYTES) return undefined;
     const length = new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);
-    if (length > WIRE.frame || length < TAG_BYTES) throw refusal("invalid", `it has a frame of ${length} bytes`);
+    if (length > WIRE.frame || length < TAG_BYTES) throw refusal("invalid", `invalid frame size of ${length} bytes`);
     const end = LENGTH_BYTES + length;
     if (bytes.length < end) return undefined;
     const content = openWith(
@@ -96,7 +96,7 @@ export class StreamSeal {
       bytes.subarray(0, LENGTH_BYTES),
       bytes.subarray(LENGTH_BYTES, end),
     );
-    if (content === undefined) throw refusal("invalid", "a frame is forged");
+    if (content === undefined) throw refusal("invalid", "a frame failed authentication");
     this.#buffer = bytes.subarray(end);
     return content;
   }

@@ -1,20 +1,22 @@
 import { mix } from "./hash.ts";
 import { BUCKETS } from "./names.ts";
 
-/** A hash over all content of a node: equal on two nodes when they hold the same. */
+/** A 64-bit hash of all replicated content. Nodes that are in sync have the same root. */
 export interface Root {
   readonly a: number;
   readonly b: number;
 }
 
-/** Hashes of a node's content, whole and by bucket of names. Each piece of content is one fingerprint; pieces are
- *  combined by exclusive or, so a change costs the same however much there is. */
+/**
+ * Maintains the root hash and one hash per bucket. Item fingerprints are combined with XOR, so an update takes constant
+ * time.
+ */
 export class Summary {
   readonly buckets = new Uint32Array(BUCKETS);
   #a = 0;
   #b = 0;
 
-  /** Replaces a piece of content in a bucket; 0 is no piece. */
+  /** Replaces an item's fingerprint in a bucket. 0 means that the item is absent. */
   replace(bucket: number, before: number, after: number): void {
     if (before === after) return;
     this.#toggle(bucket, before);
@@ -36,7 +38,7 @@ export class Summary {
     return root.a === this.#a && root.b === this.#b;
   }
 
-  /** Buckets whose hash differs from the other side's. */
+  /** Returns the buckets whose hashes differ from the peer's. */
   differing(other: Uint32Array): number[] {
     const found: number[] = [];
     for (let bucket = 0; bucket < BUCKETS; bucket++) {

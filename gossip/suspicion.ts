@@ -1,9 +1,11 @@
 import type { GossipSettings } from "./settings.ts";
 
-/** One suspicion against a member, as this node times it. Starts long; each independent confirmation shortens it
- *  (Lifeguard section IV.B), so that what many see is settled soon and what one sees leaves time to answer. */
+/**
+ * The timer for a suspected member. Each independent confirmation shortens the timeout (Lifeguard section IV.B), so
+ * real failures are detected quickly while a single report leaves time for refutation.
+ */
 export class Suspicion {
-  /** Monotonic time at which this node heard of it. */
+  /** Monotonic time at which this node learned of the suspicion. */
   readonly startedAt: number;
   readonly #needed: number;
   readonly #settings: GossipSettings;
@@ -18,23 +20,23 @@ export class Suspicion {
     this.#from.add(by);
   }
 
-  /** Counts one more accuser; true when it is a new one that was still needed. */
+  /** Records a confirmation. Returns false if it is a duplicate or is no longer needed. */
   confirm(by: string): boolean {
     if (this.#from.has(by) || this.#from.size > this.#needed) return false;
     this.#from.add(by);
     return true;
   }
 
-  /** Grants more time: this node itself was not running for so many milliseconds. */
+  /** Extends the deadline after this node stalled for `ms`. */
   postpone(ms: number): void {
     this.#shift += ms;
   }
 
-  /** Monotonic time at which the suspicion becomes a verdict. */
+  /** Returns the monotonic time at which the member is declared dead. */
   deadline(): number {
     const { suspicionMinMs: least, suspicionMaxMs: most } = this.#settings;
     const confirmed = this.#from.size - 1;
-    // Without another member to confirm it there is nothing to wait for.
+    // If no other member can confirm, use the midpoint instead of the full timeout.
     const share = this.#needed === 0 ? 0.5 : Math.log(confirmed + 1) / Math.log(this.#needed + 1);
     return this.startedAt + this.#shift + Math.max(least, most - share * (most - least));
   }

@@ -12,36 +12,40 @@ import { STREAM_NONCE_BYTES, StreamSeal } from "./stream-seal.ts";
 
 export interface TransportOptions {
   readonly node: Pick<GossipNode, "receive" | "tick" | "nextWake" | "leave">;
-  /** Where to listen, UDP and TCP: `0.0.0.0:62501`. */
+  /** UDP and TCP listen address, such as `0.0.0.0:62501`. */
   readonly listen: string;
   readonly keys: KeyRing;
   readonly clock: Clock;
   readonly log: Log;
-  /** Unpredictable bytes. */
+  /** Must be cryptographically secure. */
   readonly randomBytes: (count: number) => Uint8Array;
-  /** Takes over connections that begin with {@link VISIT}; without it they are refused as any stranger's. */
+  /** Handles connections that start with {@link RPC_MAGIC}. If unset, they are rejected. */
   readonly visit?: ((from: string, wire: Wire) => Visitor) | undefined;
 }
 
-/** First bytes of a connection of a host that isn't a member: as a format of the seal that no member has, so that a
- *  release which knows nothing of it refuses it in the usual way. */
+/**
+ * Prefix of join and peer RPC connections. It looks like an unknown encryption format, so older releases reject it
+ * cleanly.
+ */
 export const VISIT = Uint8Array.of(0x44, 0x4e, 0x4a);
 
-/** A datagram that asks, with bytes of its own choice, whether datagrams pass: it is answered with the same bytes. Both
- *  begin differently, so that two nodes can't be made to answer each other forever. */
+/**
+ * Prefixes for the UDP connectivity test, whose reply echoes the request's payload. The prefixes differ, so that a
+ * spoofed packet cannot start an endless loop between two nodes.
+ */
 export const ECHO = { asked: Uint8Array.of(...VISIT, 0x3f), answered: Uint8Array.of(...VISIT, 0x21) } as const;
 const ECHO_BYTES = 32;
 
-/** Who deals with such a connection. */
+/** Handles one join or peer RPC connection. */
 export interface Visitor {
-  /** What came after {@link VISIT}. */
+  /** Receives the bytes after {@link RPC_MAGIC}. */
   receive(bytes: Uint8Array): void;
-  /** The socket takes bytes again. */
+  /** Called when the socket becomes writable. */
   drain(): void;
   closed(): void;
 }
 
-/** Counts since the start, for metrics. */
+/** Metric counters since startup. */
 export interface TransportCounts {
   sentDatagrams: number;
   sentBytes: number;
@@ -49,42 +53,41 @@ export interface TransportCounts {
   receivedBytes: number;
   sentFrames: number;
   receivedFrames: number;
-  /** Packets of peers with another key, identity or format. */
+  /** Packets from peers with a different key, identity or format. */
   foreign: number;
   forged: number;
   replayed: number;
   malformed: number;
 }
 
-/** The running network part of a node. */
+/** A node's sockets and timer. */
 export interface Transport {
-  /** Carries out what the node returned to its program: of `write`, `forget`. */
+  /** Sends the packets returned by node methods such as `write` and `forget`. */
   send(outgoing: readonly Outgoing[]): void;
-  /** Goes over to other keys; open connections keep theirs until they end. */
+  /** Switches to new keys. Open connections keep their current keys. */
   useKeys(keys: KeyRing): void;
   counts(): Readonly<TransportCounts>;
-  /** Closes all streams: this host's address has changed, and nothing arrives by them any more. */
+  /** Closes all streams. Call after an address change, which breaks them. */
   closeStreams(): void;
-  /** Says goodbye, if `goodbye`, and closes everything. */
+  /** Closes all sockets. If `goodbye` is set, announces a graceful leave first. */
   stop(goodbye: boolean): void;
 }
 
 const MAX_CONNECTIONS = 256;
 const IDLE_MS = 15_000;
-/** Addresses whose strange packets were logged, so that each is logged once. */
+/** Maximum number of addresses tracked to deduplicate rejection logs. */
 const MAX_STRANGERS = 4096;
 
-/** What belongs to a socket. */
 interface SocketState {
   readonly connection: Connection | undefined;
-  /** The first bytes of one who has connected, until they tell who it is. */
+  /** Initial bytes of an inbound connection, buffered until they identify the protocol. */
   first?: Uint8Array | undefined;
   visitor?: Visitor;
 }
 
 type TcpSocket = Bun.Socket<SocketState>;
 
-/** Starts a node on the network: one port, UDP and TCP. Throws a NetError `io` when the port is taken. */
+/** Runs a node on one UDP and TCP port. Throws a NetError `io` if the port is in use. */
 export async function startTransport(options: TransportOptions): Promise<Transport> {
   const running = new Running(options);
   try {
@@ -94,7 +97,7 @@ export async function startTransport(options: TransportOptions): Promise<Transpo
     throw new NetError("io", {
       tried: `listen on ${options.listen}, UDP and TCP`,
       said: messageOf(error),
-      remedy: "see who has the port with: ss -lntup",
+      remedy: "find the process that uses the port: ss -lntup",
       cause: error,
     });
   }
@@ -141,7 +144,7 @@ class Running implements Transport {
       binaryType: "uint8array",
       socket: {
         data: (_socket, bytes, fromPort, fromHost) => this.#onDatagram(bytes, formatEndpoint(fromHost, fromPort)),
-        // An unreachable peer is the failure detector's business.
+        // The failure detector handles unreachable peers.
         error: () => {},
       },
     });
@@ -218,12 +221,12 @@ class Running implements Transport {
     this.#plan();
   }
 
-  /** Once for each address, so that a stranger can't fill the log, and a wrong secret is seen. */
+  /** Logs a rejection once per address, which reveals a wrong secret without letting a sender flood the log. */
   #logStranger(from: string, said: string): void {
     const { host } = parseEndpoint(from);
     if (this.#strangers.has(host) || this.#strangers.size >= MAX_STRANGERS) return;
     this.#strangers.add(host);
-    const remedy = "give all nodes the same cluster secret, identity and release";
+    const remedy = "use the same cluster secret, identity and release on all nodes";
     this.#options.log.warn("gossip from a stranger was refused", { address: from, said, remedy });
   }
 
@@ -246,7 +249,7 @@ class Running implements Transport {
     try {
       this.#udp?.send(bytes, port, host);
     } catch {
-      // As good as lost on the way.
+      // Treat a send error as packet loss.
     }
   }
 
@@ -322,7 +325,7 @@ class Running implements Transport {
     }
   }
 
-  /** What of the bytes is for {@link Connection}; undefined when nothing is, or it isn't known yet. */
+  /** Dispatches received bytes by protocol. Returns gossip bytes, or undefined for RPC or an incomplete prefix. */
   #gossipIn(socket: TcpSocket, { id }: Connection, bytes: Uint8Array): Uint8Array | undefined {
     const { data } = socket;
     if (data.visitor !== undefined) {
@@ -356,7 +359,7 @@ class Running implements Transport {
     }
   }
 
-  /** Sets the one timer to when the node wants to be called. */
+  /** Schedules the timer for the node's next tick. */
   #plan(): void {
     if (this.#isStopped) return;
     const { clock, node } = this.#options;
@@ -366,7 +369,7 @@ class Running implements Transport {
     this.#cancel = undefined;
     this.#wakeAt = at;
     if (at === Number.POSITIVE_INFINITY) return;
-    // Timers drop fractions, and one that comes early has to be set again.
+    // Round up: timers truncate fractions, and an early timer would have to be rescheduled.
     this.#cancel = clock.schedule(Math.max(0, Math.ceil(at - clock.monotonic())), () => this.#tick());
   }
 

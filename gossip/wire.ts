@@ -3,26 +3,26 @@ import { NetError } from "../lib/error.ts";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true });
 
-/** Where encoded values go: into bytes, or only into a count of them, so that sizes are known without encoding. */
+/** An encoding target that either writes bytes or only counts them. */
 export interface Sink {
   byte(value: number): void;
-  /** An integer of 0 … 2^53−1, seven bits a byte, lowest first. */
+  /** Writes an integer below 2^53 as unsigned LEB128. */
   varint(value: number): void;
-  /** An integer of 0 … 2^32−1 in four bytes, highest first. */
+  /** Writes an unsigned 32-bit big-endian integer. */
   word(value: number): void;
-  /** Length, then UTF-8. */
+  /** Writes a length-prefixed UTF-8 string. */
   text(value: string): void;
-  /** Length, then the bytes. */
+  /** Writes a length-prefixed byte array. */
   bytes(value: Uint8Array): void;
 }
 
-/** Bytes that a text takes in UTF-8. */
+/** Returns a string's UTF-8 length in bytes. */
 export function utf8Length(text: string): number {
   let length = text.length;
   for (let index = 0; index < text.length; index++) {
     const unit = text.charCodeAt(index);
     if (unit < 0x80) continue;
-    // A pair of surrogates is two units and four bytes.
+    // A surrogate pair is two code units and four bytes.
     length += unit < 0x800 || (unit >= 0xd800 && unit < 0xe000) ? 1 : 2;
   }
   return length;
@@ -60,7 +60,7 @@ export class Counter implements Sink {
   }
 }
 
-/** Collects encoded values. */
+/** Encodes values into a growable buffer. */
 export class Writer implements Sink {
   #buffer: Uint8Array;
   #length = 0;
@@ -100,12 +100,11 @@ export class Writer implements Sink {
     return this.#length;
   }
 
-  /** Forgets what was written. */
   clear(): void {
     this.#length = 0;
   }
 
-  /** What was written; valid until the next write. */
+  /** Returns the encoded bytes, which are valid until the next write. */
   finish(): Uint8Array {
     return this.#buffer.subarray(0, this.#length);
   }
@@ -118,16 +117,18 @@ export class Writer implements Sink {
   }
 }
 
-/** Reads what a {@link Writer} wrote. Everything may be wrong with the bytes: each method throws a NetError `invalid` at
- *  what can't have been written by one. */
+/**
+ * Decodes the output of a {@link Writer}. The input is untrusted: every method throws a NetError `invalid` for
+ * malformed data.
+ */
 export class Reader {
   readonly #bytes: Uint8Array;
   readonly #what: string;
   #offset = 0;
 
-  /** `what` names the bytes in refusals: `gossip packet`. */
+  /** `label` describes the input in errors, such as `gossip packet`. */
   constructor(bytes: Uint8Array, what: string) {
-    // Of a plain array slices are copies; of a Buffer they would keep the whole packet in memory.
+    // Uint8Array.slice copies, whereas Buffer.slice would keep the whole packet in memory.
     this.#bytes = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#what = what;
   }
@@ -138,7 +139,7 @@ export class Reader {
 
   byte(): number {
     const value = this.#bytes[this.#offset++];
-    if (value === undefined) throw this.refusal("it ends too early");
+    if (value === undefined) throw this.refusal("unexpected end of data");
     return value;
   }
 
@@ -158,40 +159,40 @@ export class Reader {
     return value;
   }
 
-  /** A count of things that follow, at most `limit`. */
+  /** Reads an item count of at most `limit`. */
   count(limit: number): number {
     const count = this.varint();
     if (count > limit) throw this.refusal(`${count} exceeds the limit of ${limit}`);
     return count;
   }
 
-  /** A copy of the next bytes, at most `limit`. */
+  /** Reads and copies a length-prefixed array of at most `limit` bytes. */
   bytes(limit: number): Uint8Array {
     const length = this.count(limit);
     const end = this.#offset + length;
-    if (end > this.#bytes.length) throw this.refusal("it ends too early");
+    if (end > this.#bytes.length) throw this.refusal("unexpected end of data");
     const value = this.#bytes.slice(this.#offset, end);
     this.#offset = end;
     return value;
   }
 
-  /** A reader of the next bytes alone, at most `limit`. */
+  /** Returns a reader for a length-prefixed section of at most `limit` bytes. */
   part(limit: number): Reader {
     const length = this.count(limit);
     const end = this.#offset + length;
-    if (end > this.#bytes.length) throw this.refusal("it ends too early");
+    if (end > this.#bytes.length) throw this.refusal("unexpected end of data");
     const part = new Reader(this.#bytes.subarray(this.#offset, end), this.#what);
     this.#offset = end;
     return part;
   }
 
-  /** A text of at most `limit` bytes in UTF-8. */
+  /** Reads a UTF-8 string of at most `limit` bytes. */
   text(limit: number): string {
     const bytes = this.bytes(limit);
     try {
       return decoder.decode(bytes);
     } catch {
-      throw this.refusal("a text is not UTF-8");
+      throw this.refusal("a string is not valid UTF-8");
     }
   }
 

@@ -5,8 +5,10 @@ import { NetError } from "../../lib/error.ts";
 
 const NOTHING = new Uint8Array(0);
 
-/** One side of a key agreement (X25519, RFC 7748) with keys that live as long as the connection: who finds a token
- *  later can't open what was recorded while it worked. */
+/**
+ * One side of an X25519 key agreement (RFC 7748). Per-connection keys provide forward secrecy: a token that leaks later
+ * cannot decrypt recorded traffic.
+ */
 export class KeyAgreement {
   readonly #privateKey: KeyObject;
 
@@ -15,24 +17,25 @@ export class KeyAgreement {
     this.#privateKey = privateKey;
   }
 
-  /** For the other side, base64url. */
+  /** The base64url public key to send to the peer. */
   get publicKey(): string {
     return createPublicKey(this.#privateKey).export({ format: "jwk" }).x ?? "";
   }
 
-  /** Seals the one text that this side sends. */
+  /** Encrypts a message for the peer. Call at most once, because the nonce is fixed. */
   seal(text: string, theirs: string): string {
     return sealWith(this.#keyWith(theirs, this.publicKey), 0, NOTHING, Buffer.from(text)).toBase64();
   }
 
-  /** Opens what the other side has sealed. Throws a NetError `invalid` when it can't be opened. */
+  /** Decrypts the peer's message. Throws a NetError `invalid` if authentication fails. */
   open(sealed: string, theirs: string): string {
     const plain = openWith(this.#keyWith(theirs, theirs), 0, NOTHING, Buffer.from(sealed, "base64"));
-    if (plain === undefined) throw new NetError("invalid", { tried: "open the answer", said: "it is forged" });
+    if (plain === undefined)
+      throw new NetError("invalid", { tried: "decrypt the response", said: "authentication failed" });
     return new TextDecoder().decode(plain);
   }
 
-  /** `sender`: public key of the side that seals, so that each direction has a key of its own. */
+  /** `sender` is the public key of the encrypting side, which gives each direction a separate key. */
   #keyWith(theirs: string, sender: string): Uint8Array {
     try {
       const publicKey = createPublicKey({ key: { kty: "OKP", crv: "X25519", x: theirs }, format: "jwk" });
@@ -40,7 +43,7 @@ export class KeyAgreement {
       // Protocol input: changing this label changes the key and breaks compatibility with released versions.
       return derive(secret, Buffer.from([this.publicKey, theirs].sort().join(" ")), `join answer of ${sender}`);
     } catch (cause) {
-      throw new NetError("invalid", { tried: "agree on a key", said: "the other side's isn't one", cause });
+      throw new NetError("invalid", { tried: "agree on a key", said: "the peer's public key is invalid", cause });
     }
   }
 }

@@ -8,24 +8,25 @@ import { KeyAgreement } from "./agreement.ts";
 import { parseAnswer, parseWelcome, type Question, REASONS, type Reason, type Welcome } from "./conversation.ts";
 
 export interface AskOptions {
-  /** The member that is asked: `10.0.0.1:62501`. */
+  /** The member to contact, such as `10.0.0.1:62501`. */
   readonly endpoint: string;
-  /** The token's. */
+  /** The key derived from the join token. */
   readonly key: ClusterKey;
   readonly question: Omit<Question, "key">;
   readonly randomBytes: (count: number) => Uint8Array;
   readonly limitMs: number;
 }
 
-/** Asks a member what a host needs for joining its cluster. Throws a NetError that says what to do when it isn't
- *  told. */
+/**
+ * Requests the cluster secret and settings from a member. Throws a NetError with a suggested fix if the request fails.
+ */
 export async function askToJoin({ endpoint, key, question, randomBytes, limitMs }: AskOptions): Promise<Welcome> {
   const agreement = new KeyAgreement();
   const seal = new StreamSeal("initiator", { primary: key, others: [] }, randomBytes(STREAM_NONCE_BYTES));
   const connection = new Connection(endpoint, "initiator", seal, 0);
   connection.send(Buffer.from(JSON.stringify({ ...question, key: agreement.publicKey })));
   const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
-  const timer = setTimeout(() => reject(noNode(endpoint, "it takes the connection and says nothing")), limitMs);
+  const timer = setTimeout(() => reject(noNode(endpoint, "the join handshake timed out")), limitMs);
   const { host: hostname, port } = parseEndpoint(endpoint);
   let early: Uint8Array | undefined = new Uint8Array(0);
   const receive = (bytes: Uint8Array): void => {
@@ -49,13 +50,13 @@ export async function askToJoin({ endpoint, key, question, randomBytes, limitMs 
         try {
           receive(new Uint8Array(bytes));
         } catch (error) {
-          // What a gossip stream says of strange bytes doesn't help here.
+          // Low-level stream errors would not help the user here.
           const isOurs = error instanceof NetError && error.remedy !== undefined;
-          reject(isOurs ? error : noNode(endpoint, "what it says isn't the language of one"));
+          reject(isOurs ? error : noNode(endpoint, "unexpected response to the join handshake"));
         }
       },
       drain: () => connection.drain(),
-      close: () => reject(noNode(endpoint, "it closes the connection without an answer")),
+      close: () => reject(noNode(endpoint, "the connection was closed without a response")),
       error: (_socket, cause) => reject(noNode(endpoint, cause.message)),
     },
   });
@@ -69,28 +70,28 @@ export async function askToJoin({ endpoint, key, question, randomBytes, limitMs 
   }
 }
 
-/** Why a member doesn't listen; undefined when it does. */
+/** Returns the rejection reason, or undefined if the bytes are not a rejection. */
 function reasonIn(bytes: Uint8Array): Reason | undefined {
   const isRefusal = VISIT.every((byte, index) => byte === bytes[index]);
   return isRefusal ? (REASONS[bytes[VISIT.length] ?? 0] ?? "unknown") : undefined;
 }
 
-const NEW_TOKEN = "make a new one there with: dcos-net token create";
+const NEW_TOKEN = "create a new token on that node: dcos-net token create";
 const REFUSALS: Readonly<Record<Reason, { readonly code: ErrorCode; readonly said: string; readonly remedy: string }>> =
   {
     busy: {
       code: "busy",
-      said: "it has refused this host too often, or is talking to too many",
+      said: "the node has rejected this host too often or has too many join connections",
       remedy: "try again in a minute",
     },
     unknown: {
       code: "permission",
-      said: "it knows no such token; a token works at the node that made it",
+      said: "unknown token; a token is valid only on the node that created it",
       remedy: NEW_TOKEN,
     },
-    expired: { code: "permission", said: "the token's time is over", remedy: NEW_TOKEN },
+    expired: { code: "permission", said: "the token has expired", remedy: NEW_TOKEN },
     revoked: { code: "permission", said: "the token was revoked", remedy: NEW_TOKEN },
-    used: { code: "permission", said: "the token was used by as many hosts as it was made for", remedy: NEW_TOKEN },
+    used: { code: "permission", said: "the token has no uses left", remedy: NEW_TOKEN },
   };
 
 function refusal(endpoint: string, reason: Reason): NetError {
@@ -101,7 +102,7 @@ function refusal(endpoint: string, reason: Reason): NetError {
 function noNode(endpoint: string, said: string): NetError {
   return new NetError("unsupported", {
     tried: `join through ${endpoint}`,
-    said: `${said}: it is no dcos-net node, or one of a release that can't let hosts in`,
-    remedy: "give the address that `dcos-net init` has printed, or install this release there",
+    said: `${said}: the peer is not a dcos-net node, or its release does not support join tokens`,
+    remedy: "use the address printed by `dcos-net init`, or install this release on that host",
   });
 }

@@ -4,55 +4,53 @@ import { isObject } from "../../lib/object.ts";
 import { jsonObject, validateJson } from "../../lib/schema.ts";
 import type { TokenProblem } from "./tokens.ts";
 
-// A host that wants to become a member opens a TCP connection to the gossip port of one, and says VISIT and its token's
-// fingerprint. The member answers VISIT and a reason, in clear, or goes on with a sealed gossip stream whose key is the
-// token's. In it come two messages, JSON each: the question and the answer.
+// A joining host connects to a member's gossip port over TCP and sends RPC_MAGIC and its token's fingerprint. To reject
+// the host, the member replies in plaintext with RPC_MAGIC and a reason. Otherwise, both sides start a gossip stream
+// encrypted with the token's key and exchange one JSON request and one JSON response.
 
-/** Why a member doesn't listen to a host, as it stands on the wire. Only ever add at the end. */
+/** Rejection reasons. The index is sent on the wire, so only append to this list. */
 export const REASONS = ["busy", "unknown", "expired", "revoked", "used"] as const satisfies readonly (
   | TokenProblem
   | "busy"
 )[];
 export type Reason = (typeof REASONS)[number];
 
-/** What a host says of itself. */
 export interface Question {
   readonly release: string;
-  /** Public key for the answer. */
+  /** Public key for encrypting the response. */
   readonly key: string;
   readonly name: string;
-  /** Its node id, when it has one from before, or from the machine that it is a copy of. */
+  /** The host's existing node ID, from an earlier membership or from the machine it was cloned from. */
   readonly id?: string;
-  /** It only wants to know what it would get; the secret isn't among that. */
+  /** Requests a dry run, whose response omits the secret. */
   readonly trial: boolean;
 }
 
-/** What a member tells a host that joins. */
 export interface Welcome {
-  /** Id of the member. */
+  /** Node ID of the responding member. */
   readonly node: string;
   readonly release: string;
-  /** Its wall clock, milliseconds since 1970. */
+  /** The member's clock, as Unix time in milliseconds. */
   readonly time: number;
-  /** The cluster's secret, base64; empty for a trial. */
+  /** The base64 cluster secret. Empty in a dry run. */
   readonly secret: string;
-  /** Of the key that is made of the secret, as all packets carry it. */
+  /** Fingerprint of the cluster key, as sent in every gossip packet. */
   readonly fingerprint: string;
-  /** Settings that are the same on all nodes. */
+  /** Settings that must match on all nodes. */
   readonly settings: Readonly<Record<string, string | number>>;
-  /** Members to find the others through, each with its port. */
+  /** Members to contact first, as `address:port`. */
   readonly seeds: readonly string[];
-  /** Addresses that the cluster needs for itself. */
+  /** Address ranges reserved by the cluster. */
   readonly ranges: readonly ClusterRange[];
 }
 
 export interface ClusterRange {
-  /** What they are for: `overlay dcos`. */
+  /** Purpose of the range, such as `overlay dcos`. */
   readonly what: string;
   readonly prefix: string;
 }
 
-/** The answer: sealed for the question's key alone, or a refusal that says what to do. */
+/** Either a response encrypted for the request's public key, or a rejection with a suggested fix. */
 export type Answer =
   | { readonly key: string; readonly sealed: string }
   | { readonly refusal: { readonly said: string; readonly remedy: string } };

@@ -15,23 +15,23 @@ export interface DoorOptions {
   readonly clock: Clock;
   readonly randomBytes: (count: number) => Uint8Array;
   readonly log: Log;
-  /** What a host gets that has a good token. Throws a NetError when it can't join, with the remedy. */
+  /** Builds the response for a host with a valid token. Throws a NetError with a suggested fix to reject the host. */
   readonly welcome: (question: Question, address: string) => Welcome;
 }
 
 const MAX_VISITS = 16;
 const VISIT_LIMIT_MS = 10_000;
-/** Of a whole visit; a question has some hundred. */
+/** Limit per connection. A request takes a few hundred bytes. */
 const MAX_BYTES = 16 * 1024;
-/** Refusals that an address gets a minute, before it isn't listened to. */
+/** An address is blocked for the rest of the minute after this many rejections. */
 const MAX_REFUSALS = 20;
 const REFUSALS_MS = 60_000;
 const MAX_ADDRESSES = 1000;
 
-/** Where hosts that aren't members yet are let in: answers one question a connection, of those who have a token. */
+/** Serves join requests from hosts that hold a token, one request per connection. */
 export class Door {
   readonly #options: DoorOptions;
-  /** By address, in this minute. */
+  /** Rejection counts by address for the current minute. */
   readonly #refusals = new Map<string, number>();
   #minuteAt = Number.NEGATIVE_INFINITY;
   #visits = 0;
@@ -40,7 +40,7 @@ export class Door {
     this.#options = options;
   }
 
-  /** Takes over a connection that began with {@link VISIT}. */
+  /** Handles a connection that started with {@link RPC_MAGIC}. */
   visit(from: string, wire: Wire): Visitor {
     const { host } = parseEndpoint(from);
     const { clock } = this.#options;
@@ -80,7 +80,7 @@ export class Door {
   }
 }
 
-/** One connection. */
+/** The server side of one join connection. */
 class Visit {
   readonly #host: string;
   readonly #wire: Wire;
@@ -102,11 +102,13 @@ class Visit {
     this.#received += bytes.length;
     if (this.#isOver) return;
     try {
-      if (this.#received > MAX_BYTES) throw new NetError("invalid", { tried: "listen", said: "it says too much" });
+      if (this.#received > MAX_BYTES) {
+        throw new NetError("invalid", { tried: "read the join request", said: "the request is too large" });
+      }
       const sealed = this.#connection === undefined ? this.#begin(bytes) : bytes;
       const [question] = this.#connection?.receive(sealed) ?? [];
       if (question === undefined) return;
-      // The other side closes when it has the answer.
+      // The client closes the connection after it receives the response.
       this.#isOver = true;
       this.#connection?.send(Buffer.from(JSON.stringify(this.#answer(parseQuestion(question)))));
     } catch (error) {
@@ -120,7 +122,7 @@ class Visit {
     this.#connection?.drain();
   }
 
-  /** Reads which token is meant; returns what comes after it. */
+  /** Reads the token fingerprint and returns the remaining bytes. */
   #begin(bytes: Uint8Array): Uint8Array {
     const { tokens, clock, randomBytes } = this.#options;
     const all = Buffer.concat([this.#fingerprint, bytes]);
@@ -147,7 +149,9 @@ class Visit {
       const agreement = new KeyAgreement();
       const sealed = agreement.seal(JSON.stringify(given), question.key);
       const problem = trial ? undefined : tokens.use(this.#fingerprint, name);
-      if (problem !== undefined) throw new NetError("permission", { tried: "use the token", said: `it is ${problem}` });
+      if (problem !== undefined) {
+        throw new NetError("permission", { tried: "use the token", said: `the token is ${problem}` });
+      }
       log.info(trial ? "host asked what it would get" : "host let in", host);
       return { key: agreement.publicKey, sealed };
     } catch (error) {

@@ -4,12 +4,14 @@ import { equalBytes } from "../../lib/bytes.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 
 const NONCE_BYTES = 8;
-/** Any may be lost. */
+/** Datagrams can be lost, so send several. */
 const TRIES = 10;
 const GAP_MS = 300;
 
-/** True when a member answers a datagram from this host's own gossip port: the one from which it will speak. Throws
- *  what Bun throws when that port is taken. */
+/**
+ * Tests UDP connectivity by sending echo requests to a member from this host's gossip port. Throws Bun's socket error
+ * if that port is in use.
+ */
 export async function datagramsPass(endpoint: string, ownPort: number): Promise<boolean> {
   const { host, port } = parseEndpoint(endpoint);
   const nonce = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
@@ -25,7 +27,7 @@ export async function datagramsPass(endpoint: string, ownPort: number): Promise<
         isAnswered ||= equalBytes(new Uint8Array(bytes), new Uint8Array(wanted));
         if (isAnswered) resolve();
       },
-      // A refusal is as good as silence.
+      // Treat an ICMP error like a missing reply.
       error: () => {},
     },
   });

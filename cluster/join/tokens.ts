@@ -5,31 +5,31 @@ import type { Files } from "../../lib/files.ts";
 import { validateJson } from "../../lib/schema.ts";
 import { keyOfToken, newToken } from "./token.ts";
 
-/** A token as this node keeps it, without the token. Times are RFC 3339, UTC. */
+/** Stored metadata for a token, without the token itself. Times are RFC 3339 in UTC. */
 export interface TokenRecord {
-  /** Eight hexadecimal digits that tell tokens apart, and tell nothing of them. */
+  /** Eight hexadecimal digits that identify the token without revealing it. */
   readonly id: string;
   readonly created: string;
   readonly expires: string;
-  /** Hosts that may still join with it; absent: any number. */
+  /** Remaining uses. Unlimited if absent. */
   readonly left?: number;
-  /** Names of the hosts that have joined with it. */
+  /** Names of the hosts that joined with this token. */
   readonly joined: readonly string[];
   readonly revoked?: string;
-  /** The key made of the token, hexadecimal; gone once it is of no use. */
+  /** The derived key in hexadecimal. Erased once the token is no longer valid. */
   readonly key?: string;
 }
 
-/** Why a token isn't taken. */
+/** The reason for rejecting a token. */
 export type TokenProblem = "unknown" | "expired" | "revoked" | "used";
 
 const VERSION = 1;
 const MAX_FILE = 1 << 20;
 const MAX_TOKENS = 100;
 const MAX_NAMES = 100;
-/** Linux gives hosts no longer ones (HOST_NAME_MAX); whoever joins may say anything, and the file has a bound. */
+/** HOST_NAME_MAX on Linux. Names come from the client and are truncated to bound the file size. */
 const MAX_NAME = 64;
-/** Time for which it is remembered what became of a token, so that its user can be told. */
+/** Records are kept this long after expiry, so that a rejection can give the exact reason. */
 const REMEMBERED_MS = 7 * 86_400_000;
 const LOCK_WAIT_MS = 5000;
 
@@ -48,28 +48,30 @@ const tokenRecord = v.looseObject({
 });
 const tokenFile = v.object({ version: v.literal(VERSION), tokens: v.array(tokenRecord) });
 
-/** The tokens of this node, in a file that commands write and the agent reads at each use. */
+/** This node's join tokens. CLI commands write the token file, and the agent rereads it for each request. */
 export class JoinTokens {
   readonly #files: Files;
   readonly #path: string;
   readonly #now: () => number;
 
-  /** `now`: wall clock, milliseconds since 1970. */
+  /** `now` returns Unix time in milliseconds. */
   constructor(files: Files, stateDir: string, now: () => number) {
     this.#files = files;
     this.#path = `${stateDir}/join-tokens.json`;
     this.#now = now;
   }
 
-  /** Makes a token that works for `lifeMs`, and for `uses` hosts if that is given. Its text is returned and kept
-   *  nowhere. Throws a NetError `exhausted` when there are too many. */
+  /**
+   * Creates a token that is valid for `lifeMs` and, optionally, a limited number of `uses`. The token is returned but
+   * never stored. Throws a NetError `exhausted` if too many tokens are valid.
+   */
   create(lifeMs: number, uses: number | undefined, randomBytes: (count: number) => Uint8Array) {
     return this.#change((records) => {
       if (records.filter((record) => this.problemOf(record) === undefined).length >= MAX_TOKENS) {
         throw new NetError("exhausted", {
-          tried: "make a token",
-          said: `there are ${MAX_TOKENS} that work`,
-          remedy: "revoke those that aren't needed: dcos-net token revoke --all",
+          tried: "create a token",
+          said: `this node already has ${MAX_TOKENS} valid tokens`,
+          remedy: "revoke unneeded tokens: dcos-net token revoke --all",
         });
       }
       const now = this.#now();
@@ -87,16 +89,16 @@ export class JoinTokens {
     });
   }
 
-  /** Every token that works, and what became of others lately; the newest last. */
+  /** Returns valid and recently invalidated tokens, oldest first. */
   list(): readonly TokenRecord[] {
     const bytes = this.#files.read(this.#path, MAX_FILE);
     if (bytes === undefined) return [];
-    const remedy = `remove it, and make new tokens: rm ${this.#path}`;
+    const remedy = `remove the file, then create new tokens: rm ${this.#path}`;
     const invalid = (said: string): NetError => new NetError("invalid", { tried: `read ${this.#path}`, said, remedy });
     return validateJson(tokenFile, bytes, invalid).tokens;
   }
 
-  /** Makes tokens useless, all without `id`; returns the ids of those that worked until now. */
+  /** Revokes one token, or all tokens if `id` is undefined. Returns the IDs of the newly revoked tokens. */
   revoke(id: string | undefined): readonly string[] {
     return this.#change((records) => {
       const revoked = new Date(this.#now()).toISOString();
@@ -106,7 +108,7 @@ export class JoinTokens {
     });
   }
 
-  /** The key of the token with this fingerprint, or why there is none. */
+  /** Returns the key for a token fingerprint, or the reason why the token is invalid. */
   find(fingerprint: Uint8Array): ClusterKey | TokenProblem {
     const record = this.list().find(({ id }) => id === fingerprint.toHex());
     if (record === undefined) return "unknown";
@@ -115,7 +117,7 @@ export class JoinTokens {
     return this.problemOf(record) ?? { fingerprint, material: Uint8Array.fromHex(record.key) };
   }
 
-  /** Notes that a host joins with a token; why it may not when that has changed meanwhile. */
+  /** Records a join. If the token has become invalid since the handshake, returns the reason instead. */
   use(fingerprint: Uint8Array, host: string): TokenProblem | undefined {
     return this.#change<TokenProblem | undefined>((records) => {
       const used = records.find(({ id }) => id === fingerprint.toHex());
@@ -129,7 +131,7 @@ export class JoinTokens {
     });
   }
 
-  /** Why a token doesn't work; undefined when it does. */
+  /** Returns the reason why a token is invalid, or undefined if it is valid. */
   problemOf({ expires, left, revoked }: TokenRecord): TokenProblem | undefined {
     if (revoked !== undefined) return "revoked";
     if (left === 0) return "used";

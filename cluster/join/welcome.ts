@@ -30,7 +30,7 @@ export interface ClusterDoorOptions {
   readonly config: SharedSettings & { readonly cluster_secret_file: string; readonly state_dir: string };
   readonly files: Files;
   readonly log: Log;
-  /** This node, which may move to another address. */
+  /** Returns the local member, whose address can change. */
   readonly member: () => {
     readonly id: string;
     readonly address: string;
@@ -42,7 +42,7 @@ export interface ClusterDoorOptions {
 
 const MAX_SEEDS = 5;
 
-/** The door of a node of a cluster: lets in hosts with a token of this node. */
+/** Creates the join server, which admits hosts that present one of this node's tokens. */
 export function clusterDoor({ config, files, log, member, cluster }: ClusterDoorOptions): Door {
   return new Door({
     tokens: new JoinTokens(files, config.state_dir, () => systemClock.now()),
@@ -52,10 +52,10 @@ export function clusterDoor({ config, files, log, member, cluster }: ClusterDoor
     welcome(question, from) {
       const known = cluster()?.cluster;
       if (known === undefined) {
-        const remedy = "see `dcos-net status` there, and join when it is healthy";
+        const remedy = "run `dcos-net status` on that node, and retry when it is healthy";
         throw new NetError("unavailable", {
-          tried: "let a host in",
-          said: "it has no part of the overlay yet",
+          tried: "admit a host",
+          said: "the contacted node has no overlay assignment yet",
           remedy,
         });
       }
@@ -75,23 +75,23 @@ export function clusterDoor({ config, files, log, member, cluster }: ClusterDoor
   });
 }
 
-/** Tells secrets apart without telling them, hexadecimal. */
+/** Returns a hexadecimal fingerprint that identifies a secret without revealing it. */
 export function secretFingerprint(secret: Uint8Array, identity: string): string {
   return deriveClusterKey(secret, identity === "" ? undefined : identity).fingerprint.toHex();
 }
 
-/** Two nodes with one id would take each other's place. */
+/** Rejects a cloned host, because two nodes with the same ID would overwrite each other's state. */
 function refuseCopy({ id }: Question, from: string, members: Iterable<KnownMember>): void {
   const same = [...members].find((member) => member.id === id && member.status === "alive");
   if (same === undefined || parseEndpoint(same.address).host === from) return;
   throw new NetError("conflict", {
-    tried: "let a host in",
-    said: `the node at ${parseEndpoint(same.address).host} has its id, ${id}: one is a copy of the other`,
-    remedy: "on the new host type: dcos-net cleanup --state",
+    tried: "admit a host",
+    said: `the node at ${parseEndpoint(same.address).host} already has ID ${id}: one host is a clone of the other`,
+    remedy: "on the new host, run: dcos-net cleanup --state",
   });
 }
 
-/** This node, then masters that are alive: whoever joins finds the others when this node is gone. */
+/** Returns this node followed by the live masters, so that the new host can find the cluster if this node fails. */
 function seedsOf(member: ReturnType<ClusterDoorOptions["member"]>): string[] {
   const { nodes } = member.view.snapshot();
   const masters = [...member.members()].filter(({ id, status }) => {

@@ -140,7 +140,7 @@ describeLab("init and join", () => {
 
     it("an address that is no dcos-net node", async () => {
       const server = await a.machine.start(["/run/ours/dcos-net", "lab", "serve", "--port", "8080"]);
-      expect(await b.refused(line(`${a.address}:8080`))).to.contain("it is no dcos-net node");
+      expect(await b.refused(line(`${a.address}:8080`))).to.contain("the peer is not a dcos-net node");
       await server.stop();
     });
 
@@ -154,7 +154,7 @@ describeLab("init and join", () => {
     });
 
     for (const [title, said, make] of [
-      ["an unknown token", "it knows no such token", async () => GARBAGE],
+      ["an unknown token", "unknown token; a token is valid only", async () => GARBAGE],
       [
         "a revoked token",
         "the token was revoked",
@@ -166,7 +166,7 @@ describeLab("init and join", () => {
       ],
       [
         "an expired token",
-        "the token's time is over",
+        "the token has expired",
         async () => {
           const made = await createToken("--ttl 1s");
           await Bun.sleep(1100);
@@ -242,7 +242,7 @@ describeLab("init and join", () => {
       const { alive } = JSON.parse(await b.must("dcos-net status --json")).agent.cluster;
       expect(alive).to.equal(2);
       await b.must("dcos-net leave");
-      expect(await b.refused(line(a.address, once))).to.contain("the token was used by as many hosts");
+      expect(await b.refused(line(a.address, once))).to.contain("the token has no uses left");
       const tokens = JSON.parse(await a.must("dcos-net token ls --json")) as readonly { readonly joined: string[] }[];
       expect(tokens.flatMap(({ joined }) => joined)).to.deep.equal(["node-b"]);
     });

@@ -193,7 +193,7 @@ as_root() {
   as_root
   run timeout 180 "$PROGRAM" agent --nodes "$PWD/none.json" --node a --run-dir "$PWD/run"
   [ "$status" -eq 1 ]
-  [[ "$output" == *"there is no such file"* ]]
+  [[ "$output" == *"the file does not exist"* ]]
 }
 
 @test "a lab comes up, runs containers, tells their statuses, and goes down" {

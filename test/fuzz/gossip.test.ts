@@ -160,7 +160,7 @@ describe("fuzz of gossip", function () {
     first.receive(second.hello());
     const recorded = Buffer.concat([first.hello(), first.seal(Buffer.from("old"))]);
     const victim = new StreamSeal("acceptor", RING, randomBytes(16));
-    expect(() => victim.receive(recorded)).to.throw(NetError, "forged");
+    expect(() => victim.receive(recorded)).to.throw(NetError, "failed authentication");
   });
 
   it("snapshots that are damaged are refused", () => {

@@ -4,30 +4,32 @@ import { type Host, World, type WorldOptions } from "./world.ts";
 
 export interface ChaosOptions extends WorldOptions {
   readonly nodes: number;
-  /** Time in which things go wrong, seconds; a quiet time follows. */
+  /** Duration of fault injection in seconds. A quiet period follows. */
   readonly seconds: number;
 }
 
 export interface ChaosResult {
   readonly world: World;
   readonly invariants: Invariants;
-  /** Time from the last mishap until all nodes held the same, milliseconds; undefined when they never did. */
+  /** Milliseconds from the last fault to convergence, or undefined if the nodes never converged. */
   readonly healedMs: number | undefined;
 }
 
-/** All must agree again within this time after the last mishap, milliseconds. */
+/** Deadline for convergence after the last fault. */
 export const HEAL_LIMIT_MS = 10_000;
 const SUSPICION_MS = 2_000;
 const SEEDS = 3;
 const MAX_PAUSE_MS = 8_000;
 const CLOCK_JUMP_MS = 7_200_000;
 
-/** Machines that are copied, or installed anew, in one run. */
+/** Maximum number of hosts cloned or reinstalled in one run. */
 const MAX_NEW_HOSTS = 4;
 
-/** Runs a cluster through random mishaps: crashes, restarts with and without snapshot, goodbyes, standstills, splits,
- *  clock jumps, replayed packets, machines that get another address, lose their disk, are installed anew or copied;
- *  with random writes all the time. Then all is repaired, and the nodes must agree. */
+/**
+ * Injects random faults during continuous random writes, then repairs everything and requires convergence. The faults
+ * are crashes, restarts with and without a snapshot, graceful leaves, stalls, partitions, clock jumps, replayed
+ * packets, address changes, disk loss, reinstalls and clones.
+ */
 export function chaos(options: ChaosOptions): ChaosResult {
   const world = new World(options);
   const invariants = new Invariants(world);
@@ -47,15 +49,17 @@ export function chaos(options: ChaosOptions): ChaosResult {
   rejoinStrays(world);
   const healedMs = world.runUntil(() => invariants.areEqual(), HEAL_LIMIT_MS + 20_000);
   world.run(5_000);
-  // Packets are still lost, so a suspicion may be on its way.
+  // Packet loss continues, so a suspicion may still be in flight.
   world.runUntil(() => invariants.areEqual(), SUSPICION_MS);
   invariants.checkBounds();
   invariants.checkViews();
   return { world, invariants, healedMs };
 }
 
-/** Groups of nodes that know no current address of each other can't meet, whatever the protocol: their seeds are dead
- *  or have moved. Their operator starts them with one that runs. */
+/**
+ * No protocol can merge groups that have no current address for each other because their seeds died or moved. Restart
+ * them with a live seed, as an operator would.
+ */
 function rejoinStrays(world: World): void {
   const [first, ...others] = world.up();
   if (first === undefined) return;
@@ -86,7 +90,7 @@ function pick(world: World, hosts: readonly Host[]): Host | undefined {
   return hosts[Math.floor(world.random() * hosts.length)];
 }
 
-/** A new value, a changed one or a removal. */
+/** Randomly adds, updates or deletes a fact. */
 function writeSome(world: World, host: Host | undefined): void {
   if (host === undefined || world.now < host.pausedUntil) return;
   const key = `task-${Math.floor(world.random() * 12)}`;
@@ -95,7 +99,7 @@ function writeSome(world: World, host: Host | undefined): void {
   world.write(host, [{ key, value }]);
 }
 
-/** `onDoubled` is told of a machine whose copy would take its name. */
+/** `onDuplicate` is called if a clone fails to detect the original host. */
 function mishapsIn(world: World, onDoubled: (host: Host) => void): (() => void)[] {
   const awake = (): Host | undefined =>
     pick(
@@ -121,7 +125,7 @@ function mishapsIn(world: World, onDoubled: (host: Host) => void): (() => void)[
     const host = awake();
     if (host !== undefined) how(host);
   };
-  /** The node notices it a moment later. */
+  /** The node detects the address change after a short delay. */
   const readdress = (host: Host): void => {
     world.readdress(host);
     world.run(Math.floor(world.random() * 1_500));
@@ -135,7 +139,7 @@ function mishapsIn(world: World, onDoubled: (host: Host) => void): (() => void)[
     world.run(Math.floor(world.random() * 3_000));
     world.start(anew, seedsOf(world));
   };
-  /** A copy of a running machine: it must find the original, and then it is a machine like any other. */
+  /** Clones a running host. The clone must detect the original, then runs as a separate node. */
   const copy = (host: Host): void => {
     if (!isRoom()) return;
     world.heal();
@@ -165,7 +169,7 @@ function mishapsIn(world: World, onDoubled: (host: Host) => void): (() => void)[
   ];
 }
 
-/** A few packets from the past, to be sent again. */
+/** Records a sample of packets for replay. */
 function record(world: World): { readonly from: string; readonly packet: Packet }[] {
   const recorded: { from: string; packet: Packet }[] = [];
   world.taps.push((from, packet) => {
@@ -174,8 +178,7 @@ function record(world: World): { readonly from: string; readonly packet: Packet 
   return recorded;
 }
 
-/** Nobody has a reason to send old packets but an attacker, and only to a node that runs may they be of any
- *  interest. */
+/** Replays old packets, as an attacker would. Only running nodes can be affected. */
 function replay(world: World, recorded: readonly { readonly from: string; readonly packet: Packet }[]): void {
   world.story.tell("attacker", "replays old packets");
   const targets = world.up().filter(({ changedAt }) => world.now - changedAt > 5_000);

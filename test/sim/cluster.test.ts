@@ -23,7 +23,7 @@ function host(world: World, index: number): Host {
   return found;
 }
 
-/** Runs until all agree, and looks whether they have the right to. */
+/** Runs until the nodes converge, then checks that the converged state is correct. */
 function agree({ world, invariants }: { world: World; invariants: Invariants }, limitMs: number): void {
   const took = world.runUntil(() => invariants.areEqual(), limitMs);
   expect(took, `all agree\n${world.story.text()}`).to.be.a("number");
@@ -33,7 +33,7 @@ function agree({ world, invariants }: { world: World; invariants: Invariants }, 
 }
 
 describe("a simulated cluster", () => {
-  it("keeps every invariant through random mishaps, and agrees within 10 s of the last", () => {
+  it("preserves all invariants under random faults and converges within 10 s of the last fault", () => {
     for (let seed = SEED; seed < SEED + 25; seed++) {
       const { invariants, healedMs } = chaos({ seed, nodes: 24, seconds: 40, loss: 0.03, doubled: 0.02 });
       invariants.assertKept();
@@ -41,7 +41,7 @@ describe("a simulated cluster", () => {
     }
   });
 
-  it("does the same with every packet encoded and decoded", () => {
+  it("preserves all invariants when every packet is encoded and decoded", () => {
     for (let seed = SEED + 100; seed < SEED + 105; seed++) {
       const { invariants, healedMs } = chaos({ seed, nodes: 16, seconds: 30, loss: 0.03, codec: true });
       invariants.assertKept();
@@ -49,7 +49,7 @@ describe("a simulated cluster", () => {
     }
   });
 
-  it("lets a copy find its original though a peer still believes that it has left", () => {
+  it("detects a clone even if a peer still lists the original as left", () => {
     const { world } = cluster(4, { seed: 1 });
     const [original, stale] = world.hosts as [Host, Host];
     world.leave(original);
@@ -62,7 +62,7 @@ describe("a simulated cluster", () => {
     expect(world.searchOriginal(original, [stale])).to.equal(original.address);
   });
 
-  it("runs the same way from the same seed, and another way from another", () => {
+  it("produces identical runs for the same seed and different runs for different seeds", () => {
     const trace = (seed: number): number[] => {
       const { world } = chaos({ seed, nodes: 12, seconds: 20, loss: 0.05 });
       return [world.traceHash, world.packets];
@@ -71,20 +71,20 @@ describe("a simulated cluster", () => {
     expect(trace(7)).not.to.deep.equal(trace(8));
   });
 
-  it("runs the same way with and without encoding", () => {
+  it("produces identical runs with and without encoding", () => {
     const trace = (codec: boolean): number =>
       chaos({ seed: 9, nodes: 12, seconds: 20, loss: 0.05, codec }).world.traceHash;
     expect(trace(true)).to.equal(trace(false));
   });
 
-  it("has no false death in ten minutes of 10 % loss", () => {
+  it("declares no live node dead in ten minutes at 10% packet loss", () => {
     const run = cluster(60, { seed: 3, loss: 0.1 });
     run.world.run(600_000);
     run.invariants.assertKept();
     agree(run, 10_000);
   });
 
-  it("brings a change to 99 % of the nodes within 75 ms, at 1 % loss", () => {
+  it("delivers a change to 99% of nodes within 75 ms at 1% packet loss", () => {
     const { world } = cluster(30, { seed: 3, loss: 0.01 });
     const times: number[] = [];
     for (let change = 0; change < 60; change++) {
@@ -105,7 +105,7 @@ describe("a simulated cluster", () => {
     expect(late.length, `${late}`).to.be.at.most(times.length / 100);
   });
 
-  it("heals a split although every seed is down", () => {
+  it("heals a partition while every seed is down", () => {
     const run = cluster(30, { seed: 4, loss: 0.01 });
     for (const seed of run.world.hosts.slice(0, 3)) run.world.kill(seed);
     run.world.run(10_000);
@@ -116,14 +116,14 @@ describe("a simulated cluster", () => {
     agree(run, 10_000);
   });
 
-  it("takes a node that left out at once, without suspicion", () => {
+  it("removes a node immediately after a graceful leave, without suspecting it", () => {
     const run = cluster(20, { seed: 5 });
     run.world.leave(host(run.world, 7));
     const gone = (): boolean => run.world.up().every(({ node }) => node?.members.get("node-7")?.state === "left");
     expect(run.world.runUntil(gone, 5_000)).to.be.below(1_000);
   });
 
-  it("lets a node return without snapshot and with its clock set back, and its new facts win", () => {
+  it("accepts new facts from a node that restarts with no snapshot and an earlier clock", () => {
     const run = cluster(12, { seed: 6 });
     const returning = host(run.world, 5);
     run.world.kill(returning);
@@ -135,7 +135,7 @@ describe("a simulated cluster", () => {
     expect(host(run.world, 0).node?.replica.get("node-5", "task")).to.deep.equal(bytes("anew"));
   });
 
-  it("never shows others an owner without facts while it restarts with its snapshot", () => {
+  it("keeps an owner's facts visible while it restarts from a snapshot", () => {
     const run = cluster(12, { seed: 7 });
     const returning = host(run.world, 5);
     run.world.save(returning);
@@ -150,7 +150,7 @@ describe("a simulated cluster", () => {
     expect(removed.filter((name) => name !== "node-5")).to.deep.equal([]);
   });
 
-  it("serves its last view at once after a restart, alone in the world", () => {
+  it("serves the saved view immediately after a restart with no peers", () => {
     const run = cluster(8, { seed: 8 });
     const returning = host(run.world, 4);
     run.world.save(returning);
@@ -160,7 +160,7 @@ describe("a simulated cluster", () => {
     expect(returning.node?.replica.get("node-1", "task")).to.deep.equal(bytes("node-1"));
   });
 
-  it("forgets a dead node after the stated time, with its facts, and never a living one", () => {
+  it("forgets a dead node and its facts after the retention period, but keeps live nodes", () => {
     const settings = { ...DEFAULT_SETTINGS, forgetAfterMs: 120_000 };
     const run = cluster(10, { seed: 9, settings });
     run.world.kill(host(run.world, 6));
@@ -174,9 +174,9 @@ describe("a simulated cluster", () => {
     agree(run, 1_000);
   });
 
-  it("forgets on command, everywhere; refuses for a living node; and lets the forgotten return", () => {
+  it("forgets a dead node everywhere on request, refuses a live node, and allows a rejoin", () => {
     const run = cluster(10, { seed: 10 });
-    expect(() => run.world.forget(host(run.world, 1), "node-2")).to.throw("it is alive");
+    expect(() => run.world.forget(host(run.world, 1), "node-2")).to.throw("the node is alive");
     expect(() => run.world.forget(host(run.world, 1), "nobody")).to.throw("no node of that name");
     run.world.kill(host(run.world, 6));
     run.world.run(10_000);
@@ -188,7 +188,7 @@ describe("a simulated cluster", () => {
     agree(run, 10_000);
   });
 
-  it("removes facts for good, also on a node that was away longer than removals are kept", () => {
+  it("propagates deletions to a node that was away longer than the tombstone lifetime", () => {
     const settings = { ...DEFAULT_SETTINGS, tombstoneLifeMs: 30_000 };
     const run = cluster(8, { seed: 11, settings });
     const owner = host(run.world, 2);
@@ -206,7 +206,7 @@ describe("a simulated cluster", () => {
     expect(host(run.world, 7).node?.replica.get("node-2", "key-3")).to.equal(undefined);
   });
 
-  it("carries facts larger than a datagram, and thousands of one owner", () => {
+  it("replicates facts larger than a datagram and thousands of facts from one owner", () => {
     const run = cluster(12, { seed: 12, loss: 0.02, codec: true });
     const owner = host(run.world, 3);
     run.world.write(owner, [{ key: "large", value: new Uint8Array(50_000).fill(7) }]);
@@ -217,7 +217,7 @@ describe("a simulated cluster", () => {
     agree(run, 20_000);
   });
 
-  it("doesn't blame others when a node stands still itself", () => {
+  it("does not declare peers dead after a local stall", () => {
     const run = cluster(20, { seed: 13 });
     const verdicts: string[] = [];
     run.world.listeners.push((reader, event) => {

@@ -3,10 +3,10 @@ import type { GossipEvent } from "../../gossip/node.ts";
 import { WIRE } from "../../gossip/settings.ts";
 import type { Host, World } from "./world.ts";
 
-/** After a split, a standstill or a start, deaths are not false for so long, milliseconds. */
+/** Grace period after a partition, stall or start, during which a death does not count as a false positive. */
 const GRACE_MS = 15_000;
 const MAX_RUMORS = 256;
-/** Bytes a node may hold for each byte that is published: its facts, and once more while they are replaced. */
+/** Allowed ratio of stored to published bytes. A node holds two copies of a log while replacing it. */
 const COPIES = 2;
 const SLACK_BYTES = 64 * 1024;
 
@@ -16,7 +16,7 @@ interface Seen {
   version: number;
 }
 
-/** Watches a run for what must never happen. */
+/** Records invariant violations during a run. */
 export class Invariants {
   readonly violations: string[] = [];
   readonly #world: World;
@@ -28,7 +28,7 @@ export class Invariants {
     world.listeners.push((host, event) => this.#onEvent(host, event));
   }
 
-  /** What must hold at every moment. */
+  /** Checks the invariants that must always hold. */
   checkBounds(): void {
     const { largestDatagram, largestFrame, settings } = this.#world;
     if (largestDatagram > settings.datagramBytes) this.#broken(`a datagram had ${largestDatagram} bytes`);
@@ -40,14 +40,14 @@ export class Invariants {
     }
   }
 
-  /** True when all running nodes hold the same, and count as present exactly the running ones. */
+  /** Returns true if all running nodes have the same content and list exactly the running nodes as present. */
   areEqual(): boolean {
     const up = this.#world.up();
     const first = up[0]?.node;
     return up.every(({ node }) => node?.members.present === up.length && first?.summary.isEqual(node.summary.root()));
   }
 
-  /** What must hold after a quiet time, fact by fact: everybody has what each running owner published. */
+  /** Checks, after a quiet period, that every node has every fact of every running owner. */
   checkViews(): void {
     if (!this.areEqual()) this.#broken("the nodes' contents differ after a quiet time");
     const up = this.#world.up();
@@ -66,7 +66,7 @@ export class Invariants {
     }
   }
 
-  /** Throws, with the story of the run, when anything was broken. */
+  /** Throws an error that includes the event log if any invariant was violated. */
   assertKept(): void {
     if (this.violations.length === 0) return;
     const what = this.violations.slice(0, 10).join("\n  ");
@@ -74,7 +74,7 @@ export class Invariants {
     throw new Error(`broken:\n  ${what}${more}\n\nwhat happened:\n${this.#world.story.text()}`);
   }
 
-  /** Facts of ended owners stay until they are forgotten, so they count as published. */
+  /** A stopped owner's facts remain until it is forgotten, so they count as published. */
   #everPublished(published: number): number {
     return (published / Math.max(1, this.#world.up().length)) * this.#world.hosts.length + published;
   }
@@ -101,19 +101,19 @@ export class Invariants {
     }
   }
 
-  /** What a running node believes of another never goes back to older news. */
+  /** A running node's record of a member must never regress. */
   #onRecord(host: Host, record: MemberRecord): void {
     if (this.#world.hosts.length > 200) return;
     const key = `${host.name} ${record.name}`;
     const seen = this.#records.get(key);
     const isSame = seen?.record.fingerprint === record.fingerprint;
     if (seen?.since === host.changedAt && !isSame && !supersedes(record, seen.record)) {
-      this.#broken(`${host.name} goes back to older news of ${record.name}`);
+      this.#broken(`${host.name} regressed to an older record of ${record.name}`);
     }
     this.#records.set(key, { since: host.changedAt, record });
   }
 
-  /** What a running node shows of an owner never goes back. */
+  /** A running node's visible log position for an owner must never regress. */
   #onFacts(host: Host, owner: string): void {
     const { node, changedAt } = host;
     if (node === undefined || this.#world.hosts.length > 200) return;
@@ -133,7 +133,7 @@ export class Invariants {
   }
 }
 
-/** All facts of an owner as a node shows them, in one text. */
+/** Serializes a node's copy of an owner's facts for comparison. */
 function textOf({ node }: Host, owner: string): string {
   const facts = node?.replica.facts(owner) ?? [];
   return facts

@@ -14,11 +14,11 @@ const refuse = (error: Error): never => {
 
 const addressOf = ({ address }: Host): string => address.replace(/:\d+$/, "");
 
-describe("tasks on a node that dies, in a simulated cluster", () => {
-  it("leave the view of every node when gossip calls that one unreachable, whoever told of them", () => {
+describe("tasks on a failed node in a simulated cluster", () => {
+  it("leave every view when the node becomes unreachable, regardless of which node published them", () => {
     const world = new World({ seed: 11, loss: 0.01 });
     const views = new Map<Host, FactView>();
-    /** When each node was first told that the victim is unreachable, and when it last showed one of its tasks. */
+    /** For each node, when it first saw the victim as unreachable and when it last listed one of its tasks. */
     const toldAt = new Map<Host, number>();
     let victim: Host | undefined;
     world.listeners.push((host, event) => {

@@ -10,7 +10,7 @@ import { chaos } from "./chaos.ts";
 import { Invariants } from "./invariants.ts";
 import { World } from "./world.ts";
 
-// Pieces of the protocol are broken on purpose: the invariants must see it, or they are worth nothing.
+// These tests break parts of the protocol deliberately, to show that the invariants detect real bugs.
 
 /** Runs `action` while a method of a class is replaced. */
 function broken<T extends object, K extends keyof T>(
@@ -32,12 +32,12 @@ function violationsOf(seed: number, loss: number): string {
   return chaos({ seed, nodes: 16, seconds: 40, loss }).invariants.violations.join("\n");
 }
 
-describe("the invariants of the simulator", () => {
-  it("find nothing when nothing is broken", () => {
+describe("simulator invariants", () => {
+  it("report no violations for the unmodified protocol", () => {
     expect(violationsOf(1, 0.05)).to.equal("");
   });
 
-  it("catch a replica that takes a delta although something before it is missing", () => {
+  it("detect a replica that applies a delta after a gap", () => {
     const apply = Replica.prototype.apply;
     const takeAnything: Replica["apply"] = function (this: Replica, delta) {
       const { generation, version } = this.position(delta.owner);
@@ -49,7 +49,7 @@ describe("the invariants of the simulator", () => {
     });
   });
 
-  it("catch a suspicion that gives no time to answer", () => {
+  it("detect a suspicion that expires before the member can refute it", () => {
     broken(
       Suspicion.prototype,
       "deadline",
@@ -65,7 +65,7 @@ describe("the invariants of the simulator", () => {
     );
   });
 
-  /** Kills a node, and sends its last packets again when everybody has long counted it as dead. */
+  /** Kills a node and replays its last packets long after all peers have declared it dead. */
   function replayOfTheDead(world: World): string {
     const invariants = new Invariants(world);
     for (let count = 0; count < 12; count++) world.addHost();
@@ -85,11 +85,11 @@ describe("the invariants of the simulator", () => {
     return invariants.violations.join("\n");
   }
 
-  it("find nothing when the packets of a dead node are replayed", () => {
+  it("report no violations when a dead node's packets are replayed", () => {
     expect(replayOfTheDead(new World({ seed: 3 }))).to.equal("");
   });
 
-  it("catch a node that believes the dead when they speak", () => {
+  it("detect a node that revives a dead member from replayed packets", () => {
     const world = new World({ seed: 3 });
     const learn = Membership.prototype.learn;
     const believe: Membership["learn"] = function (this: Membership, record, source, by, seconds) {
@@ -104,7 +104,7 @@ describe("the invariants of the simulator", () => {
     });
   });
 
-  /** A small cluster in which one machine gets another address, and what was broken 20 s later. */
+  /** Changes one host's address in a small cluster and returns the violations after 20 s. */
   function moveOne(): string {
     const world = new World({ seed: 4 });
     const invariants = new Invariants(world);
@@ -121,7 +121,7 @@ describe("the invariants of the simulator", () => {
     return invariants.violations.join("\n");
   }
 
-  it("find nothing when a machine gets another address, and catch a node that keeps it to itself", () => {
+  it("accept an announced address change and detect an unannounced one", () => {
     expect(moveOne()).to.equal("");
     broken(
       Membership.prototype,
@@ -131,7 +131,7 @@ describe("the invariants of the simulator", () => {
     );
   });
 
-  it("catch a copied machine that doesn't listen for the original", () => {
+  it("detect a clone that ignores the original's responses", () => {
     const violations = (): string => {
       const world = new World({ seed: 5 });
       for (let count = 0; count < 6; count++) world.addHost();
@@ -151,7 +151,7 @@ describe("the invariants of the simulator", () => {
     );
   });
 
-  it("catch two nodes of one name of which none gives way", () => {
+  it("detect a name conflict in which neither node yields", () => {
     const displaced = (): number => {
       const world = new World({ seed: 6 });
       let count = 0;

@@ -15,13 +15,12 @@ import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 import { network, node, quiet } from "../unit/overlay/leader/fixture.ts";
 
-// A master loses its power again and again, at any of its file operations. What it told anybody must be true
-// afterwards.
+// Repeatedly cuts a master's power at random file operations. Everything it has published must remain valid.
 
 const CUTS = Number(process.env["POWER_CUTS"] ?? byLevel(300, 10_000));
-/** After so many a new host begins, because the first lives are the ones that make folders. */
+/** Switch to a fresh host after this many boots, because only the first boots create directories. */
 const CUTS_OF_A_HOST = 20;
-/** File operations that a life has at most. */
+/** Maximum file operations per boot. */
 const MAX_LIFETIME = 150;
 const STATE = "/var/lib/dcos-net";
 const SNAPSHOT = `${STATE}/facts.snapshot`;
@@ -31,13 +30,13 @@ const never = new AbortController().signal;
 
 const OUT = "the power is out";
 
-/** A host with its disk, and all that others have heard from it. */
+/** A host, its disk and everything it has published. */
 class Host {
   readonly #random: () => number;
   #disk = new FakeDisk();
   #id: string | undefined;
   #epoch = 0;
-  /** By node. One that is being forgotten isn't held to it: the leader may have stored that and not told it yet. */
+  /** Keyed by node. Nodes being forgotten are exempt, because a removal may be stored but not yet published. */
   readonly #assignments = new Map<string, Assignment>();
   readonly #dockerNetworks = new Set<string>();
   #savedAt = 0;
@@ -46,7 +45,7 @@ class Host {
     this.#random = random;
   }
 
-  /** Boots, works until the power goes, and loses it. */
+  /** Boots and runs until the power fails. */
   async live(): Promise<void> {
     let left = Math.floor(this.#random() * MAX_LIFETIME);
     this.#disk.onStep = () => {
@@ -129,7 +128,7 @@ function expectCut(error: unknown): void {
   if (!messageOf(error).includes(OUT)) throw error;
 }
 
-/** All that no other node may have. */
+/** Returns the resources that must be exclusive to one node. */
 function piecesOf({ vtep, subnets }: Assignment): string[] {
   const prefixes = [...subnets.values()].flatMap(({ v4, v6 }) => [v4, v6].flatMap((prefix) => prefix ?? []));
   return [...prefixes.map(formatPrefix), ...(vtep === undefined ? [] : [formatPrefix(vtep.ip)])];
@@ -140,10 +139,10 @@ function dockerNetwork(id: string) {
   return { id, overlay: "dcos", bridge: "d-dcos", ...flags, pools: [], createdAt: 1 };
 }
 
-describe("a master that loses its power at any moment", function () {
+describe("a master under random power failures", function () {
   this.timeout(2 * TEST_LIMIT_MS);
 
-  it(`stands by all it has told, through ${CUTS} cuts`, async () => {
+  it(`preserves all published state across ${CUTS} power failures`, async () => {
     for (let cut = 0; cut < CUTS; cut += CUTS_OF_A_HOST) {
       const seed = SEED + cut;
       const host = new Host(seededRandom(seed));

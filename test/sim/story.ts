@@ -8,7 +8,7 @@ interface Line {
   readonly what: string;
 }
 
-/** What happened in a run, to be read when it failed. Keeps the last lines only. */
+/** A bounded log of a run's most recent events, for debugging failures. */
 export class Story {
   readonly #now: () => number;
   readonly #lines: Line[] = [];
@@ -27,7 +27,7 @@ export class Story {
     this.tell(who, `counts ${about} as ${status}`);
   }
 
-  /** The last lines, oldest first. What many nodes say at nearly the same time is one line. */
+  /** Returns the latest lines, oldest first. Near-simultaneous identical events from many nodes are merged. */
   text(limit = 200): string {
     const start = Math.max(0, this.#next - KEPT);
     const lines = Array.from({ length: this.#next - start }, (_, index) => this.#lines[(start + index) % KEPT]);

@@ -6,8 +6,8 @@ import { World } from "./world.ts";
 const NODES = 10;
 const RESTART_MS = 700;
 
-describe("a cluster of two releases", () => {
-  it("is one cluster while its nodes are upgraded one by one, in any order, and when they go back", () => {
+describe("a mixed-version cluster", () => {
+  it("stays connected during rolling upgrades and downgrades in any order", () => {
     for (let seed = 1; seed <= 6; seed++) {
       const world = new World({ seed, loss: 0.02, codec: true });
       const invariants = new Invariants(world);

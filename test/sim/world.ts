@@ -11,24 +11,24 @@ import { seededRandom } from "../support/random.ts";
 import { Story } from "./story.ts";
 import { Wheel } from "./wheel.ts";
 
-/** Bytes that the seal and the heads of IP and UDP add to each packet. */
+/** Per-packet overhead of encryption and the IP and UDP headers, in bytes. */
 const OVERHEAD = 45 + 28;
-/** Packets that wait for a node that stands still, as in a socket's buffer. */
+/** Maximum packets queued for a stalled node. Models the socket buffer. */
 const SOCKET_BUFFER = 200;
 const WALL = 1_800_000_000_000;
 
 export interface WorldOptions {
   readonly seed: number;
-  /** Share of datagrams that is lost, 0 … 1. */
+  /** Datagram loss rate, from 0 to 1. */
   readonly loss?: number;
-  /** Share of datagrams that arrives twice. */
+  /** Datagram duplication rate. */
   readonly doubled?: number;
-  /** Longest way of a datagram, milliseconds; the shortest is 1. */
+  /** Maximum datagram latency in milliseconds. The minimum is 1. */
   readonly delayMs?: number;
   readonly settings?: GossipSettings;
-  /** Encode and decode every packet, instead of handing it over as it is. */
+  /** Encode and decode every packet instead of passing the object directly. */
   readonly codec?: boolean;
-  /** Takes what is sent to an address that no host has; without it that is lost. */
+  /** Receives packets for addresses outside the simulation. If unset, they are dropped. */
   readonly outside?: (from: Host, outgoing: Outgoing) => void;
 }
 
@@ -39,59 +39,59 @@ interface Delivery {
   readonly packet: Packet;
 }
 
-/** A machine of the simulated cluster, with or without a running node. */
+/** A simulated machine, which may or may not be running a node. */
 export interface Host {
-  /** Addresses that its node was started with. */
+  /** Seed addresses from the node's last start. */
   seeds?: readonly string[];
   readonly name: string;
   readonly index: number;
   address: string;
   node: GossipNode | undefined;
-  /** Runs before the node, on a copied machine. */
+  /** The duplicate name search that a clone runs before it starts its node. */
   search: NamesakeSearch | undefined;
-  /** Its name never comes back: the machine was installed anew. */
+  /** Set if the machine was reinstalled, so this name never returns. */
   isGone: boolean;
-  /** Moment when the node started or stopped last. */
+  /** Time of the node's last start or stop. */
   changedAt: number;
-  /** Moment until which it stands still. */
+  /** Time at which the current stall ends. */
   pausedUntil: number;
-  /** Packets that arrived while it stands still. */
+  /** Packets received during a stall. */
   readonly waiting: Delivery[];
-  /** Hosts of different groups don't reach each other. */
+  /** Partition group. Hosts in different groups cannot communicate. */
   group: number;
-  /** What its wall clock is off. */
+  /** Wall clock offset. */
   skewMs: number;
   wakeAt: number;
-  /** Version of the wire format that its release speaks; 1 is the one that knows no other. */
+  /** Highest supported wire format version. A version 1 host has no version negotiation. */
   speaks: number;
-  /** What its disk holds. */
+  /** The snapshot on disk. */
   saved: NodeState | undefined;
   sentBytes: number;
   sentPackets: number;
 }
 
-/** A network of nodes in virtual time. Everything follows from the seed: the same calls give the same run. */
+/** A deterministic network in virtual time. The same seed and calls produce the same run. */
 export class World {
   readonly names = new Names();
   readonly hosts: Host[] = [];
   readonly settings: GossipSettings;
   readonly story: Story;
   readonly random: () => number;
-  /** Told of what nodes report. */
+  /** Called for each node event. */
   readonly listeners: ((host: Host, event: GossipEvent) => void)[] = [];
-  /** Shown each datagram that is sent. */
+  /** Called for each datagram sent. */
   readonly taps: ((from: string, packet: Packet) => void)[] = [];
-  /** Share of datagrams that is lost; may be changed. */
+  /** Datagram loss rate. Can be changed during a run. */
   loss: number;
   now = 0;
-  /** A hash over every packet that arrived, where and when. */
+  /** Hash of every delivered packet, including its destination and arrival time. */
   traceHash = 0;
   packets = 0;
-  /** Packets in a version that the receiver's release doesn't read. */
+  /** Number of packets sent in a version that the receiver does not support. */
   refused = 0;
   largestDatagram = 0;
   largestFrame = 0;
-  /** Moment of the last partition, pause or its end. */
+  /** Time at which a partition or stall last began or ended. */
   disturbedAt = Number.NEGATIVE_INFINITY;
   readonly #options: WorldOptions;
   readonly #wheel = new Wheel<Delivery | Host>();
@@ -106,7 +106,7 @@ export class World {
     this.story = new Story(() => this.now);
   }
 
-  /** Adds a machine, without a running node. */
+  /** Adds a host without starting its node. */
   addHost(name = `node-${this.hosts.length}`, address = this.#freshAddress()): Host {
     const index = this.hosts.length;
     const host: Host = {
@@ -132,7 +132,7 @@ export class World {
     return host;
   }
 
-  /** Gives a machine another address; its node hears of it with {@link follow}. */
+  /** Changes a host's address. Call {@link follow} to notify its node. */
   readdress(host: Host): void {
     this.#byAddress.delete(host.address);
     host.address = this.#freshAddress();
@@ -141,22 +141,22 @@ export class World {
     this.story.tell(host.name, `has the address ${host.address} now`);
   }
 
-  /** The node of a machine has noticed the new address. */
+  /** Notifies a node of its host's new address. */
   follow(host: Host): void {
     if (host.node !== undefined) this.#sendAll(host, host.node.move(host.address));
     this.#plan(host);
   }
 
-  /** A machine without its disk is installed anew: another name at the same address. */
+  /** Reinstalls a host with an empty disk, a new name and the same address. */
   reinstall(host: Host): Host {
     if (host.node !== undefined) this.kill(host);
     host.isGone = true;
     const anew = this.addHost(`${host.name}.anew-${this.hosts.length}`, host.address);
-    this.story.tell(host.name, `is installed anew as ${anew.name}`);
+    this.story.tell(host.name, `is reinstalled as ${anew.name}`);
     return anew;
   }
 
-  /** A copy of a machine, with all that its disk holds, looks for the original; where that is, or undefined. */
+  /** Clones a host and its disk, then runs the duplicate name search. Reports the original's address if found. */
   searchOriginal(original: Host, peers: readonly Host[]): string | undefined {
     const { name, saved } = original;
     const former = saved?.members.find((record) => record.name === name)?.address;
@@ -187,7 +187,7 @@ export class World {
     return `10.${number >> 16}.${(number >> 8) & 255}.${number & 255}:62501`;
   }
 
-  /** Starts the node of a machine; `seeds` are the machines that it joins through. */
+  /** Starts a host's node, which joins through `seeds`. */
   start(host: Host, seeds: readonly Host[]): GossipNode {
     this.story.tell(host.name, `starts${host.saved === undefined ? "" : " with its snapshot"}`);
     const random = seededRandom(Math.floor(this.random() * 0x1_0000_0000));
@@ -211,13 +211,13 @@ export class World {
     return node;
   }
 
-  /** Ends a node without a word, as a power cut does; its disk keeps what was saved before. */
+  /** Stops a node abruptly, like a power failure. Its saved snapshot survives. */
   kill(host: Host): void {
     this.story.tell(host.name, "is killed");
     this.#end(host);
   }
 
-  /** Ends a node that says goodbye. */
+  /** Stops a node with a graceful leave. */
   leave(host: Host): void {
     this.story.tell(host.name, "leaves");
     if (host.node !== undefined) this.#sendAll(host, host.node.leave());
@@ -229,15 +229,15 @@ export class World {
     host.saved = host.node?.state();
   }
 
-  /** Lets a node stand still; what arrives meanwhile waits. */
+  /** Stalls a node and queues its incoming packets. */
   pause(host: Host, ms: number): void {
-    this.story.tell(host.name, `stands still for ${ms} ms`);
+    this.story.tell(host.name, `stalls for ${ms} ms`);
     host.pausedUntil = this.now + ms;
     this.disturbedAt = Math.max(this.disturbedAt, this.now + ms);
     this.#schedule(host, host.pausedUntil);
   }
 
-  /** Cuts the network: hosts reach only those whose group `groupOf` gives the same number. */
+  /** Partitions the network into the groups that `groupOf` returns. */
   split(groupOf: (host: Host) => number): void {
     for (const host of this.hosts) host.group = groupOf(host);
     this.disturbedAt = Math.max(this.disturbedAt, this.now);
@@ -247,7 +247,7 @@ export class World {
   heal(): void {
     for (const host of this.hosts) host.group = 0;
     this.disturbedAt = Math.max(this.disturbedAt, this.now);
-    this.story.tell("network", "is whole again");
+    this.story.tell("network", "is healed");
   }
 
   /** Sets a machine's wall clock forward or back. */
@@ -262,24 +262,24 @@ export class World {
     this.#plan(host);
   }
 
-  /** Has a node forget another for good. */
+  /** Runs `forget` on a node. */
   forget(host: Host, name: string): void {
-    this.story.tell(host.name, `is told to forget ${name}`);
+    this.story.tell(host.name, `forgets ${name}`);
     if (host.node !== undefined) this.#sendAll(host, host.node.forget(name));
     this.#plan(host);
   }
 
-  /** Puts a packet into the network as if somebody sent it now: for replays and forgeries. */
+  /** Injects a replayed or forged packet. */
   inject(to: Host, from: string, packet: Packet): void {
     this.#wheel.add(this.now, this.now + 1, { to, via: "datagram", from, packet });
   }
 
-  /** Hands a host what somebody outside of this network has sent. */
+  /** Delivers a packet from outside the simulation. */
   arrive(to: Host, via: Via, from: string, packet: Packet): void {
     this.#deliver({ to, via, from, packet });
   }
 
-  /** Lets time pass. */
+  /** Advances virtual time. */
   run(ms: number): void {
     const until = this.now + ms;
     while (this.now < until) {
@@ -291,7 +291,7 @@ export class World {
     }
   }
 
-  /** Lets time pass until `isDone`, looking every `stepMs`; the time that it took, undefined when `limitMs` was not enough. */
+  /** Advances time until `isDone`, checking every `stepMs`. Returns the elapsed time, or undefined after `limitMs`. */
   runUntil(isDone: () => boolean, limitMs: number, stepMs = 10): number | undefined {
     const start = this.now;
     while (this.now - start < limitMs) {
@@ -379,13 +379,13 @@ export class World {
     }
   }
 
-  /** Streams keep their order in this network: they all take the same time. */
+  /** All stream frames have the same latency, which preserves their order. */
   #delay(via: Via): number {
     const longest = this.#options.delayMs ?? 4;
     return via === "stream" ? 2 * longest : 1 + Math.floor(this.random() * longest);
   }
 
-  /** The packet as it arrives; undefined when the receiver's release refuses it. */
+  /** Returns the packet as the receiver decodes it, or undefined if its release rejects the version. */
   #carried(from: Host, to: Host, { packet, version }: Outgoing): Packet | undefined {
     if (this.#options.codec !== true) return packet;
     const spoken = Math.min(version, from.speaks);

@@ -198,12 +198,12 @@ describe("the command line", () => {
     const plain = await run(["overlay", "show", "--nodes", missing, "--node", "a"]);
     expect(plain.status).to.equal(1);
     expect(plain.notes).to.equal(
-      `dcos-net: cannot read nodes file ${missing}: there is no such file; write it, name another with --nodes FILE, ` +
-        "or set cluster_secret_file for a cluster without such a file",
+      `dcos-net: cannot read nodes file ${missing}: the file does not exist; create the file, ` +
+        "select another with --nodes FILE, or set cluster_secret_file to use gossip instead",
     );
     const json = await run(["overlay", "show", "--nodes", missing, "--node", "a", "--json"]);
     expect(json.status).to.equal(1);
-    expect(JSON.parse(json.notes).error).to.include({ code: "not-found", said: "there is no such file" });
+    expect(JSON.parse(json.notes).error).to.include({ code: "not-found", said: "the file does not exist" });
   });
 
   it("fails if the specified configuration file is missing", async () => {

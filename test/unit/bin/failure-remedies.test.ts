@@ -124,14 +124,14 @@ const CASES: readonly Remedied[] = [
   {
     title: "a missing nodes file",
     command: "overlay explain 10.9.9.9 --nodes @/n.json --node a",
-    remedy: /write it, name another with --nodes FILE/,
+    remedy: /create the file, select another with --nodes FILE/,
     apply: write("n.json", GOOD_NODES),
   },
   {
     title: "a host that is not in the nodes file",
     files: { "n.json": GOOD_NODES },
     command: "overlay explain 10.9.9.9 --nodes @/n.json --node b",
-    remedy: /give with --node the name that this host has there/,
+    remedy: /pass this host's listed name with --node/,
     apply: type("overlay explain 10.9.9.9 --nodes @/n.json --node a"),
   },
   {
@@ -227,7 +227,7 @@ describe("the suggested fix in an error message", () => {
       }
       throw new Error("it was accepted");
     };
-    const make = /with: (\(.*\)),/.exec(remedyOf())?.[1] ?? "";
+    const make = /all nodes: (\(.*\))$/.exec(remedyOf())?.[1] ?? "";
     expect(Bun.spawnSync(["sh", "-c", `${make} && chmod 644 ${secret}`]).exitCode).to.equal(0);
     expect(Bun.spawnSync(["sh", "-c", remedyOf()]).exitCode).to.equal(0);
     expect(readKeys(linuxFiles, { secret, former: "", identity: "" }).others).to.deep.equal([]);

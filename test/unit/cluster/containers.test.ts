@@ -6,7 +6,7 @@ import { ContainerCounter } from "../../../cluster/containers.ts";
 import { encodeLease } from "../../../ipam/lease.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 
-describe("the count of containers", () => {
+describe("ContainerCounter", () => {
   let folder: string;
 
   beforeEach(() => {
@@ -18,7 +18,7 @@ describe("the count of containers", () => {
   const lease = (address: string, id: string, network = "dcos") =>
     writeFileSync(join(folder, network, address), encodeLease({ id, ifname: "eth0" }));
 
-  it("counts a container once, whatever addresses it has, and sees containers come and go", () => {
+  it("counts a container with several addresses once, and tracks additions and removals", () => {
     const counter = new ContainerCounter(linuxFiles, folder);
     expect(counter.count("dcos")).to.equal(0);
     lease("9.0.0.2", "a");
@@ -29,7 +29,7 @@ describe("the count of containers", () => {
     expect(counter.count("dcos")).to.equal(1);
   });
 
-  it("counts Docker's containers too, with one family or with both", () => {
+  it("counts single-stack and dual-stack Docker containers", () => {
     const counter = new ContainerCounter(linuxFiles, folder);
     lease("9.0.0.2", "a");
     lease("9.0.0.130", "docker-1", "dcos.docker");
@@ -38,7 +38,7 @@ describe("the count of containers", () => {
     expect(counter.count("dcos")).to.equal(3);
   });
 
-  it("finds none in an overlay that never had any", () => {
+  it("returns 0 for an unused overlay", () => {
     expect(new ContainerCounter(linuxFiles, folder).count("other")).to.equal(0);
   });
 });

@@ -12,7 +12,7 @@ import { network, node } from "../overlay/leader/fixture.ts";
 
 const TUNNEL = { vni: 1024, port: 64_000 };
 
-/** What three nodes and their leader say. */
+/** The facts published by three nodes and their leader. */
 function facts(epoch: number): Fact[] {
   const draft = draftOf(registryOf(network({}), []));
   const ids = ["n1", "n2", "n3"];
@@ -33,14 +33,14 @@ function facts(epoch: number): Fact[] {
   });
 }
 
-describe("the cluster from facts", () => {
+describe("a cluster built from facts", () => {
   const viewOf = (all: readonly Fact[]) => {
     const view = new FactView();
     view.apply(all.map((fact) => ({ type: "put", fact })));
     return view;
   };
 
-  it("has every node with the addresses that it says itself and the subnets that the leader gave", () => {
+  it("combines each node's advertised addresses with its assigned subnets", () => {
     const cluster = clusterFromFacts(viewOf(facts(1)).snapshot(), "n2", 1400);
     expect(cluster).to.include({ vni: 1024, port: 64_000, overlayMtu: 1400 });
     expect(cluster?.overlays.map(({ name }) => name)).to.deep.equal(["dcos", "dcos6"]);
@@ -55,7 +55,7 @@ describe("the cluster from facts", () => {
     ]);
   });
 
-  it("keeps nodes that can't be reached, and loses those that are forgotten", () => {
+  it("keeps unreachable nodes and drops forgotten nodes", () => {
     const view = viewOf(facts(1));
     const names = () => clusterFromFacts(view.snapshot(), "n2", undefined)?.nodes.map(({ name }) => name);
     view.apply([{ type: "owner", owner: "n3", liveness: "unreachable" }]);
@@ -64,7 +64,7 @@ describe("the cluster from facts", () => {
     expect(names()).to.deep.equal(["n1", "n2"]);
   });
 
-  it("leaves a node where it was while that says nothing", () => {
+  it("keeps a node's previous address while its node fact is missing", () => {
     const view = viewOf(facts(1));
     const former = clusterFromFacts(view.snapshot(), "n2", undefined);
     view.apply([{ type: "remove", owner: "n3", name: "node/n3" }]);
@@ -72,21 +72,21 @@ describe("the cluster from facts", () => {
     expect(clusterFromFacts(view.snapshot(), "n2", undefined, former)).to.deep.equal(former);
   });
 
-  it("isn't there for a node without an assignment, or one that was refused as a whole", () => {
+  it("is undefined if this node has no assignment or its entire request was rejected", () => {
     expect(clusterFromFacts(viewOf(facts(1)).snapshot(), "n4", undefined)).to.equal(undefined);
     const body = { node: "n4", epoch: 1, overlays: [], refusal: "address: taken" };
     const refused: Fact = { kind: "assignment", owner: "n1", key: "n4", version: 1, observedAt: 1, body };
     expect(clusterFromFacts(viewOf([...facts(1), refused]).snapshot(), "n4", undefined)).to.equal(undefined);
   });
 
-  it("isn't upset by a node that was refused as a whole", () => {
+  it("tolerates a peer whose entire request was rejected", () => {
     const body = { node: "n4", epoch: 1, overlays: [], refusal: "address: taken" };
     const refused: Fact = { kind: "assignment", owner: "n1", key: "n4", version: 1, observedAt: 1, body };
     const all = viewOf([...facts(1), refused]).snapshot();
     expect(clusterFromFacts(all, "n1", undefined)?.nodes).to.have.length(3);
   });
 
-  it("is whole when the leader claims that all its assignments are there", () => {
+  it("is complete once the leader declares all assignments published", () => {
     const view = viewOf(facts(4));
     expect(isWhole(view.snapshot())).to.equal(false);
     const { body, ...head } = nodeFact("n1");
@@ -102,7 +102,7 @@ describe("the cluster from facts", () => {
     expect(claimedEpoch(view.snapshot())).to.equal(4);
   });
 
-  it("takes the first address of each family, and that of IPv6 for the tunnel only where there is no other", () => {
+  it("uses the first address of each family and prefers IPv4 for the tunnel", () => {
     expect(underlayAddresses([parseIp("fd00::1")])).to.deep.equal({ address: parseIp("fd00::1"), address6: undefined });
     const addresses = ["fd00::1", "10.0.0.1", "fd00::2", "10.0.0.2"].map(parseIp);
     expect(underlayAddresses(addresses)).to.deep.equal({ address: parseIp("10.0.0.1"), address6: parseIp("fd00::1") });

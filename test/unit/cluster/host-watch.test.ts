@@ -7,7 +7,7 @@ import { openFake } from "../../fake-kernel/kernel.ts";
 
 const HOST_NAME = "/proc/sys/kernel/hostname";
 
-describe("the watch over a host's name and addresses", () => {
+describe("HostWatch", () => {
   async function start(name: string, more: readonly string[] = []) {
     const kernel = openFake();
     const files = new FakeDisk().files();
@@ -33,7 +33,7 @@ describe("the watch over a host's name and addresses", () => {
     return { address, watch, last, files, wish, kernel, route, told };
   }
 
-  it("tells of another address, and says what is wrong while there is none", async () => {
+  it("reports an address change, and a problem while the host has no address", async () => {
     const { address, watch, last } = await start("web01");
     await watch.look();
     expect([last(), watch.problem]).to.deep.equal([undefined, undefined]);
@@ -45,14 +45,14 @@ describe("the watch over a host's name and addresses", () => {
     expect([last(), watch.problem]).to.deep.equal(["web01 10.0.0.77", undefined]);
   });
 
-  it("keeps an address that is still there when a second link comes", async () => {
+  it("keeps the current address when a second link appears", async () => {
     const { address, watch, last } = await start("web01");
     address("add", "10.1.0.1/24", "eth1");
     await watch.look();
     expect([last(), watch.problem]).to.deep.equal([undefined, undefined]);
   });
 
-  it("says so when the address that is set has gone", async () => {
+  it("reports the loss of a configured address", async () => {
     const { address, watch, wish } = await start("web01");
     wish.advertise = "10.0.0.1";
     address("delete", "10.0.0.1/24");
@@ -133,7 +133,7 @@ describe("the watch over a host's name and addresses", () => {
     expect(last()).to.equal("web01 10.1.0.1");
   });
 
-  it("follows the host's name, unless the node has another by its settings", async () => {
+  it("follows hostname changes unless the node name is configured", async () => {
     for (const [name, after] of [
       ["web01", "db7 10.0.0.1"],
       ["front", undefined],

@@ -20,7 +20,7 @@ const random = seededRandom(SEED);
 
 const keys = { primary: deriveClusterKey(Buffer.from("a secret of sixteen"), undefined), others: [] };
 
-describe("the id of a node", () => {
+describe("the node ID", () => {
   let folder: string;
   let running: Transport[];
 
@@ -49,7 +49,7 @@ describe("the id of a node", () => {
       ...changes,
     });
 
-  /** A running node of the cluster, on loopback, that knows its seeds. */
+  /** Starts a node on loopback and connects it to its seeds. */
   async function member(name: string, seeds: readonly string[] = []): Promise<string> {
     const address = `127.0.0.1:${await freePort()}`;
     const node = new GossipNode({ name, address, seeds, clock: systemClock, random, emit: () => {} });
@@ -58,7 +58,7 @@ describe("the id of a node", () => {
     return address;
   }
 
-  it("begins with the host's name, made fit for an id, and stays when the name changes", async () => {
+  it("starts with the sanitized hostname and survives a hostname change", async () => {
     expect(savedId(linuxFiles, folder)).to.equal(undefined);
     expect(await id("-web 01.example")).to.equal("web-01.example-abababababab");
     expect(readFileSync(join(folder, "node-id"), "utf8")).to.equal("web-01.example-abababababab\n");
@@ -71,12 +71,12 @@ describe("the id of a node", () => {
     ["äöü", "node-abababababab"],
     ["x".repeat(300), `${"x".repeat(60)}-abababababab`],
   ] as const) {
-    it(`can be made from the name ${JSON.stringify(name.slice(0, 10))}`, async () => {
+    it(`can be derived from the hostname ${JSON.stringify(name.slice(0, 10))}`, async () => {
       expect(await id(name)).to.equal(wanted);
     });
   }
 
-  it("is a new one on a copy of a machine that runs, whether its address is known here or only to others", async () => {
+  it("is regenerated on a clone of a running node, whether found directly or through peers", async () => {
     const copied = await id("web");
     const original = await member(copied);
     const seed = await member("seed", [original]);
@@ -90,7 +90,7 @@ describe("the id of a node", () => {
     }
   });
 
-  it("stays when the host has another address, and nobody answers at the former one", async () => {
+  it("is kept after an address change if no node responds at the old address", async () => {
     const own = await id("web");
     const former = `127.0.0.1:${await freePort()}`;
     const state = { savedAt: 1, generation: 1, members: [memberRecord(own, former, 1, 0, "alive")], logs: [] };

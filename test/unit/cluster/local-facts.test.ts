@@ -22,8 +22,8 @@ function publish({ publisher }: LocalFacts, ...ids: readonly string[]): void {
 
 const tasksOf = ({ view }: LocalFacts) => [...view.snapshot().tasks.values()].map(({ body }) => body.id).sort();
 
-describe("the facts of a node that nobody hears", () => {
-  it("are in its own view at once, and gone from it when it takes them back", () => {
+describe("LocalFacts", () => {
+  it("applies writes and withdrawals to the view immediately", () => {
     const own = facts();
     publish(own, "a", "b");
     expect(tasksOf(own)).to.deep.equal(["a", "b"]);
@@ -32,7 +32,7 @@ describe("the facts of a node that nobody hears", () => {
     expect(tasksOf(own)).to.deep.equal(["b"]);
   });
 
-  it("are there again for its next self, until that forgets what it hasn't published itself", () => {
+  it("restores facts after a restart, then withdraws any that were not republished", () => {
     const before = facts();
     publish(before, "a", "b", "c");
     publish(before, "a");

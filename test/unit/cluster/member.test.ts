@@ -12,10 +12,10 @@ const random = seededRandom(SEED);
 
 const SECRET = new Uint8Array(32).fill(7);
 
-describe("a member of the cluster", () => {
+describe("ClusterMember", () => {
   const lines: string[] = [];
 
-  /** One that listens where the kernel chooses, and talks to nobody. */
+  /** Starts a member on an ephemeral port, with no peers. */
   async function start(state: NodeState | undefined): Promise<ClusterMember> {
     const key = deriveClusterKey(SECRET, undefined);
     return await ClusterMember.start({
@@ -37,7 +37,7 @@ describe("a member of the cluster", () => {
     });
   }
 
-  it("shows at once all that its former self knew, its own words too", async () => {
+  it("restores all saved facts immediately, including its own", async () => {
     const before = await start(undefined);
     before.publisher.put(nodeFact("n1"));
     before.publisher.put(taskFact("n1", sampleTask()));

@@ -22,12 +22,12 @@ function optionsOf(settings: Readonly<Record<string, string>>) {
   return { config: configOf(settings), agent, files: linuxFiles, ...times, hearsMaster: () => true };
 }
 
-describe("Mesos as a source of the agent's tasks", () => {
-  it("is asked only where the settings name it", () => {
+describe("Mesos task sources", () => {
+  it("are enabled only if configured", () => {
     expect([mesosAgentSource(optionsOf({})), mesosMasterSource(optionsOf({}))]).to.deep.equal([undefined, undefined]);
   });
 
-  it("the agent of the node tells its tasks, and is claimed to be known completely", async () => {
+  it("report the local Mesos agent's tasks and claim authority for them", async () => {
     const mesos = new FakeAgent({ id: "A", hostname: "10.0.0.9" });
     const source = mesosAgentSource(optionsOf({ mesos_agent: mesos.url }));
     const sink = new Collector();
@@ -42,7 +42,7 @@ describe("Mesos as a source of the agent's tasks", () => {
     }
   });
 
-  it("the leading master is found by redirection, told the token of the file, and its snapshot is claimed", async () => {
+  it("follow redirects to the leading master, send the token and claim authority", async () => {
     const folder = mkdtempSync(join(tmpdir(), "dcos-net-mesos-"));
     writeFileSync(join(folder, "token"), "token=abc\n");
     const master = new FakeMaster({ authorization: "token=abc" });
@@ -61,7 +61,7 @@ describe("Mesos as a source of the agent's tasks", () => {
     }
   });
 
-  it("what is no URL is refused by the name of its setting", () => {
+  it("reject an invalid URL and name the setting", () => {
     const refusal = netErrorOf(() => mesosAgentSource(optionsOf({ mesos_agent: "10.0.0.5:5051" })));
     expect(refusal.message).to.include("mesos_agent").and.to.include("http://10.0.0.5:5051");
     expect(netErrorOf(() => mesosMasterSource(optionsOf({ mesos_master: "ftp://a" }))).message).to.include("ftp://a");

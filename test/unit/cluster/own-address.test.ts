@@ -27,15 +27,15 @@ async function refusal(advertise: string, kernel = host()): Promise<string> {
   return "none";
 }
 
-describe("the address of a node", () => {
-  it("is the one that is set, with the IPv6 address of the same link", async () => {
+describe("node address selection", () => {
+  it("uses the configured address and the IPv6 address on the same link", async () => {
     expect(await ownAddresses(host(), { advertise: "10.0.0.1", toward })).to.deep.equal({
       address: parseIp("10.0.0.1"),
       address6: parseIp("fd00::1"),
     });
   });
 
-  it("is of IPv6 when that is set, or when the others are known so and there is no IPv4", async () => {
+  it("uses IPv6 if configured, or if the peers use IPv6 and the host has no IPv4 address", async () => {
     const own = { address: parseIp("fd00::1"), address6: undefined };
     expect(await ownAddresses(host(), { advertise: "fd00::1", toward })).to.deep.equal(own);
     const kernel = host();
@@ -49,14 +49,14 @@ describe("the address of a node", () => {
   for (const [advertise, what] of [
     ["10.0.0.2", "of another host"],
     ["9.0.0.1", "of the overlay's own bridge"],
-    ["eth0", "that is none"],
+    ["eth0", "that is malformed"],
   ] as const) {
-    it(`can't be one ${what}; the refusal names those that it can be`, async () => {
+    it(`rejects an address ${what} and lists the valid addresses`, async () => {
       expect(await refusal(advertise)).to.match(/this host has: 10\.0\.0\.1 \(eth0\); set advertise_address/);
     });
   }
 
-  it("is on a bridge without an uplink port only if the route to a peer starts there", async () => {
+  it("uses a bridge without an uplink port only if the route to a peer starts there", async () => {
     const kernel = openFake();
     kernel.apply([
       { do: "link.add", link: { kind: "bridge", name: "br0", up: true } },
@@ -67,7 +67,7 @@ describe("the address of a node", () => {
     expect(routed.address).to.deep.equal(parseIp("10.0.0.1"));
   });
 
-  it("is the only one where no route leads to anybody, whatever this program and containers have", async () => {
+  it("falls back to the host's only address, ignoring dcos-net and container links", async () => {
     const kernel = host();
     for (const [name, alias, address] of [
       ["spartan", "dcos-net: addresses of the DNS server", "198.51.100.1/32"],

@@ -4,7 +4,7 @@ import { FactView } from "../../../facts/view.ts";
 import { sampleTask, taskFact } from "../../support/facts.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
-/** Sizes of the deltas that a reader gets for so many tasks in a row. */
+/** Returns the delta sizes that a subscriber receives for a burst of tasks. */
 async function deltasOf(tasks: number, readerMs: number): Promise<number[]> {
   const [clock, view] = [fakeClock(), new FactView()];
   const sizes: number[] = [];
@@ -19,12 +19,12 @@ async function deltasOf(tasks: number, readerMs: number): Promise<number[]> {
   return sizes;
 }
 
-describe("news of other nodes", () => {
-  it("are shown one by one to readers that are quick", async () => {
+describe("PacedView", () => {
+  it("delivers updates individually to fast subscribers", async () => {
     expect(await deltasOf(3, 1)).to.deep.equal([1, 1, 1]);
   });
 
-  it("are shown in bounded batches to slow ones, the last within a quarter of a second", async () => {
+  it("delivers bounded batches to slow subscribers within 250 ms", async () => {
     expect(await deltasOf(1200, 900)).to.deep.equal([1, 500, 500, 199]);
   });
 });

@@ -11,8 +11,8 @@ import { defaultWish } from "../../../overlay/leader/types.ts";
 import { assignmentFact, nodeFact } from "../../support/facts.ts";
 import { network, node } from "../overlay/leader/fixture.ts";
 
-describe("what the nodes remember of allocations", () => {
-  it("is all that the leader has stored", () => {
+describe("allocations recovered from the view", () => {
+  it("match the leader's store", () => {
     const role = fc.constantFrom("agent" as const, "master" as const);
     fc.assert(
       fc.property(fc.array(role, { minLength: 1, maxLength: 12 }), (roles) => {
@@ -39,7 +39,7 @@ describe("what the nodes remember of allocations", () => {
     );
   });
 
-  it("keeps what a node has of which nothing else is known any more, and gives an address to the living", () => {
+  it("include nodes without a node fact, and prefer the live node for a shared address", () => {
     const view = new FactView();
     view.apply([{ type: "put", fact: assignmentFact("m", "silent", 5, 1) }]);
     for (const [id, number] of [
@@ -57,7 +57,7 @@ describe("what the nodes remember of allocations", () => {
     registryOf(network(), records);
   });
 
-  it("is nothing when nobody has an assignment", () => {
+  it("are undefined if no node has an assignment", () => {
     expect(rememberedAllocations(new FactView().snapshot())).to.equal(undefined);
   });
 });

@@ -23,31 +23,31 @@ describe("the cluster secret", () => {
   }
   const keys = (secret: string, former = "", identity = "") => readKeys(linuxFiles, { secret, former, identity });
 
-  it("is the same with and without a newline at its end, and another with another identity", () => {
+  it("produces a key that ignores a trailing newline and depends on the cluster identity", () => {
     const plain = keys(write("a", SECRET)).primary.fingerprint;
     expect(keys(write("b", `${SECRET}\n`)).primary.fingerprint).to.deep.equal(plain);
     expect(keys(write("c", SECRET), "", "east").primary.fingerprint).to.not.deep.equal(plain);
   });
 
-  it("may have a second one beside it, whose file need not be there", () => {
+  it("can be paired with a second secret, whose file may be missing", () => {
     const secret = write("a", SECRET);
     expect(keys(secret, write("b", `another ${SECRET}`)).others).to.have.length(1);
     expect(keys(secret, join(folder, "none")).others).to.have.length(0);
   });
 
   for (const mode of [0o640, 0o604, 0o644, 0o620]) {
-    it(`is refused with mode ${mode.toString(8)}, because others could read or change it`, () => {
+    it(`is rejected with mode ${mode.toString(8)}, because other users could read or change it`, () => {
       const path = write("a", SECRET, mode);
       expect(() => keys(path)).to.throw(`chmod 600 ${path}`);
     });
   }
 
-  it("is refused when it is short, also when white space makes it longer, and no message shows it", () => {
+  it("is rejected if too short after trimming, without appearing in the error", () => {
     const read = () => keys(write("a", `short${" ".repeat(20)}\n`));
-    expect(read).to.throw("16 are the least").with.property("message").that.does.not.include("short ");
+    expect(read).to.throw("the minimum is 16").with.property("message").that.does.not.include("short ");
   });
 
-  it("is told how to be made when it isn't there", () => {
+  it("is reported with a command to create it if the file is missing", () => {
     expect(() => keys(join(folder, "none"))).to.throw("head -c 32 /dev/urandom");
   });
 });

@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { parseSeeds } from "../../../cluster/seeds.ts";
 
-describe("the nodes to join through", () => {
-  it("are addresses of both families, with the cluster's port or their own", () => {
+describe("parseSeeds", () => {
+  it("accepts IPv4 and IPv6 addresses with optional ports", () => {
     expect(parseSeeds("10.0.0.1, 10.0.0.2:7000 fd00::3,[fd00::4]:8000", 62_501)).to.deep.equal([
       "10.0.0.1:62501",
       "10.0.0.2:7000",
@@ -13,12 +13,12 @@ describe("the nodes to join through", () => {
   });
 
   for (const text of ["master1", "10.0.0.1:0", "10.0.0.1:70000", "10.0.0", "[fd00::1]", ":62501", "10.0.0.1:"]) {
-    it(`refuses ${JSON.stringify(text)}, naming it`, () => {
+    it(`rejects ${JSON.stringify(text)} and quotes it in the error`, () => {
       expect(() => parseSeeds(text, 62_501)).to.throw(JSON.stringify(text));
     });
   }
 
-  it("refuses more than anybody needs", () => {
-    expect(() => parseSeeds(Array.from({ length: 65 }, () => "10.0.0.1").join(), 1)).to.throw("64 are enough");
+  it("rejects more than 64 seeds", () => {
+    expect(() => parseSeeds(Array.from({ length: 65 }, () => "10.0.0.1").join(), 1)).to.throw("the limit is 64");
   });
 });

@@ -4,7 +4,7 @@ import { fakeClock } from "../../support/fake-clock.ts";
 
 const ALONE = { hasCaughtUp: false, isCatchingUp: false, hasHeard: false, expectsOthers: false };
 
-describe("settling", () => {
+describe("the initial sync", () => {
   const settledIn = async (seconds: number, signs: typeof ALONE) => {
     const clock = fakeClock();
     const settling = new Settling(clock);
@@ -12,31 +12,31 @@ describe("settling", () => {
     return settling.look(signs);
   };
 
-  it("takes no time once another node holds the same", async () => {
+  it("completes as soon as a peer has the same content", async () => {
     expect(await settledIn(0, { ...ALONE, hasCaughtUp: true })).to.equal(true);
   });
 
-  it("takes a little for a node that is the first of its cluster", async () => {
+  it("uses the shortest timeout if no peers are known", async () => {
     expect(await settledIn(2.9, ALONE)).to.equal(false);
     expect(await settledIn(3, ALONE)).to.equal(true);
   });
 
-  it("takes longer when others should be there", async () => {
+  it("waits longer if peers are expected", async () => {
     expect(await settledIn(14.9, { ...ALONE, expectsOthers: true })).to.equal(false);
     expect(await settledIn(15, { ...ALONE, expectsOthers: true })).to.equal(true);
   });
 
-  it("takes longest when others are there and contents never are equal", async () => {
+  it("waits longest if peers respond but the content never matches", async () => {
     const heard = { ...ALONE, hasHeard: true, expectsOthers: true };
     expect(await settledIn(29.9, heard)).to.equal(false);
     expect(await settledIn(30, heard)).to.equal(true);
   });
 
-  it("waits for a backlog that is still coming in, however long that takes", async () => {
+  it("does not time out while a backlog is arriving", async () => {
     expect(await settledIn(300, { ...ALONE, hasHeard: true, isCatchingUp: true })).to.equal(false);
   });
 
-  it("is not taken back", () => {
+  it("stays complete", () => {
     const settling = new Settling(fakeClock());
     settling.look({ ...ALONE, hasCaughtUp: true });
     expect(settling.look(ALONE)).to.equal(true);

@@ -10,10 +10,10 @@ import { Retries } from "../../../lib/retries.ts";
 import { type FakeClock, fakeClock } from "../../support/fake-clock.ts";
 import { logOf } from "../../support/saved-log.ts";
 
-/** Least wait between two saves. */
+/** Minimum interval between saves. */
 const MIN_GAP_MS = 250;
 
-describe("the keeper of what a node knows", () => {
+describe("the snapshot writer", () => {
   let folder: string;
   let clock: FakeClock;
   let keeper: SnapshotKeeper;
@@ -39,7 +39,7 @@ describe("the keeper of what a node knows", () => {
       clock.spend(saveMs);
       return { savedAt: ++saves, generation: 1, members: [], logs };
     };
-    // The real one takes real time, of which this clock knows nothing.
+    // A real flush takes wall-clock time, which the fake clock cannot advance.
     const files = { ...linuxFiles, flush: async () => {} };
     retries = new Retries(clock, log);
     keeper = new SnapshotKeeper({ path: path(), state, files, clock, random: () => 0.5, log, retries });
@@ -52,7 +52,7 @@ describe("the keeper of what a node knows", () => {
 
   const saved = () => formerState(linuxFiles, path(), log)?.savedAt;
 
-  it("saves soon after a change, and many changes as one", async () => {
+  it("saves shortly after a change and coalesces changes", async () => {
     const before = saves;
     for (let change = 0; change < 100; change++) keeper.note();
     await clock.advance(1000);
@@ -60,13 +60,13 @@ describe("the keeper of what a node knows", () => {
     expect(saved()).to.equal(saves);
   });
 
-  /** Calls `action` in each turn of the event loop from when the next save begins, until it says false. */
+  /** Once the next save starts, calls `action` on each event loop turn until it returns false. */
   function inEachTurn(action: () => boolean): void {
     const turn = (): void => void (action() && clock.schedule(0, turn));
     clock.schedule(MIN_GAP_MS, turn);
   }
 
-  it("lets other work be done between the steps of a large save", async () => {
+  it("yields to the event loop during a large save", async () => {
     logs = [logOf("a", 10), logOf("b", 5000)];
     const before = saves;
     keeper.note();
@@ -77,7 +77,7 @@ describe("the keeper of what a node knows", () => {
     expect(formerState(linuxFiles, path(), log)?.logs).to.deep.equal(logs);
   });
 
-  it("gives up a save in whose middle it stops, for the last one", async () => {
+  it("aborts a running save on stop and writes a final snapshot instead", async () => {
     logs = [logOf("a", 5000)];
     keeper.note();
     let turns = 0;
@@ -93,7 +93,7 @@ describe("the keeper of what a node knows", () => {
     expect(readdirSync(join(folder, "state"))).to.deep.equal(["facts.snapshot"]);
   });
 
-  it("saves within seconds of a change, too, when the last save took a second", async () => {
+  it("saves within seconds of a change even if the previous save took a second", async () => {
     saveMs = 1000;
     keeper.note();
     await clock.advance(2000);
@@ -104,29 +104,29 @@ describe("the keeper of what a node knows", () => {
     expect(saved()).to.equal(saves);
   });
 
-  it("saves a last time when it stops", async () => {
+  it("writes a final snapshot on stop", async () => {
     const before = saves;
     await keeper.stop();
     expect(saved()).to.equal(before + 1);
   });
 
-  it("tells what it can't save, and goes on trying", async () => {
+  it("reports and retries a failed save", async () => {
     rmSync(join(folder, "state"), { recursive: true });
     keeper.note();
     await clock.advance(1000);
-    expect(retries.list().map(({ what }) => what)).to.deep.equal(["save the last view of the cluster"]);
+    expect(retries.list().map(({ what }) => what)).to.deep.equal(["save the cluster snapshot"]);
     linuxFiles.makeDirectory(join(folder, "state"));
     await clock.advance(10_000);
     expect([saved(), retries.list()]).to.deep.equal([saves, []]);
   });
 
-  it("goes without a damaged file, but not over one of a newer release", () => {
+  it("ignores a corrupt snapshot but refuses to overwrite a newer format", () => {
     const bytes = encodeSnapshot({ savedAt: 1, generation: 1, members: [], logs: [] });
     writeFileSync(path(), bytes.subarray(0, bytes.length - 1));
     expect(saved()).to.equal(undefined);
     expect(problems).to.deep.equal(["last view of the cluster not used"]);
     bytes["dcos-net facts ".length] = 99;
     writeFileSync(path(), bytes);
-    expect(saved).to.throw("it has format 99");
+    expect(saved).to.throw("the file has format 99");
   });
 });

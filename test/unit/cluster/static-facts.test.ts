@@ -11,19 +11,19 @@ const cluster = (...names: readonly string[]) => {
   return parseNodesFile(JSON.stringify({ nodes }));
 };
 
-describe("a static cluster as facts", () => {
-  it("is the cluster that a node makes of them", () => {
+describe("static cluster facts", () => {
+  it("convert back to the original cluster", () => {
     const [view, wanted] = [new FactView(), cluster("n1", "n2", "n3")];
     view.apply(staticChanges([], staticFacts(wanted, "", 7)));
     const made = clusterFromFacts(view.snapshot(), "n2", undefined);
     expect(made).to.deep.equal(wanted);
   });
 
-  it("is valid as the codec of facts sees it", () => {
+  it("pass codec validation", () => {
     for (const fact of staticFacts(cluster("n1", "n2"), "", 7)) expect(canonicalFact(fact).fact).to.deep.equal(fact);
   });
 
-  it("changes with the file, and leaves alone what the node says of itself", () => {
+  it("follow the nodes file without changing this node's own node fact", () => {
     const view = new FactView();
     view.apply([{ type: "put", fact: nodeFact("n1") }]);
     const [first, second] = [cluster("n1", "n2", "n3"), cluster("n1", "n3", "n4")].map((each) => {

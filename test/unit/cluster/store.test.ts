@@ -15,7 +15,7 @@ import { quiet } from "../overlay/leader/fixture.ts";
 
 const NEVER = new AbortController().signal;
 
-describe("the store of a master", () => {
+describe("a master's allocation store", () => {
   let folder: string;
   let view: FactView;
   let clock: FakeClock;
@@ -52,22 +52,22 @@ describe("the store of a master", () => {
     return "none";
   }
 
-  it("is a file for a master that is the only one", async () => {
+  it("can be a file if there is only one master", async () => {
     tell(master("m1"));
     tell(nodeFact("a1"));
     expect(await refusal(open("file"))).to.equal("none");
   });
 
-  it("is no file while another master runs, or has led and may come back: both would hand out the same", async () => {
+  it("cannot be a file while another master is running or a former leader may return", async () => {
     tell(master("m1"));
     tell(master("m2", 3));
     view.apply([{ type: "owner", owner: "m2", liveness: "alive" }]);
     expect(await refusal(open("file"))).to.match(/other masters: m2; set overlay_store /);
     gone("m2");
-    expect(await refusal(open("file"))).to.match(/other masters: m2; start them again; .*overlay restore FILE/);
+    expect(await refusal(open("file"))).to.match(/other masters: m2; restart those masters; .*overlay restore FILE/);
   });
 
-  it("is a file again once that supersedes all that a master said which is gone", async () => {
+  it("can be a file once it supersedes the departed master's epoch", async () => {
     const store = open("file");
     for (let epoch = 1; epoch <= 4; epoch++) await (await store.lead(NEVER)).resign();
     tell(master("m1"));
@@ -78,7 +78,7 @@ describe("the store of a master", () => {
     await term.resign();
   });
 
-  it("that is lost with the disk of the only master is filled with what the other nodes remember", async () => {
+  it("is rebuilt from the view after the only master loses its disk", async () => {
     tell(master("m1", undefined, "10.0.0.9"));
     tell(master("m0", 7, "10.0.0.9"));
     gone("m0");
@@ -95,7 +95,7 @@ describe("the store of a master", () => {
     await term.resign();
   });
 
-  it("of a master that took itself for the first is put aside when others turn up that have assignments", async () => {
+  it("is set aside if a new master discovers existing assignments", async () => {
     tell(master("m1", undefined, "10.0.0.9"));
     const store = open("file");
     const first = await store.lead(NEVER);
@@ -113,7 +113,7 @@ describe("the store of a master", () => {
   });
 
   for (const text of ["", "zookeeper", "etcd://10.0.0.1/x", "zk://", "zk://10.0.0.1:2181"]) {
-    it(`can't be ${JSON.stringify(text)}`, () => {
+    it(`rejects the setting ${JSON.stringify(text)}`, () => {
       expect(() => open(text)).to.throw("zk://10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181/dcos-net");
     });
   }

@@ -11,17 +11,17 @@ import type { Log } from "../../../lib/log.ts";
 import { nodeFact, sampleTask } from "../../support/facts.ts";
 import { type FakeClock, fakeClock } from "../../support/fake-clock.ts";
 
-/** What runs on the agents of a cluster: each task in its latest state. */
+/** The actual state of the cluster: the latest state of each task on each Mesos agent. */
 type Truth = ReadonlyMap<string, Task>;
 
 const keyed = (tasks: readonly Task[]): Truth => new Map(tasks.map((task) => [keyOfTask(task), task]));
 
-/** One of the two observers of Mesos, whose word arrives late. */
+/** A Mesos agent or master source whose updates are delayed. */
 class Observer implements Source {
   readonly name = "observer";
-  /** Hears nothing new, for whatever reason. */
+  /** If set, the source receives no updates. */
   isBroken = false;
-  /** Has all news at once. */
+  /** If set, the source receives updates without delay. */
   isPrompt = false;
   readonly #observer: "node" | "master";
   readonly #agent: string;
@@ -54,7 +54,7 @@ class Observer implements Source {
     return this.#observer === "master" || this.#agent === agent;
   }
 
-  /** Takes the truth of a moment, as a poll or events have it, some time later. */
+  /** Delivers an earlier state of the cluster, as a poll result or as events. */
   take(truth: Truth, moment: number, ends: Iterable<Required<TaskEnd>>): void {
     const seen = [...truth.values()].filter(({ agent }) => this.sees(agent.id));
     const tasks = keyed(seen.map((task) => ({ ...task, observer: this.#observer })));
@@ -63,7 +63,7 @@ class Observer implements Source {
     if (this.#observer === "master") this.#since ??= moment / 1000;
     if (before === undefined) this.#sink?.replace([...tasks.values()]);
     else {
-      // A poll sees who is missing; events tell of every end.
+      // A poll reveals only which tasks are missing, whereas events report every task end.
       const removed: TaskEnd[] =
         this.#observer === "master"
           ? [...ends].filter(({ at }) => at > this.#moment && at <= moment)
@@ -82,7 +82,7 @@ interface Node {
   readonly member: NodeFacts;
   readonly sources: TaskSources;
   readonly observers: readonly Observer[];
-  /** What of its facts is on its way to each other node, in order. */
+  /** Ordered writes in flight to each peer. */
   readonly writes: (readonly GossipedValue[])[];
   readonly taken: Map<string, number>;
 }
@@ -118,7 +118,7 @@ function startNode(clock: FakeClock, index: number, kinds: readonly ("node" | "m
   return { id, view, member, sources, observers, writes, taken: new Map() };
 }
 
-/** Brings to one node what it hasn't of another one, up to so many writes. */
+/** Delivers a limited number of pending writes from one node to another. */
 function deliver(from: Node, to: Node, most = Number.POSITIVE_INFINITY): void {
   const at = to.taken.get(from.id) ?? 0;
   const next = from.writes.slice(at, at + most);
@@ -139,13 +139,13 @@ const step = fc.oneof(
 );
 type Step = typeof step extends fc.Arbitrary<infer S> ? S : never;
 
-/** A cluster of nodes with these observers each, in which everything arrives when a step says so. */
+/** A cluster with the given observers on each node. The test controls every delivery. */
 class World {
   readonly #clock = fakeClock();
   readonly #nodes: readonly Node[];
   #truth: Truth = new Map();
   readonly #past: { readonly truth: Truth; readonly moment: number }[] = [];
-  /** What each observer saw last: it never sees what was before. */
+  /** The last state that each observer saw. An observer never goes back in time. */
   readonly #seen = new Map<Observer, number>();
   readonly #lost = new Set<string>();
   readonly #ends: Required<TaskEnd>[] = [];
@@ -166,7 +166,7 @@ class World {
     else if (step.do === "break") this.#break(this.#pick(this.#observers, step.who), step.isMended);
   }
 
-  /** Everything is reached, seen and delivered; what was heard late is answered. */
+  /** Reconnects all nodes and delivers all updates, including the responses to late ones. */
   async settle(): Promise<void> {
     for (const id of this.#lost) this.#reach(id, true);
     for (let round = 0; round < 4; round++) {
@@ -180,12 +180,12 @@ class World {
     }
   }
 
-  /** Tasks that run, as far as somebody sees. */
+  /** Returns the running tasks that at least one observer can see. */
   expected(): string[] {
     return this.#linesOf(this.#truth.values());
   }
 
-  /** What each node shows of the agents of which somebody sees the tasks. */
+  /** Returns each node's view of the tasks on observed agents. */
   shown(): string[][] {
     return this.#nodes.map(({ view }) =>
       this.#linesOf(
@@ -197,7 +197,7 @@ class World {
     );
   }
 
-  /** Whatever is still said of tasks that have ended, unless somebody hasn't heard that. */
+  /** Finds leftover facts about ended tasks, unless an observer has missed the end. */
   leftovers(): unknown[] {
     if (this.#observers.some(({ isBroken }) => isBroken)) return [];
     return this.#nodes.flatMap(({ view }) => this.#ends.flatMap((end) => [...view.wordsOf(taskKey(end))]));
@@ -279,8 +279,8 @@ async function expectConvergence(nodes: readonly Kinds[], steps: readonly Step[]
   await world.stop();
 }
 
-describe("the words of all sources of a cluster", () => {
-  it("end as the newest true one says, in whatever order they come, and no running task goes missing", async () => {
+describe("task updates from multiple sources", () => {
+  it("converge on the latest state in any delivery order, without losing a running task", async () => {
     const kinds = fc.array(kindsOf, { minLength: 1, maxLength: 4 });
     await fc.assert(fc.asyncProperty(kinds, fc.array(step, { maxLength: 60, size: "max" }), expectConvergence), {
       numRuns: 150,
@@ -302,13 +302,13 @@ describe("the words of all sources of a cluster", () => {
     );
   });
 
-  it("aren't taken for the end of a task that its executor has dated back", () => {
+  it("do not end a task whose executor reports an earlier timestamp", () => {
     const clock = fakeClock();
     const { view, observers, sources } = startNode(clock, 0, ["node", "master"]);
     const [own, master] = observers;
     const nothing = keyed([]);
     for (const observer of observers) observer.take(nothing, 11_000_000, []);
-    // It begins at 12.51 s, and its executor counts whole seconds.
+    // The task starts at 12.51 s, and its executor truncates timestamps to whole seconds.
     const task = keyed([sampleTask({ agent: agentOf(0), at: 12_000_000 })]);
     master?.take(task, 12_520_000, []);
     expect(view.snapshot().tasks.size).to.equal(1);
@@ -318,7 +318,7 @@ describe("the words of all sources of a cluster", () => {
     void sources.stop();
   });
 
-  it("stay when the sources of a node begin anew, until these have told what there is", async () => {
+  it("stay published across a source restart until the sources deliver full task lists", async () => {
     const clock = fakeClock();
     const { view, sources, member } = startNode(clock, 0, ["node"]);
     const tell = (observer: Observer, ids: readonly string[], moment: number): void => {
@@ -343,7 +343,7 @@ describe("the words of all sources of a cluster", () => {
     await after.stop();
   });
 
-  it("are published in turns when they are many, and claimed to be complete when the last is there", async () => {
+  it("are published in batches and declared complete after the last batch", async () => {
     const clock = fakeClock();
     const { view, observers, sources } = startNode(clock, 0, ["node"]);
     const [own] = observers;
@@ -356,7 +356,7 @@ describe("the words of all sources of a cluster", () => {
       const { tasks, nodes } = view.snapshot();
       return `${tasks.size} of ${[...nodes.values()].flatMap(({ fact }) => fact.body.speaks.agents)}`;
     };
-    // What names and virtual IPs make of each part takes as long as a turn.
+    // Simulate DNS and virtual IP updates that use a full time slice per batch.
     const unsubscribe = view.subscribe(() => clock.spend(10));
     const turns = async (): Promise<string[]> => {
       shown.push(state());

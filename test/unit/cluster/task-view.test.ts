@@ -7,7 +7,7 @@ import { systemClock } from "../../../lib/clock.ts";
 import { jsonLog } from "../../../lib/log.ts";
 import { eventually, SOON_MS } from "../../support/lab.ts";
 
-describe("a view without a cluster", () => {
+describe("a standalone task view", () => {
   const log = jsonLog(
     "test",
     "error",
@@ -16,7 +16,7 @@ describe("a view without a cluster", () => {
   );
   const options = { node: "n1", addresses: ["10.0.0.1"], files: linuxFiles, log, clock: systemClock };
 
-  it("has the tasks that the files of its directory define, as these change", async () => {
+  it("loads task files and follows their changes", async () => {
     const directory = mkdtempSync(join(tmpdir(), "dcos-net-task-view-"));
     writeFileSync(join(directory, "a.json"), '{"tasks": [{"name": "shop"}]}');
     const { view, stop } = taskView({ ...options, directory });

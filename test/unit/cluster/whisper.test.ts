@@ -6,8 +6,8 @@ import { jsonLog } from "../../../lib/log.ts";
 
 const LIMIT = 16;
 
-describe("what members ask one another", () => {
-  it("is heard from so many at once, also after connections that failed and were told of twice", () => {
+describe("peer RPC", () => {
+  it("enforces the connection limit even after failed sockets report closing twice", () => {
     const primary = deriveClusterKey(new Uint8Array(32).fill(7), undefined);
     const log = jsonLog(
       "test",

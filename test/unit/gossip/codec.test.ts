@@ -20,7 +20,7 @@ import { MESSAGES, SENDER } from "../../golden/gossip-packets.ts";
 
 const name = fc.stringMatching(/^[a-z0-9][a-z0-9.-]{0,40}$/);
 const number = fc.maxSafeNat();
-/** Of pings; higher ones say what a node reads. */
+/** Ping sequence numbers. Higher values are reserved for version announcements. */
 const sequence = fc.maxSafeNat().map((all) => all % 2 ** 52);
 const word = fc.nat(0xffff_ffff);
 const address = fc.constantFrom("10.0.0.1:62501", "[fd00::1]:62501", "192.168.255.254:1");
@@ -76,8 +76,8 @@ const packet: fc.Arbitrary<Packet> = fc.record({
 });
 const version = fc.constantFrom(COMMON_VERSION, NEWEST_VERSION);
 
-describe("the codec of gossip", () => {
-  it("gives back every packet", () => {
+describe("the gossip codec", () => {
+  it("round-trips every packet", () => {
     fc.assert(
       fc.property(packet, version, (original, spoken) => {
         expect(decodePacket(encodePacket(original, spoken))).to.deep.equal(original);
@@ -85,7 +85,7 @@ describe("the codec of gossip", () => {
     );
   });
 
-  it("knows the size that a packet has at most without encoding it", () => {
+  it("computes an upper bound of the packet size without encoding", () => {
     fc.assert(
       fc.property(packet, version, ({ sender: from, messages }, spoken) => {
         const size = messages.reduce((sum, each) => sum + sizeOfMessage(each), sizeOfEmpty(from));
@@ -95,7 +95,7 @@ describe("the codec of gossip", () => {
     );
   });
 
-  it("refuses a packet that was cut anywhere but between messages, and any other version", () => {
+  it("rejects unknown versions and packets truncated anywhere but at a message boundary", () => {
     fc.assert(
       fc.property(packet, fc.nat(), (original, at) => {
         const bytes = encodePacket(original);
@@ -111,11 +111,11 @@ describe("the codec of gossip", () => {
     );
     const bytes = encodePacket({ sender: SENDER, messages: [], reads: 1 }).slice();
     bytes[0] = 9;
-    expect(() => decodePacket(bytes)).to.throw("it has version 9; this program reads 1 to 2");
+    expect(() => decodePacket(bytes)).to.throw("the packet has version 9; this release supports 1 to 2");
   });
 
   for (const [spoken, packets] of Object.entries(recorded)) {
-    it(`reads and writes version ${spoken} as the releases do that brought it`, () => {
+    it(`matches the released encoding of version ${spoken}`, () => {
       const reads = Number(spoken);
       for (const [index, hex] of packets.entries()) {
         const original: Packet = { sender: SENDER, messages: MESSAGES.slice(index, index + 1), reads };
@@ -125,14 +125,14 @@ describe("the codec of gossip", () => {
     });
   }
 
-  it("says in version 1, by a message that every release takes, that it reads a newer one", () => {
+  it("announces newer versions with a backward-compatible version 1 message", () => {
     const bytes = encodePacket({ sender: SENDER, messages: MESSAGES.slice(0, 1), reads: 2 });
     const asBefore = encodePacket({ sender: SENDER, messages: [{ type: "nack", sequence: 2 ** 52 + 2 }], reads: 1 });
     expect(bytes.subarray(0, asBefore.length)).to.deep.equal(asBefore);
     expect(decodePacket(bytes)).to.deep.equal({ sender: SENDER, messages: MESSAGES.slice(0, 1), reads: 2 });
   });
 
-  it("skips what a newer release adds to version 2: in the head, in a message, and messages of its own", () => {
+  it("skips unknown header fields, message fields and message types in version 2", () => {
     const head = new Writer();
     head.varint(5);
     for (const text of [SENDER.name, SENDER.address]) head.text(text);
@@ -154,7 +154,7 @@ describe("the codec of gossip", () => {
     });
   });
 
-  it("refuses names and addresses that are none", () => {
+  it("rejects invalid names and addresses", () => {
     for (const bad of ["", "a b", "ä", "x".repeat(254)]) expect(() => checkName(bad), bad).to.throw(NetError);
     for (const bad of ["", "10.0.0.1", "host:1", "10.0.0.1:0", "10.0.0.1:65536", "fd00::1:1"]) {
       expect(() => checkAddress(bad), bad).to.throw(NetError);

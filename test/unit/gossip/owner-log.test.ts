@@ -3,7 +3,7 @@ import fc from "fast-check";
 import type { LogEntry } from "../../../gossip/log-entry.ts";
 import { OwnerLog } from "../../../gossip/owner-log.ts";
 
-/** So many keys that a log has an index of them. */
+/** Enough keys for the log to build its index. */
 const KEYS = 40;
 const write = fc.record({ key: fc.nat(KEYS - 1), size: fc.option(fc.nat(20), { nil: undefined }) });
 const step = fc.oneof(
@@ -11,7 +11,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.constant("drop removals" as const) },
 );
 
-/** All that follows a version, fetched in pieces of so many bytes. */
+/** Fetches all entries after a version, in size-limited deltas. */
 function fetched(log: OwnerLog, version: number, limit: number): readonly LogEntry[] {
   const entries: LogEntry[] = [];
   for (let at = version; at < log.version; ) {
@@ -23,7 +23,7 @@ function fetched(log: OwnerLog, version: number, limit: number): readonly LogEnt
   return entries;
 }
 
-/** A log, and the last write of each key in the order of versions, as a map keeps it. */
+/** Builds a log and a reference map of each key's last write, in version order. */
 class Written {
   readonly log = new OwnerLog("n1", 1);
   readonly last = new Map<string, LogEntry>();
@@ -46,8 +46,8 @@ class Written {
   }
 }
 
-describe("the log of an owner", () => {
-  it("has the last write of each key in the order of versions, however often facts are written again", () => {
+describe("OwnerLog", () => {
+  it("keeps each key's last write in version order through repeated overwrites", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: "max" }), fc.nat(), fc.nat(600), (steps, from, limit) => {
         const written = new Written();

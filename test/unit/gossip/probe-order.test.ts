@@ -2,7 +2,7 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { ProbeOrder } from "../../../gossip/probe-order.ts";
 
-describe("the order of probes", () => {
+describe("ProbeOrder", () => {
   it("visits every slot once in each round", () => {
     fc.assert(
       fc.property(
@@ -21,7 +21,7 @@ describe("the order of probes", () => {
     expect(new ProbeOrder(() => 0.5).next(0)).to.equal(-1);
   });
 
-  it("draws a new order for each round, and a new round when slots come or go", () => {
+  it("reshuffles each round and starts a new round if the slot count changes", () => {
     let draws = 0;
     const order = new ProbeOrder(() => {
       draws += 1;

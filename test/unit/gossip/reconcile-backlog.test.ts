@@ -6,7 +6,7 @@ import { GossipNode } from "../../../gossip/node.ts";
 
 const recordOf = (number: number) => memberRecord(`n${number}`, `10.0.0.1:${1000 + number}`, 1, 0, "alive");
 
-/** A node that lacks the facts of so many owners. `asks` tells whether it asks a peer who sends it a message. */
+/** Creates a node that is missing some owners' facts. `asks` returns whether a peer's message triggers a request. */
 function joiner(owners: number) {
   let now = 0;
   const clock = { now: () => now, monotonic: () => now };
@@ -22,16 +22,16 @@ function joiner(owners: number) {
   };
 }
 
-describe("a node that is behind", () => {
+describe("a node that is catching up", () => {
   const MORE: Message = { type: "end", more: true };
 
-  it("by many owners asks one peer alone, and another when that one falls silent", () => {
+  it("fetches a large backlog from one peer and switches peers after a timeout", () => {
     const asks = joiner(300);
     expect([asks(1, 0), asks(2, 500), asks(1, 1000, MORE), asks(2, 2500)]).to.deep.equal([true, false, true, false]);
     expect([asks(2, 3500), asks(1, 3600, MORE), asks(2, 3700, MORE)]).to.deep.equal([true, false, true]);
   });
 
-  it("by few asks the next peer who has them", () => {
+  it("fetches a small backlog from any peer that has it", () => {
     const asks = joiner(100);
     expect([asks(1, 0), asks(2, 500)]).to.deep.equal([true, true]);
   });

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { ReplayWindow } from "../../../gossip/replay.ts";
 
 describe("the replay window", () => {
-  it("accepts each counter once, in any order within 1024", () => {
+  it("accepts each counter once, in any order, within a window of 1024", () => {
     fc.assert(
       fc.property(fc.array(fc.nat(3000), { maxLength: 200 }), (counters) => {
         const window = new ReplayWindow();

@@ -9,7 +9,7 @@ import { NetError } from "../../../lib/error.ts";
 interface Peer {
   readonly replica: Replica;
   readonly summary: Summary;
-  /** What a reader knows that only follows the changes. */
+  /** State reconstructed from change events alone. */
   readonly followed: Map<string, string>;
   readonly refused: string[];
   time: number;
@@ -47,7 +47,7 @@ function viewOf({ replica }: Peer): Map<string, string> {
   return new Map(all);
 }
 
-/** Fetches all that `to` lacks of an owner, in pieces. */
+/** Fetches an owner's missing entries into `to`, one delta at a time. */
 function fetchAll(from: Peer, to: Peer, owner: string, limit: number): void {
   for (let round = 0; round < 1000; round++) {
     const delta = from.replica.delta(to.replica.position(owner), limit);
@@ -91,7 +91,7 @@ function carryOut(each: Step, owner: Peer, reader: Peer, nextGeneration: () => n
 }
 
 describe("a replica", () => {
-  it("follows its owner through any writes, losses, cuts, restarts and dropped removals", () => {
+  it("converges through random writes, losses, truncations, restarts and discarded tombstones", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const owner = peer("owner");
@@ -109,7 +109,7 @@ describe("a replica", () => {
     );
   });
 
-  it("takes nothing twice, and says when something before is missing", () => {
+  it("ignores duplicate deltas and reports gaps", () => {
     const owner = peer("owner");
     const reader = peer("reader");
     owner.replica.begin(1);
@@ -137,7 +137,7 @@ describe("a replica", () => {
     ).to.equal(undefined);
   });
 
-  it("shows the former facts of an owner until those of its new self are complete", () => {
+  it("keeps an owner's old facts visible until the new generation is complete", () => {
     const owner = peer("owner");
     const reader = peer("reader");
     owner.replica.begin(1);
@@ -154,7 +154,7 @@ describe("a replica", () => {
     expect(reader.followed.size).to.equal(30);
   });
 
-  it("refuses aloud what exceeds a bound, its own and others', and changes nothing", () => {
+  it("reports and rejects local and remote writes that exceed a limit", () => {
     const settings = { ...DEFAULT_SETTINGS, maxFactsPerOwner: 10 };
     const owner = peer("owner", settings);
     owner.replica.begin(1);
@@ -177,7 +177,7 @@ describe("a replica", () => {
     expect(owner.refused).to.deep.equal(["large"]);
   });
 
-  it("lets an owner that is full write all that it has anew", () => {
+  it("lets an owner at its limit rewrite all its facts", () => {
     const settings = { ...DEFAULT_SETTINGS, maxFactsPerOwner: 10, maxBytesPerOwner: 10 * (2 + 8 + 16) };
     const [owner, reader] = [peer("owner", settings), peer("reader", settings)];
     const facts = (content: number) =>
@@ -195,7 +195,7 @@ describe("a replica", () => {
     expect(() => owner.replica.write(more)).to.throw(NetError, "11 facts of 287 bytes");
   });
 
-  it("keeps what came from the snapshot to itself until somebody living speaks of its owner", () => {
+  it("does not serve restored facts until a live member mentions their owner", () => {
     const reader = peer("reader");
     reader.replica.restore("gone", 5, 3, [{ key: "a", version: 2, value: Uint8Array.of(1) }]);
     expect(reader.replica.get("gone", "a")).to.deep.equal(Uint8Array.of(1));

@@ -11,7 +11,7 @@ function take(rumors: Rumors, room: number, limit = 3): number[] {
 }
 
 describe("rumors", () => {
-  it("are each sent so often as asked, what was sent least first", () => {
+  it("are sent the requested number of times, least-sent first", () => {
     const rumors = new Rumors();
     rumors.add("one", message(1), 10);
     expect(take(rumors, 10)).to.deep.equal([1]);
@@ -23,14 +23,14 @@ describe("rumors", () => {
     expect(take(rumors, 20)).to.deep.equal([]);
   });
 
-  it("give way to newer ones with the same key", () => {
+  it("are replaced by newer rumors with the same key", () => {
     const rumors = new Rumors();
     rumors.add("one", message(1), 10);
     rumors.add("one", message(2), 10);
     expect(take(rumors, 100)).to.deep.equal([2]);
   });
 
-  it("never exceed their room, nor a number in memory", () => {
+  it("respect the packet size and queue limits", () => {
     const rumors = new Rumors();
     for (let index = 0; index < 1000; index++) rumors.add(`key ${index}`, message(index), 10);
     expect(rumors.size).to.equal(256);

@@ -7,8 +7,8 @@ const secret = Buffer.from("0123456789abcdef");
 const ring = (identity?: string): KeyRing => ({ primary: deriveClusterKey(secret, identity), others: [] });
 const content = Buffer.from("hello");
 
-describe("the seal of datagrams", () => {
-  it("opens what was sealed with the same secret and identity, once, in any order", () => {
+describe("datagram encryption", () => {
+  it("decrypts each datagram once, in any order, given the same secret and identity", () => {
     const sealer = new DatagramSealer(ring("a"), randomBytes(16));
     const opener = new DatagramOpener(ring("a"));
     const sealed = Array.from({ length: 50 }, () => sealer.seal(content));
@@ -17,7 +17,7 @@ describe("the seal of datagrams", () => {
     expect(sealed[0]?.length).to.equal(content.length + SEAL_BYTES);
   });
 
-  it("tells a foreign key by its fingerprint: another identity, none, or another secret", () => {
+  it("detects a different secret or a different or missing identity by the key fingerprint", () => {
     const opener = new DatagramOpener(ring("a"));
     const others = [ring("b"), ring(), { primary: deriveClusterKey(randomBytes(16), "a"), others: [] }];
     for (const other of others) {
@@ -26,7 +26,7 @@ describe("the seal of datagrams", () => {
     }
   });
 
-  it("loses nothing while the key changes on one node after the other", () => {
+  it("loses no datagrams during a rolling key rotation", () => {
     const before = deriveClusterKey(secret, "a");
     const after = deriveClusterKey(randomBytes(32), "a");
     const rings: KeyRing[] = [
@@ -51,7 +51,7 @@ describe("the seal of datagrams", () => {
     }
   });
 
-  it("says what else it is: noise, another format", () => {
+  it("distinguishes unrelated traffic from an unsupported format", () => {
     const opener = new DatagramOpener(ring());
     expect(opener.open(new Uint8Array(0)).kind).to.equal("noise");
     expect(opener.open(randomBytes(3)).kind).to.equal("noise");
@@ -60,7 +60,7 @@ describe("the seal of datagrams", () => {
     expect(opener.open(sealed)).to.deep.equal({ kind: "format", format: 7 });
   });
 
-  it("refuses a secret that is too short", () => {
-    expect(() => deriveClusterKey(Buffer.from("short"), undefined)).to.throw("16 are the least");
+  it("rejects a secret that is too short", () => {
+    expect(() => deriveClusterKey(Buffer.from("short"), undefined)).to.throw("the minimum is 16");
   });
 });

@@ -24,7 +24,7 @@ const STATE: NodeState = {
 };
 
 describe("the snapshot", () => {
-  it("comes back from the disk as it was", async () => {
+  it("round-trips through a file", async () => {
     const directory = mkdtempSync(join(tmpdir(), "dcos-net-snapshot-"));
     try {
       const path = join(directory, "facts");
@@ -33,13 +33,13 @@ describe("the snapshot", () => {
       expect(loadSnapshot(linuxFiles, path)).to.deep.equal(STATE);
       expect(readdirSync(directory)).to.deep.equal(["facts"]);
       writeFileSync(path, "something else");
-      expect(() => loadSnapshot(linuxFiles, path)).to.throw("it isn't a snapshot of facts; move it away");
+      expect(() => loadSnapshot(linuxFiles, path)).to.throw("the file is not a fact snapshot; move the file aside");
     } finally {
       rmSync(directory, { recursive: true, force: true });
     }
   });
 
-  it("of much content is written in many small steps, and takes the former one's place in the last", async () => {
+  it("is written in small steps if large, and replaces the old file in the last step", async () => {
     const directory = mkdtempSync(join(tmpdir(), "dcos-net-snapshot-"));
     try {
       const path = join(directory, "facts");
@@ -66,15 +66,15 @@ describe("the snapshot", () => {
     }
   });
 
-  it("of a newer format is refused with its number and the remedy", () => {
+  it("is rejected with the format number and a suggested fix if its format is newer", () => {
     const bytes = encodeSnapshot(STATE).slice();
     bytes[15] = 3;
     expect(() => decodeSnapshot(bytes, "/facts")).to.throw(
-      "it has format 3; this release reads 1 and 2; run the release",
+      "the file has format 3; this release supports 1 and 2; run the release",
     );
   });
 
-  it("of format 1, which had no members, is read", () => {
+  it("can be read in format 1, which has no member list", () => {
     const out = new Writer();
     for (const number of [STATE.savedAt, STATE.generation, 0]) out.varint(number);
     const content = out.finish();

@@ -5,7 +5,7 @@ import { Suspicion } from "../../../gossip/suspicion.ts";
 const { suspicionMaxMs: most, suspicionMinMs: least } = DEFAULT_SETTINGS;
 
 describe("a suspicion", () => {
-  it("lasts long when one has it, shorter with each other, and counts nobody twice", () => {
+  it("expires sooner with each confirmation and ignores duplicates", () => {
     const suspicion = new Suspicion(1000, "a", 50, DEFAULT_SETTINGS);
     const deadlines = [suspicion.deadline()];
     expect(suspicion.confirm("a")).to.equal(false);
@@ -20,7 +20,7 @@ describe("a suspicion", () => {
     expect(deadlines.at(-1)).to.equal(1000 + least);
   });
 
-  it("waits half as long when nobody else could confirm it, and longer after a standstill", () => {
+  it("uses the midpoint timeout if no peer can confirm, and is extended after a stall", () => {
     const suspicion = new Suspicion(0, "a", 0, DEFAULT_SETTINGS);
     expect(suspicion.deadline()).to.equal((most + least) / 2);
     suspicion.postpone(700);

@@ -20,7 +20,7 @@ interface Running {
 
 const SECRET = Buffer.from("a secret of sixteen");
 
-/** A port that is free on loopback now. */
+/** Returns a currently free loopback port. */
 function freeAddress(): string {
   const listener = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data: () => {} } });
   const { port } = listener;
@@ -56,7 +56,7 @@ describe("the transport", () => {
     for (const { transport } of running.splice(0)) transport.stop(false);
   });
 
-  it("carries members, small facts, large facts and goodbyes over real sockets", async () => {
+  it("carries membership, small and large facts, and graceful leaves over real sockets", async () => {
     const first = await startKept("a", [], keys);
     const second = await startKept("b", [first.address], keys);
     const third = await startKept("c", [first.address], keys);
@@ -74,7 +74,7 @@ describe("the transport", () => {
     await until(() => third.node.members.get("b")?.state === "left", "the nodes to exchange packets");
   });
 
-  it("neither lets in nor answers a node of another cluster, and logs it once with its address", async () => {
+  it("ignores a node from another cluster and logs its address once", async () => {
     const first = await startKept("a", [], keys);
     const foreign = { primary: deriveClusterKey(SECRET, undefined), others: [] };
     const stranger = await startKept("stranger", [first.address], foreign);
@@ -86,7 +86,7 @@ describe("the transport", () => {
     expect(String(first.logged[0]?.["said"])).to.contain(foreign.primary.fingerprint.toHex());
   });
 
-  it("refuses a port that is taken, with the reason", async () => {
+  it("reports the cause if the port is in use", async () => {
     const first = await startKept("a", [], keys);
     let said = "";
     try {

@@ -17,10 +17,10 @@ describe("dcos-net overlay backup and restore", () => {
 
   it("report missing input without changing anything", async () => {
     const backup = join(folder, "backup.json");
-    expect((await run("backup", backup)).notes).to.match(/cannot read the view of the cluster .*no agent has saved/);
+    expect((await run("backup", backup)).notes).to.match(/cannot read the cluster state .*the agent has not saved/);
     const nobody = encodeSnapshot({ savedAt: 1, generation: 1, members: [], logs: [] });
     writeFileSync(join(folder, "state/facts.snapshot"), nobody);
-    expect((await run("backup", backup)).notes).to.match(/no node has an assignment there/);
+    expect((await run("backup", backup)).notes).to.match(/the snapshot has no assignments/);
     expect((await run("restore", backup)).notes).to.match(
       /the file does not exist; create a backup on any node with: dcos-net/,
     );

@@ -34,7 +34,7 @@ const WELCOME: Welcome = {
   ranges: [{ what: "overlay dcos", prefix: "9.0.0.0/8" }],
 };
 
-describe("the door for hosts that want to join", () => {
+describe("the join server", () => {
   let dir: string;
   let tokens: JoinTokens;
   let token: string;
@@ -43,7 +43,7 @@ describe("the door for hosts that want to join", () => {
   let logged: string[];
   let welcome: (question: Question) => Welcome;
 
-  /** A member, or one of a release without a door. */
+  /** Starts a member, optionally without a join server to simulate an older release. */
   const start = async (hasDoor: boolean): Promise<void> => {
     endpoint = `127.0.0.1:${await freePort()}`;
     const options = {
@@ -104,7 +104,7 @@ describe("the door for hosts that want to join", () => {
     throw new Error("it wasn't refused");
   };
 
-  /** Sends bytes and gives what comes back until the other side closes. */
+  /** Sends bytes and returns everything received until the server closes the connection. */
   const talk = async (...chunks: readonly Uint8Array[]): Promise<Uint8Array> => {
     const parts: Uint8Array[] = [];
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -120,17 +120,17 @@ describe("the door for hosts that want to join", () => {
     return Buffer.concat(parts);
   };
 
-  it("lets in who has a token, and notes it", async () => {
+  it("admits a host with a valid token and records the join", async () => {
     expect(await ask()).to.deep.equal(WELCOME);
     expect(tokens.list()[0]?.joined).to.deep.equal(["node-b"]);
   });
 
-  it("doesn't count who only asks", async () => {
+  it("does not count a dry run as a token use", async () => {
     expect(await ask(token, true)).to.deep.equal(WELCOME);
     expect(tokens.list()[0]?.joined).to.deep.equal([]);
   });
 
-  it("passes on why a host can't join", async () => {
+  it("returns the rejection reason to the host", async () => {
     welcome = () => {
       throw new NetError("conflict", { tried: "let it in", said: "it is a copy\n", remedy: "clean it" });
     };
@@ -138,39 +138,39 @@ describe("the door for hosts that want to join", () => {
     expect(tokens.list()[0]?.joined).to.deep.equal([]);
   });
 
-  it("shows neither token nor secret to the log", async () => {
+  it("never logs the token or the secret", async () => {
     await ask();
     expect(logged.join("")).to.contain("node-b").and.not.contain(token.slice(8)).and.not.contain(WELCOME.secret);
   });
 
-  it("takes the first bytes in any pieces", async () => {
+  it("accepts a fragmented handshake", async () => {
     const bytes = Buffer.concat([VISIT, new Uint8Array(4)]);
     const answer = await talk(...[...bytes].map((byte) => Uint8Array.of(byte)));
     expect([...answer]).to.deep.equal([...VISIT, 1]);
   });
 
-  it("closes when somebody with a token's fingerprint says nonsense", async () => {
+  it("closes the connection if garbage follows a valid token fingerprint", async () => {
     const { fingerprint } = keyOfToken(token);
     expect(await talk(Buffer.concat([VISIT, fingerprint, new Uint8Array(100).fill(7)]))).to.have.length(0);
     expect(tokens.list()[0]?.joined).to.deep.equal([]);
   });
 
-  it("doesn't listen to an address that was refused too often", async () => {
+  it("blocks an address after too many rejections", async () => {
     const wrong = `dcosnet-${"0".repeat(32)}`;
-    for (let tries = 0; tries < 20; tries++) expect(await refusal(ask(wrong))).to.contain("it knows no such token");
+    for (let tries = 0; tries < 20; tries++) expect(await refusal(ask(wrong))).to.contain("unknown token");
     expect(await refusal(ask())).to.contain("try again in a minute");
     expect(logged.filter((line) => line.includes("host not let in"))).to.have.length(20);
   });
 
-  it("answers whether datagrams pass", async () => {
+  it("responds to the UDP connectivity test", async () => {
     expect(await datagramsPass(endpoint, await freePort())).to.equal(true);
   });
 
-  it("isn't there in other releases, which refuse a visitor as any stranger", async () => {
+  it("is reported as unsupported if an older release rejects the connection", async () => {
     transport.stop(false);
     await start(false);
-    expect(await refusal(ask())).to.contain("of a release that can't let hosts in");
-    expect(logged.join("")).to.contain("gossip from a stranger was refused").and.contain("it has format 74");
+    expect(await refusal(ask())).to.contain("its release does not support join tokens");
+    expect(logged.join("")).to.contain("gossip from a stranger was refused").and.contain("unsupported format 74");
     expect(await datagramsPass(endpoint, await freePort())).to.equal(false);
   });
 });

@@ -9,7 +9,7 @@ import { linuxFiles } from "../../../../kernel/file.ts";
 const HOUR_MS = 3_600_000;
 const random = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
 
-describe("tokens of a node", () => {
+describe("JoinTokens", () => {
   let dir: string;
   let now: number;
   let tokens: JoinTokens;
@@ -22,7 +22,7 @@ describe("tokens of a node", () => {
 
   const found = (token: string) => tokens.find(keyOfToken(token).fingerprint);
 
-  it("give the key that the token gives, until their time is over", () => {
+  it("returns a token's key until the token expires", () => {
     const { token } = tokens.create(HOUR_MS, undefined, random);
     expect(found(token)).to.deep.equal(keyOfToken(token));
     now += HOUR_MS - 1;
@@ -31,7 +31,7 @@ describe("tokens of a node", () => {
     expect(found(token)).to.equal("expired");
   });
 
-  it("aren't written down, nor are their keys once they are of no use", () => {
+  it("never stores a token, and erases its key once the token is invalid", () => {
     const { token, record } = tokens.create(HOUR_MS, undefined, random);
     const content = () => readFileSync(join(dir, "join-tokens.json"), "utf8");
     expect(content()).not.to.contain(token.slice("dcosnet-".length));
@@ -42,7 +42,7 @@ describe("tokens of a node", () => {
     expect(tokens.revoke(record.id)).to.deep.equal([]);
   });
 
-  it("count the hosts that use them", () => {
+  it("counts token uses", () => {
     const { token } = tokens.create(HOUR_MS, 2, random);
     const { fingerprint } = keyOfToken(token);
     expect(tokens.use(fingerprint, "one")).to.equal(undefined);
@@ -52,13 +52,13 @@ describe("tokens of a node", () => {
     expect(tokens.list()[0]?.joined).to.deep.equal(["one", "two"]);
   });
 
-  it("keep no more of a host's name than hosts can have, so that who joins can't fill their file", () => {
+  it("truncates hostnames, so that a client cannot fill the token file", () => {
     const { token } = tokens.create(HOUR_MS, undefined, random);
     expect(tokens.use(keyOfToken(token).fingerprint, "x".repeat(4096))).to.equal(undefined);
     expect(tokens.list()[0]?.joined).to.deep.equal(["x".repeat(64)]);
   });
 
-  it("are forgotten a week after their end", () => {
+  it("deletes records a week after expiry", () => {
     const { token } = tokens.create(HOUR_MS, undefined, random);
     now += HOUR_MS + 7 * 24 * HOUR_MS;
     tokens.create(HOUR_MS, undefined, random);
@@ -66,7 +66,7 @@ describe("tokens of a node", () => {
     expect(found(token)).to.equal("unknown");
   });
 
-  it("are bounded in number, and those that don't work don't count", () => {
+  it("limits the number of valid tokens only", () => {
     for (let made = 0; made < 100; made++) tokens.create(HOUR_MS, undefined, random);
     expect(() => tokens.create(HOUR_MS, undefined, random)).to.throw("dcos-net token revoke --all");
     tokens.revoke(undefined);
@@ -82,9 +82,9 @@ describe("tokens of a node", () => {
       '{"version":1,"tokens":[{"id":"aa","expires":"2026-01-01T00:00:00Z","joined":[],"key":"x"}]}',
     ],
   ] as const) {
-    it(`say what to do about a file with ${title}`, () => {
+    it(`suggests a fix for a file with ${title}`, () => {
       writeFileSync(join(dir, "join-tokens.json"), content);
-      expect(() => tokens.list()).to.throw(`make new tokens: rm ${dir}/join-tokens.json`);
+      expect(() => tokens.list()).to.throw(`create new tokens: rm ${dir}/join-tokens.json`);
     });
   }
 });
