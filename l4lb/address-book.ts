@@ -3,22 +3,24 @@ import { poolHas, type VipPool } from "./address.ts";
 import { type Claim, type ClaimedAddress, Claims } from "./claims.ts";
 import { Probing } from "./probing.ts";
 
-/** What is said of the address of a name. */
+/** The address currently assigned to a name. */
 export interface Standing {
   readonly address: Ip;
-  /** When it was claimed first, milliseconds since 1970; undefined while no node has claimed it. */
+  /** Unix time of the earliest claim, in milliseconds. Undefined if the address is unclaimed. */
   readonly since: number | undefined;
 }
 
-/** A claim as a node says it. */
+/** A claim as published by a node. */
 export type SaidClaim = Omit<Claim, "address"> & { readonly address: Ip };
 
-/** What the addresses of nodes are claimed for: no name begins so. */
+/** Prefix of the pseudo-names that reserve node addresses. No real name starts with it. */
 const NODE = "\0";
 
-/** The addresses of named virtual IPs of one family: by claims, and for names without one that counts, by their hash.
- *  Depends only on the claims, the names and the addresses that are taken, not on the order in which they came. Claims
- *  outside the pool don't count, so that another pool can be chosen. */
+/**
+ * Assigns addresses of one family to named virtual IPs: by claim, or by hash if a name has no winning claim. The result
+ * depends on the claims, names and reserved addresses, but not on their arrival order. Claims outside the pool are
+ * ignored so that the pool can be changed.
+ */
 export class AddressBook {
   readonly #pool: VipPool;
   readonly #claims = new Claims();
@@ -40,7 +42,7 @@ export class AddressBook {
     this.#claims.drop(owner, name);
   }
 
-  /** An address that a node has itself: no name gets it, nor keeps it. */
+  /** Reserves a node's own address, displacing any name that holds it. */
   reserve(node: string, address: Ip): void {
     this.claim({ owner: node, name: `${NODE}${address.value}`, address, since: -1, reachable: true });
   }
@@ -49,7 +51,7 @@ export class AddressBook {
     this.withdraw(node, `${NODE}${address.value}`);
   }
 
-  /** A name needs an address from now on. */
+  /** Requests an address for a name. */
   want(name: string): void {
     if (this.#wanted.has(name)) return;
     this.#wanted.add(name);
@@ -57,14 +59,14 @@ export class AddressBook {
     this.#changed.add(name);
   }
 
-  /** A name needs no address any more; claims still keep its address for it. */
+  /** Cancels a name's request. Any claims continue to reserve its address. */
   unwant(name: string): void {
     if (!this.#wanted.delete(name)) return;
     this.#probing.remove(name);
     this.#changed.add(name);
   }
 
-  /** An address that no name may get that hasn't got it: that of a virtual IP without name. */
+  /** Reserves the address of a literal virtual IP. A name that already claims the address keeps it. */
   take(ip: Ip): void {
     this.#probing.take(ip.value);
   }
@@ -73,7 +75,7 @@ export class AddressBook {
     this.#probing.free(ip.value);
   }
 
-  /** The address of a wanted name; undefined when the pool is full. */
+  /** Returns the address of a requested name, or undefined if the pool is full. */
   standing(name: string): Standing | undefined {
     if (!this.#wanted.has(name)) return undefined;
     const held = this.#claims.held(name);
@@ -82,10 +84,10 @@ export class AddressBook {
     return { address: { family: this.#pool.min.family, value }, since: held?.since };
   }
 
-  /** Takes account of all that was reported; names whose standing may be another one since the last call. */
+  /** Applies pending updates and returns the names whose assignment may have changed. */
   settle(): ReadonlySet<string> {
     const changes = this.#claims.settle();
-    // First all that is given up, so that a name can't be pushed from an address that becomes free.
+    // Release first, so that no name is displaced from an address that is about to become free.
     for (const [name, { before, after }] of changes) this.#release(name, before, after);
     for (const [, { before, after }] of changes) this.#occupy(before, after);
     for (const name of changes.keys()) {

@@ -8,32 +8,33 @@ import { type Service, serviceName } from "./service.ts";
 export interface VipKeeperOptions {
   readonly dataplane: Dataplane;
   readonly metrics: VipMetrics;
-  /** Milliseconds that never go back. */
+  /** Monotonic time in milliseconds. */
   readonly monotonic: () => number;
 }
 
-/** A change that the kernel refused. */
+/** A change that the kernel rejected. */
 export interface RejectedService {
-  /** `serviceName`. */
+  /** The service, formatted by `serviceName`. */
   readonly service: string;
   readonly error: Error;
 }
 
-/** What a pass did. */
+/** The result of a reconciliation pass. */
 export interface PassResult {
-  /** What was missing or wrong although nothing was to be changed: another program's doing. Empty after the first pass,
-   *  which takes over what is there. */
+  /** Objects that another program had changed. Empty on the first pass, which adopts the existing state. */
   readonly repaired: readonly string[];
   readonly refused: readonly RejectedService[];
 }
 
-/** Keeps one kernel's services as the table says. News goes the short way, as changes of what the kernel is known to
- *  have; from time to time, and when something was refused, the kernel is read as a whole and compared. */
+/**
+ * Keeps the kernel's services in sync with the virtual IP table. Updates are applied incrementally against cached
+ * kernel state. A full reconciliation runs periodically and after a rejected change.
+ */
 export class VipKeeper {
   readonly #options: VipKeeperOptions;
-  /** What the kernel has, as far as is known. */
+  /** The last known kernel state. */
   readonly #known = new Map<string, Service>();
-  /** Services that the kernel refused to have as they should be, with why. */
+  /** The error for each service that the kernel rejected. */
   readonly #refused = new Map<string, Error>();
   #isTakenOver = false;
 
@@ -41,28 +42,30 @@ export class VipKeeper {
     this.#options = options;
   }
 
-  /** True once the kernel was read and compared, so that changes make sense. */
+  /** True after the first reconciliation, which incremental updates need as a baseline. */
   get isTakenOver(): boolean {
     return this.#isTakenOver;
   }
 
-  /** Whether the kernel has a service, be it as it should be or not. `name`: `serviceName`. */
+  /** Returns true if the service exists in the kernel, even if it is out of sync. `name` comes from `serviceName`. */
   has(name: string): boolean {
     return this.#known.has(name);
   }
 
-  /** What the kernel has of a service, as far as is known. */
+  /** Returns a service's last known kernel state. */
   known(name: string): Service | undefined {
     return this.#known.get(name);
   }
 
-  /** Services that the kernel hasn't as they should be, and why. */
+  /** Returns the error for each rejected service. */
   refusals(): ReadonlyMap<string, Error> {
     return this.#refused;
   }
 
-  /** Carries out what changed in the table. With `removing` false nothing that is there is taken away: for a table that
-   *  may be known in part only. What is refused is left to the next pass. */
+  /**
+   * Applies table changes. Pass `removing: false` while the table may be incomplete, to keep existing services and
+   * backends. The next pass retries rejected changes.
+   */
   change(services: Iterable<readonly [string, ServiceChange]>, removing: boolean): readonly RejectedService[] {
     const changes: Change[] = [];
     for (const [name, { after }] of services) {
@@ -76,14 +79,18 @@ export class VipKeeper {
     return this.#apply(deletesFirst(changes));
   }
 
-  /** True when a comparison with the kernel would find nothing to do, as far as the data plane can tell: the kernel is
-   *  as it was left, and refused nothing. A table of which something is not carried out yet is the caller's to know. */
+  /**
+   * Returns true if the data plane reports no drift and no change was rejected. The caller must track table changes
+   * that it has not applied yet.
+   */
   isQuiet(): boolean {
     return this.#isTakenOver && this.#refused.size === 0 && this.#options.dataplane.isQuiet?.() === true;
   }
 
-  /** Brings up what services need, reads the kernel, and makes what differs from the table as it should be. Throws a
-   *  NetError when the kernel can't be read, or when it can't have virtual IPs at all. */
+  /**
+   * Prepares the data plane, reads the kernel and corrects all differences. Throws a NetError if the kernel cannot be
+   * read or does not support virtual IPs.
+   */
   reconcile(wanted: ReadonlyMap<string, Service>, removing: boolean): PassResult {
     const { dataplane, metrics, monotonic } = this.#options;
     const startedAt = monotonic();
@@ -117,7 +124,7 @@ export class VipKeeper {
     for (const service of services) this.#known.set(serviceName(service), service);
   }
 
-  /** All that is wanted and all that is there. */
+  /** Merges the desired and existing services. */
   *#union(wanted: ReadonlyMap<string, Service>): Generator<Service> {
     for (const name of new Set([...wanted.keys(), ...this.#known.keys()])) {
       const service = withoutLosses(this.#known.get(name), wanted.get(name));
@@ -152,8 +159,10 @@ export class VipKeeper {
   }
 }
 
-/** What became of each change. When the data plane can't go on at all, nothing is known of any: the next pass reads
- *  what there is. */
+/**
+ * Returns one result per change. If the whole batch throws, every change counts as failed and the next pass reads the
+ * actual state.
+ */
 function applied(dataplane: Dataplane, changes: readonly Change[]): (Error | undefined)[] {
   try {
     return dataplane.apply(changes);
@@ -163,7 +172,7 @@ function applied(dataplane: Dataplane, changes: readonly Change[]): (Error | und
   }
 }
 
-/** One NetError for all refusals, with the first as its cause; undefined when there is none. */
+/** Combines rejections into one NetError, with the first as its cause. Returns undefined if there are none. */
 export function refusalError(refused: readonly RejectedService[]): NetError | undefined {
   const [first] = refused;
   if (first === undefined) return undefined;
@@ -175,17 +184,17 @@ export function refusalError(refused: readonly RejectedService[]): NetError | un
   });
 }
 
-/** What is freed first may be used by what comes. */
+/** Deletions free resources that additions may need. */
 function deletesFirst(changes: readonly Change[]): Change[] {
   return [...changes.filter((change) => change.do === "delete"), ...changes.filter((change) => change.do === "put")];
 }
 
-/** In words, what another program did to a service that stood as it should; nothing for one that was refused before. */
+/** Describes the drift that a change repairs. Retrying a rejected service is not a repair. */
 function damageOf(change: Change, before: ReadonlyMap<string, Service>, unsettled: ReadonlySet<string>): string[] {
   const service = change.do === "put" ? change.service : change.key;
   const name = serviceName(service);
   const was = before.get(name);
   if (unsettled.has(name)) return [];
-  if (change.do === "delete") return was === undefined ? [`service ${name}, which is not ours`] : [];
+  if (change.do === "delete") return was === undefined ? [`unexpected service ${name}`] : [];
   return was !== undefined && equalServices(was, change.service) ? [`service ${name}`] : [];
 }

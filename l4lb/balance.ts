@@ -1,24 +1,24 @@
 import type { PortBalance } from "../facts/task.ts";
 import { type Scheduler, WEIGHT_MAX } from "./service.ts";
 
-/** How a virtual IP balances, as far as the labels of one task say so. */
+/** Load balancing options from one task's labels. */
 export interface Balance {
   readonly scheduler: Scheduler | undefined;
-  /** Seconds. */
+  /** Session affinity timeout in seconds. */
   readonly affinity: number | undefined;
-  /** Of this task's backends while they are healthy. */
+  /** The weight of the task's backends while they are healthy. */
   readonly weight: number;
 }
 
-/** Longest affinity, seconds: a day. */
+/** One day, in seconds. */
 const AFFINITY_MAX = 86_400;
 
 const SCHEDULERS: readonly Scheduler[] = ["wlc", "rr", "sh", "mh"];
 
-/** What there is when no label says anything, as for most tasks. */
+/** Shared by all tasks without load balancing labels. */
 const PLAIN: Balance = { scheduler: undefined, affinity: undefined, weight: 1 };
 
-/** Reads the labels of a port. What can't be used is reported in words that name the label, and counts as absent. */
+/** Parses a port's load balancing labels. Invalid labels are reported to `onProblem` and treated as unset. */
 export function readBalance(
   said: PortBalance | undefined,
   onProblem: (label: string, problem: string) => void,
@@ -27,11 +27,11 @@ export function readBalance(
   const { scheduler, affinity, weight } = said;
   const known = SCHEDULERS.find((name) => name === scheduler);
   if (scheduler !== undefined && known === undefined)
-    onProblem("L4LB_SCHEDULER", `${JSON.stringify(scheduler)} is none of ${SCHEDULERS.join(", ")}`);
+    onProblem("L4LB_SCHEDULER", `${JSON.stringify(scheduler)} is not one of ${SCHEDULERS.join(", ")}`);
   const number = (label: string, text: string | undefined, most: number): number | undefined => {
     if (text === undefined) return undefined;
     if (/^\d{1,6}$/.test(text) && Number(text) <= most) return Number(text);
-    onProblem(label, `${JSON.stringify(text)} is no whole number from 0 to ${most}`);
+    onProblem(label, `${JSON.stringify(text)} is not an integer from 0 to ${most}`);
     return undefined;
   };
   return {

@@ -1,37 +1,34 @@
-/** An address that a node claims for a name. Addresses are numbers of one family. */
+/** A node's claim to an address for a name. All addresses are integers of the same family. */
 export interface Claim {
-  /** Id of the node. */
+  /** The ID of the claiming node. */
   readonly owner: string;
   readonly name: string;
   readonly address: bigint;
-  /** Milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly since: number;
-  /** Whether the node can be reached. What others say of a name goes before what those say who can't hear it. */
+  /** Claims from reachable nodes take precedence, because unreachable nodes cannot see competing claims. */
   readonly reachable: boolean;
 }
 
-/** What a name has by its claims. */
+/** A name's winning claim. */
 export interface ClaimedAddress {
   readonly address: bigint;
   readonly since: number;
 }
 
 /**
- * Which address each name has, by the claims of all nodes. Depends on nothing but them:
- *
- * 1. For a name the claims of nodes that can be reached count; if there are none, all.
- * 2. The earliest claim of all gets its address; of the rest, the earliest for another name and another address; and so
- *    on. What nodes claim that can't be reached comes after all else, whenever it was claimed.
- *
- * So nobody can take an address from a name that claimed it first, and nodes that join the earliest claim that they
- * know of come to agree in whatever order they hear of each other: the earliest stays, then the next. When two
- * parts of a cluster meet that each gave one address to a name of theirs, the name that had it later moves. One change
- * costs what the names cost that share claims with it.
+ * Resolves the claims of all nodes into one address per name. The result depends only on the set of claims:
+ * 1. If a name has claims from reachable nodes, its other claims are ignored.
+ * 2. Claims are sorted with reachable nodes first, then oldest first.
+ * 3. Each claim wins unless its name or address is already assigned.
+ * The first name to claim an address therefore keeps it. Nodes adopt the earliest claim they know, so they converge
+ * regardless of message order. If two partitions assigned one address to different names, the later name moves when
+ * they merge. An update recomputes only the names linked to it by competing claims.
  */
 export class Claims {
-  /** By name, one of each owner. */
+  /** Claims by name, at most one per node. */
   readonly #claims = new Map<string, readonly Claim[]>();
-  /** Names with a claim that counts, by address. */
+  /** The names with an eligible claim to each address. */
   readonly #names = new Map<bigint, readonly string[]>();
   readonly #held = new Map<string, ClaimedAddress>();
   readonly #dirty = new Set<string>();
@@ -48,7 +45,7 @@ export class Claims {
     return this.#held.get(name);
   }
 
-  /** Decides again what was changed; names with what they had and have, for those that are different. */
+  /** Resolves pending updates and returns the old and new assignment of each changed name. */
   settle(): Map<string, { readonly before: ClaimedAddress | undefined; readonly after: ClaimedAddress | undefined }> {
     const names = this.#connected();
     const decided = this.#decide(names);
@@ -78,7 +75,7 @@ export class Claims {
     const others = (this.#names.get(address) ?? []).filter((other) => other !== name);
     if (others.length === 0) this.#names.delete(address);
     else this.#names.set(address, others);
-    // Whoever claims it, too, may have it now.
+    // A competing claim may now win this address.
     for (const other of others) this.#dirty.add(other);
   }
 
@@ -93,7 +90,7 @@ export class Claims {
     return reachable.length > 0 ? reachable : all;
   }
 
-  /** The changed names and all that share claims with them, directly or through others. */
+  /** Returns the changed names and all names that compete with them, directly or transitively. */
   #connected(): Set<string> {
     const names = new Set(this.#dirty);
     for (const name of names) {
@@ -116,7 +113,7 @@ export class Claims {
   }
 }
 
-/** Names and owners decide between claims of one moment, so that no two are equal. */
+/** Breaks timestamp ties by name and owner to give a total order. */
 function byAge(a: Claim, b: Claim): number {
   if (a.reachable !== b.reachable) return a.reachable ? -1 : 1;
   if (a.since !== b.since) return a.since - b.since;

@@ -3,11 +3,12 @@ import { messageOf } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import type { Dataplane, ServiceCounters } from "./dataplane.ts";
 
-/** How old counters may be, milliseconds. */
 const MAX_AGE_MS = 5000;
 
-/** What services and backends have carried. Read again after a while only: a read costs as much as there are services
- *  and connections, and may be asked for at any time. */
+/**
+ * Caches traffic counters. Clients can request them at any rate, and the cost of a kernel read grows with the number of
+ * services and connections.
+ */
 export class CounterCache {
   readonly #dataplane: Pick<Dataplane, "counters">;
   readonly #clock: Pick<Clock, "monotonic">;
@@ -20,7 +21,7 @@ export class CounterCache {
     this.#log = log;
   }
 
-  /** Nothing when the kernel can't tell. */
+  /** Returns an empty list if the counters cannot be read. */
   counters(): readonly ServiceCounters[] {
     const at = this.#clock.monotonic();
     if (this.#last === undefined || at - this.#last.at > MAX_AGE_MS) this.#last = { at, counters: this.#read() };

@@ -1,21 +1,22 @@
 import type { Backend, Service, ServiceKey } from "./service.ts";
 
-/** The kernel mechanisms that can carry virtual IPs. */
+/** The kernel mechanisms that implement virtual IPs. */
 export type DataplaneKind = "ipvs" | "nftables" | "socket";
 
-/** One step from what the kernel has to what it should have. */
+/** One step from the kernel's current state toward the desired state. */
 export type Change =
-  /** Makes the service as it is said. `before`: what the kernel has of it, as far as is known; undefined when it has
-   *  none. Connections to backends that stay, also with weight 0, are not disturbed; those to backends that are not
-   *  among the new ones any more are ended, UDP flows included; the kernel may take a moment for that, in which the
-   *  caller goes on. */
+  /**
+   * Creates or updates a service. `before` is its last known kernel state, if any. Connections to remaining backends
+   * continue, even at weight 0. Connections and UDP flows to removed backends are terminated, possibly after the call
+   * returns.
+   */
   | { readonly do: "put"; readonly service: Service; readonly before: Service | undefined }
-  /** Removes the service and ends its connections; one that isn't there is no error. */
+  /** Removes a service and terminates its connections. A missing service is not an error. */
   | { readonly do: "delete"; readonly key: ServiceKey; readonly before: Service | undefined };
 
-/** What a backend carries. A number that the data plane can't tell is absent. */
+/** A backend's traffic counters. Counters that the data plane does not support are omitted. */
 export interface BackendCounters extends Pick<Backend, "ip" | "port"> {
-  /** Connections now, those that end included. */
+  /** Current connections, including closing ones. */
   readonly active?: number;
   /** Connections since the backend was added. */
   readonly total?: number;
@@ -28,38 +29,43 @@ export interface ServiceCounters {
   readonly backends: readonly BackendCounters[];
 }
 
-/** What stands of what a data plane needs besides services: its table, device, routes, rules, programs, settings. */
+/** The result of preparing a data plane's shared objects: tables, devices, routes, rules, programs and sysctls. */
 export interface Foundation {
-  /** What was missing or wrong and was made again, each in human-readable words: `table inet dcos_l4lb`. Empty when all
-   *  stood. */
+  /** Descriptions of the objects that were created or repaired, such as `table inet dcos_l4lb`. */
   readonly made: readonly string[];
-  /** What this machine can't have of it, and why, in words: some clients can't be served. Absent when nothing. */
+  /** Features that this host does not support, each with the reason. If set, some clients cannot be served. */
   readonly lacking?: readonly string[];
 }
 
-/** One kernel mechanism for virtual IPs in one network namespace. All of them behave alike, which one suite of tests
- *  proves (test/support/vip-behaviour.ts). Calls are synchronous. Restart of the caller changes nothing in the kernel:
- *  a new object finds what an earlier one left, and takes it over. Objects that aren't ours are never touched. */
+/**
+ * Implements virtual IPs in one network namespace. All implementations pass the same test suite
+ * (test/support/vip-behaviour.ts). Calls are synchronous. Kernel state survives a restart, and a new instance adopts
+ * it. Objects owned by other programs are never modified.
+ */
 export interface Dataplane {
   readonly kind: DataplaneKind;
-  /** Brings up what services need, as far as it isn't there, without disturbing connections. Throws a NetError when the
-   *  kernel can't. */
+  /** Creates missing shared objects without interrupting connections. Throws a NetError on failure. */
   prepare(): Foundation;
-  /** Reads back the services that the kernel has now, whoever changed them, so that a comparison with the table
-   *  finds any damage. A service that is there in part (a backend, a rule or an address is missing) is
-   *  reported as it is, or left out, so that the plan puts it again. */
+  /**
+   * Reads the current services from the kernel, including any drift. A service that lacks a backend, rule or address is
+   * returned as found or omitted, so that the next plan rewrites it.
+   */
   read(): Service[];
-  /** True when prepare() and read() would find everything as the last calls left it, and nothing else is due: asked
-   *  before a comparison, and cheap however many services there are. Absent where only a comparison can tell. */
+  /**
+   * Returns true if the kernel state is unchanged and no work is pending, so reconciliation can be skipped. Must be
+   * cheap for any number of services. Omitted if only a full read can detect drift.
+   */
   isQuiet?(): boolean;
-  /** Carries out the changes in order, many in one message where possible; cost is that of the changes, not of what is
-   *  there. Stops at nothing: one entry for each change, undefined for success. After a failed change the kernel
-   *  has the service as before, as wanted, or in part, but never another service's. */
+  /**
+   * Applies changes in order, batching where possible. The cost depends on the changes, not on the number of services.
+   * Continues after a failure and returns one error or undefined per change. A failed change may be applied fully,
+   * partly or not at all, but never mixes in the state of another service.
+   */
   apply(changes: readonly Change[]): (Error | undefined)[];
-  /** What services and backends have carried. Costs a dump. */
+  /** Returns traffic counters. Requires a kernel dump. */
   counters(): ServiceCounters[];
-  /** Takes away everything that is ours: services, then the foundation. */
+  /** Removes all services, then the shared objects. */
   remove(): void;
-  /** Lets go of sockets and handles; the kernel stays as it is. */
+  /** Closes sockets and handles without changing kernel state. */
   close(): void;
 }

@@ -5,26 +5,28 @@ import { type Balance, readBalance } from "./balance.ts";
 import { readVipLabel, type Vip, vipText } from "./label.ts";
 import type { VipProtocol } from "./service.ts";
 
-/** What one task has to do with one virtual IP. */
+/** A task's membership in one virtual IP. */
 export interface Membership {
-  /** `vipText` of the virtual IP. */
+  /** The virtual IP, formatted by `formatVip`. */
   readonly id: string;
   readonly vip: Vip;
-  /** Backends, of every family that the virtual IP may have. */
+  /** The task's endpoints in the address families that the virtual IP supports. */
   readonly places: readonly Place[];
   readonly balance: Balance;
 }
 
-/** What the labels of a task come to. */
+/** The result of parsing a task's labels. */
 export interface Declared {
   /** One for each virtual IP. */
   readonly memberships: readonly Membership[];
-  /** What of its labels can't be used, in sentences that name the label. */
+  /** Error messages for unusable labels. */
   readonly problems: readonly string[];
 }
 
-/** Reads the VIP labels of a task's ports. A bad label is named and the others count. `families`: those in which names
- *  get addresses. */
+/**
+ * Parses the VIP labels on a task's ports. Invalid labels are reported and skipped. `families` lists the address
+ * families that have a pool.
+ */
 export function declare(task: Task, isOwn: boolean, families: ReadonlySet<Family>): Declared {
   const memberships = new Map<string, Membership>();
   const problems: string[] = [];
@@ -32,7 +34,7 @@ export function declare(task: Task, isOwn: boolean, families: ReadonlySet<Family
     if (port.vips.length === 0) continue;
     const { protocol } = port;
     if (protocol === "sctp") {
-      problems.push(`VIP labels of port ${portText(port)}: virtual IPs know tcp and udp only`);
+      problems.push(`VIP labels of port ${portText(port)}: virtual IPs support only TCP and UDP`);
       continue;
     }
     const balance = readBalance(port.balance, (label, problem) => problems.push(`label ${label}: ${problem}`));
@@ -54,7 +56,7 @@ function vipOf(label: string, protocol: VipProtocol, framework: string): Vip | {
   return "problem" in found ? found : { protocol, ...found };
 }
 
-/** Two ports of a task may have the same virtual IP: then both are backends, balanced as the first says. */
+/** If two ports share a virtual IP, both become backends and the first port's options apply. */
 function join(memberships: Map<string, Membership>, more: Membership): void {
   const there = memberships.get(more.id);
   memberships.set(more.id, there === undefined ? more : { ...there, places: [...there.places, ...more.places] });
@@ -66,10 +68,10 @@ function fitting(places: readonly Place[], { place }: Vip, families: ReadonlySet
 
 function missing({ place }: Vip, task: Task): string {
   if (task.addresses.length === 0 && task.agent.addresses.length === 0)
-    return "gets no backend from this task: no address of it or of its node is known";
+    return "gets no backend from this task: neither the task nor its node has a known address";
   return place.kind === "ip"
-    ? `gets no backend from this task: it has no address of IPv${place.ip.family}, which the virtual IP is`
-    : "gets no backend from this task: it has no address of a family in which names get addresses";
+    ? `gets no backend from this task: the task has no IPv${place.ip.family} address`
+    : "gets no backend from this task: no virtual IP pool matches the task's address family";
 }
 
 function portText({ protocol, host, container, name }: TaskPort): string {

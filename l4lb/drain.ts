@@ -1,16 +1,15 @@
-/** Why a task gets no new connections: its framework ends it, its health check fails, or an operator asked for it. */
+/** Why a task is draining: its framework is stopping it, it is unhealthy, or an operator drained it. */
 export type DrainCause = "killing" | "unhealthy" | "drained";
 
 export interface Drain {
   readonly cause: DrainCause;
-  /** Wall clock, milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly since: number;
-  /** Its time is over: what connections it has left are ended. */
+  /** The drain has timed out, so remaining connections are terminated. */
   readonly isOver: boolean;
 }
 
-/** Tasks that are drained, by key. Each has its connections for a limited time from when it began, whatever more
- *  reasons come meanwhile. */
+/** Tracks draining tasks by key. The timeout runs from the start of the drain, even if the cause changes. */
 export class Drains {
   readonly #limitMs: number;
   readonly #drains = new Map<string, Drain>();
@@ -27,8 +26,10 @@ export class Drains {
     return this.#drains.get(task);
   }
 
-  /** A task is drained for this cause, since a moment if it wasn't before; undefined: it isn't drained any more. A
-   *  clock elsewhere may be ahead of ours: what would begin later begins now. */
+  /**
+   * Starts or updates a drain, or cancels it if `cause` is undefined. `since` is capped at `now` because another node's
+   * clock may be ahead.
+   */
   note(task: string, cause: DrainCause | undefined, since: number, now: number): void {
     if (cause === undefined) {
       this.#drains.delete(task);
@@ -38,7 +39,7 @@ export class Drains {
     this.#drains.set(task, { cause, since: began, isOver: this.#isOver(began, now) });
   }
 
-  /** Tasks whose time is over now and wasn't at the last call. */
+  /** Returns the tasks whose drain has timed out since the last call. */
   expire(now: number): string[] {
     const over: string[] = [];
     for (const [task, drain] of this.#drains) {

@@ -1,7 +1,9 @@
 const GOLDEN = 0x9e3779b9;
 
-/** The hash that the reference spreads names with: lookup2 (Bob Jenkins, "Hash Functions", 1996) with the initial value
- *  that Erlang's `phash2` uses for a byte string. 0 … 2^32−1. `text` must be ASCII. */
+/**
+ * The unsigned 32-bit name hash that DC/OS uses: lookup2 (Bob Jenkins, "Hash Functions", 1996), seeded as Erlang's
+ * `phash2` seeds it for binaries. `text` must be ASCII.
+ */
 export function lookup2(text: string): number {
   const bytes = new TextEncoder().encode(text);
   const initial = Math.imul(13, GOLDEN) >>> 0;
@@ -19,13 +21,13 @@ export function lookup2(text: string): number {
 
 type State = readonly [number, number, number];
 
-/** Four bytes in little endian, zeros beyond the end. */
+/** Reads a little-endian 32-bit word, padding with zeros past the end. */
 function word(bytes: Uint8Array, at: number): number {
   const [a = 0, b = 0, c = 0, d = 0] = bytes.subarray(at, at + 4);
   return (a | (b << 8) | (c << 16) | (d << 24)) >>> 0;
 }
 
-/** The mix of lookup2: each line subtracts the other two and then the third shifted, in turn. */
+/** The lookup2 mixing function. */
 function mix(state: State): State {
   let [a, b, c] = state.map((each) => each >>> 0) as [number, number, number];
   for (const [right, left, right2] of [

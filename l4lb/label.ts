@@ -3,13 +3,13 @@ import { dcosFragment } from "../lib/dcos-label.ts";
 import { VIP_ZONE } from "../lib/dcos-names.ts";
 import type { VipProtocol } from "./service.ts";
 
-/** Where a virtual IP is: at an address that its label says, or at one that is found for its name. */
+/** The host part of a VIP label: a literal address, or a name whose address comes from the pool. */
 export type VipPlace =
   | { readonly kind: "ip"; readonly ip: Ip }
-  /** `name`: as in DNS before the zone, `app.marathon`. `label` and `framework` are its two parts. */
+  /** `name` is the DNS name without the zone: `<label>.<framework>`, such as `app.marathon`. */
   | { readonly kind: "name"; readonly name: string; readonly label: string; readonly framework: string };
 
-/** What tells virtual IPs apart: place, protocol and port. */
+/** The identity of a virtual IP. */
 export interface Vip {
   readonly protocol: VipProtocol;
   readonly place: VipPlace;
@@ -17,19 +17,19 @@ export interface Vip {
   readonly port: number;
 }
 
-/** A label that can't be used, and why, in words that follow its value. */
+/** A label error, phrased to follow the label's value in a sentence. */
 export interface BadLabel {
   readonly problem: string;
 }
 
-/** Characters of a name at most: with the zone it is a name in DNS (RFC 1035 section 2.3.4). */
+/** The name and zone together must fit the DNS length limit (RFC 1035 section 2.3.4). */
 const MAX_NAME = 253 - `.${VIP_ZONE}`.length;
 
 /**
- * Reads the value of a VIP label, `<name or address>:<port>`, split at its last colon. An address is IPv4, or IPv6 with
- * or without brackets; everything else is a name, which together with the framework's is the name in DNS: `/app:80` and
- * `app:80` of one framework are one virtual IP, since nothing would tell them apart. (dcos_l4lb_mesos_poller:key/3, for
- * which brackets are part of a name, and these are two with one name.)
+ * Parses a VIP label, `<name or address>:<port>`, splitting at the last colon. Brackets around IPv6 addresses are
+ * optional. Any other host is a name, which is combined with the framework name for DNS. Within a framework, `/app:80`
+ * and `app:80` have the same DNS name and are therefore one virtual IP.
+ * DC/OS (dcos_l4lb_mesos_poller:key/3) treats those two as separate virtual IPs, and brackets as part of a name.
  */
 export function readVipLabel(value: string, framework: string): Omit<Vip, "protocol"> | BadLabel {
   const colon = value.lastIndexOf(":");
@@ -43,7 +43,7 @@ export function readVipLabel(value: string, framework: string): Omit<Vip, "proto
 
 function placeOf(text: string, framework: string): VipPlace | BadLabel {
   const ip = tryParseIp(/^\[(.+)\]$/.exec(text)?.[1] ?? text);
-  if (ip !== undefined) return isUsable(ip) ? { kind: "ip", ip } : { problem: "is an address that is nobody's own" };
+  if (ip !== undefined) return isUsable(ip) ? { kind: "ip", ip } : { problem: "is not a routable unicast address" };
   const [label, suffix] = [dcosFragment(text), dcosFragment(framework)];
   if (label === "") return { problem: "has no letter or digit in its name" };
   const name = suffix === "" ? label : `${label}.${suffix}`;
@@ -51,15 +51,16 @@ function placeOf(text: string, framework: string): VipPlace | BadLabel {
   return { kind: "name", name, label, framework: suffix };
 }
 
-/** False for unspecified, loopback, link-local and multicast addresses and for broadcast: whoever took these away from
- *  a node would break it. */
+/**
+ * Rejects unspecified, loopback, link-local, multicast and broadcast addresses. Capturing them would break the node.
+ */
 function isUsable({ family, value }: Ip): boolean {
   if (family === 6) return value > 1n && value >> 118n !== 0x3fan && value >> 120n !== 0xffn;
   const first = Number(value >> 24n);
   return first !== 0 && first !== 127 && first < 224 && Number(value >> 16n) !== 0xa9fe;
 }
 
-/** A virtual IP as text, unique: `tcp app.marathon:80`, `tcp ip 10.1.2.3:80`, `udp ip [fd01::1]:53`. */
+/** Formats a virtual IP as a unique key: `tcp app.marathon:80`, `tcp ip 10.1.2.3:80`, `udp ip [fd01::1]:53`. */
 export function vipText({ protocol, place, port }: Vip): string {
   if (place.kind === "name") return `${protocol} ${place.name}:${port}`;
   const address = formatIp(place.ip);

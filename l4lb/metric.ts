@@ -1,22 +1,22 @@
-/** Numbers of the virtual IPs since the start of the process, for the metrics page and `dcos-net status`. */
+/** Virtual IP statistics since the agent started, for the metrics endpoint and `dcos-net status`. */
 export interface VipMetrics {
-  /** Comparisons with the whole kernel state. */
+  /** Full reconciliation passes. */
   passes: number;
-  /** Those in which something was refused. */
+  /** Passes that failed or had a change rejected. */
   failedPasses: number;
-  /** Changes of services that the kernel took. */
+  /** Service changes that the kernel accepted. */
   changes: number;
-  /** Of these, the ones that put back what another program had changed; objects of the foundation included. */
+  /** Services and shared objects restored after drift. */
   repairs: number;
-  /** Changes that the kernel refused. */
+  /** Changes that the kernel rejected. */
   refusals: number;
-  /** Milliseconds that the kernel took for the last batch of changes, and for the last whole comparison. */
+  /** Durations of the last batch of changes and the last full pass. */
   lastChangeMs: number;
   lastPassMs: number;
-  /** Milliseconds from the news of a change to the end of its way into the kernel: the last, and the longest. */
+  /** The latest and maximum delay between receiving an update and applying it to the kernel. */
   lastDelayMs: number;
   longestDelayMs: number;
-  /** Services that the kernel hasn't as they should be, because it refused. */
+  /** Services that are out of sync because a change was rejected. */
   pending: number;
 }
 

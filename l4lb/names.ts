@@ -5,7 +5,6 @@ import { type Family, type Ip, parseIp } from "../lib/address.ts";
 import type { VipPools } from "./address.ts";
 import { AddressBook, type Standing } from "./address-book.ts";
 
-/** A name in one family. */
 export interface NameKey {
   readonly name: string;
   readonly family: Family;
@@ -13,17 +12,17 @@ export interface NameKey {
 
 const FAMILIES: readonly Family[] = [4, 6];
 
-/** The addresses of named virtual IPs in both families, by the claims in the facts of all nodes. */
+/** Assigns IPv4 and IPv6 addresses to named virtual IPs, based on the claims of all nodes. */
 export class VipNames {
-  /** Families in which names get addresses. */
+  /** The address families that have a pool. */
   readonly families: ReadonlySet<Family>;
   readonly #books: ReadonlyMap<Family, AddressBook>;
-  /** How many virtual IPs need an address of a name, by book. */
+  /** The number of virtual IPs that use each name, per address book. */
   readonly #wanted = new Map<AddressBook, Map<string, number>>();
   /** By owner, then key. */
   readonly #claims = new Map<string, Map<string, VipFact>>();
   readonly #unreachable = new Set<string>();
-  /** By node. */
+  /** Node addresses by node ID. */
   readonly #reserved = new Map<string, readonly string[]>();
 
   constructor(pools: VipPools) {
@@ -36,7 +35,7 @@ export class VipNames {
     for (const book of this.#books.values()) this.#wanted.set(book, new Map());
   }
 
-  /** Takes the claims and verdicts of one delta of the view. */
+  /** Applies the claim and node changes from a view delta. */
   change(vips: Changes<VipFact>, nodes: Changes<NodeView>): void {
     for (const { value } of vips.removed) this.#withdraw(value);
     for (const { after } of vips.changed) this.#claim(after);
@@ -66,7 +65,7 @@ export class VipNames {
     else if (counts?.delete(name)) book?.unwant(name);
   }
 
-  /** An address that a virtual IP without name has. */
+  /** Reserves the address of a literal virtual IP. */
   take(ip: Ip): void {
     this.#books.get(ip.family)?.take(ip);
   }
@@ -79,7 +78,7 @@ export class VipNames {
     return this.#books.get(family)?.standing(name);
   }
 
-  /** Takes account of all that was reported; the names that may stand otherwise than at the last call. */
+  /** Applies pending updates and returns the names whose assignment may have changed. */
   settle(): NameKey[] {
     return [...this.#books].flatMap(([family, book]) => [...book.settle()].map((name) => ({ name, family })));
   }
@@ -102,7 +101,7 @@ export class VipNames {
     this.#books.get(ip.family)?.claim({ owner, name, address: ip, since, reachable: !this.#unreachable.has(owner) });
   }
 
-  /** Clients would lose their way to a node whose address a name had. */
+  /** Assigning a node's address to a name would make that node unreachable. */
   #reserve(node: string, addresses: readonly string[]): void {
     const before = this.#reserved.get(node) ?? [];
     for (const address of before) {
@@ -117,7 +116,7 @@ export class VipNames {
     else this.#reserved.set(node, addresses);
   }
 
-  /** A node of which nothing is known any more is judged as one that was never heard of. */
+  /** Updates the reachability of a node's claims. Removed nodes count as reachable, like unknown ones. */
   #judge(node: string, liveness: NodeView["liveness"]): void {
     const isUnreachable = liveness === "unreachable";
     if (isUnreachable === this.#unreachable.has(node)) return;

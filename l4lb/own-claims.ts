@@ -2,48 +2,50 @@ import { equalIp, type Ip } from "../lib/address.ts";
 import type { Standing } from "./address-book.ts";
 import type { NameKey } from "./names.ts";
 
-/** A claim of this node. */
+/** A claim published by this node. */
 export interface OwnClaim extends NameKey {
   readonly address: Ip;
-  /** Wall clock, milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly since: number;
 }
 
-/** What is to be published of a name: a claim, or that it is withdrawn. */
+/** A claim to publish, or a withdrawal if `claim` is undefined. */
 export interface ClaimWord {
   readonly key: NameKey;
   readonly claim: OwnClaim | undefined;
 }
 
-/** What a node knows of a name that it may have to claim. */
+/** The inputs for deciding whether to claim a name. */
 export interface ClaimView {
   /** Whether a task that this node reports is a backend of the name. */
   readonly hosts: boolean;
   readonly standing: Standing | undefined;
 }
 
-/** A node that comes back is known to be there before its news is: an old claim of it must not move a name. */
+/** A returning node is marked alive before its updates arrive. Wait, so that its stale claims do not move a name. */
 const GIVE_UP_MS = 5000;
-/** A deployment may end the last task of a name before it starts the next. */
+/** A deployment may stop a name's last task before it starts the next. */
 const KEEP_MS = 60_000;
 
 interface HeldClaim {
   readonly claim: OwnClaim;
-  /** Monotonic time since when it doesn't fit any more, and why. */
+  /** When (in monotonic time) and why the claim became stale. */
   readonly unfit: { readonly since: number; readonly reason: "address" | "gone" } | undefined;
 }
 
-/** What this node claims: the address of each name that it hosts a backend of, as it stands, so that all its hosts
- *  say the same and it stays when any of them goes. */
+/**
+ * Claims the current address of every name that has a backend on this node. All hosting nodes publish the same claim,
+ * so the address survives the loss of any one of them.
+ */
 export class OwnClaims {
   readonly #kept = new Map<string, HeldClaim>();
 
-  /** Takes the claims of this node's former self, before anything else. */
+  /** Restores the claims from the agent's previous run. Call before any other method. */
   resume(claims: Iterable<OwnClaim>): void {
     for (const claim of claims) this.#kept.set(textOf(claim), { claim, unfit: undefined });
   }
 
-  /** Looks at one name. `now`: wall clock; `at`: monotonic time; both in milliseconds. */
+  /** Returns the claim updates for one name. `now` is Unix time and `at` is monotonic time, both in milliseconds. */
   look(key: NameKey, view: ClaimView, now: number, at: number): ClaimWord[] {
     const text = textOf(key);
     const kept = this.#kept.get(text);
@@ -62,7 +64,7 @@ export class OwnClaims {
     return [{ key: { name: key.name, family: key.family }, claim: undefined }];
   }
 
-  /** Names whose claim doesn't fit, and which are to be looked at again from time to time. */
+  /** Returns the names with stale claims, which the caller must reevaluate periodically. */
   unfit(): NameKey[] {
     const keys: NameKey[] = [];
     for (const { claim, unfit } of this.#kept.values()) if (unfit !== undefined) keys.push(claim);
@@ -83,7 +85,7 @@ function wantedClaim(
 ): OwnClaim | undefined {
   if (standing === undefined) return undefined;
   const { address, since } = standing;
-  // What this node said a moment ago may not have come back yet.
+  // A claim that this node just published may not be in the view yet.
   const said = own !== undefined && equalIp(own.address, address) ? own.since : now;
   return { name, family, address, since: since ?? said };
 }

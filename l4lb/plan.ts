@@ -2,8 +2,7 @@ import { equalIp } from "../lib/address.ts";
 import type { Change } from "./dataplane.ts";
 import { type Backend, backendName, compareBackends, type Service, serviceName } from "./service.ts";
 
-/** The steps from the services that a kernel has to those that it should have: first what goes, so that its backends
- *  are free for others, then what is new or differs. Nothing for services that are as they should be. */
+/** Returns the changes that turn `have` into `want`. Deletions come first to free their resources. */
 export function planServices(have: Iterable<Service>, want: Iterable<Service>): Change[] {
   const left = new Map([...have].map((service) => [serviceName(service), service]));
   const puts: Change[] = [];
@@ -17,8 +16,10 @@ export function planServices(have: Iterable<Service>, want: Iterable<Service>): 
   return [...deletes, ...puts];
 }
 
-/** A service as it is wanted, with what the kernel has of it besides: for a table that may be known in part only, so
- *  that what isn't wanted may merely not be known yet. */
+/**
+ * Merges existing backends into the desired service. Used while the table may be incomplete, when a missing backend may
+ * just be unknown so far.
+ */
 export function withoutLosses(have: Service | undefined, want: Service | undefined): Service | undefined {
   if (have === undefined || want === undefined) return want ?? have;
   const wanted = new Set(want.backends.map(backendName));
@@ -26,7 +27,7 @@ export function withoutLosses(have: Service | undefined, want: Service | undefin
   return { ...want, backends: [...want.backends, ...others].sort(compareBackends) };
 }
 
-/** True when a data plane has nothing to do to get from one to the other. Backends are in ascending order in both. */
+/** Compares two services. Both backend lists must be sorted. */
 export function equalServices(a: Service, b: Service): boolean {
   if (a === b) return true;
   return (

@@ -3,23 +3,25 @@ import type { Kernel } from "../kernel/kernel.ts";
 import type { Ip } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 
-/** What came of trying to connect: `connected`; `no answer` within the time; or the errno name of the refusal. */
+/** The result of a connection attempt: `connected`, `no answer` (timeout) or an errno name. */
 export interface Probed {
   readonly result: string;
   readonly milliseconds: number;
 }
 
-/** From where a connection is tried, and what tells how long it takes. */
+/** The namespace to connect from and the clock that times the attempt. */
 interface Prober {
   readonly kernel: Kernel;
   readonly clock: Pick<Clock, "monotonic">;
 }
 
-/** The socket is looked at after so long, or after a tenth of the time so far: most that are slow never answer. */
+/** The minimum poll interval. It grows to a tenth of the elapsed time, because slow attempts rarely succeed. */
 const POLL_INTERVAL_MS = 2;
 
-/** Opens a TCP connection from a kernel's namespace, and closes it at once. An attempt without answer ends after
- *  `limitMs`. Throws a NetError when no socket is available. */
+/**
+ * Opens a TCP connection from the namespace and closes it immediately. Times out after `limitMs`. Throws a NetError if
+ * no socket is available.
+ */
 export async function probe({ kernel, clock }: Prober, ip: Ip, port: number, limitMs: number): Promise<Probed> {
   const start = clock.monotonic();
   const took = (): number => clock.monotonic() - start;
@@ -37,7 +39,6 @@ export async function probe({ kernel, clock }: Prober, ip: Ip, port: number, lim
   }
 }
 
-/** True for the errno name that says that there is no way to the address. */
 export function isNoRoute(result: string): boolean {
   return result === "ENETUNREACH";
 }

@@ -1,18 +1,17 @@
 import { firstAddress, nextAddress, poolHas, poolSize, type VipPool } from "./address.ts";
 
 /**
- * Addresses for names that no node has claimed one for: each gets the first that is free from where its hash points, in
- * the order of the names. Depends only on which names there are and which addresses are taken, not on their history
- * (ordered linear probing: a name gives way to one that sorts before it). One change costs as much as the addresses in
- * use next to it.
+ * Allocates addresses to unclaimed names by ordered linear probing. In sorted order, each name gets the first free
+ * address at or after its hash. The result depends on the names and reserved addresses, but not on insertion order. An
+ * update costs time proportional to the adjacent run of used addresses.
  */
 export class Probing {
   readonly #pool: VipPool;
-  /** How often each address of the pool is taken by something else. */
+  /** Reference counts of reserved addresses. */
   readonly #taken = new Map<bigint, number>();
   readonly #names = new Map<bigint, string>();
   readonly #addresses = new Map<string, bigint>();
-  /** Names for which the pool has no room, because it is full. */
+  /** Names without an address because the pool is full. */
   readonly #waiting = new Set<string>();
   #changed = new Set<string>();
 
@@ -24,7 +23,7 @@ export class Probing {
     return this.#addresses.get(name);
   }
 
-  /** Names that have another address than at the last call, or none any more. */
+  /** Returns the names whose address has changed or been removed since the last call. */
   settle(): ReadonlySet<string> {
     const changed = this.#changed;
     this.#changed = new Set();
@@ -76,8 +75,7 @@ export class Probing {
     }
   }
 
-  /** Where the pool is full, the last of the names gives way to one that sorts before it; false for one that
-   *  doesn't. */
+  /** If the pool is full, evicts the name that sorts last. Returns false if `name` itself would sort last. */
   #makeRoom(name: string): boolean {
     if (this.#taken.size + this.#names.size < Number(poolSize(this.#pool))) return true;
     const last = [...this.#addresses].reduce((a, b) => (b[0] > a[0] ? b : a), ["", 0n]);
@@ -88,7 +86,7 @@ export class Probing {
     return true;
   }
 
-  /** An address became free: names that had to go past it are looked at again, and one that waits gets a place. */
+  /** Handles a freed address: reinserts the names that probed past it, then admits one waiting name. */
   #close(gap: bigint): void {
     this.#repack(gap);
     const [first] = [...this.#waiting].sort();
@@ -97,7 +95,7 @@ export class Probing {
     this.#insert(first);
   }
 
-  /** Places the names behind a gap again, up to the next address that is free. */
+  /** Reinserts the names between a gap and the next free address. */
   #repack(gap: bigint): void {
     const behind: string[] = [];
     for (let address = this.#next(gap); address !== gap; address = this.#next(address)) {

@@ -1,23 +1,24 @@
 import type { Family, Ip } from "../lib/address.ts";
 import { equalIp, formatIp } from "../lib/address.ts";
 
-/** What names and addresses are looked up in. */
 export interface NameSource {
-  /** Addresses of a name, at most one of each family, of which `isWanted` services are to be there. */
+  /** Returns a name's addresses that have desired services, at most one per family. */
   addresses(name: string): readonly Ip[];
   /** Whether the kernel has a service of this name at this address. */
   isServed(name: string, address: Ip): boolean;
 }
 
-/** A name with the addresses that it is to have in DNS; with none it is to have no record. */
+/** A name and its DNS addresses. An empty list removes the records. */
 export interface PublishedName {
   readonly name: string;
-  /** Canonical text. */
+  /** Addresses in canonical form. */
   readonly addresses: readonly string[];
 }
 
-/** The names that DNS may answer with: an address comes after the kernel has its services, and goes before it loses
- *  them, so that no client is sent to an address where nothing is, or something else. */
+/**
+ * Orders DNS updates around kernel updates. An address is published after its services are created and withdrawn before
+ * they are removed, so DNS never points to a missing or unrelated service.
+ */
 export class PublishedNames {
   readonly #source: NameSource;
   readonly #published = new Map<string, readonly Ip[]>();
@@ -26,7 +27,7 @@ export class PublishedNames {
     this.#source = source;
   }
 
-  /** What of these names has to go before the kernel is changed. */
+  /** Returns the withdrawals to publish before updating the kernel. */
   before(names: Iterable<string>): PublishedName[] {
     return this.#publish(names, (name, published) => {
       const wanted = this.#source.addresses(name);
@@ -34,17 +35,16 @@ export class PublishedNames {
     });
   }
 
-  /** What of these names may come, now that the kernel was changed. */
+  /** Returns the records to publish after updating the kernel. */
   after(names: Iterable<string>): PublishedName[] {
     return this.#publish(names, (name) => this.#source.addresses(name).filter((ip) => this.#source.isServed(name, ip)));
   }
 
-  /** Every name that is published. */
   names(): Iterable<string> {
     return this.#published.keys();
   }
 
-  /** Address of a name as DNS has it. */
+  /** Returns true if the name has a published address in this family. */
   has(name: string, family: Family): boolean {
     return this.#published.get(name)?.some((ip) => ip.family === family) ?? false;
   }

@@ -5,51 +5,51 @@ import type { VipRow } from "./row.ts";
 import type { Service } from "./service.ts";
 import type { VipQuestion, VipTrace, VipTraceFacts } from "./trace-words.ts";
 
-/** The virtual IPs of a node as the HTTP API and the status show them. */
+/** A node's virtual IP state, for the HTTP API and status output. */
 export interface VipState {
-  /** Undefined while the kernel has no data plane. */
+  /** Returns undefined while no data plane is available. */
   current(): VipReport | undefined;
-  /** Why there are none, or why they aren't as they should be; undefined when all is well. */
+  /** Returns the current startup or reconciliation error, if any. */
   problem(): string | undefined;
 }
 
-/** How the virtual IPs of a node are: all that this gives is data, and all but `counters` and `trace` is in memory. */
+/** A report on a node's virtual IPs. `counters` and `trace` always read the kernel; the rest is cached. */
 export interface VipReport {
-  /** The data plane in use, and why this one. */
+  /** The active data plane and the reason it was selected. */
   readonly dataplane: { readonly kind: DataplaneKind; readonly reason: string };
-  /** True once the kernel was compared with a complete view. */
+  /** True once the kernel has been reconciled with a complete view. */
   readonly isSettled: boolean;
   readonly metrics: Readonly<VipMetrics>;
-  /** Changes on their way into the kernel. */
+  /** The number of changes waiting to be applied. */
   readonly waiting: number;
-  /** End of the last good comparison with the kernel, milliseconds since 1970. */
+  /** When the last successful pass ended, as Unix time in milliseconds. */
   readonly lastSuccess: number | undefined;
-  /** The last repairs, newest first. */
+  /** Recent repairs, newest first. */
   readonly repairs: readonly VipRepair[];
-  /** Services: virtual IPs by address, protocol and port. */
+  /** The number of distinct address, protocol and port combinations. */
   readonly serviceCount: number;
   rows(): Iterable<VipRow>;
-  /** Labels that can't be used, and contradictions, in sentences. */
+  /** Yields messages about invalid labels and conflicts. */
   problems(): IteratorObject<string>;
   stateOf(service: Service): ServiceState;
-  /** Whether DNS has this address of a name. */
+  /** Returns true if the address is published in DNS for the name. */
   isNamed(name: string, ip: Ip): boolean;
-  /** What services and backends have carried; at most a few seconds old. */
+  /** Returns traffic counters that are at most a few seconds old. */
   carried(): readonly ServiceCounters[];
-  /** The same, read from the kernel now. */
+  /** Reads current traffic counters from the kernel. */
   counters(): readonly ServiceCounters[];
-  /** Looks for the first hop that is broken between a label and the kernel, which is read now. */
+  /** Traces a virtual IP from its label to the current kernel state. */
   trace(question: VipQuestion, facts: VipTraceFacts): VipTrace;
 }
 
-/** A time at which changes by other programs were repaired. */
+/** A repair of changes made by another program. */
 export interface VipRepair {
-  /** Wall clock, milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly at: number;
   readonly objects: readonly string[];
 }
 
-/** How a service is in the kernel: as it should be; not there, or otherwise; refused, and why; or not looked at yet. */
+/** A service's sync state, `unknown` before the first pass. `refusal` is the kernel's error, if any. */
 export interface ServiceState {
   readonly kernel: "ok" | "missing" | "differs" | "refused" | "unknown";
   readonly refusal?: string;

@@ -5,39 +5,41 @@ import type { Drain } from "./drain.ts";
 import type { Vip } from "./label.ts";
 import { type Backend, backendName, compareBackends, type Scheduler, type Service } from "./service.ts";
 
-/** A task that has to do with a virtual IP. */
+/** A task that belongs to a virtual IP. */
 export interface Member extends Membership {
-  /** Key of the task. */
+  /** The task key. */
   readonly task: string;
   readonly fact: TaskFact;
-  /** Its node can't be reached. */
+  /** The task's node is unreachable. */
   readonly lost: boolean;
   readonly drain: Drain | undefined;
 }
 
-/** A backend with the tasks that it comes from. */
+/** A backend and the tasks that provide it. */
 export interface VipBackend extends Backend {
   readonly members: readonly Member[];
 }
 
-/** A service with where it comes from: what the table shows for one virtual IP and family. */
+/** The table entry for one virtual IP in one address family. */
 export interface VipRow {
   readonly vip: Vip;
   readonly service: Service;
-  /** All of its tasks, also those that are no backends at present. */
+  /** All member tasks, including those that are not currently backends. */
   readonly members: readonly Member[];
-  /** No node of a backend can be reached: it is kept as it was last, since nothing better is known. */
+  /** All backend nodes are unreachable, so the last known backends are kept. */
   readonly lost: boolean;
-  /** What is contradictory, in sentences. */
+  /** Messages about conflicting labels. */
   readonly problems: readonly string[];
 }
 
-/** Affinity unless a label says otherwise: each connection may go to another backend. */
+/** By default, each connection is balanced independently. */
 const NO_AFFINITY = 0;
 const NO_PROBLEMS: readonly string[] = [];
 
-/** The row of a virtual IP at the address `ip`; undefined when none of its tasks has a backend of that family. Lost
- *  tasks count only when there are no others. */
+/**
+ * Builds the row for a virtual IP at `ip`, or returns undefined if no task has an endpoint in that family. Tasks on
+ * unreachable nodes are used only if there are no others.
+ */
 export function rowOf(vip: Vip, ip: Ip, all: Iterable<Member>): VipRow | undefined {
   const members = [...all]
     .filter(({ places }) => places.some((place) => place.ip.family === ip.family))
@@ -62,7 +64,7 @@ export function rowOf(vip: Vip, ip: Ip, all: Iterable<Member>): VipRow | undefin
   };
 }
 
-/** The backends of a row with their tasks, in the order of its service. */
+/** Returns a row's sorted backends with their tasks. */
 export function backendsOf({
   members,
   lost,
@@ -72,7 +74,7 @@ export function backendsOf({
   for (const member of members) {
     const { drain, balance } = member;
     if (member.lost && !lost) continue;
-    // Datagrams have no connections that could end: what is drained gets none from the first moment.
+    // UDP has no connections to wait for, so remove draining backends immediately.
     if (drain !== undefined && (service.protocol === "udp" || drain.isOver)) continue;
     const weight = drain === undefined ? balance.weight : 0;
     for (const place of member.places) {
@@ -89,8 +91,7 @@ export function backendsOf({
   return [...backends.values()].sort(compareBackends);
 }
 
-/** What the tasks say of the service as a whole: the word of the first that says something, in the order of their keys,
- *  which is the same on all nodes. */
+/** Resolves a service-wide option. The first task in key order that sets it wins, so all nodes agree. */
 function agreed<T extends string | number>(
   label: string,
   members: readonly Member[],
@@ -99,7 +100,6 @@ function agreed<T extends string | number>(
 ): T | undefined {
   const words = [...new Set(members.flatMap(({ balance }) => said(balance) ?? []))];
   const [first] = words;
-  if (words.length > 1)
-    problems.push(`its tasks say different things in ${label}: ${words.join(", ")}; ${first} counts`);
+  if (words.length > 1) problems.push(`tasks have conflicting ${label} values: ${words.join(", ")}; using ${first}`);
   return first;
 }

@@ -3,24 +3,24 @@ import { equalServices } from "./plan.ts";
 import type { VipRow } from "./row.ts";
 import { type Service, serviceName } from "./service.ts";
 
-/** A service as it was and as it is. */
 export interface ServiceChange {
   readonly before: Service | undefined;
   readonly after: Service | undefined;
 }
 
-/** The rows of all virtual IPs by the service that they want to be. Several may want the same address, protocol and
- *  port: one with a name goes before one without, whose address an operator chose without knowing of the name;
- *  otherwise the first by its text. */
+/**
+ * Indexes rows by service. If several rows have the same address, protocol and port, a named virtual IP wins over a
+ * literal one, whose address was chosen without knowing of the name. Other ties are broken alphabetically.
+ */
 export class Rows {
-  /** By the service's name: the row that is the service, and those that would be. */
+  /** Rows by service name, with the winner first. */
   readonly #rows = new Map<string, readonly VipRow[]>();
   readonly #contested = new Set<string>();
-  /** Services of which a row says that something is contradictory. */
+  /** Services with conflicting labels. */
   readonly #troubled = new Set<string>();
   #changes = new Map<string, ServiceChange>();
 
-  /** The row that is the service of this name. */
+  /** Returns the winning row for a service. */
   get(service: string): VipRow | undefined {
     return this.#rows.get(service)?.[0];
   }
@@ -33,7 +33,7 @@ export class Rows {
     return this.#rows.size;
   }
 
-  /** A virtual IP has one row in each family: the one before has to be dropped first. */
+  /** A virtual IP has one row per family, so drop the previous row first. */
   put(row: VipRow): void {
     this.#change(row, (rows) => (rows.length === 0 ? [row] : [...rows, row].sort(inOrder)));
   }
@@ -42,7 +42,7 @@ export class Rows {
     this.#change(row, (rows) => rows.filter((each) => each !== row));
   }
 
-  /** What became different since the last call, by the names of the services. */
+  /** Returns the changes since the last call, by service name. */
   settle(): Map<string, ServiceChange> {
     const changes = this.#changes;
     this.#changes = new Map();
@@ -55,7 +55,7 @@ export class Rows {
     return changes;
   }
 
-  /** What is contradictory in services, in sentences. Costs as much as there is to tell. */
+  /** Yields label conflicts, visiting only the affected services. */
   *problems(): Generator<string> {
     for (const service of this.#troubled) {
       for (const problem of this.get(service)?.problems ?? []) yield `${service}: ${problem}`;
@@ -67,7 +67,7 @@ export class Rows {
     for (const service of this.#contested) {
       const [winner = "", ...others] = (this.#rows.get(service) ?? []).map(({ vip }) => vipText(vip));
       for (const vip of others) {
-        const message = `${vip} is not served: ${winner} has the same address, protocol and port, ${service}; give it another`;
+        const message = `${vip} is not served: ${winner} has the same address, protocol and port (${service}); choose another address or port`;
         yield { vip, service, message };
       }
     }
@@ -87,7 +87,7 @@ export class Rows {
   }
 }
 
-/** The order of rows that want the same service. */
+/** Orders competing rows by precedence. */
 function inOrder({ vip: a }: VipRow, { vip: b }: VipRow): number {
   if (a.place.kind !== b.place.kind) return a.place.kind === "name" ? -1 : 1;
   return vipText(a) < vipText(b) ? -1 : 1;

@@ -1,14 +1,15 @@
 import { compareIp, formatIp, type Ip } from "../lib/address.ts";
 
-/** Transport protocols that a virtual IP can have. */
 export type VipProtocol = "tcp" | "udp";
 
-/** How a service chooses among its backends. `wlc` weighted least connections, `rr` weighted round robin, `sh` by the
- *  client's address, `mh` by the client's address through Maglev hashing, which moves few clients when backends change
- *  (names of ipvsadm(8)). A data plane that can't count connections spreads `wlc` and `rr` at random by weight. */
+/**
+ * The load balancing algorithm, named as in ipvsadm(8): `wlc` (weighted least connections), `rr` (weighted round
+ * robin), `sh` (source hashing) or `mh` (Maglev source hashing, which moves few clients when backends change). Data
+ * planes that cannot count connections use weighted random selection for `wlc` and `rr`.
+ */
 export type Scheduler = "wlc" | "rr" | "sh" | "mh";
 
-/** What tells the services of one kernel apart. */
+/** Identifies a service in the kernel. */
 export interface ServiceKey {
   readonly protocol: VipProtocol;
   readonly ip: Ip;
@@ -16,35 +17,34 @@ export interface ServiceKey {
   readonly port: number;
 }
 
-/** Where connections to a service can end. */
+/** A destination for a service's connections. */
 export interface Backend {
-  /** Of the same family as the service's address. */
+  /** Must be in the same family as the service address. */
   readonly ip: Ip;
   /** 1 … 65535. */
   readonly port: number;
-  /** Share of new connections, 0 … 65535 (`WEIGHT_MAX`). 0: it gets none, and those that it has go on. */
+  /** The relative share of new connections, from 0 to `MAX_WEIGHT`. At 0, only existing connections continue. */
   readonly weight: number;
 }
 
-/** Greatest weight of a backend (IP_VS_MAX_WEIGHT is greater; this bound keeps all data planes alike). */
+/** The limit shared by all data planes. IPVS alone would allow more (IP_VS_MAX_WEIGHT). */
 export const WEIGHT_MAX = 65_535;
 
-/** One virtual IP with its port, as it stands in a kernel or should: a row of the table that all data planes share. */
+/** The desired or actual state of one virtual IP port, independent of the data plane. */
 export interface Service extends ServiceKey {
   readonly scheduler: Scheduler;
-  /** Seconds for which a client stays with its backend after its last new connection; 0: each connection is chosen
-   *  anew. At most 86,400. */
+  /** Seconds that a client keeps its backend after its last new connection, up to 86,400. 0 disables affinity. */
   readonly affinity: number;
-  /** Each address and port once, in ascending order (`compareBackends`). Without any, connections are refused. */
+  /** Unique and sorted by `compareBackends`. If empty, connections are refused. */
   readonly backends: readonly Backend[];
 }
 
-/** The identity of a service as text, for keys of maps and for messages: `tcp 11.0.0.1:80`, `udp [fd01:c::1]:53`. */
+/** Formats a service for map keys and messages: `tcp 11.0.0.1:80`, `udp [fd01:c::1]:53`. */
 export function serviceName({ protocol, ip, port }: ServiceKey): string {
   return `${protocol} ${endpoint(ip, port)}`;
 }
 
-/** The identity of a backend within its service as text: `9.0.1.5:8080`. */
+/** Formats a backend as a key that is unique within its service: `9.0.1.5:8080`. */
 export function backendName({ ip, port }: Pick<Backend, "ip" | "port">): string {
   return endpoint(ip, port);
 }
@@ -58,8 +58,10 @@ export function compareBackends(a: Backend, b: Backend): number {
   return compareIp(a.ip, b.ip) || a.port - b.port;
 }
 
-/** Walks through two lists of backends, each in ascending order, side by side: `visit` gets the places of those that are
- *  the same address and port in both, whatever their weights, and of those that one list has alone. */
+/**
+ * Merge-joins two sorted backend lists on address and port. `visit` receives each backend's index in both lists, with
+ * undefined for a list that lacks it.
+ */
 export function joinBackends(
   before: readonly Backend[],
   after: readonly Backend[],

@@ -2,31 +2,31 @@ import { type Family, type Prefix, prefixesBetween, tryParseIp } from "../lib/ad
 import { NetError } from "../lib/error.ts";
 import type { VipPool, VipPools } from "./address.ts";
 
-/** The settings by the names of the manual. */
+/** The raw agent settings. */
 interface GivenSettings {
   readonly l4lb_pool: string;
   readonly l4lb_pool6: string;
   readonly l4lb_drain_ms: number;
 }
 
-/** What the settings say of virtual IPs, read and checked. */
+/** Validated virtual IP settings. */
 export interface VipSettings {
   readonly pools: VipPools;
-  /** How long a drained task keeps its connections, milliseconds. */
+  /** How long a draining task keeps its connections. */
   readonly drainMs: number;
 }
 
-/** Throws a NetError `invalid` that names the setting. */
+/** Throws an `invalid` NetError that names the offending setting. */
 export function vipSettings({ l4lb_pool: v4, l4lb_pool6: v6, l4lb_drain_ms: drainMs }: GivenSettings): VipSettings {
   return { pools: { 4: poolOf("l4lb_pool", v4, 4), 6: poolOf("l4lb_pool6", v6, 6) }, drainMs };
 }
 
-/** Where virtual IPs have their addresses. */
+/** Returns the prefixes that cover the address pools. */
 export function vipRanges({ pools }: Pick<VipSettings, "pools">): Prefix[] {
   return Object.values(pools).flatMap((pool) => (pool === undefined ? [] : prefixesBetween(pool.min, pool.max)));
 }
 
-/** `<first address>-<last address>`; undefined for the empty text. */
+/** Parses `<first address>-<last address>`. Returns undefined for an empty string. */
 function poolOf(setting: string, text: string, family: Family): VipPool | undefined {
   if (text === "") return undefined;
   const [min, max, ...rest] = text.split("-").map((part) => tryParseIp(part.trim()));
@@ -34,7 +34,7 @@ function poolOf(setting: string, text: string, family: Family): VipPool | undefi
   if (isPool) return { min, max };
   throw new NetError("invalid", {
     tried: `use the setting ${setting}`,
-    said: `${JSON.stringify(text.slice(0, 100))} is no range of IPv${family} addresses`,
-    remedy: `give one such as ${family === 4 ? "11.0.0.0-11.255.255.255" : "fd01:c::-fd01:c::ffff:ffff:ffff:ffff"}`,
+    said: `${JSON.stringify(text.slice(0, 100))} is not a range of IPv${family} addresses`,
+    remedy: `specify a range such as ${family === 4 ? "11.0.0.0-11.255.255.255" : "fd01:c::-fd01:c::ffff:ffff:ffff:ffff"}`,
   });
 }

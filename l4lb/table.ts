@@ -17,42 +17,40 @@ import { Rows, type ServiceChange } from "./rows.ts";
 import { serviceName } from "./service.ts";
 
 export interface VipTableOptions {
-  /** Id of this node among the node facts. */
+  /** This node's ID. */
   readonly node: string;
-  /** Its own addresses in canonical text: tasks there run on this node. They may change. */
+  /** This node's canonical addresses, used to recognize local tasks. The list can change. */
   readonly addresses: readonly string[];
   readonly pools: VipPools;
-  /** How long a drained task keeps its connections, milliseconds. */
+  /** How long a draining task keeps its connections. */
   readonly drainMs: number;
-  /** Wall clock, milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly now: () => number;
 }
 
-/** What became different in the table. */
 export interface VipChanges {
-  /** By the services' names. */
+  /** Changes by service name. */
   readonly services: ReadonlyMap<string, ServiceChange>;
-  /** Names whose address, or whose place among this node's own, may be another one. */
+  /** Names whose address or local backends may have changed. */
   readonly names: readonly NameKey[];
 }
 
 /** One virtual IP that tasks declare. */
 interface KnownVip {
-  /** `vipText`. */
+  /** The virtual IP, formatted by `formatVip`. */
   readonly id: string;
   readonly vip: Vip;
-  /** Its rows at present, one for each family that it has. */
+  /** The current rows, one per address family. */
   rows: readonly VipRow[];
-  /** Families in which its name needs an address for it. */
+  /** The families in which this virtual IP has requested an address. */
   families: readonly Family[];
 }
 
 const FAMILIES: readonly Family[] = [4, 6];
 
 /**
- * The virtual IPs of the cluster as every node computes them from the same facts, each with the tasks that it comes
- * from. Takes the deltas of the view: one change costs as much as the backends of the virtual IPs that it is about.
- * What drained tasks keep depends on the time, for which `tick` is there.
+ * The cluster's virtual IPs and their tasks. Every node computes the table from the same facts. Applying a view delta
+ * costs time proportional to the backends of the affected virtual IPs. Call `tick` to expire drains.
  */
 export class VipTable {
   readonly #options: VipTableOptions;
@@ -60,16 +58,16 @@ export class VipTable {
   readonly #drains: Drains;
   readonly #drained = new Drained();
   readonly #own: readonly string[];
-  /** The same members by task, and by virtual IP. */
+  /** Members, indexed by task and by virtual IP. */
   readonly #tasks = new Map<string, readonly Member[]>();
   readonly #members = new IndexedKeys<Member>();
-  /** Tasks with something wrong in their labels. */
+  /** Tasks with invalid labels. */
   readonly #troubled = new Map<string, { readonly fact: TaskFact; readonly problems: readonly string[] }>();
   readonly #vips = new Map<string, KnownVip>();
   /** Virtual IPs by name, in both families. */
   readonly #byName = new Map<string, readonly string[]>();
   readonly rows = new Rows();
-  /** Virtual IPs whose rows have to be made again. */
+  /** Virtual IPs whose rows need rebuilding. */
   readonly #dirty = new Set<string>();
 
   constructor(options: VipTableOptions) {
@@ -79,7 +77,7 @@ export class VipTable {
     this.#drains = new Drains(options.drainMs);
   }
 
-  /** Takes a whole snapshot, once, before the deltas that follow it. What is drained in it is so since it was seen. */
+  /** Loads the initial snapshot. Call once, before any delta. Drains start at each task's observation time. */
   begin(snapshot: Snapshot): VipChanges {
     const none = { changed: [], removed: [] };
     const nodes = { ...none, added: entries(snapshot.nodes) };
@@ -90,7 +88,7 @@ export class VipTable {
     return this.#settle();
   }
 
-  /** Takes one delta of the view. What begins to drain now does so at this moment. */
+  /** Applies a view delta. New drains start at the current time. */
   change({ tasks, lostTasks, vips, drains, nodes }: ViewDelta): VipChanges {
     const now = this.#options.now();
     this.#names.change(vips, nodes);
@@ -105,29 +103,28 @@ export class VipTable {
     return this.#settle();
   }
 
-  /** Ends what drained tasks have left when their time is over. */
+  /** Removes backends whose drain has timed out. */
   tick(): VipChanges {
     for (const key of this.#drains.expire(this.#options.now())) this.#drain(key, this.#drains.of(key));
     return this.#settle();
   }
 
-  /** Number of tasks that are drained: while there are any, `tick` is to be called. */
+  /** The number of draining tasks. Call `tick` periodically while it is nonzero. */
   get draining(): number {
     return this.#drains.size;
   }
 
-  /** The virtual IPs of a name, by `vipText`. */
+  /** Returns the IDs (`formatVip`) of the virtual IPs with this name. */
   vipsOf(name: string): readonly string[] {
     return this.#byName.get(name) ?? [];
   }
 
-  /** The rows of a virtual IP (`vipText`), whether or not another one has their service. */
+  /** Returns the rows for a virtual IP ID, including rows that lost a conflict. */
   rowsOf(vip: string): readonly VipRow[] {
     return this.#vips.get(vip)?.rows ?? [];
   }
 
-  /** Virtual IPs with tasks that run, of which no row is a service: without backends or address, or at the place of
-   *  another. */
+  /** Yields virtual IPs that have running tasks but no service, due to a conflict or a missing backend or address. */
   *unserved(): Generator<{ readonly id: string; readonly vip: Vip; readonly members: readonly Member[] }> {
     for (const known of this.#vips.values()) {
       const isServed = known.rows.some((row) => this.rows.get(serviceName(row.service)) === row);
@@ -135,7 +132,7 @@ export class VipTable {
     }
   }
 
-  /** The address that a name has here; undefined when it needs none, or when the pool is full. */
+  /** Returns a name's address, or undefined if the name is unused or the pool is full. */
   standing(key: NameKey): Standing | undefined {
     return this.#names.standing(key);
   }
@@ -148,7 +145,7 @@ export class VipTable {
     return this.vipsOf(name).some((vip) => this.#members.at(vip).some(isHosted));
   }
 
-  /** What is wrong with labels, by task, and which virtual IPs want the same address and port. */
+  /** Yields messages about invalid labels and conflicts. */
   *problems(): Generator<string, void, undefined> {
     for (const { fact, problems } of this.#troubled.values()) {
       for (const problem of problems) yield `task ${fact.body.id} of ${fact.body.framework.name}: ${problem}`;
@@ -157,7 +154,7 @@ export class VipTable {
     yield* this.rows.problems();
   }
 
-  /** What is wrong with the labels of one task. */
+  /** Returns one task's label errors. */
   problemsOf(task: string): readonly string[] {
     return this.#troubled.get(task)?.problems ?? [];
   }
@@ -175,7 +172,7 @@ export class VipTable {
     else this.#troubled.delete(key);
     const drain = this.#note(key, fact, now);
     const members = memberships.map(({ places, balance, ...declared }) => {
-      // As it is known here, so that it is in memory once.
+      // Share one object among all members to save memory.
       const { id, vip } = this.#vips.get(declared.id) ?? this.#create(declared.id, declared.vip);
       return { id, vip, places, balance, task: key, fact, lost, drain };
     });
@@ -233,7 +230,7 @@ export class VipTable {
     );
   }
 
-  /** Notes whether a task is drained, since `since` unless an operator's word is older. */
+  /** Updates a task's drain, which starts at `since` or at the operator's request, whichever is earlier. */
   #note(key: string, fact: TaskFact, since: number): Drain | undefined {
     const asked = this.#drained.since(key, fact);
     this.#drains.note(key, causeOf(fact, asked), Math.min(since, asked ?? since), this.#options.now());
@@ -271,7 +268,7 @@ export class VipTable {
     known.families = wanted;
   }
 
-  /** Those of its backends. */
+  /** Returns the address families of the virtual IP's backends. */
   #familiesOf({ id }: KnownVip): readonly Family[] {
     return FAMILIES.filter((family) =>
       this.#members.at(id).some(({ places }) => places.some(({ ip }) => ip.family === family)),
@@ -298,14 +295,14 @@ export class VipTable {
   }
 }
 
-/** The row with the former object of its service where that is unchanged: the data plane holds that one. */
+/** Reuses an unchanged service object, because the data plane already holds a reference to it. */
 function keepingService(row: VipRow, before: readonly VipRow[]): VipRow {
   const { service } = row;
   const same = before.find((each) => equalIp(each.service.ip, service.ip) && equalServices(each.service, service));
   return same === undefined ? row : { ...row, service: same.service };
 }
 
-/** Why a task gets no new connections, the gravest first; undefined when it does. */
+/** Returns the most severe reason to drain a task, if any. */
 function causeOf({ body: { state, health } }: TaskFact, asked: number | undefined): DrainCause | undefined {
   if (state === "killing") return "killing";
   if (health === "unhealthy") return "unhealthy";

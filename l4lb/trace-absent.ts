@@ -7,8 +7,10 @@ import type { Member, VipRow } from "./row.ts";
 import type { VipTable } from "./table.ts";
 import { fail, nodeText, type TraceHop, type VipQuestion, type VipTraceInput } from "./trace-words.ts";
 
-/** Why there is no such virtual IP, in one hop: the nearest to the answer of all reasons. `name`: without zone.
- *  `others`: rows of the name with other ports or protocols. */
+/**
+ * Returns a failed hop with the most specific reason that a virtual IP is missing. `name` excludes the zone. `others`
+ * holds the name's rows for other ports or protocols.
+ */
 export function absence(
   name: string,
   question: VipQuestion,
@@ -22,10 +24,10 @@ export function absence(
 function otherPorts(name: string, { port, protocol }: VipQuestion, others: readonly VipRow[]): TraceHop {
   const there = [...new Set(others.map(({ vip }) => `${vip.protocol} port ${vip.port}`))].join(", ");
   const asked = [protocol, port === undefined ? undefined : `port ${port}`].flatMap((word) => word ?? []).join(" ");
-  return fail("label", `${name} has ${there}, but not ${asked}: no task has a VIP label with that`);
+  return fail("label", `${name} has ${there}, but not ${asked}: no task has a matching VIP label`);
 }
 
-/** A virtual IP whose tasks run, but that is nowhere: without address or backend, or at the place of another. */
+/** Explains a virtual IP that has running tasks but no backend, no address or a conflict. */
 function unserved(name: string, { table }: VipTraceInput): TraceHop | undefined {
   for (const { id, vip, members } of table.unserved()) {
     if (!namesOf(vip).includes(name)) continue;
@@ -33,7 +35,7 @@ function unserved(name: string, { table }: VipTraceInput): TraceHop | undefined 
     if (conflict !== undefined) return fail("address", conflict.message);
     if (members.every(({ places }) => places.length === 0))
       return fail("task", `${id} gets no backend: ${reasonsOf(members, table)}`);
-    return fail("address", `${id} has no address: the pool of its family is full`);
+    return fail("address", `${id} has no address: the address pool is full`);
   }
   return undefined;
 }
@@ -45,7 +47,7 @@ function reasonsOf(members: readonly Member[], table: VipTable): string {
   return reasons.join("; ") || "its tasks have no address";
 }
 
-/** Tasks with such a label that don't run, or whose port is of a protocol that virtual IPs don't know. */
+/** Explains a matching label on a task that is not running or uses an unsupported protocol. */
 function idle(name: string, { port }: VipQuestion, input: VipTraceInput): TraceHop | undefined {
   for (const fact of input.tasks) {
     const { body, owner, observedAt } = fact;
@@ -54,14 +56,17 @@ function idle(name: string, { port }: VipQuestion, input: VipTraceInput): TraceH
     );
     if (meant === undefined) continue;
     if (meant.protocol === "sctp")
-      return fail("label", `${taskText(fact)} has that VIP label on a port of sctp; virtual IPs know tcp and udp only`);
-    const told = `so says ${nodeText(owner, input.nodeOf)} ${age(input.now - observedAt)} ago`;
-    return fail("task", `its ${taskText(fact)} is ${body.state}, ${told}`);
+      return fail(
+        "label",
+        `${taskText(fact)} has that VIP label on an SCTP port; virtual IPs support only TCP and UDP`,
+      );
+    const told = `reported by ${nodeText(owner, input.nodeOf)} ${age(input.now - observedAt)} ago`;
+    return fail("task", `${taskText(fact)} is ${body.state}, ${told}`);
   }
   return undefined;
 }
 
-/** A label that can't be used and looks as if this name was meant. */
+/** Finds an invalid label that resembles the requested name. */
 function unreadable(name: string, { tasks }: VipTraceInput): TraceHop | undefined {
   const [first = name] = name.split(".");
   for (const fact of tasks) {
@@ -78,7 +83,7 @@ function unknown(name: string, { tasks, suggest }: VipTraceInput): TraceHop {
     for (const { vip } of labelsOf(body)) for (const each of vip ? namesOf(vip) : []) names.add(each);
   const near = suggest(name, names);
   const hint = near === undefined ? "" : `; did you mean ${near}?`;
-  return fail("label", `no task that this node knows of has a VIP label for ${name}${hint}`);
+  return fail("label", `no task known to this node has a VIP label for ${name}${hint}`);
 }
 
 interface ReadLabel {
@@ -97,7 +102,7 @@ function labelsOf({ ports, framework }: Task): ReadLabel[] {
   );
 }
 
-/** What a virtual IP may be asked by. */
+/** Returns the names by which a virtual IP can be queried. */
 function namesOf({ place }: Pick<Vip, "place">): string[] {
   return place.kind === "name" ? [place.name, place.label] : [formatIp(place.ip)];
 }

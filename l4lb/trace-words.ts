@@ -5,64 +5,64 @@ import type { VipRow } from "./row.ts";
 import type { Service } from "./service.ts";
 import type { VipTable } from "./table.ts";
 
-/** What is asked for: a name, with or without framework and zone, or an address. */
+/** The virtual IP to trace: an address, or a name with optional framework and zone. */
 export interface VipQuestion {
   readonly name: string;
   readonly port: number | undefined;
   readonly protocol: string | undefined;
 }
 
-/** One hop from a label to a backend, in the order in which they are looked at. */
+/** One step from a label to a backend. Hop names are listed in trace order. */
 export interface TraceHop {
   readonly hop: "label" | "task" | "address" | "name" | "kernel" | "route" | "backend";
   readonly ok: boolean;
-  /** In plain words. */
+  /** A human-readable result. */
   readonly text: string;
 }
 
-/** What is known of the kernel. */
+/** The kernel state at the time of the trace. */
 export interface KernelView {
-  /** Why virtual IPs aren't as they should be; undefined when they are. */
+  /** The current reconciliation error, if any. */
   readonly problem: string | undefined;
-  /** What services need and was missing just now. */
+  /** Shared objects that were missing and have just been restored. */
   readonly missing: readonly string[];
-  /** By `serviceName`, read just now. */
+  /** Services by `serviceName`. */
   readonly services: ReadonlyMap<string, Service>;
 }
 
-/** What the walk needs besides the virtual IPs themselves. */
+/** Trace inputs from outside the load balancer. */
 export interface VipTraceFacts {
-  /** Every task, also those that don't run. */
+  /** All tasks, including those that are not running. */
   readonly tasks: Iterable<TaskFact>;
   readonly nodeOf: (id: string) => NodeView | undefined;
   /** Whether a DNS server runs on this node. */
   readonly hasDns: boolean;
-  /** The one of the words that is meant, perhaps. */
+  /** Returns the closest match for a possibly misspelled word. */
   readonly suggest: (word: string, among: Iterable<string>) => string | undefined;
-  /** Wall clock, milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly now: number;
 }
 
 export interface VipTraceInput extends VipTraceFacts {
   readonly table: VipTable;
   readonly kernel: KernelView;
-  /** Whether DNS has an address of a name. */
+  /** Returns true if the address is published in DNS for the name. */
   readonly isNamed: (name: string, ip: Ip) => boolean;
 }
 
 export interface VipTrace {
   readonly hops: readonly TraceHop[];
-  /** The services that lead on; empty when there are none. */
+  /** The matching rows, whose backends the caller can probe. */
   readonly rows: readonly VipRow[];
 }
 
-/** A node by the name that people know, or by its id. */
+/** Formats a node by name, falling back to its ID. */
 export function nodeText(id: string, nodeOf: (id: string) => NodeView | undefined): string {
   const node = nodeOf(id);
   return node === undefined ? `node ${id}` : `node ${node.fact.body.name}`;
 }
 
-/** The first of many, and how many more there are. */
+/** Joins the first eight items and counts the rest. */
 export function listed(texts: readonly string[]): string {
   const shown = texts.slice(0, 8).join(", ");
   return texts.length > 8 ? `${shown} and ${texts.length - 8} more` : shown;

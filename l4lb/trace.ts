@@ -20,8 +20,10 @@ import {
   type VipTraceInput,
 } from "./trace-words.ts";
 
-/** Walks from the labels of tasks to what the kernel has of a virtual IP. The first hop that isn't `ok` is what to look
- *  at. Whether backends answer is for the caller to try. */
+/**
+ * Traces a virtual IP from task labels to the kernel. The first failed hop locates the problem. The caller probes the
+ * backends.
+ */
 export function traceVip(question: VipQuestion, input: VipTraceInput): VipTrace {
   const name = question.name.replace(/\.$/, "").toLowerCase();
   const short = name.endsWith(`.${VIP_ZONE}`) ? name.slice(0, -VIP_ZONE.length - 1) : name;
@@ -32,7 +34,7 @@ export function traceVip(question: VipQuestion, input: VipTraceInput): VipTrace 
   return { hops: inOrder([...rivals, ...meant.flatMap((row) => rowHops(row, input))]), rows: meant };
 }
 
-/** Virtual IPs without name that would be at this address, too, and aren't. */
+/** Reports virtual IPs that lost a conflict with these rows. */
 function conflictsAt(rows: readonly VipRow[], table: VipTable): TraceHop[] {
   const services = rows.map(({ service }) => serviceName(service));
   const conflicts = [...table.rows.conflicts()].filter(({ service }) => services.includes(service));
@@ -72,37 +74,38 @@ function rowHops(row: VipRow, input: VipTraceInput): TraceHop[] {
 function taskHop({ fact, lost, drain }: Member, input: VipTraceInput): TraceHop {
   const { body, owner, observedAt } = fact;
   const health = body.health === "unknown" ? "" : `, ${body.health}`;
-  const told = `so says ${nodeText(owner, input.nodeOf)} ${age(input.now - observedAt)} ago`;
+  const told = `reported by ${nodeText(owner, input.nodeOf)} ${age(input.now - observedAt)} ago`;
   const drained =
-    drain === undefined
-      ? ""
-      : `; it gets no new connections since ${age(input.now - drain.since)}, because ${CAUSES[drain.cause]}`;
-  const gone = lost ? "; that node can't be reached now" : "";
+    drain === undefined ? "" : `; draining for ${age(input.now - drain.since)} because ${CAUSES[drain.cause]}`;
+  const gone = lost ? "; that node is unreachable" : "";
   return pass("task", `task ${body.id} is ${body.state}${health}, ${told}${drained}${gone}`);
 }
 
 const CAUSES = {
-  killing: "its framework ends it",
+  killing: "its framework is stopping it",
   unhealthy: "its health check fails",
-  drained: "an operator drains it or its node",
+  drained: "an operator drained it or its node",
 } as const;
 
-/** Whether there is anybody to send a connection to. */
+/** Returns a failed hop if no backend can accept connections. */
 function serviceHops(row: VipRow, input: VipTraceInput): TraceHop[] {
   const { service, members, lost } = row;
   const name = serviceName(service);
   if (lost) {
     const owners = [...new Set(members.map(({ fact }) => nodeText(fact.owner, input.nodeOf)))];
     return [
-      fail("task", `${name}: no node of its tasks can be reached (${owners.join(", ")}); its last backends are kept`),
+      fail(
+        "task",
+        `${name}: all backend nodes are unreachable (${owners.join(", ")}); keeping the last known backends`,
+      ),
     ];
   }
   if (service.backends.some(({ weight }) => weight > 0)) return [];
   const why = members.map(({ fact: { body }, drain, balance }) => {
     if (drain !== undefined) return `${body.id}: ${CAUSES[drain.cause]}`;
-    return balance.weight === 0 ? `${body.id}: its label L4LB_WEIGHT is 0` : `${body.id}: its node can't be reached`;
+    return balance.weight === 0 ? `${body.id}: its label L4LB_WEIGHT is 0` : `${body.id}: its node is unreachable`;
   });
-  return [fail("task", `${name}: none of its tasks gets new connections: ${listed(why)}`)];
+  return [fail("task", `${name}: no task accepts new connections: ${listed(why)}`)];
 }
 
 function addressHop({ vip: { place }, service }: VipRow, { table, now }: VipTraceInput): TraceHop {
@@ -116,21 +119,26 @@ function addressHop({ vip: { place }, service }: VipRow, { table, now }: VipTrac
 function nameHops({ vip: { place }, service: { ip } }: VipRow, { hasDns, isNamed }: VipTraceInput): TraceHop[] {
   if (place.kind === "ip") return [];
   const full = `${place.name}.${VIP_ZONE}`;
-  if (!hasDns) return [pass("name", "no DNS server of ours runs on this node (setting dns)")];
-  if (isNamed(place.name, ip)) return [pass("name", `${full} is ${formatIp(ip)} in DNS here`)];
-  return [fail("name", `${full} is not ${formatIp(ip)} in DNS here: names come after the kernel has their services`)];
+  if (!hasDns) return [pass("name", "the DNS server is disabled on this node (setting dns)")];
+  if (isNamed(place.name, ip)) return [pass("name", `${full} resolves to ${formatIp(ip)} on this node`)];
+  return [
+    fail(
+      "name",
+      `${full} does not resolve to ${formatIp(ip)} on this node: a name is published only after its service is in the kernel`,
+    ),
+  ];
 }
 
 function kernelHop({ service }: VipRow, { kernel }: VipTraceInput): TraceHop {
   const name = serviceName(service);
   const have = kernel.services.get(name);
-  if (kernel.missing.length > 0) return fail("kernel", `was missing, and is put back now: ${listed(kernel.missing)}`);
+  if (kernel.missing.length > 0) return fail("kernel", `restored missing kernel objects: ${listed(kernel.missing)}`);
   if (have === undefined) return fail("kernel", `service ${name} is not in the kernel${because(kernel)}`);
   if (!equalServices(have, service))
-    return fail("kernel", `service ${name} is not in the kernel as it should be${because(kernel)}`);
+    return fail("kernel", `service ${name} is out of sync in the kernel${because(kernel)}`);
   return pass("kernel", `service ${name} with ${count(have.backends.length, "backend")} is in the kernel`);
 }
 
 function because({ problem }: KernelView): string {
-  return problem === undefined ? "; it is put back within seconds" : `: ${problem}`;
+  return problem === undefined ? "; the agent will restore it within seconds" : `: ${problem}`;
 }

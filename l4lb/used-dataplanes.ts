@@ -3,8 +3,10 @@ import type { DataplaneKind } from "./dataplane.ts";
 
 const KINDS: readonly DataplaneKind[] = ["nftables", "ipvs", "socket"];
 
-/** Which data planes this node has objects of in its kernel, in a file that outlives the agent: so that after a change
- *  of the setting what the one before made is taken away, and nothing that another program made. */
+/**
+ * Records on disk which data planes this node has used. After the setting changes, the agent can then remove the
+ * previous data plane's objects without touching other programs' objects.
+ */
 export class UsedDataplanes {
   readonly #files: Files;
   readonly #path: string;
@@ -17,17 +19,17 @@ export class UsedDataplanes {
     this.#kinds = new Set(KINDS.filter((kind) => words.includes(kind)));
   }
 
-  /** Those that were used and are not `kind`. */
+  /** Returns the recorded data planes other than `kind`. */
   others(kind: DataplaneKind | undefined): DataplaneKind[] {
     return [...this.#kinds].filter((each) => each !== kind);
   }
 
-  /** Notes, before it makes anything, that a data plane is used. */
+  /** Records a data plane. Call before it creates any service. */
   add(kind: DataplaneKind): void {
     if (!this.#kinds.has(kind)) this.#write(new Set([...this.#kinds, kind]));
   }
 
-  /** Nothing of it is left. */
+  /** Call after all of the data plane's objects are removed. */
   delete(kind: DataplaneKind): void {
     if (this.#kinds.has(kind)) this.#write(this.#kinds.difference(new Set([kind])));
   }

@@ -24,13 +24,14 @@ import { VipTable } from "./table.ts";
 import { traceVip } from "./trace.ts";
 import type { KernelView, VipQuestion, VipTrace, VipTraceFacts } from "./trace-words.ts";
 
-/** Wait of a change for others that come with it, milliseconds. */
+/** How long to collect changes into one batch. */
 const GATHER_MS = 5;
-/** Time between looks at drains, claims and the membership, milliseconds. */
+/** The interval for checking drains, claims and completion of the initial sync. */
 const TICK_MS = 250;
-/** Time from the end of one look at the kernel to the next, milliseconds: below the 5 s in which what somebody
- *  else changes must be repaired. Where a look that finds nothing to do takes long, because there are very many
- *  services, it is so many times as long as that, so that looking costs a hundredth of a processor at most. */
+/**
+ * The delay between drift checks, chosen to repair drift within 5 s. With very many services, the delay grows to
+ * `IDLE_GAP_FACTOR` times the duration of an idle check, which limits checks to 1% of a CPU.
+ */
 const REPAIR_MS = 2000;
 const GAP_PER_LOOK = 100;
 const MIN_GAP_MS = 200;
@@ -42,27 +43,29 @@ const OBJECTS_NAMED = 20;
 export interface VipsOptions {
   readonly chosen: ChosenDataplane;
   readonly settings: VipSettings;
-  /** Id of this node among the node facts, and its addresses in canonical text. */
+  /** This node's ID and canonical addresses. */
   readonly node: string;
   readonly addresses: readonly string[];
   readonly view: FactView;
-  /** True once the view is complete: before that nothing is taken away, and nothing new is claimed. */
+  /** Returns true after the initial sync. Until then, nothing is removed or newly claimed. */
   readonly isComplete: () => boolean;
-  /** Publishes claims of this node. */
+  /** Publishes this node's claims. */
   readonly publish: (words: readonly ClaimWord[]) => void;
-  /** Hands names to DNS. */
+  /** Publishes names in DNS. */
   readonly name: (names: readonly PublishedName[]) => void;
-  /** Called after the first good comparison with a complete view; true when it has taken something out of the kernel
-   *  that services may share. */
+  /**
+   * Called after the first successful pass with a complete view. Returns true if it removed kernel objects that the
+   * active data plane may share.
+   */
   readonly onSettled: () => boolean;
-  /** Told when something of the report may be different. */
+  /** Called when the report may have changed. */
   readonly onChange: () => void;
   readonly clock: Clock;
   readonly random: () => number;
   readonly log: Log;
 }
 
-/** The virtual IPs of a node: from the facts of all nodes into its kernel and its names. */
+/** Keeps a node's data plane and virtual IP names in sync with the cluster's facts. */
 export class Vips implements VipReport {
   readonly #table: VipTable;
   readonly #keeper: VipKeeper;
@@ -73,7 +76,7 @@ export class Vips implements VipReport {
   readonly #claims = new OwnClaims();
   readonly #loop: Loop;
   readonly #cancels: Cancel[];
-  /** What changed since the last time that changes were carried out, and when the first of it came. */
+  /** Changes waiting for the next batch. */
   readonly #services = new Map<string, ServiceChange>();
   readonly #changedNames = new Map<string, NameKey>();
   #gathering: Cancel | undefined;
@@ -83,7 +86,7 @@ export class Vips implements VipReport {
   #failure: string | undefined;
   #repairs: readonly VipRepair[] = [];
   #nextPass: Cancel | undefined;
-  /** A comparison was asked for, however quiet the kernel is. */
+  /** Forces a full pass even if the data plane reports no drift. */
   #isAsked = true;
 
   constructor(options: VipsOptions) {
@@ -123,7 +126,7 @@ export class Vips implements VipReport {
     return { kind: dataplane.kind, reason };
   }
 
-  /** Why the kernel isn't as it should be; undefined when it is. */
+  /** The current reconciliation error, if any. */
   get failure(): string | undefined {
     return this.#failure;
   }
@@ -183,8 +186,10 @@ export class Vips implements VipReport {
     return traceVip(question, { ...facts, table: this.#table, kernel: this.#examine(), isNamed });
   }
 
-  /** Reads what the kernel has now, and puts back what services need and is missing; what is wrong with services is
-   *  left to the next comparison, which is asked for. Throws a NetError when the kernel can't be read. */
+  /**
+   * Restores missing shared objects, reads the services and requests a pass to repair them. Throws a NetError if the
+   * kernel cannot be read.
+   */
   #examine(): KernelView {
     const { dataplane } = this.#options.chosen;
     const { made } = dataplane.prepare();
@@ -193,13 +198,13 @@ export class Vips implements VipReport {
     return { problem: this.#failure, missing: made, services };
   }
 
-  /** Asks for a comparison with the kernel. */
+  /** Requests a full reconciliation pass. */
   request(): void {
     this.#isAsked = true;
     this.#loop.request();
   }
 
-  /** Leaves the kernel as it is. */
+  /** Stops without changing kernel state. */
   async stop(): Promise<void> {
     for (const cancel of this.#cancels) cancel();
     this.#gathering?.();
@@ -208,7 +213,7 @@ export class Vips implements VipReport {
     this.#options.chosen.dataplane.close();
   }
 
-  /** Takes what changed in the table; called in the middle of the view's steps. */
+  /** Queues table changes instead of applying them, because this runs during a view update. */
   #note({ services, names }: ReturnType<VipTable["change"]>): void {
     if (services.size === 0 && names.length === 0) return;
     const { clock } = this.#options;
@@ -221,7 +226,7 @@ export class Vips implements VipReport {
     });
   }
 
-  /** The short way of news: claims, names that go, the kernel, names that come. */
+  /** Applies a batch incrementally, in order: claims, DNS withdrawals, kernel changes, DNS additions. */
   #carryOut(): void {
     const { name, clock, isComplete } = this.#options;
     if (isComplete()) this.#look(this.#changedNames.values());
@@ -234,7 +239,7 @@ export class Vips implements VipReport {
     const isNews = this.#services.size > 0;
     this.#services.clear();
     name(this.#names.after(names));
-    // What can't be taken away yet is left to a comparison.
+    // A later full pass performs the deferred removals.
     if (!complete) this.#isAsked = true;
     if (refused.length > 0) this.request();
     if (isNews) this.#count(clock.monotonic() - this.#newsAt);
@@ -246,7 +251,7 @@ export class Vips implements VipReport {
     this.metrics.longestDelayMs = Math.max(this.metrics.longestDelayMs, delayMs);
   }
 
-  /** Passes that come by themselves compare only where the kernel may not be as it was left. */
+  /** Periodic passes skip the full comparison unless the kernel may have drifted. */
   #pass(): void {
     const { clock } = this.#options;
     const startedAt = clock.monotonic();
@@ -291,12 +296,14 @@ export class Vips implements VipReport {
     const { onSettled, log, chosen } = this.#options;
     this.#isSettled = true;
     log.info("virtual IPs in the kernel", { dataplane: chosen.dataplane.kind, services: this.#table.rows.size });
-    // Data planes share the device of the addresses, which goes with the former one, so that it is looked at once more.
+    // Removing the previous data plane can delete the shared device, so reconcile again.
     if (onSettled()) this.#keeper.reconcile(wanted, true);
   }
 
-  /** `lookMs`: how long it took to find that nothing is to be done; 0 after a pass that put things right, which says
-   *  nothing about how long the next will take. */
+  /**
+   * `idleCheckMs` is the duration of a check that found no work. Pass 0 after a repair, whose duration does not predict
+   * the next check.
+   */
   #plan(lookMs: number): void {
     const gap = Math.max(REPAIR_MS, GAP_PER_LOOK * lookMs);
     this.#nextPass = this.#options.clock.schedule(gap, () => this.#loop.request());
@@ -304,7 +311,7 @@ export class Vips implements VipReport {
 
   #failed(error: unknown): void {
     const failure = messageOf(error);
-    // The same problem is logged once, however often the pass is tried again.
+    // Log each error once, not on every retry.
     if (failure !== this.#failure) this.#options.log.error("virtual IPs not as they should be", { problem: failure });
     this.#failure = failure;
     this.#options.onChange();
@@ -317,7 +324,7 @@ export class Vips implements VipReport {
     else if (complete) this.#look(this.#claims.unfit());
   }
 
-  /** From now on it is known what is not there: names are claimed, and what is too much is taken away. */
+  /** Runs after the initial sync, when it becomes safe to claim names and remove stale services. */
   #completed(): void {
     this.#wasComplete = true;
     const { view, node } = this.#options;
@@ -345,7 +352,7 @@ export class Vips implements VipReport {
     return standings.map(({ address }) => address).filter((ip) => this.#servicesAt(name, ip).length > 0);
   }
 
-  /** One service that the kernel has is enough: another one that it refuses must not take the name away. */
+  /** One installed service is enough. A rejected service on another port must not remove the name from DNS. */
   #isServed(name: string, ip: Ip): boolean {
     return this.#servicesAt(name, ip).some((service) => this.#keeper.has(service));
   }

@@ -3,8 +3,10 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { linkLeadsTo } from "../../kernel/link-netns.ts";
 import { NetError } from "../../lib/error.ts";
 
-/** The network namespace of a container, as a kernel to close: by its path, by the number of a process in it, or by the
- *  id under which our CNI plugins attached it. Throws a NetError `not-found`. */
+/**
+ * Opens a container's network namespace by path, process ID or CNI container ID. The caller must close the result.
+ * Throws a `not-found` NetError if nothing matches.
+ */
 export function containerKernel(kernel: Kernel, container: string): Kernel {
   const path = container.startsWith("/")
     ? container
@@ -15,13 +17,15 @@ export function containerKernel(kernel: Kernel, container: string): Kernel {
   if (netns !== undefined) return kernel.within(netns);
   throw new NetError("not-found", {
     tried: `find container ${JSON.stringify(container.slice(0, 100))}`,
-    said: "there is no such process, namespace, or container on an overlay of this node",
-    remedy: "give the number of a process in it, the path of its network namespace, or its whole CNI id",
+    said: "no matching process, network namespace or overlay container exists on this node",
+    remedy: "specify the container's process ID, network namespace path or full CNI container ID",
   });
 }
 
-/** Our plugins name the container in the alias of its link on the host: `dcos-net <overlay> <container> <interface>`.
- *  The namespace is the one with a link at the other end. */
+/**
+ * Finds the container's host veth by its alias, `dcos-net <overlay> <container> <interface>`, and returns the path of
+ * the namespace that holds the peer.
+ */
 function pathOfAttached(kernel: Kernel, container: string): string | undefined {
   const link = kernel.links().find(({ alias }) => alias?.split(" ")[2] === container);
   if (link?.peer === undefined) return undefined;

@@ -8,8 +8,7 @@ import { openersOf } from "../../l4lb/dataplanes/openers.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { removeDataplane } from "./remove-dataplane.ts";
 
-/** The data planes that this node has noted to have used, and those that show in its kernel although the note is
- *  lost. */
+/** Lists the data planes that this node has recorded as used, and any others that have objects in the kernel. */
 export function vipResources({
   config,
   kernel,

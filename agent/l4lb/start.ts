@@ -22,7 +22,7 @@ import type { RunningDns } from "../dns/start.ts";
 import { bpfDirHistory, releaseBpfDirs, removeDataplane } from "./remove-dataplane.ts";
 import { withTrial } from "./trial.ts";
 
-/** Wait before a kernel that has no data plane is asked again: a module may come, or be brought. */
+/** Retry interval if no data plane is available. A missing kernel module may be loaded later. */
 const RETRY_MS = 10_000;
 
 export interface VipParts {
@@ -32,19 +32,18 @@ export interface VipParts {
   readonly log: Log;
   readonly retries: Retries;
   readonly source: ClusterSource;
-  /** Gets the names of virtual IPs; undefined where no DNS server runs. */
+  /** Serves virtual IP names. Undefined if the DNS server is disabled. */
   readonly dns: RunningDns | undefined;
 }
 
 type RemovalParts = Omit<VipParts, "source" | "dns">;
 
-/** Takes away what virtual IPs left in the kernel, for a node that is to have none any more. */
+/** Removes the kernel objects of all recorded data planes when virtual IPs are disabled. */
 export function removeVips(parts: RemovalParts): void {
   removeOthers(parts, new UsedDataplanes(parts.files, parts.config.state_dir), undefined);
 }
 
-/** The virtual IPs of an agent, from when the kernel has a data plane for them: one that has none is asked again from
- *  time to time. */
+/** Runs the agent's virtual IPs. Retries periodically until a data plane is available. */
 export class RunningVips implements VipState {
   readonly #settings: VipSettings;
   readonly #parts: VipParts;
@@ -55,7 +54,7 @@ export class RunningVips implements VipState {
   readonly #named = Promise.withResolvers<void>();
   #onChange = () => {};
 
-  /** Throws a NetError `invalid` for a setting that can't be used. */
+  /** Throws an `invalid` NetError if a setting is invalid. */
   constructor(parts: VipParts) {
     this.#parts = parts;
     this.#settings = vipSettings(parts.config);
@@ -63,7 +62,7 @@ export class RunningVips implements VipState {
     this.#try();
   }
 
-  /** Resolves when the names of virtual IPs are complete for the first time, or when there can't be any now. */
+  /** Resolves once all virtual IP names are published, or when startup fails. */
   get named(): Promise<void> {
     return this.#named.promise;
   }
@@ -76,7 +75,7 @@ export class RunningVips implements VipState {
     return this.#vips === undefined ? this.#problem : this.#vips.failure;
   }
 
-  /** Calls `onChange` whenever something of the state may be different. */
+  /** Calls `onChange` whenever the state may have changed. */
   watch(onChange: () => void): void {
     this.#onChange = onChange;
   }
@@ -103,7 +102,7 @@ export class RunningVips implements VipState {
 
   #start(): Vips {
     const { config, kernel, log, source, dns, retries } = this.#parts;
-    // What has served here before needs no trial, which would delay each restart.
+    // Skip the self-test if nftables has worked on this node before. The test would delay every restart.
     const isNew = config.l4lb === "auto" && !this.#used.others(undefined).includes("nftables");
     const openers = isNew ? withTrial(openersOf(config)) : openersOf(config);
     const chosen = chooseDataplane(openers, kernel, config.l4lb === "off" ? "auto" : config.l4lb);
@@ -137,12 +136,12 @@ export class RunningVips implements VipState {
   }
 }
 
-/** True when there was something to remove. */
+/** Removes all recorded data planes except `kept`. Returns true if there were any. */
 function removeOthers(parts: RemovalParts, used: UsedDataplanes, kept: DataplaneKind | undefined): boolean {
   const { log, retries } = parts;
   const others = used.others(kept);
   for (const kind of others) {
-    void retries.attempt(`remove the former data plane of virtual IPs, ${kind}`, () => {
+    void retries.attempt(`remove the previous virtual IP data plane (${kind})`, () => {
       removeDataplane(parts, kind);
       used.delete(kind);
       log.info("former data plane of virtual IPs removed", { dataplane: kind });

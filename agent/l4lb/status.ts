@@ -3,7 +3,7 @@ import type { VipState } from "../../l4lb/report.ts";
 
 const PROBLEMS_SHOWN = 20;
 
-/** The virtual IPs as the status shows them. */
+/** Builds the virtual IP section of the agent status. */
 export function vipStatusOf(state: VipState): VipStatus {
   const vips = state.current();
   const failure = state.problem();

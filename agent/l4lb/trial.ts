@@ -2,9 +2,11 @@ import { Scratch, TrialNetwork } from "../../host/trial-network.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { Openers } from "../../l4lb/choose-dataplane.ts";
 
-/** The same, but nftables opens only when it has carried a connection in namespaces of its own, so that `auto` goes on
- *  to the next otherwise. The others can't be tried so: they reach beyond their namespace, to the control group and
- *  into containers. */
+/**
+ * Makes the nftables opener test a connection in scratch namespaces first, so that `auto` falls back to the next data
+ * plane if the test fails. The other data planes cannot be tested in isolation because they affect the cgroup and
+ * containers.
+ */
 export function withTrial(openers: Openers): Openers {
   const open = openers.get("nftables");
   if (open === undefined) return openers;
@@ -15,7 +17,7 @@ export function withTrial(openers: Openers): Openers {
   });
 }
 
-/** That an agent may not make namespaces says nothing against a data plane. */
+/** Returns undefined if the agent cannot create namespaces. The data plane may still work. */
 function networkIn(scratch: Scratch): TrialNetwork | undefined {
   try {
     return new TrialNetwork(scratch);

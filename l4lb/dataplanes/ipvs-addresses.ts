@@ -6,23 +6,30 @@ import { prepareVipDevice, removeVipDevice, VIP_ROUTE_PROTOCOL } from "./vip-dev
 
 const TABLE_LOCAL = 255;
 
-/** The addresses of virtual IPs, which must be the node's own, or packets to them would pass IPVS by. Each is a local
- *  route to our device: unlike an address of it, a route isn't announced, chosen as a source or seen by other programs'
- *  bind. */
+/**
+ * Makes virtual IPs local to the node, because IPVS only sees packets for local addresses. Uses local routes instead of
+ * interface addresses, which would be announced, selected as source addresses and bound by other programs.
+ */
 export class IpvsAddresses {
-  /** By text. */
+  /** Routes by formatted address. */
   readonly #present = new Map<string, Route>();
-  /** Without service at the last `prepare`: they go with the next one. Until then a client with a connection to the
-   *  service is told that it has ended, by a node that still takes the packets for its own. */
+  /**
+   * Addresses that had no service at the last `prepare`. They stay local until the next call, so that clients with open
+   * connections receive a reset.
+   */
   readonly #idle = new Set<string>();
-  /** The namespace's main address of each family: the first that the kernel names. Connections of its own processes
-   *  begin with it, not with the virtual IP, to which no backend could answer. */
+  /**
+   * The namespace's first global address in each family. Local processes use it as their source address, because a
+   * backend could not reply to the virtual IP.
+   */
   readonly #sources = new Map<Family, Ip>();
 
   constructor(private readonly kernel: Kernel) {}
 
-  /** Makes the device, reads which addresses there are, adds those that are missing and takes away those that have had
-   *  no service for two calls. Names what it made. */
+  /**
+   * Creates the device and missing routes, and removes routes that have been unused for two calls. Returns descriptions
+   * of the created objects.
+   */
   prepare(wanted: readonly Ip[]): string[] {
     const made = prepareVipDevice(this.kernel);
     this.load();
@@ -36,7 +43,7 @@ export class IpvsAddresses {
     return [...made, ...missing.map((ip) => `route to ${formatIp(ip)}`)];
   }
 
-  /** Reads which addresses there are. */
+  /** Reads the routes from the kernel. */
   load(): void {
     this.#present.clear();
     for (const route of this.kernel.routes({ table: TABLE_LOCAL, dev: VIP_DEVICE, local: true })) {
@@ -48,7 +55,7 @@ export class IpvsAddresses {
     return this.#present.has(formatIp(ip));
   }
 
-  /** True for an address that the reference put there: what IPVS has on it is the reference's too. */
+  /** Returns true if DC/OS created the route, and therefore also the IPVS services on this address. */
   isInherited(ip: Ip): boolean {
     const route = this.#present.get(formatIp(ip));
     return route !== undefined && route.protocol !== VIP_ROUTE_PROTOCOL;
@@ -58,7 +65,7 @@ export class IpvsAddresses {
     return [...this.#present.values()].map(({ dst }) => dst.ip);
   }
 
-  /** One error, or undefined, for each address. */
+  /** Returns one error or undefined per address. */
   add(addresses: readonly Ip[]): (Error | undefined)[] {
     const routes = addresses.map((ip) => this.#routeTo(ip));
     const outcome = this.kernel.attempt(routes.map((route): Operation => ({ do: "route.replace", route })));
@@ -68,7 +75,7 @@ export class IpvsAddresses {
     return outcome;
   }
 
-  /** Takes away all addresses, and the device with the last of its routes. */
+  /** Removes all addresses, and the device if it has no other routes. */
   remove(): void {
     this.load();
     this.#throwFirst(this.#drop([...this.#present.keys()]));

@@ -2,8 +2,10 @@ import type { Change, Dataplane, Foundation, ServiceCounters } from "../dataplan
 import { backendName, type Service, serviceName } from "../service.ts";
 import type { IpvsNamespaces } from "./ipvs-namespaces.ts";
 
-/** Virtual IPs of the node and of the containers that carry them themselves, as one data plane. What the node's own
- *  namespace has counts as what there is; the others are made alike. */
+/**
+ * Presents the node and all registered container namespaces as one data plane. The node's services are authoritative
+ * and are mirrored into the containers.
+ */
 export class IpvsEverywhere implements Dataplane {
   readonly kind = "ipvs";
 

@@ -4,47 +4,46 @@ import { type Family, formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
 
-/** Our table of nftables rules, of family inet; whatever is in it is ours. */
+/** The nftables table (family inet) that this data plane owns exclusively. */
 export const IPVS_TABLE = "dcos_l4lb_ipvs";
 const TABLE = `inet ${IPVS_TABLE}`;
 const NAME = ["inet", IPVS_TABLE] as const;
 const SET = { 4: "vips4", 6: "vips6" } as const;
-/** All sets, and their definitions. */
+/** Set definitions by name. */
 const SETS: Readonly<Record<string, string>> = {
   [SET[4]]: "type ipv4_addr ;",
   [SET[6]]: "type ipv6_addr ;",
   links: LINKS_SET,
 };
 
-/** Elements of one command: nft parses long ones slowly. */
+/** Maximum elements per command. nft parses long commands slowly. */
 const ELEMENTS = 1000;
 
 interface Chain {
   readonly name: string;
-  /** Absent for a chain that another leads to. */
+  /** Set only for base chains. */
   readonly hook?: string;
-  /** By name, which is the rule's comment: so its absence can be told without reading what it says. */
+  /** Rules by name. The name is stored as the rule's comment, so drift detection need not parse rules. */
   readonly rules: Readonly<Record<string, string>>;
 }
 
 const FAMILIES = [4, 6] as const;
 const WORD = { 4: "ip", 6: "ip6" } as const;
 
-/** Priorities: destination translation of host ports is at -100; IPVS takes packets at -98 where they start and at 99
- *  where they arrive; source translation is at 100. */
+/** Priorities are relative to host port DNAT (-100), IPVS (-98 on output, 99 on input) and SNAT (100). */
 const CHAINS: readonly Chain[] = [
-  // A translation that changes nothing, but ends the search for others: a host port of the same number would take
-  // what is for the virtual IP, whose address is local too.
+  // An identity DNAT stops further NAT lookups. Virtual IPs are local addresses, so a host port with the same number
+  // would otherwise capture their traffic.
   { name: "prerouting", hook: "type nat hook prerouting priority -110 ;", rules: untranslated() },
   { name: "output", hook: "type nat hook output priority -110 ;", rules: untranslated() },
-  // Only the node can put the virtual IP back into the backend's answers.
+  // Replies must pass through this node, which restores the virtual IP as their source.
   { name: "translated", rules: Object.fromEntries(MASQUERADE_RULES.map(({ name, text }) => [name, text])) },
   {
     name: "postrouting",
     hook: "type nat hook postrouting priority 90 ;",
     rules: perFamily((family) => ({ translated: `ct original ${WORD[family]} daddr @${SET[family]} goto translated` })),
   },
-  // What IPVS has not taken is for a port without service, where a process of the host must not answer.
+  // Packets that IPVS did not consume are for ports with no service. Host processes must not answer them.
   {
     name: "input",
     hook: "type filter hook input priority 110 ;",
@@ -69,7 +68,7 @@ function perFamily(rules: (family: Family) => Readonly<Record<string, string>>):
   return Object.fromEntries(named);
 }
 
-/** The table without addresses, in place of whatever is in it. */
+/** Recreates the table with empty address sets. */
 const TABLE_COMMANDS: readonly string[] = [
   `delete table ${TABLE}`,
   `add table ${TABLE}`,
@@ -80,15 +79,15 @@ const TABLE_COMMANDS: readonly string[] = [
   ]),
 ];
 
-/** The firewall's part in virtual IPs on IPVS, in one namespace. */
+/** The nftables rules that support IPVS in one namespace. */
 export interface IpvsFirewall {
-  /** Why there is none: the kernel, or the machine, has no nftables for it. Undefined when there is. */
+  /** The reason that nftables is unavailable, if it is. */
   readonly lacking: string | undefined;
-  /** Makes the table as it should be, and with these addresses, where it isn't; names what it made. */
+  /** Reconciles the table and its addresses. Returns descriptions of the created objects. */
   prepare(addresses: readonly Ip[]): string[];
-  /** Adds addresses and takes others away, in one transaction. */
+  /** Adds and removes addresses in one transaction. */
   change(add: readonly Ip[], remove?: readonly Ip[]): void;
-  /** Takes the table away, if it is there. */
+  /** Removes the table if it exists. */
   remove(): void;
 }
 
@@ -96,8 +95,7 @@ export function ipvsFirewall(kernel: Kernel): IpvsFirewall {
   return new Firewall(kernel);
 }
 
-/** For a namespace whose only clients are its own processes: nothing is forwarded, and its routes give connections a
- *  source that answers come back to. */
+/** For container namespaces, which forward nothing and whose routes already select a reachable source address. */
 export const NO_FIREWALL: IpvsFirewall = {
   lacking: undefined,
   prepare: () => [],
@@ -111,7 +109,7 @@ class Firewall implements IpvsFirewall {
   constructor(private readonly kernel: Kernel) {}
 
   prepare(addresses: readonly Ip[]): string[] {
-    // Each try would have the kernel look for modules.
+    // Every retry would make the kernel search for modules.
     if (this.lacking !== undefined) return [];
     try {
       return this.#prepare(addresses);
@@ -140,7 +138,7 @@ class Firewall implements IpvsFirewall {
   #prepare(addresses: readonly Ip[]): string[] {
     const outline = this.#outline();
     if (outline === undefined || !isWhole(outline)) {
-      // By itself, so that a kernel without such tables says only that.
+      // Use a separate transaction to get a single clear error if the kernel lacks inet tables.
       if (outline === undefined) this.kernel.nftables.run([`add table ${TABLE}`]);
       this.kernel.nftables.run([...TABLE_COMMANDS, ...elementCommands("add", addresses)]);
       return [`table ${TABLE}`];
@@ -163,7 +161,7 @@ class Firewall implements IpvsFirewall {
   }
 }
 
-/** True when all chains, rules and sets are there, and nobody has put anything between. */
+/** Returns true if all chains, rules and sets exist and no foreign rule has been inserted. */
 function isWhole({ dormant, chains, sets }: NftOutline): boolean {
   const fits = ({ name, rules }: Chain): boolean => {
     const found = chains.find((chain) => chain.name === name);
@@ -177,7 +175,7 @@ function isWhole({ dormant, chains, sets }: NftOutline): boolean {
   return !dormant && CHAINS.every(fits) && Object.keys(SETS).every((name) => sets.includes(name));
 }
 
-/** No library, or a kernel without tables for IP. */
+/** Returns true if libnftables or kernel support for inet tables is missing. */
 function isAbsence(error: unknown): error is NetError {
   return error instanceof NetError && (error.code === "unavailable" || error.code === "unsupported");
 }

@@ -6,10 +6,10 @@ import type { Change, Dataplane } from "../dataplane.ts";
 import { planServices } from "../plan.ts";
 import type { Service } from "../service.ts";
 
-/** Longest path of a namespace, in bytes. */
+/** Maximum length of a namespace path, in bytes. */
 const PATH_LIMIT = 4096;
 
-/** A namespace with virtual IPs of its own. */
+/** A namespace with its own copy of the virtual IPs. */
 interface Member {
   readonly netns: Netns;
   readonly kernel: Kernel;
@@ -20,23 +20,23 @@ export interface IpvsNamespacesOptions {
   /** The node's own namespace, from which paths are opened. */
   readonly kernel: Kernel;
   readonly files: Pick<Files, "list" | "read">;
-  /** The directory in which the CNI plugin `dcos-l4lb` leaves, for each container, a file that holds nothing but the
-   *  path of its namespace. */
+  /** The directory where the `dcos-l4lb` CNI plugin writes one file per container, holding its namespace path. */
   readonly directory: string;
-  /** A data plane for a namespace whose only clients are its own processes. */
+  /** Opens a data plane that serves only the namespace's own processes. */
   readonly open: (kernel: Kernel) => Dataplane;
 }
 
-/** The namespaces of containers that have no way to the node, and so carry all virtual IPs themselves. They are
- *  looked for again each time that `keep` is called. */
+/** Mirrors virtual IPs into containers whose traffic does not pass through the node's namespace. */
 export class IpvsNamespaces {
-  /** By identity of the namespace: several files may mean the same. */
+  /** Keyed by namespace ID, because several files can refer to the same namespace. */
   readonly #members = new Map<string, Member>();
 
   constructor(private readonly options: IpvsNamespacesOptions) {}
 
-  /** Takes in the namespaces that have come, lets go of those that have gone, and gives all of them the services that
-   *  `read` tells, if there are any. Returns what was made or wrong there, each with the path of the namespace. */
+  /**
+   * Rescans the directory and reconciles each namespace with the services from `read`. Returns repairs and errors, each
+   * with its namespace path.
+   */
   keep(read: () => readonly Service[]): string[] {
     this.#look();
     if (this.#members.size === 0) return [];
@@ -50,8 +50,10 @@ export class IpvsNamespaces {
     });
   }
 
-  /** Carries out changes everywhere. A namespace may go at any moment, so that what it refuses is no failure; `keep`
-   *  makes it good. */
+  /**
+   * Applies changes to every namespace. Errors are ignored because a container can exit at any time; `reconcile`
+   * repairs the remaining namespaces.
+   */
   apply(changes: readonly Change[]): void {
     for (const plane of this.planes()) {
       try {
@@ -62,12 +64,11 @@ export class IpvsNamespaces {
     }
   }
 
-  /** The data planes of the present members. */
   planes(): Dataplane[] {
     return [...this.#members.values()].map(({ plane }) => plane);
   }
 
-  /** Lets go of all; with `removing`, what they have of ours goes too. */
+  /** Closes all namespaces. If `removing` is set, removes their virtual IPs first. */
   close(removing = false): void {
     for (const id of [...this.#members.keys()]) this.#leave(id, removing);
   }
@@ -84,7 +85,7 @@ export class IpvsNamespaces {
     for (const id of [...this.#members.keys()]) if (!found.has(id)) this.#leave(id, true);
   }
 
-  /** Paths in the order of the files' names. What a plugin is about to rename isn't one of them. */
+  /** Returns namespace paths sorted by file name, skipping the plugin's temporary files. */
   #paths(): string[] {
     const { files, directory } = this.options;
     const names = files.list(directory).filter((name) => !name.startsWith(".") && !name.endsWith(".tmp"));
@@ -107,7 +108,7 @@ export class IpvsNamespaces {
     try {
       if (removing) member.plane.remove();
     } catch (error) {
-      // Of a container that is gone nothing is left to take away.
+      // The container may have exited, leaving nothing to remove.
       if (!(error instanceof NetError)) throw error;
     }
     member.plane.close();
@@ -116,7 +117,7 @@ export class IpvsNamespaces {
   }
 }
 
-/** Makes the namespace as it should be, and says what was missing or refused. */
+/** Reconciles one namespace and returns its repairs and errors. */
 function repair(plane: Dataplane, services: readonly Service[]): string[] {
   const { made } = plane.prepare();
   const outcome = plane.apply(planServices(plane.read(), services));

@@ -6,14 +6,16 @@ import type { AddressKey } from "./ipvs-service.ts";
 
 const UDP = 17;
 
-/** UDP senders whose backend is about to be removed. The kernel ends their connections by itself, but a little later,
- *  and drops what comes until then; a sender that isn't tracked any more is balanced again at once. */
+/**
+ * Moves UDP flows off removed backends. IPVS expires these flows after a short delay and drops their packets until
+ * then. Deleting the conntrack entries reschedules them immediately.
+ */
 export class IpvsSenders {
-  /** Virtual address and port with the backend, as text. */
+  /** Keys of the removed service and backend pairs. */
   readonly #doomed = new Set<string>();
   readonly #families = new Set<Family>();
 
-  /** Looks before the steps are taken: only a backend that has senders is worth the search for them. */
+  /** Call before applying `steps`. Records only backends with flows, to avoid needless conntrack scans. */
   constructor(
     private readonly kernel: Kernel,
     steps: readonly IpvsOperation[],
@@ -24,8 +26,7 @@ export class IpvsSenders {
     }
   }
 
-  /** After the steps: makes the kernel forget the flows, while the caller goes on. Where that fails they are left to
-   *  the kernel. */
+  /** Call after applying the steps. Deletes the flows in the background; on failure, the kernel expires them. */
   async moveOn(): Promise<void> {
     for (const family of this.#families) {
       try {

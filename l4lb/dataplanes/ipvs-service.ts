@@ -17,36 +17,40 @@ import {
 
 const PROTOCOL = { tcp: 6, udp: 17 } as const;
 
-/** IPVS spreads by weight only in the weighted form of round robin. */
+/** `rr` maps to `wrr` because plain IPVS round robin ignores weights. */
 const SCHEDULER: Readonly<Record<Scheduler, string>> = { wlc: "wlc", rr: "wrr", sh: "sh", mh: "mh" };
 
-/** The fallback scheduler where the module of another is missing. */
+/** Used if the requested scheduler is unavailable. */
 export const FALLBACK: Scheduler = "wlc";
 
-/** IP_VS_SVC_F_SCHED3 as a mark of what is ours: no scheduler of the kernel reads it, it stands and falls with the
- *  service, and `ipvsadm` shows it as `flag-3`. */
+/**
+ * IP_VS_SVC_F_SCHED3, used as an ownership mark. No scheduler reads this flag, and it has the same lifetime as the
+ * service. `ipvsadm` shows it as `flag-3`.
+ */
 const OURS = 4;
-/** IP_VS_SVC_F_SCHED_SH_FALLBACK, and for mh the same: when a client's backend takes no connections, another does.
- *  Without it the client is refused. */
+/**
+ * IP_VS_SVC_F_SCHED_SH_FALLBACK, which also applies to `mh`. If the hashed backend is unavailable, IPVS selects another
+ * instead of rejecting the client.
+ */
 const OTHER_BACKEND = 1;
 
-/** What a read service has in place of its affinity when something of it isn't as we would have it: no wish equals
- *  it, so that the plan puts the service again. */
+/** Sentinel affinity for a service that has drifted. It never equals a desired value, which forces a rewrite. */
 const DIFFERENT = -1;
 
-/** Most backends of a service with a scheduler that has a table: its buckets are as many (CONFIG_IP_VS_SH_TAB_BITS,
- *  CONFIG_IP_VS_MH_TAB_INDEX). From then on `sh` would leave out the others, and `mh` would go on with those that it
- *  had before. */
+/**
+ * Maximum backends per hashing scheduler, set by its bucket count (CONFIG_IP_VS_SH_TAB_BITS,
+ * CONFIG_IP_VS_MH_TAB_INDEX). Above the limit, `sh` ignores the extra backends and `mh` keeps its previous ones.
+ */
 export const MAX_SCHEDULER: Partial<Record<Scheduler, number>> = { sh: 256, mh: 4093 };
 
-/** A key that isn't a firewall mark. */
+/** An IPVS service key that uses an address instead of a firewall mark. */
 export type AddressKey = Extract<IpvsServiceKey, { ip: unknown }>;
 
 export function ipvsKey({ protocol, ip, port }: ServiceKey): AddressKey {
   return { protocol: PROTOCOL[protocol], ip, port };
 }
 
-/** Undefined for firewall marks and protocols that virtual IPs don't have. */
+/** Returns undefined for firewall marks and unsupported protocols. */
 export function serviceKey(key: IpvsServiceKey): ServiceKey | undefined {
   if ("mark" in key) return undefined;
   const { ip, port } = key;
@@ -54,17 +58,17 @@ export function serviceKey(key: IpvsServiceKey): ServiceKey | undefined {
   return key.protocol === PROTOCOL.udp ? { protocol: "udp", ip, port } : undefined;
 }
 
-/** True for what bears our mark. */
+/** Returns true if the service has the ownership mark. */
 export function isMarked({ schedulerFlags }: IpvsService): boolean {
   return (schedulerFlags & OURS) !== 0;
 }
 
-/** The service with our mark, otherwise as it is. */
+/** Returns a copy of the service with the ownership mark. */
 export function marked<T extends IpvsService>(service: T): T {
   return { ...service, schedulerFlags: service.schedulerFlags | OURS };
 }
 
-/** The service without its backends, as the kernel takes it. */
+/** Converts a service, excluding its backends, to IPVS form. */
 function ipvsService(service: Service, scheduler: Scheduler = service.scheduler): IpvsService {
   return {
     ...ipvsKey(service),
@@ -75,7 +79,7 @@ function ipvsService(service: Service, scheduler: Scheduler = service.scheduler)
   };
 }
 
-/** A service as the kernel has it, in the words of the table. */
+/** Converts IPVS state to a `Service`. */
 export function readService(
   key: ServiceKey,
   state: IpvsServiceState,
@@ -98,8 +102,10 @@ export function readService(
   return fits ? service : { ...service, affinity: DIFFERENT };
 }
 
-/** The operations that lead from what the kernel has of a service, if anything, to what it should have. Backends come
- *  before others go, so that the service is never without; what fits is left alone. */
+/**
+ * Returns the operations that turn `before` into `wanted`. Additions precede removals so that the service always has a
+ * backend.
+ */
 export function stepsTo(wanted: Service, before: Service | undefined, random: () => number): IpvsOperation[] {
   const key = ipvsKey(wanted);
   const steps: IpvsOperation[] = [];
@@ -108,7 +114,7 @@ export function stepsTo(wanted: Service, before: Service | undefined, random: ()
     steps.push({ do: "service.set", service: ipvsService(wanted) });
   }
   const present = new Map(before?.backends.map((backend) => [backendName(backend), backend]));
-  // Of a service that is partly another program's making the forwarding methods aren't known, so all are set.
+  // The forwarding methods of a drifted service are unknown, so rewrite every backend.
   const doubtful = before?.affinity === DIFFERENT;
   for (const backend of rotated(wanted.backends, random)) {
     const name = backendName(backend);

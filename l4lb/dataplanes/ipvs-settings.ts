@@ -1,34 +1,35 @@
-/** A kernel setting that virtual IPs on IPVS need. */
+/** A sysctl that the IPVS data plane requires. */
 export interface IpvsSetting {
-  /** Below /proc/sys. */
+  /** Relative to /proc/sys. */
   readonly path: string;
   readonly value: string;
-  /** In words for operators. */
+  /** An explanation for operators. */
   readonly reason: string;
 }
 
-/** The first kernel that gives a reused port a new backend without dropping its first packet (Linux commit
- *  f0a5e4d7a594). */
+/** The first kernel that reschedules a reused port without dropping the first packet (commit f0a5e4d7a594). */
 const REUSE_MENDED = [5, 9] as const;
 
-/** The settings for a kernel of this release (`6.1.0-30-amd64`), documented in the kernel's
- *  Documentation/networking/ipvs-sysctl.rst. A release that can't be read counts as new. */
+/**
+ * Returns the sysctls for a kernel release such as `6.1.0-30-amd64`. An unparsable release is treated as recent. See
+ * Documentation/networking/ipvs-sysctl.rst in the kernel.
+ */
 export function ipvsSettings(release: string): readonly IpvsSetting[] {
   return [
     {
       path: "net/ipv4/vs/conntrack",
       value: "1",
-      reason: "masquerading, without which many answers would miss the node, needs tracked connections",
+      reason: "masquerading requires connection tracking; without it, many replies would bypass the node",
     },
     {
       path: "net/ipv4/vs/expire_nodest_conn",
       value: "1",
-      reason: "connections to a removed backend end, and its UDP senders move to another",
+      reason: "terminates connections to a removed backend and moves its UDP flows to another",
     },
     {
       path: "net/ipv4/vs/expire_quiescent_template",
       value: "1",
-      reason: "affinity doesn't bring new connections to a backend of weight 0",
+      reason: "prevents session affinity from sending new connections to a backend with weight 0",
     },
     reuse(release),
   ];
@@ -37,13 +38,13 @@ export function ipvsSettings(release: string): readonly IpvsSetting[] {
 function reuse(release: string): IpvsSetting {
   const path = "net/ipv4/vs/conn_reuse_mode";
   if (isAtLeast(release, REUSE_MENDED)) {
-    return { path, value: "1", reason: "a client that reuses a port gets a backend that takes connections" };
+    return { path, value: "1", reason: "a client that reuses a port is rescheduled to an active backend" };
   }
   return {
     path,
     value: "0",
     reason:
-      "before Linux 5.9 choosing anew drops the first packet of a client that reuses a port, which costs it a second; the price is that such a client stays with its backend, weight 0 or not",
+      "before Linux 5.9, rescheduling a reused port drops the first packet and delays the client by one second; with rescheduling disabled, the client keeps its backend even at weight 0",
   };
 }
 

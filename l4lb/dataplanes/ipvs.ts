@@ -24,18 +24,18 @@ import {
 import { ipvsSettings } from "./ipvs-settings.ts";
 
 export interface IpvsOptions {
-  /** Release of the running kernel, as `uname -r` prints it: what some settings depend on. */
+  /** The kernel release, as printed by `uname -r`. Some sysctls depend on it. */
   readonly release: string;
-  /** 0 ≤ number < 1, as Math.random: among backends that are equal the kernel takes the last one added, which would be
-   *  the same for every service and on every node. */
+  /**
+   * Returns a number in [0, 1) to vary the backend order. IPVS breaks ties in favor of the last backend added, which
+   * would otherwise be the same on every node and for every service.
+   */
   readonly random: () => number;
-  /** Where the CNI plugin `dcos-l4lb` names the namespaces of containers that have no way to this one: they get all
-   *  virtual IPs too. None when absent. */
+  /** Where the `dcos-l4lb` CNI plugin registers containers that need their own copy of the virtual IPs. */
   readonly namespaces?: { readonly files: Pick<Files, "list" | "read">; readonly directory: string };
 }
 
-/** Virtual IPs on the kernel's IP Virtual Server, in the namespace of `kernel`, which stays the caller's. What it keeps
- *  there is told in README.md of this folder. */
+/** Opens the IPVS data plane in the namespace of `kernel`, which the caller still owns. See README.md. */
 export function openIpvsDataplane(kernel: Kernel, options: IpvsOptions): Dataplane {
   const { namespaces } = options;
   const own = new IpvsDataplane(kernel, options, false);
@@ -44,12 +44,12 @@ export function openIpvsDataplane(kernel: Kernel, options: IpvsOptions): Datapla
   return new IpvsEverywhere(own, new IpvsNamespaces({ kernel, ...namespaces, open }));
 }
 
-/** One change on its way to the kernel. */
+/** A change in progress. */
 interface Task {
   readonly change: Change;
   readonly key: ServiceKey;
   steps: readonly IpvsOperation[];
-  /** The first refusal that isn't made good. */
+  /** The first unrecoverable error. */
   error: Error | undefined;
 }
 
@@ -57,7 +57,7 @@ class IpvsDataplane implements Dataplane {
   readonly kind = "ipvs";
   readonly #addresses: IpvsAddresses;
   readonly #firewall: IpvsFirewall;
-  /** Names of the services that are ours; undefined before they were read for the first time. */
+  /** The names of managed services. Undefined before the first read. */
   #own: Set<string> | undefined;
 
   constructor(
@@ -73,7 +73,7 @@ class IpvsDataplane implements Dataplane {
     this.#addresses.load();
     const inherited = this.#inherit();
     const own = this.#ownServices();
-    // The settings appear with the module, which the first question for services has loaded.
+    // The sysctls exist only once the module is loaded, which listing the services has just triggered.
     const made = [...this.#settings(), ...inherited];
     made.push(...this.#addresses.prepare(unique(own.map(({ key }) => key.ip))));
     made.push(...this.#firewall.prepare(this.#addresses.all()));
@@ -139,8 +139,7 @@ class IpvsDataplane implements Dataplane {
     return this.#own ?? new Set();
   }
 
-  /** Reads the services that are ours: those that bear our mark, and those that this object has put and from which
-   *  another program has taken it. */
+  /** Reads the managed services: all marked ones, plus any known ones whose mark another program has cleared. */
   #ownServices(): Found[] {
     const found = this.kernel.ipvs.services().flatMap((state) => {
       const key = serviceKey(state);
@@ -155,7 +154,7 @@ class IpvsDataplane implements Dataplane {
     return readService(key, state, this.kernel.ipvs.destinations(ipvsKey(key)));
   }
 
-  /** Services without our mark on addresses that the reference has left are the reference's: they get the mark. */
+  /** Adopts services left by DC/OS, recognized by their routes, by adding the ownership mark. */
   #inherit(): string[] {
     if (!this.#addresses.all().some((ip) => this.#addresses.isInherited(ip))) return [];
     const inherited = this.kernel.ipvs.services().flatMap((state) => {
@@ -175,7 +174,7 @@ class IpvsDataplane implements Dataplane {
     });
   }
 
-  /** What isn't ours is never deleted. */
+  /** Never deletes an unmanaged service. */
   #stepsOf(change: Change, own: ReadonlySet<string>): IpvsOperation[] {
     if (change.do === "put") {
       const { service } = change;
@@ -185,8 +184,7 @@ class IpvsDataplane implements Dataplane {
     return own.has(serviceName(change.key)) ? [{ do: "service.delete", service: ipvsKey(change.key) }] : [];
   }
 
-  /** Sends the steps of all tasks and notes what was refused, but for refusals that are worth a second look: returns
-   *  the tasks that have such. */
+  /** Sends all steps and records errors. Returns the changes that failed with a retryable error. */
   #attempt(tasks: readonly Task[], deservesLook: (error: Error) => boolean): Task[] {
     const steps = tasks.flatMap((task) => task.steps.map((step) => ({ task, step })));
     const outcome = this.kernel.ipvs.attempt(steps.map(({ step }) => step));
@@ -201,7 +199,7 @@ class IpvsDataplane implements Dataplane {
     return [...again];
   }
 
-  /** Plans tasks again from what the kernel has, which wasn't what we had thought. */
+  /** Replans changes from the actual kernel state after the cached state proved stale. */
   #replan(tasks: readonly Task[]): void {
     const states = new Map(
       this.kernel.ipvs.services().flatMap((state) => {
@@ -220,8 +218,7 @@ class IpvsDataplane implements Dataplane {
     }
   }
 
-  /** Makes the addresses of what was put the node's own. Comes after the services: otherwise a program of the node
-   *  could answer there first. */
+  /** Makes new service addresses local. The services must exist first, or a host process could answer instead. */
   #address(tasks: readonly Task[]): void {
     const put = tasks.filter(({ change, error }) => change.do === "put" && !isConflict(error));
     const added = unique(put.map(({ key }) => key.ip)).filter((ip) => !this.#addresses.has(ip));
@@ -251,15 +248,15 @@ function faultOf(change: Change): Error | undefined {
   }
 }
 
-/** Says so when a scheduler has no room for so many backends. */
+/** Returns an error if the service exceeds its scheduler's backend limit. */
 function crowdingOf(change: Change): Error | undefined {
   if (change.do === "delete") return undefined;
   const { scheduler, backends } = change.service;
   const most = MAX_SCHEDULER[scheduler] ?? backends.length;
   if (backends.length <= most) return undefined;
   return new NetError("unsupported", {
-    tried: `balance ${serviceName(change.service)} by ${scheduler}`,
-    said: `IPVS has room for ${most} backends there, and it has ${backends.length}, so ${FALLBACK} is used`,
+    tried: `use scheduler ${scheduler} for ${serviceName(change.service)}`,
+    said: `${backends.length} backends exceed the IPVS scheduler's limit of ${most}, so ${FALLBACK} is used`,
     remedy: "choose another scheduler",
   });
 }
@@ -274,7 +271,7 @@ interface Found {
   readonly state: IpvsServiceState;
 }
 
-/** A refusal that says that the kernel has something else than we had thought; or not this scheduler. */
+/** Returns true if the error indicates stale cached state or a missing scheduler. */
 function isSurprise(error: Error): boolean {
   return ["EEXIST", "ESRCH", "ENOENT"].some((errno) => hasErrno(error, errno));
 }
@@ -282,7 +279,7 @@ function isSurprise(error: Error): boolean {
 function withoutScheduler({ change, key }: Task, cause: Error): NetError {
   const wanted = change.do === "put" ? change.service.scheduler : FALLBACK;
   return new NetError("unsupported", {
-    tried: `balance ${serviceName(key)} by ${wanted}`,
+    tried: `use scheduler ${wanted} for ${serviceName(key)}`,
     said: `the kernel has no such scheduler, so ${FALLBACK} is used`,
     remedy: `load its module (modprobe ip_vs_${wanted === "rr" ? "wrr" : wanted})`,
     errno: "ENOENT",
@@ -293,8 +290,8 @@ function withoutScheduler({ change, key }: Task, cause: Error): NetError {
 function conflict(key: ServiceKey): NetError {
   return new NetError("conflict", {
     tried: `add virtual service ${serviceName(key)}`,
-    said: "somebody else has a service of this address and port in IPVS",
-    remedy: "remove that (ipvsadm --delete-service), or give the virtual IP another address or port",
+    said: "another program owns an IPVS service with this address and port",
+    remedy: "remove that service (ipvsadm --delete-service), or give the virtual IP another address or port",
   });
 }
 

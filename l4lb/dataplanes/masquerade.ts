@@ -1,20 +1,21 @@
-/** Definition of the set `links` that {@link MASQUERADE_RULES} need in their table, in nft's language. It only ever has
- *  elements of twice the same interface. */
+/**
+ * The nft definition of the `links` set used by {@link MASQUERADE_RULES}. Each element pairs an interface with itself.
+ */
 export const LINKS_SET = "type iface_index . iface_index ; flags dynamic ; size 65535 ;";
 
-/** A rule of nftables, and the comment that names it. */
+/** An nftables rule. Its name is stored as the rule's comment. */
 export interface MasqueradeRule {
   readonly name: string;
   readonly text: string;
 }
 
-/** Rules of a nat chain at hook postrouting, for connections whose destination was a virtual IP and is a backend now. A
- *  backend that would answer past us must see us as the sender: one that is reached through the interface that the
- *  client's packets came from, such as the client itself or its neighbour on a bridge. nft can't compare two
- *  interfaces, so the packet adds the pair of twice its incoming one to a set, and then looks for its own pair there.
- *  Where bridges call iptables (net.bridge.bridge-nf-call-iptables, which Docker switches on), such a packet goes back
- *  through its bridge without having an incoming interface. A process of the host has chosen its source address before
- *  anybody knew where its packets would go. */
+/**
+ * Postrouting NAT rules for load-balanced connections. They masquerade if the reply could bypass this node:
+ * - `host`: a local process selected its source address before the backend was known.
+ * - `link`, `turned`: the packet leaves through its input interface (hairpin), toward the client itself or a neighbor
+ * on its bridge. nft cannot compare interfaces, so the rules add `iif . iif` to a set and look up `iif . oif`.
+ * - `bridged`: with net.bridge.bridge-nf-call-iptables, which Docker enables, a hairpin packet has no input interface.
+ */
 export const MASQUERADE_RULES: readonly MasqueradeRule[] = [
   { name: "loopback", text: 'oifname "lo" return' },
   { name: "host", text: "fib saddr type local masquerade" },

@@ -3,14 +3,16 @@ import { joinBackends } from "../service.ts";
 import { forgetClients, type ServiceTransition } from "./nftables-sticky.ts";
 import { FlowCleanup } from "./vip-flows.ts";
 
-/** What is still to be done for services that have changed: their clients and connections at backends that went are to
- *  be forgotten. It stays owed until the kernel has done it, because nothing that can be read back shows it. */
+/**
+ * Deletes affinity and conntrack entries for removed backends. Work stays queued until it succeeds, because reading the
+ * services back does not reveal stale entries.
+ */
 export class PendingCleanups {
-  /** By the service's key. */
+  /** Indexed by service key. */
   readonly #changes = new Map<string, ServiceTransition>();
   readonly #flows = new FlowCleanup();
 
-  /** True when something is still to be done that isn't being done. */
+  /** True if pending work needs a retry. */
   get isStuck(): boolean {
     return this.#changes.size > 0 || this.#flows.problem !== undefined;
   }
@@ -23,8 +25,7 @@ export class PendingCleanups {
     );
   }
 
-  /** Clients are forgotten at once, connections while the caller goes on. Throws the kernel's refusal; then all is
-   *  still owed. */
+  /** Deletes affinity entries now and flows in the background. If this throws, all work stays queued. */
   carryOut(kernel: Kernel): void {
     if (this.#changes.size === 0) return;
     const changes = [...this.#changes.values()];
@@ -34,7 +35,7 @@ export class PendingCleanups {
     void this.#flows.carryOut(kernel.conntrack);
   }
 
-  /** The same for what is owed from before. Throws what it failed of last, and tries that again. */
+  /** Retries pending work, then throws the previous attempt's error, if any. */
   retry(kernel: Kernel): void {
     const { problem } = this.#flows;
     if (problem !== undefined) void this.#flows.carryOut(kernel.conntrack);
@@ -43,7 +44,7 @@ export class PendingCleanups {
   }
 }
 
-/** Backends have gone, or may have; or datagrams were on their way before there was a service to translate them. */
+/** Returns true if backends may have been removed, or if untranslated flows may predate the service. */
 function endsFlows({ before, after }: ServiceTransition): boolean {
   if (before === undefined || after === undefined) return true;
   let hasLost = false;

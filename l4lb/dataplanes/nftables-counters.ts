@@ -5,8 +5,10 @@ import { backendOf, ownerKey, ownerOf } from "./nftables-elements.ts";
 import { L4LB_TABLE } from "./nftables-table.ts";
 import { keyOfFlow, keyOfService } from "./vip-flows.ts";
 
-/** What these services' backends have carried. Connections are counted by the elements of the backends, so that a
- *  change of a weight begins again; those of now by connection tracking. */
+/**
+ * Reads backend counters. Totals come from set element counters, so a weight change resets them. Active connections
+ * come from conntrack.
+ */
 export function readCounters(kernel: Kernel, services: readonly Service[]): ServiceCounters[] {
   const totals = new Map<string, number>();
   const active = new Map<string, number>();

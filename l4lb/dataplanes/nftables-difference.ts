@@ -11,13 +11,12 @@ import {
   slotElement,
 } from "./nftables-elements.ts";
 
-/** Elements that go and elements that come. What changes its content does both. */
+/** Elements to remove and add. A modified element appears in both lists. */
 export interface Difference {
   readonly remove: readonly SetElement[];
   readonly add: readonly SetElement[];
 }
 
-/** What leads from some elements to others. */
 export function elementDifference(present: readonly SetElement[], wanted: readonly SetElement[]): Difference {
   if (present.length === 0 || wanted.length === 0) return { remove: present, add: wanted };
   const have = new Set(present.map(identity));
@@ -28,8 +27,9 @@ export function elementDifference(present: readonly SetElement[], wanted: readon
   };
 }
 
-/** What leads from one state of a service to another. Only what differs is put into words: a service can have ten
- *  thousands of backends. */
+/**
+ * Compares two states of a service. Encodes only changed elements, since backends can number in the tens of thousands.
+ */
 export function serviceDifference(before: ServiceEntry, after: ServiceEntry): Difference {
   const key = ownerKey(after.service);
   const [had, has] = changedBackends(before.service.backends, after.service.backends);
@@ -50,7 +50,7 @@ function fewElements({ service, lead }: ServiceEntry): SetElement[] {
   return [headElement(service), ...(lead === undefined ? [] : affinityElements(service))];
 }
 
-/** The backends of each side that the other hasn't the same. */
+/** Returns the old and new versions of the backends that differ. */
 function changedBackends(before: readonly Backend[], after: readonly Backend[]): [Backend[], Backend[]] {
   const had: Backend[] = [];
   const has: Backend[] = [];

@@ -4,8 +4,8 @@ import { fromHex } from "../../lib/bytes.ts";
 import { type Backend, compareBackends, type Scheduler, type Service, type ServiceKey } from "../service.ts";
 import { slotsOf } from "./nftables-slots.ts";
 
-// What stands in the sets and maps of table `inet dcos_l4lb` for one service. Keys and data are in the kernel's form,
-// in hexadecimal digits: each field in whole registers of four bytes (nftables.ts of the kernel).
+// Encodes a service as set and map elements of table `inet dcos_l4lb`. Keys and data are hex strings in kernel format,
+// with each field padded to four-byte registers (see kernel/nft/nftables.ts).
 
 /** An element with the name of its set. */
 export interface SetElement {
@@ -13,23 +13,22 @@ export interface SetElement {
   readonly element: NftRawElement;
 }
 
-/** Registers with the number of a transport protocol, which is one byte. */
+/** One-byte protocol numbers, padded to a register. */
 const PROTOCOL = { tcp: "06000000", udp: "11000000" } as const;
 const PROTOCOL_NAMES = { "06": "tcp", "11": "udp" } as const;
 const SCHEDULERS: ReadonlySet<string> = new Set<Scheduler>(["wlc", "rr", "sh", "mh"]);
-/** Digits of a register. */
+/** Hex digits per register. */
 const FIELD = 8;
-/** Gives digits in one piece: padded and joined ones are ropes, which cost more to read than to make. */
+/** Produces flat strings. Padding and concatenation produce ropes, which are slower to read than to build. */
 const REGISTER = Buffer.alloc(FIELD / 2);
 
-/** What chooses a service's backends: a map, and the backend (`targetDigits`) that it has under each number from 0
- *  on. */
+/** A service's backend selection: the map name and the backend (`encodeTarget`) in each slot. */
 export interface Lead {
   readonly set: string;
   readonly targets: readonly string[];
 }
 
-/** How the backends of a service that isn't large are chosen; undefined when none takes connections. */
+/** Builds the slot map of a small service. Returns undefined if no backend is active. */
 export function leadOf(service: Service): Lead | undefined {
   const slots = slotsOf(service);
   if (slots === undefined) return undefined;
@@ -38,13 +37,13 @@ export function leadOf(service: Service): Lead | undefined {
   return { set, targets: slots.backends.map((index) => targets[index] ?? "") };
 }
 
-/** A service with how its backends are chosen; undefined when none takes connections. */
+/** A service and its slot map, which is undefined if no backend is active. */
 export interface ServiceEntry {
   readonly service: Service;
   readonly lead: Lead | undefined;
 }
 
-/** All elements of a service but that of its address, which services share. */
+/** Returns all elements of a service except the address element, which services share. */
 export function elementsOf({ service, lead }: ServiceEntry): SetElement[] {
   const key = ownerKey(service);
   return [
@@ -55,63 +54,63 @@ export function elementsOf({ service, lead }: ServiceEntry): SetElement[] {
   ];
 }
 
-/** The element that says how a service balances. */
+/** Returns the element that records the scheduler and affinity. */
 export function headElement(service: Service): SetElement {
   const { scheduler, affinity, ip } = service;
   const element = { key: ownerKey(service), comment: `${scheduler} ${affinity}` };
   return { set: `services${ip.family}`, element };
 }
 
-/** The element of one backend. `key`: its service's. */
+/** Returns the element that records a backend and its weight. `key` is the service key. */
 export function backendElement(family: Family, key: string, backend: Backend): SetElement {
   const element = { key: `${key}${targetDigits(backend)}`, comment: String(backend.weight) };
   return { set: `backends${family}`, element };
 }
 
-/** The element that leads to a backend by a number. `key`: its service's. */
+/** Returns the element that maps a slot number to a backend. `key` is the service key. */
 export function slotElement(key: string, { set, targets }: Lead, number: number): SetElement {
   return { set, element: { key: `${key}${hostNumber(number)}`, data: targets[number] ?? "" } };
 }
 
-/** The element that says that clients of a service stay with their backend, if they do. */
+/** Returns the element that enables session affinity, if the service uses it. */
 export function affinityElements(service: Service): SetElement[] {
   const { affinity, ip } = service;
   return affinity === 0 ? [] : [{ set: `affine${ip.family}_${affinity}`, element: { key: ownerKey(service) } }];
 }
 
-/** The element of set `vips4` or `vips6` that an address has. */
+/** Returns an address's element in `vips4` or `vips6`. */
 export function addressElement(ip: Ip): SetElement {
   return { set: `vips${ip.family}`, element: { key: addressKey(ip) } };
 }
 
-/** An address as the kernel's form has it. */
+/** Encodes an address in kernel format. */
 export function addressKey({ family, value }: Ip): string {
   if (family === 6) return value.toString(16).padStart(digitsOf(family), "0");
   REGISTER.writeUInt32BE(Number(value));
   return REGISTER.toHex();
 }
 
-/** The address that a key begins with. */
+/** Decodes the address at the start of a key. */
 export function addressOf(family: Family, key: string): Ip {
   return ipFromBytes(fromHex(key.slice(0, digitsOf(family))));
 }
 
-/** The key of a service: address, protocol and port. All its elements' keys begin with it. */
+/** Encodes the service key (address, protocol, port), which prefixes the keys of all the service's elements. */
 export function ownerKey({ ip, protocol, port }: ServiceKey): string {
   return `${addressKey(ip)}${PROTOCOL[protocol]}${portDigits(port)}`;
 }
 
-/** The key of the service that an element's key begins with. */
+/** Extracts the service key from an element key. */
 export function ownerOf(family: Family, key: string): string {
   return key.slice(0, digitsOf(family) + 2 * FIELD);
 }
 
-/** A backend as data of a map: address and port. */
+/** Encodes a backend's address and port as map data. */
 export function targetDigits({ ip, port }: Pick<Backend, "ip" | "port">): string {
   return `${addressKey(ip)}${portDigits(port)}`;
 }
 
-/** Digits of an address. */
+/** Returns the number of hex digits in an address. */
 export function digitsOf(family: Family): number {
   return widthOf(family) / 4;
 }
@@ -121,26 +120,27 @@ function portDigits(port: number): string {
   return REGISTER.toHex();
 }
 
-/** What `numgen` and `jhash` give is a number of the machine's own byte order, little-endian on both architectures that
- *  we build for. */
+/** `numgen` and `jhash` use host byte order, which is little-endian on both supported architectures. */
 function hostNumber(number: number): string {
   REGISTER.writeUInt32LE(number);
   return REGISTER.toHex();
 }
 
-/** The number at the end of a slot's key. */
+/** Decodes the slot number at the end of a key. */
 export function numberIn(key: string): number {
   const digits = key.slice(-FIELD);
   return Number.parseInt(`${digits.slice(6)}${digits.slice(4, 6)}${digits.slice(2, 4)}${digits.slice(0, 2)}`, 16);
 }
 
-/** What tells an element from all others, its content included. */
+/** Returns a comparison key that covers the element's set, key and content. */
 export function identity({ set, element: { key, data, comment } }: SetElement): string {
   return `${set} ${key} ${data ?? ""} ${comment ?? ""}`;
 }
 
-/** The service that elements say they make; undefined when they don't even name one. Whether they are all of it, and no
- *  more, is for the caller to compare. */
+/**
+ * Decodes a service, or returns undefined if its header element is missing or invalid. The caller must check for
+ * missing and extra elements.
+ */
 export function serviceOf(family: Family, placed: readonly SetElement[]): Service | undefined {
   const named = placed.find(({ set }) => set === `services${family}`)?.element;
   const [, scheduler = "", affinity = ""] = /^(\w+) (\d{1,5})$/.exec(named?.comment ?? "") ?? [];
@@ -153,7 +153,7 @@ export function serviceOf(family: Family, placed: readonly SetElement[]): Servic
   return { ...key, scheduler: scheduler as Scheduler, affinity: Number(affinity), backends };
 }
 
-/** The service that a key begins with; undefined when its protocol is none of ours. */
+/** Decodes the service at the start of a key. Returns undefined for an unsupported protocol. */
 export function keyOf(family: Family, key: string): ServiceKey | undefined {
   const digits = digitsOf(family);
   const number = key.slice(digits, digits + 2);
@@ -162,7 +162,7 @@ export function keyOf(family: Family, key: string): ServiceKey | undefined {
   return { protocol, ip: addressOf(family, key), port: portAt(key, digits + FIELD) };
 }
 
-/** The backend that an element of set `backends4` or `backends6` stands for. */
+/** Decodes an element of `backends4` or `backends6`. */
 export function backendOf(family: Family, { key, comment = "" }: NftRawElement): Backend {
   const target = key.slice(ownerOf(family, key).length);
   return { ip: addressOf(family, target), port: portAt(target, digitsOf(family)), weight: Number(comment) };

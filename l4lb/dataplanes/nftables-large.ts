@@ -3,11 +3,12 @@ import { joinBackends, type Service } from "../service.ts";
 import { type Lead, leadOf, numberIn, type ServiceEntry, type SetElement, targetDigits } from "./nftables-elements.ts";
 import { isLarge, rearranged, slotCounts } from "./nftables-slots.ts";
 
-// The choice among the backends of a large service: a map of a few sizes, of which a part is in use (`largeRules` in
-// nftables-table.ts). Who has which number is what came of all changes so far.
+// Large services select backends from partly filled, power-of-two maps (see `largeRules` in nftables-table.ts). Their
+// slot order depends on the history of changes.
 
-/** The service with how its backends are to be chosen. That of a large service differs no more than it must from what
- *  it was before; that of others follows from the service alone. */
+/**
+ * Assigns slots. A large service keeps as many previous slots as possible; a small service's slots are deterministic.
+ */
 export function heldAs(service: Service, before: ServiceEntry | undefined): ServiceEntry {
   if (!isLarge(service)) return { service, lead: leadOf(service) };
   const known = before !== undefined && isLarge(before.service) ? before : undefined;
@@ -15,8 +16,7 @@ export function heldAs(service: Service, before: ServiceEntry | undefined): Serv
   return { service, lead: { set: largeMap(service.ip.family, targets.length), targets } };
 }
 
-/** The service with how the elements say that its backends are chosen; undefined when they don't choose all of them by
- *  their weights. */
+/** Recovers a service's slots from its elements. Returns undefined if they do not match the backend weights. */
 export function heldBy(service: Service, placed: readonly SetElement[]): ServiceEntry | undefined {
   if (!isLarge(service)) return { service, lead: leadOf(service) };
   const lead = largeLead(service.ip.family, placed);
@@ -25,7 +25,7 @@ export function heldBy(service: Service, placed: readonly SetElement[]): Service
   return [...left.values()].every((count) => count === 0) ? { service, lead } : undefined;
 }
 
-/** Gaps between the numbers are closed up, so that such a choice has other elements than those that were found. */
+/** Closes gaps in the slot numbers, so that a map with gaps fails the caller's comparison. */
 function largeLead(family: Family, placed: readonly SetElement[]): Lead {
   const found = placed.filter(({ set }) => set.startsWith("large")).map(({ element }) => element);
   const numbered = found.map(({ key, data = "" }) => ({ number: numberIn(key), data }));
@@ -33,12 +33,12 @@ function largeLead(family: Family, placed: readonly SetElement[]): Lead {
   return { set: largeMap(family, targets.length), targets };
 }
 
-/** The smallest map of a power of two that takes so many slots. */
+/** Returns the name of the smallest power-of-two map that fits the slots. */
 function largeMap(family: Family, slots: number): string {
   return `large${family}_${2 ** Math.ceil(Math.log2(slots))}`;
 }
 
-/** How many more slots each backend gets, by its target; those that keep theirs are left out. */
+/** Returns the change in slot count for each backend, omitting unchanged ones. */
 function moreSlots(before: Service | undefined, after: Service): Map<string, number> {
   const counts = (service: Service | undefined) => slotCounts(service?.backends.map(({ weight }) => weight) ?? []);
   const [had, has] = [counts(before), counts(after)];

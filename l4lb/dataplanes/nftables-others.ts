@@ -1,20 +1,19 @@
 import type { Nftables, NftWatch } from "../../kernel/nft/nftables.ts";
 import { L4LB_TABLE } from "./nftables-table.ts";
 
-/** Elements from which on a change isn't watched: the kernel announces each. */
+/** Suspend the watch for transactions of this size or larger: the kernel sends a notification per element. */
 const UNWATCHED_FROM = 1000;
 
-/** Tells whether another program has changed our table. Other tables may change as they like. */
+/** Detects changes that other programs make to the virtual IP table. Ignores other tables. */
 export class Others {
   #epoch = 0;
   #watch: NftWatch | undefined;
-  /** The generation of the rule set up to which all changes are known. */
+  /** The last ruleset generation that has been accounted for. */
   #knownTo: number | undefined;
 
   constructor(private readonly nftables: Nftables) {}
 
-  /** A number that stays the same as long as nobody but us changes the table. It may also be another one without
-   *  that. */
+  /** Returns a number that increases after every foreign change. It can also increase spuriously. */
   epoch(): number {
     const isNew = this.#watch === undefined;
     this.#watch ??= this.nftables.watch("inet", L4LB_TABLE);
@@ -25,8 +24,9 @@ export class Others {
     return this.#epoch;
   }
 
-  /** Makes a transaction of ours, with so many elements. One that fails may have been made all the same, and only its
-   *  answer be lost: then the next epoch is another. */
+  /**
+   * Runs one of the agent's own transactions. If it throws but was committed (the reply was lost), the epoch advances.
+   */
   change(elements: number, action: () => void): void {
     this.epoch();
     const before = this.#knownTo ?? 0;

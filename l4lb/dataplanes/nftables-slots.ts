@@ -1,21 +1,20 @@
 import { type Backend, backendName, type Service } from "../service.ts";
 
-/** Which backend of a service each value of a number leads to. */
+/** Maps slot numbers to a service's backends. */
 export interface Slots {
-  /** Where the number comes from: chance, or the client's address. */
+  /** Whether the slot is selected at random or by hashing the client address. */
   readonly by: "random" | "hash";
-  /** Index of a backend for each number from 0 on. */
+  /** The backend index for each slot. */
   readonly backends: readonly number[];
 }
 
-/** Up to this many slots weights are kept exactly, and with many backends up to `EXACT_FACTOR` times their number. */
+/** Weights are exact up to this many slots, or `EXACT_FACTOR` slots per backend if that is more. */
 const EXACT_LIMIT = 128;
 const EXACT_FACTOR = 4;
-/** Sizes for weights that need more, and the error of a share, relative to it, that sends us to the next size. */
+/** Map sizes for approximated weights. The first size within the relative error `SHARE_ERROR` is used. */
 const SIZES = [64, 128, 256, 512, 1024, 2048, 4096, 8192, 16_384, 32_768, 65_536, 131_072];
 const SHARE_ERROR = 0.02;
-/** Sizes of tables of clients: primes, as Maglev hashing needs. With each goes the number of slots that a backend has
- *  there at least. */
+/** Maglev table sizes, which must be prime, each with its minimum slots per backend. */
 const CLIENT_TABLES = [
   { prime: 251, each: 20 },
   { prime: 1021, each: 20 },
@@ -25,31 +24,33 @@ const CLIENT_TABLES = [
   { prime: 262_139, each: 3 },
 ] as const;
 const MAX_TABLE = 262_139;
-/** Backends that take connections, from which on a service is large. */
+/** A service with at least this many active backends is large. */
 const LARGE_FROM = 257;
 
-/** The slots of a service that isn't large; undefined when no backend takes connections. The same service always has
- *  the same slots, so that what stands in the kernel can be told from the service alone. */
+/**
+ * Returns the slots of a small service, or undefined if no backend is active. The result is deterministic, so the
+ * expected kernel state can be derived from the service alone.
+ */
 export function slotsOf({ scheduler, backends }: Service): Slots | undefined {
   if (!backends.some(({ weight }) => weight > 0)) return undefined;
   if (scheduler === "sh" || scheduler === "mh") return { by: "hash", backends: maglev(backends) };
-  // As nearly all are.
+  // Fast path: nearly all services have equal weights.
   const isEven = backends.every(({ weight }) => weight === backends[0]?.weight);
   if (isEven) return { by: "random", backends: backends.map((_, index) => index) };
   const counts = slotCounts(backends.map(({ weight }) => weight));
   return { by: "random", backends: counts.flatMap((count, index) => new Array<number>(count).fill(index)) };
 }
 
-/** True for a service whose backends keep their slots when one comes or goes, so that a change costs no more than what
- *  it changes. */
+/** Backends of a large service keep their slots across updates, so an update writes only the changed slots. */
 export function isLarge({ scheduler, backends }: Service): boolean {
   if (scheduler === "sh" || scheduler === "mh" || backends.length < LARGE_FROM) return false;
   return backends.reduce((count, { weight }) => count + Number(weight > 0), 0) >= LARGE_FROM;
 }
 
-/** The slots of a large service after a change: what comes takes the place of what goes, and then the last ones move.
- *  `present` is what they hold now, `more` how many more slots, or how many fewer, the holders that change are to
- *  have. */
+/**
+ * Updates the slots of a large service. New backends reuse freed slots, and the last slots move into any remaining
+ * gaps. `more` holds the change in slot count for each backend.
+ */
 export function rearranged(present: readonly string[], more: ReadonlyMap<string, number>): string[] {
   const going = new Map([...more].filter(([, count]) => count < 0));
   const slots = present.map((holder) => {
@@ -65,7 +66,7 @@ export function rearranged(present: readonly string[], more: ReadonlyMap<string,
   return [...slots.filter((holder) => holder !== undefined), ...coming];
 }
 
-/** How many slots each of these weights gets: none for 0, at least one for others. */
+/** Returns the slot count for each weight. Every positive weight gets at least one slot. */
 export function slotCounts(weights: readonly number[]): number[] {
   const divisor = weights.reduce(greatestCommonDivisor, 0);
   const total = sum(weights) / divisor;
@@ -87,7 +88,7 @@ function sum(numbers: readonly number[]): number {
   return numbers.reduce((total, number) => total + number, 0);
 }
 
-/** Shares of `size` slots by the method of largest remainders, each positive weight with one at least. */
+/** Distributes `size` slots by the largest remainder method, with at least one per positive weight. */
 function apportion(weights: readonly number[], size: number): number[] {
   const total = sum(weights);
   const counts = weights.map((weight) => (weight === 0 ? 0 : Math.max(1, Math.floor((weight * size) / total))));
@@ -103,7 +104,7 @@ function apportion(weights: readonly number[], size: number): number[] {
   return counts;
 }
 
-/** True when every share that is not below one slot is right within the tolerated error. */
+/** Returns true if every share of at least one slot is within `SHARE_ERROR`. */
 function isClose(weights: readonly number[], counts: readonly number[]): boolean {
   const total = sum(weights);
   const size = sum(counts);
@@ -113,8 +114,10 @@ function isClose(weights: readonly number[], counts: readonly number[]): boolean
   });
 }
 
-/** The lookup table of Maglev hashing (Eisenbud et al., NSDI 2016, section 3.4) with weights: each backend has an own
- *  order of all slots, and backends take turns, as often as their weight says, to claim the next free one of theirs. */
+/**
+ * Builds a weighted Maglev table (Eisenbud et al., NSDI 2016, section 3.4). Each backend has its own permutation of the
+ * slots. Backends take turns, in proportion to their weights, claiming their next free slot.
+ */
 function maglev(backends: readonly Backend[]): number[] {
   const takers = backends.flatMap((backend, index) => (backend.weight > 0 ? [{ backend, index }] : []));
   const fitting = CLIENT_TABLES.find(({ prime, each }) => prime >= each * takers.length);
@@ -139,7 +142,7 @@ function maglev(backends: readonly Backend[]): number[] {
   return slots;
 }
 
-/** FNV-1a with 32 bits (draft-eastlake-fnv), started by a number, and finished so that all bits depend on all. */
+/** Seeded 32-bit FNV-1a (draft-eastlake-fnv) with a final avalanche step. */
 function hash(text: string, start: number): number {
   let value = 0x811c9dc5 ^ start;
   for (let index = 0; index < text.length; index++) {

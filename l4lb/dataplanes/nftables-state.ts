@@ -21,27 +21,27 @@ import { isLarge } from "./nftables-slots.ts";
 import { growthOf, L4LB_TABLE } from "./nftables-table.ts";
 import { readVipRoutes } from "./vip-device.ts";
 
-/** What the kernel has of our services. Services and addresses are known by their keys there (`ownerKey`,
- *  `addressKey`). */
+/** Cached kernel state, indexed by service key (`ownerKey`) and address key (`addressKey`). */
 export class NftablesState {
-  /** Services whose own elements are as they should be, by owner. */
+  /** Services whose elements are complete and consistent. */
   readonly whole = new Map<string, Service>();
-  /** How large ones among them choose their backends. */
+  /** The slot maps of intact large services. */
   readonly #leads = new Map<string, Lead>();
-  /** What was found of others, by owner: elements of some service that don't fit together. */
+  /** The elements of incomplete or inconsistent services. */
   readonly damaged = new Map<string, SetElement[]>();
-  /** Owners of each address. */
+  /** The service keys that use each address. */
   readonly #owners = new Map<string, readonly string[]>();
-  /** Addresses in the sets of addresses. */
+  /** Addresses in `vips4` and `vips6`. */
   readonly addresses = new Set<string>();
   /** Addresses with a route. */
   readonly routes = new Set<string>();
   /** Names of the table's sets and maps. */
   readonly sets = new Set<string>();
 
-  /** All that is there, for comparison with what should be. Of a service that is damaged, or whose address or route is
-   *  missing, only the name is told, with itself as its backend, which can't be wanted: so the plan puts it again, or
-   *  removes it. */
+  /**
+   * Returns all services. A damaged service, or one without its address or route, is returned with itself as the only
+   * backend. That state is never valid, so the next plan rewrites or removes the service.
+   */
   services(): Service[] {
     const whole = [...this.whole].map(([owner, service]) => (this.#stands(owner) ? service : broken(service)));
     const damaged = [...this.damaged.values()].flatMap((placed) => {
@@ -51,7 +51,7 @@ export class NftablesState {
     return [...whole, ...damaged];
   }
 
-  /** A service that stands whole; undefined when it doesn't. */
+  /** Returns a service if it is intact. */
   held(owner: string): ServiceEntry | undefined {
     const service = this.whole.get(owner);
     return service && { service, lead: this.#leads.get(owner) ?? leadOf(service) };
@@ -79,7 +79,7 @@ export class NftablesState {
     return this.#owners.has(addressKey(ip));
   }
 
-  /** Takes in what was found of one owner. `expected`: what it was before, which is kept when it is so still. */
+  /** Records the elements read for one service. Reuses the cached entry `expected` if it still matches. */
   found(owner: string, family: Family, placed: SetElement[], expected: ServiceEntry | undefined): void {
     const isExpected = expected !== undefined && isExactly(elementsOf(expected), placed);
     const service = isExpected ? expected.service : serviceOf(family, placed);
@@ -109,7 +109,7 @@ export class NftablesState {
   }
 }
 
-/** Reads all sets of the table, and the routes. A table that is missing has nothing. `before`: what was known last. */
+/** Reads all sets and routes, treating a missing table as empty. `before` is the previous cached state. */
 export function readState(kernel: Kernel, before: NftablesState | undefined): NftablesState {
   const state = new NftablesState();
   for (const ip of readVipRoutes(kernel)) state.routes.add(addressKey(ip));
@@ -148,10 +148,10 @@ function isExactly(expected: readonly SetElement[], placed: readonly SetElement[
   return expected.every((each) => found.has(identity(each)));
 }
 
-/** Digits of a service's key with an IPv6 address; the longest key with an IPv4 address has 40. */
+/** Hex digits in an IPv6 service key. The longest IPv4 element key has 40. */
 const MIN_KEY_6 = 48;
 
-/** Every element's key begins with that of its service. */
+/** Every element key starts with the service key. */
 function nameOf([first]: readonly SetElement[]): ServiceKey | undefined {
   if (first === undefined) return undefined;
   const { key } = first.element;
@@ -162,7 +162,7 @@ function broken({ protocol, ip, port }: ServiceKey): Service {
   return { protocol, ip, port, scheduler: "wlc", affinity: 0, backends: [{ ip, port, weight: 0 }] };
 }
 
-/** Addresses that the kernel knows and no service has. */
+/** Returns the addresses in the kernel that no service uses. */
 export function idleAddresses(state: NftablesState): Ip[] {
   const known = new Set([...state.addresses, ...state.routes]);
   return [...known].map((key) => addressOf(key.length === digitsOf(4) ? 4 : 6, key)).filter((ip) => !state.isOwned(ip));

@@ -6,21 +6,22 @@ import type { Service, ServiceKey } from "../service.ts";
 import { digitsOf, ownerKey, targetDigits } from "./nftables-elements.ts";
 import { L4LB_TABLE } from "./nftables-table.ts";
 
-/** A service that has changed: what it was, when that is known, and what it is now, when it still is. */
+/** A service change. `before` is undefined if unknown; `after` is undefined if the service was deleted. */
 export interface ServiceTransition {
   readonly key: ServiceKey;
   readonly before: Service | undefined;
   readonly after: Service | undefined;
-  /** There was something of it, but nobody knows what it had been: its affinity can have been any. */
+  /** The previous state was damaged, so its affinity is unknown. */
   readonly damaged: boolean;
 }
 
-/** Backends that clients of a service may stay with, as the kernel writes them. */
+/** The backends that affinity entries may still refer to, in kernel format. */
 type Takers = ReadonlySet<string>;
 
-/** Makes the kernel forget which backend a client had, where that backend takes no connections any more. Costs a
- *  reading of the clients of all services with the same affinity, and only when such a backend is among the
- *  changes. */
+/**
+ * Deletes affinity entries for backends that no longer accept connections. This reads the entries of all services with
+ * the same timeout, so it runs only if a change affects such a backend.
+ */
 export function forgetClients(kernel: Kernel, changes: readonly ServiceTransition[]): void {
   const maps = new Map<string, Map<string, Takers>>();
   const note = (map: string, { key, after }: ServiceTransition): void => {
@@ -58,8 +59,7 @@ function takers({ backends }: Service): Takers {
   return new Set(backends.filter(({ weight }) => weight > 0).map((backend) => targetDigits(backend)));
 }
 
-/** The key of a client's element is its address and the service's key. Elements go by themselves when their time is
- *  over, so one that is gone is no failure. */
+/** Entries are keyed by client address and service key. They can expire at any time, so ENOENT is not an error. */
 function forgetIn(kernel: Kernel, set: string, services: ReadonlyMap<string, Takers>): void {
   const doomed = (kernel.nftables.rawElements("inet", L4LB_TABLE, set) ?? []).filter(({ key, data }) => {
     const left = services.get(key.slice(digitsOf(set.startsWith("sticky6") ? 6 : 4)));

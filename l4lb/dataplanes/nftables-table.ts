@@ -2,13 +2,13 @@ import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import type { Family } from "../../lib/address.ts";
 import { LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
 
-/** Our one table; whatever is in it is ours. */
+/** The table that this data plane owns exclusively. */
 export const L4LB_TABLE = "dcos_l4lb";
 
-/** A chain with its rules; a rule's comment names it, so that its absence can be told without reading what it says. */
+/** Each rule's name is stored as its comment, so drift detection need not parse rules. */
 interface Chain {
   readonly name: string;
-  /** `type … hook … priority …`; absent for a chain that others lead to. */
+  /** `type … hook … priority …`. Set only for base chains. */
   readonly hook?: string;
   readonly rules: readonly Rule[];
 }
@@ -24,11 +24,11 @@ const SEED = "0x6c346c62";
 
 const ADDRESS_TYPE = { 4: "ipv4_addr", 6: "ipv6_addr" } as const;
 
-/** Types of the parts of a key. */
+/** The nft types of key fields. */
 const serviceType = (family: Family): string => `${ADDRESS_TYPE[family]} . inet_proto . inet_service`;
 const targetType = (family: Family): string => `${ADDRESS_TYPE[family]} . inet_service`;
 
-/** Sets that are always there. */
+/** Sets that always exist. */
 const SETS: Readonly<Record<string, string>> = {
   ...Object.fromEntries(
     FAMILIES.flatMap((family) => [
@@ -40,17 +40,17 @@ const SETS: Readonly<Record<string, string>> = {
   links: LINKS_SET,
 };
 
-/** Maps that come with the first service that needs their size, or the first with an affinity of that many seconds. */
+/** A map that is created when a service first needs its slot count or affinity timeout. */
 export interface Growth {
   readonly kind: "random" | "hash" | "large" | "affine";
   readonly family: Family;
-  /** Slots, or seconds. */
+  /** The slot count, or the timeout in seconds for `affine`. */
   readonly number: number;
 }
 
 const GROWN = /^(random|hash|large|affine)([46])_(\d+)$/;
 
-/** What a set that came with a service is for; undefined for the sets that are always there. */
+/** Parses the name of an on-demand map. Returns undefined for other sets. */
 export function growthOf(set: string): Growth | undefined {
   const [, kind, family, number] = GROWN.exec(set) ?? [];
   if (kind === undefined) return undefined;
@@ -61,9 +61,11 @@ function serviceFields(family: Family): string {
   return `${WORD[family]} daddr . meta l4proto . th dport`;
 }
 
-/** The chains for a table that has grown so far. A packet costs one look-up of its destination address when it isn't
- *  for a virtual IP. The nat chains see only the first packet of a connection; one for a virtual IP looks into each of
- *  the maps, whose number is that of the different sizes in use, not that of services. */
+/**
+ * Builds the chains for the given maps. Unrelated traffic costs one destination lookup. NAT chains see only a
+ * connection's first packet, which for a virtual IP costs one lookup per map size in use, regardless of the number of
+ * services.
+ */
 function chains(growth: readonly Growth[]): Chain[] {
   const toVip = FAMILIES.map((family) => lead(family, `${WORD[family]} daddr`, "choose"));
   const unanswered = FAMILIES.map((family) => lead(family, `${WORD[family]} daddr`, "refuse"));
@@ -71,7 +73,7 @@ function chains(growth: readonly Growth[]): Chain[] {
   return [
     { name: "refuse", rules: REFUSE },
     ...FAMILIES.flatMap((family) => familyChains(family, growth)),
-    // Before the host ports, whose chains come at -100, so that they can't take what is for a virtual IP.
+    // Run before the host port chains (-100), so that they cannot capture virtual IP traffic.
     { name: "prerouting", hook: "type nat hook prerouting priority -110 ;", rules: toVip },
     { name: "output", hook: "type nat hook output priority -110 ;", rules: toVip },
     { name: "input", hook: "type nat hook input priority 90 ;", rules: fromVip("note") },
@@ -86,8 +88,7 @@ function lead(family: Family, address: string, chain: string): Rule {
   return { name: target, text: `${address} @vips${family} goto ${target}` };
 }
 
-/** What goes to an address of ours and wasn't translated finds no service. An address that is the host's own too is
- *  left to whoever listens there. */
+/** Rejects untranslated packets to a virtual IP, unless the address is also local to the host. */
 const REFUSE: readonly Rule[] = [
   { name: "translated", text: "ct status dnat return" },
   { name: "local", text: "fib daddr type local return" },
@@ -121,9 +122,11 @@ function familyChains(family: Family, growth: readonly Growth[]): Chain[] {
   ];
 }
 
-/** A service of this size has more than half of the numbers, from 0 on. One that isn't in use leaves the packet to the
- *  next rule, which draws again; the last rule draws from the half that is in use as a whole. So no backend's share is
- *  wrong by more than one in 2^LARGE_DRAWS, and a change of their number needs no other rules. */
+/**
+ * A large service fills more than half of its map, starting at slot 0. If a rule draws an empty slot, the next rule
+ * draws again. The last rule draws from the lower half, which is always full. Each backend's share is accurate to one
+ * part in 2^LARGE_DRAWS, and the rules do not depend on the backend count.
+ */
 function largeRules(family: Family, size: number): Rule[] {
   const draw = (name: string, below: number): Rule => ({
     name,
@@ -135,7 +138,7 @@ function largeRules(family: Family, size: number): Rule[] {
 
 const LARGE_DRAWS = 6;
 
-/** Which backend a client had before. */
+/** Sends a returning client to its previous backend. */
 function stickyRule(family: Family, seconds: number): Rule {
   const ip = WORD[family];
   return {
@@ -144,7 +147,7 @@ function stickyRule(family: Family, seconds: number): Rule {
   };
 }
 
-/** The original destination port has no type before the protocol is known, hence two rules. */
+/** nft needs the protocol to determine the type of the original destination port, so each protocol has a rule. */
 function eachProtocol(family: Family, name: string, text: (service: string) => string): Rule[] {
   const service = `ct original ${WORD[family]} daddr . meta l4proto . ct original proto-dst`;
   return ["tcp", "udp"].map((protocol) => ({
@@ -153,13 +156,13 @@ function eachProtocol(family: Family, name: string, text: (service: string) => s
   }));
 }
 
-/** Counts connections of each backend: an element's counter counts look-ups. */
+/** Counts connections per backend. Each lookup increments the element's counter. */
 function countRules(family: Family): Rule[] {
   const backend = `ct reply ${WORD[family]} saddr . ct reply proto-src`;
   return eachProtocol(family, "count", (service) => `${service} . ${backend} @backends${family}`);
 }
 
-/** Notes which backend a client has, for as many seconds as the service says, from its last new connection on. */
+/** Records a client's backend. Every new connection restarts the affinity timeout. */
 function noteRules(family: Family, seconds: number): Rule[] {
   const ip = WORD[family];
   return eachProtocol(
@@ -171,20 +174,24 @@ function noteRules(family: Family, seconds: number): Rule[] {
   );
 }
 
-/** What the number of a slot is declared as; the kernel sees 32 bits in both. Only with `integer` can nft load its own
- *  listing of the table again, but libnftables before 1.0.6 refuses that in a key of several fields. */
+/**
+ * The declared type of a slot number; both are 32 bits in the kernel. nft can reload its own listing only with
+ * `integer`, but libnftables before 1.0.6 rejects that type in concatenated keys.
+ */
 export type SlotType = "integer" | "mark";
 
-/** What a table lacks. */
+/** A plan that creates the missing parts of the table. */
 export interface TableRepair {
-  /** What the commands make, each in human-readable words. */
+  /** Descriptions of the objects to create. */
   readonly made: readonly string[];
-  /** Commands in nft's language, one list for each transaction. */
+  /** nft commands, grouped by transaction. */
   readonly transactions: readonly (readonly string[])[];
 }
 
-/** How to make what `outline` lacks, so that the table stands whole and has grown by `more`. What is there and right
- *  isn't touched, nor is any element. */
+/**
+ * Plans the commands that repair the table and add the maps in `more`. Leaves correct objects and all elements
+ * unchanged.
+ */
 export function tableRepair(
   outline: NftOutline | undefined,
   more: readonly Growth[],
@@ -212,9 +219,8 @@ export function tableRepair(
     ...missing.map(([object, name]) => `${object} ${name}`),
     ...wrong.map(({ name }) => `chain ${name}`),
   ];
-  // Some rules have transactions of their own, because the kernel layer can write them itself. libnftables 1.0.6
-  // refuses a rule for a map with a number in its key that is there already, and ends the process at one with as much
-  // IPv6 as it takes to note a client.
+  // Some chains get separate transactions so that the kernel layer can encode them without libnftables. Version 1.0.6
+  // rejects rules that use an existing map with an integer key field, and aborts the process on IPv6 affinity rules.
   const byUs = wrong.filter(({ name }) => BY_US.test(name));
   const others = wrong.filter(({ name }) => !BY_US.test(name));
   const transactions = [[...base, ...others.flatMap(content)], ...byUs.map(content)];
@@ -229,13 +235,13 @@ export function foreignChains(outline: NftOutline | undefined): string[] {
 
 const BY_US = /^(?:random|hash|large|sticky|note)[46]$/;
 
-/** What the sets of a table say that it has grown, and what else is wanted, each once. */
+/** Returns the existing and requested maps without duplicates. */
 function grown(outline: NftOutline | undefined, more: readonly Growth[]): Growth[] {
   const all = [...(outline?.sets ?? []).flatMap((set) => growthOf(set) ?? []), ...more];
   return [...new Map(all.map((each) => [`${each.kind}${each.family}_${each.number}`, each])).values()];
 }
 
-/** Sets and maps that a growth consists of: kind of object, name, definition. */
+/** Returns the nftables objects that implement a map spec. */
 function maps(
   { kind, family, number }: Growth,
   slots: SlotType,
@@ -243,7 +249,7 @@ function maps(
   const name = `${kind}${family}_${number}`;
   if (kind !== "affine") {
     if (slots === "mark") return [["map", name, `type ${serviceType(family)} . mark : ${targetType(family)} ;`]];
-    // The number of a client has the type of a random one: nft 1.0.6 can't print a map made for `jhash`.
+    // Declare hash slots with `numgen` too: nft 1.0.6 cannot print a map declared with `jhash`.
     const key = `${serviceFields(family)} . numgen random mod ${number}`;
     return [["map", name, `typeof ${key} : ${WORD[family]} daddr . th dport ;`]];
   }
@@ -255,7 +261,7 @@ function maps(
   ];
 }
 
-/** Clients that are remembered for all services with one affinity. */
+/** Maximum affinity entries, shared by all services with the same timeout. */
 const CLIENTS_MAX = 262_144;
 
 function wrongChains(outline: NftOutline | undefined, wanted: readonly Chain[]): Chain[] {
@@ -272,5 +278,5 @@ function content({ name, rules }: Chain): string[] {
   return [`flush chain ${place}`, ...rules.map((rule) => `add rule ${place} ${rule.text} comment "${rule.name}"`)];
 }
 
-/** nft commands that remove the table whether it is there or not: `delete` alone would fail when it isn't. */
+/** Removes the table idempotently. `delete` alone fails if the table does not exist. */
 export const TABLE_REMOVAL: readonly string[] = [`add table inet ${L4LB_TABLE}`, `delete table inet ${L4LB_TABLE}`];

@@ -33,34 +33,41 @@ import {
 import { changeVipRoutes, prepareVipDevice, readVipRoutes, removeVipDevice, removeVipRoutes } from "./vip-device.ts";
 import { forgetFlows } from "./vip-flows.ts";
 
-/** Elements of one transaction at most: about 2 MB of messages, which the kernel takes in one piece. */
+/** Maximum elements per transaction: about 2 MB of messages, which the kernel accepts in one batch. */
 const TRANSACTION_ELEMENTS = 30_000;
-/** Milliseconds for which an address is ours after its last service went: what is still sent there is refused, so that
- *  its senders don't wait for nothing. */
+/**
+ * How long an address remains after its last service is removed, so that late clients are rejected instead of timing
+ * out.
+ */
 const LINGER_MS = 60_000;
-/** Refused transactions after which the rest of a batch is given up: each costs some 15 ms, because the kernel waits
- *  for all readers before it rolls back. */
+/**
+ * Stop bisecting after this many rejections. Each costs about 15 ms, because the kernel waits for all readers before it
+ * rolls back.
+ */
 const REFUSALS_MAX = 64;
 
-/** What the smallest service needs, made beforehand: a libnftables that refuses it (before 1.0.2) is known before there
- *  is a service, and another data plane can be taken. */
+/**
+ * Created up front to detect an unsupported libnftables (before 1.0.2) while another data plane can still be selected.
+ */
 const MINIMUM: Growth = { kind: "random", family: 4, number: 1 };
 
-/** Virtual IPs by translation of destinations: nftables chooses a backend for the first packet of a connection, and
- *  connection tracking keeps to it. Works for processes of the kernel's namespace and for all that it forwards. */
+/**
+ * Opens the DNAT data plane. nftables selects a backend for a connection's first packet, and conntrack translates the
+ * rest. Serves both local processes and forwarded traffic.
+ */
 export function openNftablesDataplane(kernel: Kernel, clock: Pick<Clock, "monotonic">): Dataplane {
   return new NftablesDataplane(kernel, clock);
 }
 
-/** A change, its place in the caller's list, and the elements that it takes away and makes. */
+/** A change, its index in the batch, and the elements that it removes and adds. */
 interface Step extends Difference {
   readonly index: number;
   readonly change: Change;
-  /** What the kernel has of the service, when it has it whole. */
+  /** The current state of the service, if intact. */
   readonly before: Service | undefined;
-  /** What the kernel is to have of it. */
+  /** The desired state. */
   readonly after: ServiceEntry | undefined;
-  /** The kernel has something of it, but not whole. */
+  /** The service exists in the kernel but is incomplete or inconsistent. */
   readonly damaged: boolean;
 }
 
@@ -71,17 +78,17 @@ interface Refused {
 
 class NftablesDataplane implements Dataplane {
   readonly kind = "nftables";
-  /** What the kernel has, as last read and as changed by us since; undefined before the first reading. */
+  /** The kernel state as last read, plus the changes applied since. Undefined before the first read. */
   #state: NftablesState | undefined;
-  /** The epoch (`Others`) in which `#state` was read. */
+  /** The `TableWatcher` epoch in which `#state` was read. */
   #knownAt: number | undefined;
-  /** The last epoch in which the table was found whole. */
+  /** The last epoch in which the table was intact. */
   #wholeAt: number | undefined;
-  /** Since when addresses have had no service, by the clock's milliseconds, in this order. */
+  /** Unused addresses, oldest first, with the monotonic time at which each lost its last service. */
   readonly #left = new Map<string, { readonly ip: Ip; readonly since: number }>();
-  /** Tells of changes of the device and its routes. */
+  /** Reports changes to the device and its routes. */
   #watch: Watch | undefined;
-  /** The device's routes may be others than those in `#state`. */
+  /** The routes in `#state` may be stale. */
   #areRoutesDoubtful = true;
   readonly #owed = new PendingCleanups();
   readonly #others: Others;
@@ -120,7 +127,7 @@ class NftablesDataplane implements Dataplane {
       !this.#owed.isStuck &&
       this.#overdue().length === 0 &&
       this.kernel.link(VIP_DEVICE)?.up === true &&
-      // Our own changes of routes raise doubts, too: to read the routes costs a tenth of a comparison.
+      // The agent's own route changes also trigger the watch. Reading the routes costs a tenth of a full pass.
       this.#hasItsRoutes()
     );
   }
@@ -159,7 +166,7 @@ class NftablesDataplane implements Dataplane {
     this.#state = undefined;
   }
 
-  /** The kernel is the caller's and stays open. */
+  /** Leaves `kernel` open, because the caller owns it. */
   close(): void {
     this.#others.close();
     this.#watch?.close();
@@ -182,7 +189,7 @@ class NftablesDataplane implements Dataplane {
     return state;
   }
 
-  /** Comes before the routes are read, so that no change is missed. */
+  /** Call before reading the routes, so that no change is missed. */
   #lookAtRoutes(): void {
     if (this.#watch === undefined) {
       this.#watch = this.kernel.watchHostRoutes(VIP_DEVICE);
@@ -197,7 +204,7 @@ class NftablesDataplane implements Dataplane {
     return true;
   }
 
-  /** Tells which changes were refused; `done` gets the others. */
+  /** Returns the rejected changes and appends the successful ones to `done`. */
   #carryOut(changes: readonly Change[], indexes: readonly number[], done: Step[]): Refused[] {
     const state = this.#state ?? this.#readAll();
     const late: number[] = [];
@@ -206,13 +213,13 @@ class NftablesDataplane implements Dataplane {
       else late.push(...part.map(({ index }) => index));
     }
     if (late.length === 0) return [];
-    // Another program may have changed the table since it was read: what there is to do follows from what it has now.
+    // Another program may have changed the table, so read it again and replan.
     const refused: Refused[] = [];
     for (const part of parts(this.#steps(this.#readAll(), changes, late))) this.#bisect(part, done, refused);
     return refused;
   }
 
-  /** Finds the steps that are refused for themselves, by halves. */
+  /** Splits a failing batch recursively to isolate the rejected steps. */
   #bisect(steps: readonly Step[], done: Step[], refused: Refused[]): void {
     const error = attempt(() => this.#transact(steps));
     if (error === undefined) done.push(...steps);
@@ -239,7 +246,7 @@ class NftablesDataplane implements Dataplane {
     });
   }
 
-  /** Carries out the steps in one transaction, and notes in the state that it did. */
+  /** Applies the steps in one transaction and updates the cached state. */
   #transact(steps: readonly Step[]): void {
     const state = this.#state ?? this.#readAll();
     const fresh = new Map<string, SetElement>();
@@ -261,7 +268,7 @@ class NftablesDataplane implements Dataplane {
     }
   }
 
-  /** Makes the maps that elements need and the table hasn't. */
+  /** Creates any missing maps that the elements need. */
   #growFor(state: NftablesState, add: readonly SetElement[]): void {
     const missing = new Set(add.map(({ set }) => set).filter((set) => !state.sets.has(set)));
     if (missing.size === 0) return;
@@ -269,14 +276,14 @@ class NftablesDataplane implements Dataplane {
     for (const set of missing) state.sets.add(set);
   }
 
-  /** Gives what was made, human-readable. */
+  /** Returns descriptions of the created objects. */
   #makeTable(growth: readonly Growth[], slots: SlotType = "integer"): string[] {
     const { nftables } = this.kernel;
     const { made, transactions } = tableRepair(nftables.outline("inet", L4LB_TABLE), growth, slots);
     try {
       for (const commands of transactions) this.#others.change(0, () => nftables.run(commands));
     } catch (error) {
-      // Without an errno it is the library that refuses, and not the kernel.
+      // An error without an errno comes from libnftables, not the kernel.
       if (slots === "mark" || !(error instanceof NetError) || error.errno !== undefined) throw error;
       return this.#makeTable(growth, "mark");
     }
@@ -308,7 +315,7 @@ class NftablesDataplane implements Dataplane {
     this.#others.change(remove.length + add.length, () => nftables.changeElements("inet", L4LB_TABLE, changes));
   }
 
-  /** What follows the services: routes that come with them, clients and connections of backends that went. */
+  /** Adds routes for new services, and deletes the affinity and conntrack entries of removed backends. */
   #settle(done: readonly Step[], fail: (indexes: readonly number[], error: Error | undefined) => void): void {
     if (done.length === 0) return;
     const indexes = done.map(({ index }) => index);
@@ -362,7 +369,7 @@ class NftablesDataplane implements Dataplane {
     else if (!this.#left.has(key)) this.#left.set(key, { ip, since: this.clock.monotonic() });
   }
 
-  /** Forgets the addresses whose last service went long enough ago. */
+  /** Removes addresses that have been unused for `LINGER_MS`. */
   #dropLeft(): void {
     const state = this.#state;
     const overdue = this.#overdue();
@@ -391,7 +398,7 @@ function keyOf(change: Change): ServiceKey {
   return { protocol, ip, port };
 }
 
-/** What leads to a state of a service from what the kernel has: pieces, the whole, or nothing. */
+/** Computes the element changes for a service that is currently damaged (`pieces`), intact or absent. */
 function toBe(
   pieces: readonly SetElement[] | undefined,
   before: ServiceEntry | undefined,
@@ -402,7 +409,7 @@ function toBe(
   return elementDifference(pieces ?? elements(before), elements(after));
 }
 
-/** Runs of steps that are small enough for a transaction each. */
+/** Splits steps into batches that each fit in one transaction. */
 function parts(steps: readonly Step[]): Step[][] {
   const all: Step[][] = [];
   let size = 0;

@@ -9,14 +9,14 @@ import { openNftablesDataplane } from "./nftables.ts";
 import { openSocketDataplane } from "./socket.ts";
 import { nodeCgroup } from "./socket-foundation.ts";
 
-/** The settings by the names of the manual. */
+/** The agent settings that data planes use. */
 interface GivenSettings {
   readonly l4lb_cgroup: string;
   readonly l4lb_bpf_dir: string;
   readonly l4lb_cni_dir: string;
 }
 
-/** Every data plane, the best first: see docs/decisions/007-choice-of-dataplane.md. */
+/** Returns all data planes in order of preference. See docs/decisions/007-choice-of-dataplane.md. */
 export function openersOf(settings: GivenSettings): Openers {
   const { l4lb_cgroup: cgroup, l4lb_bpf_dir: pins, l4lb_cni_dir: directory } = settings;
   const socket = () => {

@@ -1,28 +1,29 @@
 import { type Backend, backendName, type Scheduler } from "../service.ts";
 import { MH_ENTRIES, type Slot } from "./socket-layout.ts";
 
-/** A slot as it is before anybody has drawn it. */
+/** A slot without its connection counter. */
 export type NewSlot = Omit<Slot, "total">;
 
 const FULL = 0xffff_ffff;
 
-/** True when it doesn't matter which backend has which slot. */
+/** Returns true if the scheduler selects at random, so slot order is irrelevant. */
 export function isRandom(scheduler: Scheduler): boolean {
   return scheduler === "wlc" || scheduler === "rr";
 }
 
-/** The slot with this number, where all backends that have weight have the same. */
+/** Builds a slot for a service whose active backends all have the same weight. */
 export function evenSlot(backend: Backend, number: number): NewSlot {
   return backend.weight > 0 ? { backend, threshold: FULL, alias: number } : { backend, threshold: 0, alias: 0 };
 }
 
-/** The slots of a service's backends: first those with weight, then those without, each in the order given. Walker's
- *  alias method, in the form of Vose: two random numbers and at most two look-ups choose among any number of backends
- *  in exact proportion (to one in 2^32). */
+/**
+ * Builds the slots, active backends first and otherwise in input order. Uses Vose's variant of Walker's alias method:
+ * two random numbers and at most two lookups select a backend by weight, accurate to one part in 2^32.
+ */
 export function slotsOf(backends: readonly Backend[]): NewSlot[] {
   const chosen = backends.filter(({ weight }) => weight > 0);
   const total = chosen.reduce((sum, { weight }) => sum + weight, 0);
-  // A slot's share of the choices, times the number of slots: 1 is a slot that is full by itself.
+  // Scale the probabilities so that 1 fills exactly one slot.
   const share = chosen.map(({ weight }) => (weight * chosen.length) / total);
   const threshold = share.map(() => FULL);
   const alias = share.map((_, index) => index);
@@ -48,10 +49,11 @@ export function slotsOf(backends: readonly Backend[]): NewSlot[] {
   ];
 }
 
-/** The table of the scheduler `mh`: for each entry the number of a backend among those with weight. Maglev hashing
- *  (Eisenbud and others, NSDI 2016, section 3.4): each backend has its own order of preference over all entries, and
- *  they take turns; one with more weight takes more of them. A backend that comes or goes moves few entries of
- *  others. Empty without backends. */
+/**
+ * Builds the `mh` table, whose entries are indexes of active backends (Maglev: Eisenbud et al., NSDI 2016, section
+ * 3.4). Backends take turns, in proportion to their weights, claiming entries in their own order of preference. Adding
+ * or removing a backend moves few other entries. Without backends, every entry is `NONE`.
+ */
 export function maglevTable(backends: readonly Backend[]): Uint16Array<ArrayBuffer> {
   const table = new Uint16Array(MH_ENTRIES).fill(NONE);
   if (backends.length === 0) return table;
@@ -73,11 +75,10 @@ export function maglevTable(backends: readonly Backend[]): Uint16Array<ArrayBuff
   return table;
 }
 
-/** More than there are backends of one service. */
+/** Larger than any backend index. */
 const NONE = 0xffff;
 
-/** FNV-1a with 32 bits, then mixed (the last step of MurmurHash3): names that differ only in their last digit must not
- *  get neighbouring numbers. */
+/** 32-bit FNV-1a with the MurmurHash3 finalizer, so that similar names do not get adjacent hashes. */
 function fnv1a(text: string): number {
   let hash = 0x811c9dc5;
   for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);

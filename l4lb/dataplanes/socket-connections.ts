@@ -2,19 +2,19 @@ import type { ServiceKey } from "../service.ts";
 import type { SocketMaps } from "./socket-foundation.ts";
 import { CONNECTION_VALUE, ENDPOINT_BYTES, endpointAt, PAIR_BYTES, PART, PLACE_VALUE } from "./socket-layout.ts";
 
-/** A connected socket that the programs have noted. */
+/** A connected socket recorded by the eBPF programs. */
 export interface Connection {
-  /** Of the socket. */
+  /** The socket cookie. */
   readonly cookie: bigint;
-  /** Service and backend, in hexadecimal digits. */
+  /** The service and backend, hex-encoded. */
   readonly pair: string;
   /** Cookie of the network namespace in which the socket was connected. */
   readonly netns: bigint;
-  /** Undefined for bytes that no program wrote. */
+  /** Undefined if the entry is malformed. */
   readonly backend: ServiceKey | undefined;
 }
 
-/** The connected sockets, wherever the programs have noted them. */
+/** Yields the sockets in both the connection array and the overflow map. */
 export function* connectionsIn({ connections, crowded }: SocketMaps): Generator<Connection> {
   const parts = connections.dump();
   const places = viewOf(parts.values);

@@ -1,8 +1,7 @@
 import type { BpfMap } from "../../kernel/bpf/map.ts";
 import { PORT_AT, SLOT_KEY } from "./socket-layout.ts";
 
-/** What a map held when it was read. Keys are named by their hexadecimal digits, which are cut out of one text: names
- *  are made by the ten thousand. */
+/** A snapshot of a BPF map. Hex keys are sliced from a single string, because tens of thousands may be needed. */
 export class MapDump {
   readonly count: number;
   readonly keys: DataView;
@@ -24,36 +23,36 @@ export class MapDump {
     this.#valueWidth = 2 * map.spec.valueBytes;
   }
 
-  /** The name of the element at a place, or of the first `bytes` of its key. */
+  /** Returns an entry's key, or its first `bytes`, in hex. */
   name(place: number, bytes = this.#keyWidth / 2): string {
     const start = place * this.#keyWidth;
     return this.#keyDigits.slice(start, start + 2 * bytes);
   }
 
-  /** The first bytes of a value in hexadecimal digits. */
+  /** Returns an entry's value, or its first `bytes`, in hex. */
   valueDigits(place: number, bytes = this.#valueWidth / 2): string {
     const start = place * this.#valueWidth;
     return this.#valueDigits.slice(start, start + 2 * bytes);
   }
 
-  /** Where the element with this name is. */
+  /** Returns the index of the entry with this hex key. */
   place(name: string): number | undefined {
     this.#places ??= new Map(Array.from({ length: this.count }, (_, place) => [this.name(place), place]));
     return this.#places.get(name);
   }
 
-  /** The names of all elements. */
+  /** Returns all keys in hex. */
   names(): string[] {
     return Array.from({ length: this.count }, (_, place) => this.name(place));
   }
 }
 
-/** The name of the pair of a service and the backend in a slot: what a pair's key would be. */
+/** Returns the hex `members` key for a service and the backend in a slot. */
 export function pairName(service: string, slots: MapDump, place: number): string {
   return service + slots.valueDigits(place, PORT_AT + 2) + service.slice(2 * (PORT_AT + 2));
 }
 
-/** By version: the places of its slots by their number. */
+/** Indexes the dump by version, then by slot number. */
 export function slotPlaces(slots: MapDump): ReadonlyMap<bigint, ReadonlyMap<number, number>> {
   const places = new Map<bigint, Map<number, number>>();
   for (let place = 0; place < slots.count; place++) {

@@ -7,26 +7,30 @@ import { type Connection, connectionsIn } from "./socket-connections.ts";
 import type { SocketMaps } from "./socket-foundation.ts";
 import { ENDPOINT_BYTES } from "./socket-layout.ts";
 
-/** A connected socket whose backend is none any more. */
+/** A connected socket whose backend has been removed. */
 interface Bereft extends Connection {
   readonly backend: ServiceKey;
 }
 
-/** Ends connections to backends that are no longer members of their service. */
+/** Terminates connections to removed backends. */
 export class ConnectionEnder {
-  /** Sockets that need no more, with the pair that they were noted with: those that were ended, and those that were
-   *  not found twice, which aren't connected any more, or out of reach. Their connections are in the maps until
-   *  they are closed: the place of one may be another's before we could free it. */
+  /**
+   * Sockets that were terminated, or were not found twice (disconnected or inaccessible), each with its service and
+   * backend pair. Their map entries stay until the socket closes, because deleting one from user space could race with
+   * its reuse.
+   */
   #settled = new Map<bigint, string>();
   #missed: ReadonlySet<bigint> = new Set();
 
-  /** True when there are some that were not found, and are looked for once more. */
+  /** True if some sockets were not found and need a second search. */
   get isLooking(): boolean {
     return this.#missed.size > 0;
   }
 
-  /** Ends those of the services that `concerns` accepts, by their key in hexadecimal digits. Throws what the kernel
-   *  says; one that can't end connections (without CONFIG_INET_DIAG_DESTROY) leaves them as they are. */
+  /**
+   * Terminates orphaned connections of the services whose hex key passes `concerns`. Throws kernel errors. Without
+   * CONFIG_INET_DIAG_DESTROY, connections stay open.
+   */
   end(maps: SocketMaps, concerns: (service: string) => boolean): void {
     const bereft = this.#bereft(maps, concerns);
     const found = new Set(bereft.length > 0 ? endAll(bereft) : []);
@@ -38,7 +42,7 @@ export class ConnectionEnder {
     this.#missed = missed;
   }
 
-  /** Those that are not settled. What is settled and not as it was any more is forgotten. */
+  /** Returns the orphaned sockets that still need handling, and prunes outdated records of handled ones. */
   #bereft(maps: SocketMaps, concerns: (service: string) => boolean): Bereft[] {
     const known = new Map<string, boolean>();
     const isMember = (pair: string): boolean => {
@@ -60,7 +64,7 @@ export class ConnectionEnder {
   }
 }
 
-/** The cookies of the sockets that were found, in whichever namespace. */
+/** Terminates the sockets in all namespaces and returns the cookies of those found. */
 function endAll(sockets: readonly Bereft[]): bigint[] {
   const found: bigint[] = [];
   for (const netns of everyNetns()) {

@@ -9,30 +9,27 @@ import { MAPS, type MapName } from "./socket-layout.ts";
 import { socketProgram } from "./socket-program.ts";
 import type { MapDescriptors } from "./socket-program-writer.ts";
 
-/** Where the programs work and where they and their maps are kept. */
+/** Where the programs are attached and pinned. */
 export interface SocketPlaces {
-  /** Folder of a control group of version 2: the programs see the sockets that processes in it and below make. */
+  /** A cgroup v2 directory. The programs apply to sockets created in this cgroup and its descendants. */
   readonly cgroup: string;
-  /** Where the BPF file system is; mounted there when it isn't. */
+  /** The BPF file system's mount point. Mounted automatically if necessary. */
   readonly bpffs: string;
-  /** Folder in it, ours alone. */
+  /** The subdirectory of `bpffs` that this data plane owns exclusively. */
   readonly folder: string;
 }
 
-/** The control group of all processes of the node. Control groups of version 2 are mounted for ourselves when the node
- *  has not done so. */
+/** Returns the root cgroup, mounting cgroup v2 if the host has not. */
 export function nodeCgroup(): string {
   return cgroupRoot(OWN_CGROUPS);
 }
 
 const OWN_CGROUPS = "/run/dcos-net/cgroup2";
 
-/** The maps of the data plane. */
 export type SocketMaps = Readonly<Record<MapName, BpfMap>>;
 
 const MAP_NAMES = Object.keys(MAPS) as MapName[];
-/** In the order in which they are attached: the end of connections must be seen before there are any, and answers are
- *  translated before there are any. */
+/** In attachment order. Cleanup and reply translation must be active before any connection is redirected. */
 const HOOKS: readonly CgroupHook[] = [
   "release",
   "recvmsg4",
@@ -45,8 +42,10 @@ const HOOKS: readonly CgroupHook[] = [
   "connect6",
 ];
 
-/** Maps and attached programs. They are pinned, so that they outlive us; descriptors that we hold besides bring back
- *  pins that another program removes. */
+/**
+ * Manages the maps and attached programs. They are pinned so that they outlive the agent. The agent also holds their
+ * descriptors, which lets it restore deleted pins.
+ */
 export class SocketFoundation {
   #maps: SocketMaps | undefined;
   readonly #links = new Map<CgroupHook, CgroupLink>();
@@ -58,21 +57,23 @@ export class SocketFoundation {
     this.#pins = `${places.bpffs}/${places.folder}`;
   }
 
-  /** The maps that are there; undefined when not all of them are. */
+  /** Returns the maps, or undefined if any is missing. */
   maps(): SocketMaps | undefined {
     this.#maps ??= this.#pinnedMaps();
     return this.#maps;
   }
 
-  /** Makes what is missing or wrong, and names it. When it fails, all goes that was not there before, so that nobody is
-   *  served by half of the programs. */
+  /**
+   * Creates or repairs objects and returns their descriptions. A failed first setup is rolled back, so that a partial
+   * set of programs never stays attached.
+   */
   prepare(): string[] {
     const cgroup = this.#cgroupId();
     if (cgroup === undefined) {
       throw new NetError("not-found", {
-        tried: `use control group ${this.places.cgroup}`,
-        said: "there is no such folder",
-        remedy: "mount cgroup2, or name a folder in it",
+        tried: `use cgroup ${this.places.cgroup}`,
+        said: "the directory does not exist",
+        remedy: "mount cgroup2, or set l4lb_cgroup to an existing cgroup directory",
       });
     }
     const { bpffs } = this.places;
@@ -87,7 +88,7 @@ export class SocketFoundation {
     return made;
   }
 
-  /** True when `prepare` would find nothing to make. */
+  /** Returns true if `prepare` has nothing to repair. */
   stands(): boolean {
     const cgroup = this.#cgroupId();
     const maps = this.#maps;
@@ -109,7 +110,7 @@ export class SocketFoundation {
     return is;
   }
 
-  /** Our program is attached by a link that we hold and that is pinned. */
+  /** Returns true if the expected program is attached through an open, pinned link. */
   #runs(hook: CgroupHook, maps: SocketMaps, cgroup: bigint): boolean {
     const info = this.#links.get(hook)?.info();
     const pinned = CgroupLink.pinned(this.#linkPath(hook));
@@ -119,7 +120,7 @@ export class SocketFoundation {
     return isPinned && isAttached && this.#isOurs(info.program, hook, maps);
   }
 
-  /** Detaches the programs and lets go of the maps, so that nothing of ours is left. */
+  /** Detaches the programs and removes all maps and pins. */
   remove(): void {
     for (const hook of HOOKS) {
       const link = this.#links.get(hook) ?? CgroupLink.pinned(this.#linkPath(hook));
@@ -188,7 +189,7 @@ export class SocketFoundation {
     return this.#maps;
   }
 
-  /** A link stands when it is attached to our control group with the program that we would load now. */
+  /** Ensures that a pinned link attaches the current program to the configured cgroup. */
   #prepareLink(hook: CgroupHook, maps: SocketMaps, cgroup: bigint, made: string[]): void {
     const path = this.#linkPath(hook);
     const pinned = CgroupLink.pinned(path);
@@ -227,7 +228,7 @@ export class SocketFoundation {
     }
   }
 
-  /** Loads the program of a hook for as long as `use` takes, in a form that this kernel knows. */
+  /** Loads a program variant that the kernel supports, and closes it after `use` returns. */
   #load<T>(hook: CgroupHook, maps: SocketMaps, use: (program: number) => T): T {
     const program = loadKnown(hook, descriptorsOf(maps));
     try {
@@ -237,7 +238,7 @@ export class SocketFoundation {
     }
   }
 
-  /** Our program works on our maps, and its name says what instructions it has. */
+  /** Checks that a program uses the current maps and has the expected name, which is a checksum of its code. */
   #isOurs(id: number, hook: CgroupHook, maps: SocketMaps): boolean {
     const info = programInfoById(id);
     if (info === undefined) return false;
@@ -255,7 +256,7 @@ function descriptorsOf(maps: SocketMaps): MapDescriptors {
   return Object.fromEntries(Object.entries(maps).map(([name, map]) => [name, map.descriptor])) as MapDescriptors;
 }
 
-/** Whether the kernel is recent: the form to try first, and the one for older kernels. */
+/** Values of `isRecent` to try, in order. */
 const FORMS = [true, false] as const;
 
 function loadKnown(hook: CgroupHook, maps: MapDescriptors): number {
@@ -273,7 +274,7 @@ function loadKnown(hook: CgroupHook, maps: MapDescriptors): number {
 
 const NO_MAPS = Object.fromEntries(MAP_NAMES.map((name) => [name, 0])) as MapDescriptors;
 
-/** Programs with other instructions have another name. */
+/** Derives the program name from a checksum of its instructions. */
 function nameOf(hook: CgroupHook, isRecent: boolean): string {
   const instructions = socketProgram(hook, { maps: NO_MAPS, isRecent });
   return `vip_${Bun.hash.crc32(instructions).toString(16).padStart(8, "0")}`;

@@ -6,16 +6,16 @@ import { type ServiceValue, serviceAt, serviceKey, slotAt, slotKey, writeService
 import { atOffset, endpointOf, MapWrites, numberOf, pairOf, slotOf } from "./socket-map-writes.ts";
 import { totalOf } from "./socket-read.ts";
 
-/** Below so many backends a service is written anew in a millisecond. */
+/** With fewer backends, a full rewrite takes only about a millisecond. */
 const LARGE_FROM = 200;
-/** Backends that may come and go in one change in place; one that changes its weight does both. */
+/** Maximum backend additions plus removals in an in-place update. A weight change counts as both. */
 const MAX_PATCH = 64;
 
-/** A service as we have left it in the maps. */
+/** A service as last written to the maps. */
 interface Arrangement {
   readonly service: Service;
   readonly value: ServiceValue;
-  /** Its backends by the numbers of their slots. */
+  /** Backends in slot order. */
   readonly slots: readonly Backend[];
 }
 
@@ -24,23 +24,27 @@ interface Patch {
   readonly after: Arrangement;
   readonly going: readonly Backend[];
   readonly coming: readonly Backend[];
-  /** Numbers of the slots that differ, or that only one of the two has. */
+  /** Indexes of the added, removed and changed slots. */
   readonly touched: readonly number[];
 }
 
-/** Changes large services in place: the last slots fill the gaps. That takes services that choose at random among equal
- *  weights, since no slot refers to another there. At every moment a client gets a backend of one of the two states. */
+/**
+ * Updates large services in place by moving the last slots into gaps. Requires random scheduling and equal weights, so
+ * that no slot aliases another. Clients always get a backend from either the old or the new state.
+ */
 export class LargeServices {
   readonly #known = new Map<string, Arrangement>();
 
-  /** Notes a service that was written whole. */
+  /** Records a service after a full write. */
   written(service: Service, value: ServiceValue): void {
     if (!isPatchable(service)) return;
     const slots = service.backends.toSorted((a, b) => b.weight - a.weight);
     this.#known.set(serviceName(service), { service, value, slots });
   }
 
-  /** Undefined when the service has to be written whole. `isBereft`: a backend that went has had connections. */
+  /**
+   * Returns undefined if the service needs a full write. Otherwise, reports whether a removed backend had connections.
+   */
   patch(maps: SocketMaps, change: Change): { readonly isBereft: boolean } | undefined {
     const name = serviceName(change.do === "put" ? change.service : change.key);
     const known = this.#known.get(name);
@@ -83,7 +87,7 @@ function plan(before: Arrangement, service: Service): Patch | undefined {
   return { before, after: { service, value, slots }, going, coming, touched };
 }
 
-/** Backends with weight stay in the first slots; each one that comes or goes moves two others at most. */
+/** Keeps active backends in the first slots. Each addition or removal moves at most two other backends. */
 function rearranged(before: Arrangement, going: readonly Backend[], coming: readonly Backend[]) {
   const slots = [...before.slots];
   let { choices } = before.value;
@@ -106,8 +110,7 @@ function rearranged(before: Arrangement, going: readonly Backend[], coming: read
   return { slots, choices };
 }
 
-/** The connections counted so far, by backend, of those that move or go. Undefined when the maps aren't as we left
- *  them. */
+/** Returns the connection totals of moved and removed backends, or undefined if the maps have drifted. */
 function readTotals(maps: SocketMaps, { before, going, touched }: Patch): ReadonlyMap<string, bigint> | undefined {
   const { service, value, slots } = before;
   const present = maps.services.get(serviceKey(service));
@@ -124,7 +127,7 @@ function readTotals(maps: SocketMaps, { before, going, touched }: Patch): Readon
   return totals;
 }
 
-/** False when the kernel refused something. */
+/** Returns false if the kernel rejects a write. */
 function write(maps: SocketMaps, patch: Patch, totals: ReadonlyMap<string, bigint>): boolean {
   const { before, after, going, coming, touched } = patch;
   const { service, value } = after;
@@ -143,7 +146,7 @@ function write(maps: SocketMaps, patch: Patch, totals: ReadonlyMap<string, bigin
     for (const backend of members) writes.delete("members", pairOf(service, backend));
     writes.flush();
   };
-  // First all that needs room in the maps, which no client draws yet.
+  // Start with the writes that need map space. Clients cannot select these entries yet.
   for (const backend of coming) writes.set("members", 0, pairOf(service, backend), numberOf(backend.weight));
   setSlots(before.slots.length, value.backends);
   writes.flush();

@@ -3,16 +3,18 @@ import { BPF_NAME_MAX } from "../../kernel/bpf/syscall.ts";
 import type { Ip } from "../../lib/address.ts";
 import type { Backend, Scheduler, ServiceKey, VipProtocol } from "../service.ts";
 
-/** The bytes that the programs in the kernel and we share. Numbers are little-endian but for ports and addresses, which
- *  are as in packets. A change of any of them takes another number here, which the names of maps hold: maps of
- *  another layout are not taken over. */
+/**
+ * The version of the binary layout shared with the eBPF programs. Addresses and ports use network byte order; other
+ * numbers are little-endian. Increment this on any layout change. Map names include it, so maps with another layout are
+ * not adopted.
+ */
 const LAYOUT = 2;
 
-/** An address with port and protocol: sixteen bytes (IPv4 as ::ffff:a.b.c.d), port, protocol, zero. */
+/** An endpoint: a 16-byte address (IPv4 as ::ffff:a.b.c.d), port, protocol and one zero byte. */
 export const ENDPOINT_BYTES = 20;
 export const PORT_AT = 16;
 export const PROTOCOL_AT = 18;
-/** Third of the four words of an IPv4 address. */
+/** The third 32-bit word of an IPv4-mapped address. */
 const MAPPED = 0x0000ffff;
 export const ADDRESS_BYTES = 16;
 
@@ -22,65 +24,72 @@ export const PAIR_BYTES = 2 * ENDPOINT_BYTES;
 /** IP protocol numbers. */
 export const PROTOCOL = { tcp: 6, udp: 17 } as const;
 
-/** What the kernel holds for a service. Its backends are in `slots` under the version; a change writes those of a new
- *  version first and then this, so that a reader finds one state or the other. */
+/**
+ * A `services` entry. Its backends are stored in `slots` under its version. An update writes the new version's slots
+ * before this entry, so readers always see a consistent state.
+ */
 export interface ServiceValue {
-  /** Unlike every other version of any service. */
+  /** Unique across all services. */
   readonly version: bigint;
-  /** Backends with weight; they have the first slots. */
+  /** The number of active backends (weight above 0). They occupy the first slots. */
   readonly choices: number;
   readonly backends: number;
   readonly scheduler: Scheduler;
-  /** Seconds. */
+  /** Session affinity timeout in seconds. */
   readonly affinity: number;
 }
 export const SERVICE_VALUE = { version: 0, choices: 8, backends: 12, scheduler: 16, affinity: 20, bytes: 24 } as const;
 
-/** A version is the first of a service's value, of a slot's key and all of a table's key. */
+/** The version is the first field of a service value and of a slot key, and the whole key in `tables`. */
 export const VERSION_BYTES = 8;
 
-/** Schedulers by number. Up to `rr` the programs choose at random, from `sh` on by the client: as `sh` does also for
- *  `mh` without table, which comes last. */
+/**
+ * Schedulers by ID. `wlc` and `rr` select at random; the rest hash the client. The last ID is `mh` without a table,
+ * which behaves like `sh`.
+ */
 const SCHEDULERS: readonly Scheduler[] = ["wlc", "rr", "sh", "mh", "mh"];
 export const SCHEDULER_SH = 2;
 export const SCHEDULER_MH = 3;
 const SCHEDULER_MH_TABLELESS = 4;
 
-/** A backend, and how it is chosen: a random number of 32 bits times the number of slots draws a slot by its upper
- *  half. When its lower half is at most `threshold`, that backend is taken, and otherwise the one of the slot `alias`
- *  (Walker's alias method). */
+/**
+ * An entry for Walker's alias method. A random 32-bit number is multiplied by the slot count, and the product's upper
+ * half selects a slot. If the lower half is at most `threshold`, that slot's backend is used. Otherwise, the backend in
+ * slot `alias` is used.
+ */
 export interface Slot {
   readonly backend: Backend;
   readonly threshold: number;
   readonly alias: number;
-  /** Connections that the programs have counted here, by drawing this slot. */
+  /** The number of connections assigned through this slot. */
   readonly total: bigint;
 }
 export const SLOT_KEY = { version: 0, index: 8, bytes: 16 } as const;
 export const SLOT_VALUE = { ip: 0, port: 16, weight: 18, threshold: 20, alias: 24, total: 32, bytes: 40 } as const;
 
-/** Entries of the table of a service with the scheduler `mh`, each the number of a slot in two bytes. A prime. */
+/** Entries per Maglev table, each a two-byte slot index. Must be prime. */
 export const MH_ENTRIES = 1021;
 const MH_BYTES = 2 * MH_ENTRIES;
 
-/** True for a service that has such a table. With more choices than entries some would never get a connection. */
+/** Returns true if the service uses a Maglev table. With more backends than entries, some would get no traffic. */
 export function hasTable({ scheduler, choices }: Pick<ServiceValue, "scheduler" | "choices">): boolean {
   return scheduler === "mh" && choices > 0 && choices <= MH_ENTRIES;
 }
 
-/** The weight of a member, and the connections that the programs have counted here, by affinity. */
+/** A backend's weight and the number of connections assigned to it by affinity. */
 export const MEMBER_VALUE = { weight: 0, total: 8, bytes: 16 } as const;
 
-/** Of a connected socket: its pair, then the cookie of its network namespace. */
+/** A connected socket's service and backend pair, followed by its network namespace cookie. */
 export const CONNECTION_VALUE = { pair: 0, netns: PAIR_BYTES, bytes: PAIR_BYTES + 8 } as const;
 
-/** A place for the connection of one socket: its cookie, which is zero as long as the rest isn't whole. */
+/** A cell that holds one connection. The socket cookie stays zero until the rest is fully written. */
 export const PLACE_VALUE = { cookie: 0, connection: 8, bytes: 8 + CONNECTION_VALUE.bytes } as const;
 
-/** A part of all places, by the lower bits of cookies. Cookies are given in order, so what belongs to one is beside
- *  what belongs to the one before it, which the processor still has at hand. `held`: for each place, in eight
- *  bytes, how many connections are noted in it and, for want of room, in `crowded`; who raises it from zero has the
- *  place. One array element holds as much as can be read in one step. */
+/**
+ * Cells are indexed by the low bits of the socket cookie and grouped into parts, each an array element that can be read
+ * in one step. Cookies are sequential, so consecutive sockets use adjacent, cached memory. `held` has a 64-bit count
+ * per cell that includes overflow into `crowded`. The socket that raises the count from zero owns the cell.
+ */
 export const PART_BITS = 10;
 const PART_PLACES = 2 ** PART_BITS;
 export const PART = {
@@ -90,31 +99,33 @@ export const PART = {
 } as const;
 export const PARTS = 16;
 
-/** An endpoint, four zeros, and the cookie of a socket or of a network namespace. */
+/** An endpoint, four bytes of padding, and a socket or network namespace cookie. */
 export const OWNED_KEY = { endpoint: 0, cookie: 24, bytes: 32 } as const;
-/** An endpoint, four zeros, and for affinities the time of the last choice, nanoseconds since the machine started. */
+/** An endpoint, four bytes of padding and, for affinity, the time of last use in nanoseconds since boot. */
 export const REMEMBERED_VALUE = { endpoint: 0, time: 24, bytes: 32 } as const;
 
-/** How much the maps can hold. Memory is taken as elements come, but for those that make room by themselves. */
+/** Map capacities. LRU maps are preallocated; other hash maps allocate on demand. */
 const SERVICES_MAX = 65_536;
 const BACKENDS_MAX = 262_144;
 const CROWDED_MAX = 65_536;
 const REMEMBERED_MAX = 32_768;
 
-/** Names of the maps, which are those of their pins too. */
+/** Map names, also used as pin file names. */
 export type MapName = keyof typeof MAPS;
 
-/** - `state` one element: the next version
- *  - `addresses` by address: how many services have it
- *  - `services` by endpoint
- *  - `slots` by version and number
- *  - `tables` by version: for the scheduler `mh`
- *  - `members` by pair: who is not in here is no backend any more
- *  - `connections` by the bits of the socket cookie above those within a part: connected sockets, TCP and UDP
- *  - `crowded` by socket cookie: those that found their place taken
- *  - `flows` by service and socket cookie: the backend of an unconnected UDP socket
- *  - `replies` by backend and socket cookie: the service that answers of this backend seem to come from
- *  - `affinities` by service and namespace cookie: the backend of a client */
+/**
+ * - `state`: the next version (one element)
+ * - `addresses`: address → number of services
+ * - `services`: endpoint → service
+ * - `slots`: version and index → backend
+ * - `tables`: version → Maglev table
+ * - `members`: service and backend → weight; absent once the backend is removed
+ * - `connections`: socket cookie bits above `PART_BITS` → connected TCP and UDP sockets
+ * - `crowded`: socket cookie → connection whose cell was occupied
+ * - `flows`: service and socket cookie → backend of an unconnected UDP socket
+ * - `replies`: backend and socket cookie → service to report as the reply's source
+ * - `affinities`: service and namespace cookie → backend
+ */
 export const MAPS = {
   state: map("state", "array", 4, 8, 1),
   addresses: map("addresses", "hash", ADDRESS_BYTES, 4, SERVICES_MAX),
@@ -133,17 +144,17 @@ function map(name: string, type: MapSpec["type"], keyBytes: number, valueBytes: 
   return { name: `vip${LAYOUT}_${name}`.slice(0, BPF_NAME_MAX), type, keyBytes, valueBytes, capacity };
 }
 
-/** An address in sixteen bytes. */
+/** Encodes an address as 16 bytes. */
 export function addressKey(ip: Ip): Uint8Array {
   return written(ADDRESS_BYTES, (view) => writeAddress(view, 0, ip));
 }
 
-/** A service's own endpoint. */
+/** Encodes a service's endpoint. */
 export function serviceKey(key: ServiceKey): Uint8Array {
   return written(ENDPOINT_BYTES, (view) => writeEndpoint(view, 0, key.protocol, key));
 }
 
-/** The service with one of its backends. */
+/** Encodes a service and one of its backends. */
 export function pairKey(key: ServiceKey, backend: Pick<Backend, "ip" | "port">): Uint8Array {
   return written(PAIR_BYTES, (view) => writePair(view, 0, key, backend));
 }
@@ -152,12 +163,12 @@ export function slotKey(version: bigint, index: number): Uint8Array {
   return written(SLOT_KEY.bytes, (view) => writeSlotKey(view, 0, version, index));
 }
 
-/** A number of 64 bits: a version, or the cookie of a socket. */
+/** Encodes a 64-bit version or socket cookie. */
 export function numberKey(number: bigint): Uint8Array {
   return written(8, (view) => view.setBigUint64(0, number, true));
 }
 
-/** A number of 32 bits. */
+/** Encodes a 32-bit integer. */
 export function numberValue(number: number): Uint8Array {
   return written(4, (view) => view.setUint32(0, number, true));
 }
@@ -213,7 +224,7 @@ export function writeSlot(view: DataView, offset: number, { backend, threshold, 
   view.setBigUint64(offset + SLOT_VALUE.total, total, true);
 }
 
-/** Not by way of lib/address.ts, which goes byte by byte: there are tens of thousands of addresses. */
+/** Avoids lib/address.ts, whose bytewise encoding is too slow for tens of thousands of addresses. */
 export function writeAddress(view: DataView, offset: number, { family, value }: Ip): void {
   if (family === 4) {
     view.setBigUint64(offset, 0n, false);
@@ -225,7 +236,7 @@ export function writeAddress(view: DataView, offset: number, { family, value }: 
   }
 }
 
-/** Undefined for bytes that we didn't write. */
+/** Returns undefined for malformed data. */
 export function endpointAt(view: DataView, offset: number): ServiceKey | undefined {
   const protocol = protocolOf(view.getUint8(offset + PROTOCOL_AT));
   const port = view.getUint16(offset + PORT_AT, false);
@@ -233,7 +244,7 @@ export function endpointAt(view: DataView, offset: number): ServiceKey | undefin
   return { protocol, ip: addressAt(view, offset), port };
 }
 
-/** Undefined for bytes that we didn't write. */
+/** Returns undefined for malformed data. */
 export function serviceAt(view: DataView, offset: number): ServiceValue | undefined {
   const scheduler = SCHEDULERS[view.getUint32(offset + SERVICE_VALUE.scheduler, true)];
   if (scheduler === undefined) return undefined;
@@ -267,7 +278,7 @@ function addressAt(view: DataView, offset: number): Ip {
   return { family: 6, value: (high << 64n) | view.getBigUint64(offset + 8, false) };
 }
 
-/** True for an IPv6 address that stands for an IPv4 one, which is written like that. */
+/** Returns true for an IPv4-mapped IPv6 address, whose encoding collides with the IPv4 address. */
 export function isMapped({ family, value }: Ip): boolean {
   return family === 6 && value >> 32n === BigInt(MAPPED);
 }

@@ -3,14 +3,14 @@ import type { Backend, ServiceKey } from "../service.ts";
 import type { SocketMaps } from "./socket-foundation.ts";
 import { MAPS, type MapName, writeEndpoint, writePair, writeSlotKey } from "./socket-layout.ts";
 
-/** Writes a key at an offset of a view. */
+/** Writes a key or value at the given offset. */
 export type WriteKey = (view: DataView, offset: number) => void;
 
-/** Writes to the maps, gathered so that each map takes one system call for all of them. */
+/** Batches writes into one system call per map. */
 export class MapWrites {
   readonly #pending = new Map<MapName, Pending>();
 
-  /** A write that the kernel refuses is noted in `outcome` for its change. */
+  /** Errors are stored in `outcome` at the index of the failed change. */
   constructor(
     private readonly maps: SocketMaps,
     private readonly outcome: (Error | undefined)[],
@@ -27,7 +27,7 @@ export class MapWrites {
     this.#of(map).deletions.add(key);
   }
 
-  /** Carries out what has been gathered: in each map what is set, then what is deleted. */
+  /** Applies the pending writes. In each map, updates precede deletions. */
   flush(): void {
     for (const [name, pending] of this.#pending) this.#flushOne(this.maps[name], pending);
     this.#pending.clear();
@@ -62,7 +62,7 @@ interface Pending {
   readonly deletions: Rows;
 }
 
-/** Rows of one size behind each other, in a buffer that grows. */
+/** A growable buffer of fixed-size records. */
 class Rows {
   count = 0;
   #view: DataView<ArrayBuffer>;

@@ -1,20 +1,20 @@
 import { CONNECTION_VALUE, PART, PART_BITS, PARTS, PLACE_VALUE } from "./socket-layout.ts";
 import type { ProgramWriter } from "./socket-program-writer.ts";
 
-/** Where on the stack is what these steps work on. `cookie`: of the socket. `connection`: what is noted, as in
- *  CONNECTION_VALUE. `scratch`: 16 bytes that only they use. */
+/** Stack offsets of the socket cookie, the CONNECTION_VALUE record and 16 bytes of private scratch space. */
 export interface RecordStack {
   readonly cookie: number;
   readonly connection: number;
   readonly scratch: number;
 }
 
-/** What lies in `scratch`: address of the number in `held`, key of the part. */
+/** Scratch layout: a pointer to the `held` count, then the part's key. */
 const SCRATCH = { held: 0, part: 8 } as const;
 
-/** Notes the connection of a socket, which may have one already: in its place, when none is noted there, or else in
- *  `crowded`. In its place the cookie is what is written last, and taken away before anything changes. Goes to
- *  "allow" when the maps are not as they should be. */
+/**
+ * Records or replaces a socket's connection, using `crowded` if another socket occupies its cell. The cell's cookie is
+ * cleared first and written last. Jumps to "allow" if the array lookup fails.
+ */
 export function noteConnection(writer: ProgramWriter, stack: RecordStack): void {
   const held = stack.scratch + SCRATCH.held;
   findPlace(writer, stack);
@@ -32,7 +32,7 @@ export function noteConnection(writer: ProgramWriter, stack: RecordStack): void 
   writer.label("noted");
 }
 
-/** The socket has no connection any more. Goes to "allow" when the maps are not as they should be. */
+/** Deletes a socket's connection record. Jumps to "allow" if the array lookup fails. */
 export function forgetConnection(writer: ProgramWriter, stack: RecordStack): void {
   const held = stack.scratch + SCRATCH.held;
   findPlace(writer, stack);
@@ -41,13 +41,13 @@ export function forgetConnection(writer: ProgramWriter, stack: RecordStack): voi
   writer.store(8, "r2", PLACE_VALUE.cookie, 0).jump("one less");
   writer.label("elsewhere").remove("crowded", stack.cookie).jumpIf("r0", "!=", 0, "forgotten");
   writer.label("one less").load(8, "r1", "r10", held).move("r2", -1);
-  // The place must be free before others can have it.
+  // The cell must be cleared before another socket can acquire it.
   if (writer.isRecent) writer.fetchAndAdd("r1", 0, "r2");
   else writer.atomicAdd("r1", 0, "r2");
   writer.label("forgotten");
 }
 
-/** r0 = address of the socket's connection. Goes to "allow" when it has none. */
+/** Points r0 at the socket's connection record. Jumps to "allow" if there is none. */
 export function findConnection(writer: ProgramWriter, stack: RecordStack): void {
   findPlace(writer, stack);
   writer.load(8, "r1", "r0", 0).jumpIf("r1", "==", 0, "allow");
@@ -56,14 +56,14 @@ export function findConnection(writer: ProgramWriter, stack: RecordStack): void 
   writer.label("elsewhere").lookUp("crowded", stack.cookie).jumpIf("r0", "==", 0, "allow").label("found");
 }
 
-/** r0 = address of the socket's number in `held`, r2 = address of its place. r1 and r3 are lost. */
+/** Points r0 at the socket's `held` count and r2 at its cell. Clobbers r1 and r3. */
 function findPlace(writer: ProgramWriter, stack: RecordStack): void {
   const part = stack.scratch + SCRATCH.part;
   writer
     .load(8, "r1", "r10", stack.cookie)
     .compute("rsh", "r1", PART_BITS)
     .compute("and", "r1", PARTS - 1);
-  // An array has all its elements, but the verifier doesn't know that.
+  // The array lookup cannot fail, but the verifier requires the check.
   writer.store(4, "r10", part, "r1").lookUp("connections", part).jumpIf("r0", "==", 0, "allow");
   writer.load(8, "r1", "r10", stack.cookie).compute("and", "r1", 2 ** PART_BITS - 1);
   writer.move("r3", "r1").compute("mul", "r3", PLACE_VALUE.bytes);
@@ -71,7 +71,7 @@ function findPlace(writer: ProgramWriter, stack: RecordStack): void {
   writer.compute("lsh", "r1", 3).compute("add", "r0", "r1");
 }
 
-/** Goes to `elsewhere` when the place at r2 isn't the socket's. r1 and r3 are lost. */
+/** Jumps to `elsewhere` unless the socket owns the cell at r2. Clobbers r1 and r3. */
 function leaveUnlessOwn(writer: ProgramWriter, stack: RecordStack, elsewhere: string): void {
   writer.load(8, "r1", "r10", stack.cookie).load(8, "r3", "r2", PLACE_VALUE.cookie);
   writer.jumpIf("r1", "!=", "r3", elsewhere);

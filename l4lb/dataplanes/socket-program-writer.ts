@@ -2,7 +2,7 @@ import { BpfAssembler, type Register } from "../../kernel/bpf/assembler.ts";
 import type { Family } from "../../lib/address.ts";
 import { type MapName, PORT_AT } from "./socket-layout.ts";
 
-/** Descriptors of the maps that programs are made for. */
+/** File descriptors of the maps that the programs use. */
 export type MapDescriptors = Readonly<Record<MapName, number>>;
 
 /** struct bpf_sock_addr (linux/bpf.h). */
@@ -12,12 +12,12 @@ const USER_PORT = 24;
 
 const BPF_ANY = 0;
 const BPF_NOEXIST = 1;
-/** ::ffff: before an IPv4 address, as the third of four words. */
+/** The third 32-bit word of an IPv4-mapped address. */
 const MAPPED = 0xffff0000 | 0;
 
-/** Steps that several programs take. r6 is the context in all of them. */
+/** Emits instruction sequences shared by the programs. r6 always holds the context. */
 export class ProgramWriter extends BpfAssembler {
-  /** `isRecent`: as in ProgramOptions. */
+  /** See `ProgramOptions` for `isRecent`. */
   constructor(
     private readonly maps: MapDescriptors,
     readonly isRecent: boolean,
@@ -35,7 +35,7 @@ export class ProgramWriter extends BpfAssembler {
     return this.arguments(name, key).call("map_lookup_elem");
   }
 
-  /** r0 = 0, or a negative errno. `onlyNew`: an element that is there is left as it is. */
+  /** r0 = 0, or a negative errno. If `onlyNew` is set, an existing entry is not overwritten. */
   update(name: MapName, key: number, value: number, onlyNew = false): this {
     this.arguments(name, key).move("r3", "r10").compute("add", "r3", value);
     return this.move("r4", onlyNew ? BPF_NOEXIST : BPF_ANY).call("map_update_elem");
@@ -45,12 +45,12 @@ export class ProgramWriter extends BpfAssembler {
     return this.arguments(name, key).call("map_delete_elem");
   }
 
-  /** Stack at `offset` = the socket's cookie. */
+  /** Stores the socket cookie on the stack at `offset`. */
   socketCookie(offset: number): this {
     return this.move("r1", "r6").call("get_socket_cookie").store(8, "r10", offset, "r0");
   }
 
-  /** The `bytes` (a multiple of four) from `from` + `source` on to `to` + `target`. r1 is lost. */
+  /** Copies `bytes` (a multiple of four) from `from + source` to `to + target`. Clobbers r1. */
   copy(to: Register, target: number, from: Register, source: number, bytes: number): this {
     for (let done = 0; done < bytes; ) {
       const isWide = bytes - done >= 8 && (target + done) % 8 === 0 && (source + done) % 8 === 0;
@@ -66,7 +66,7 @@ export class ProgramWriter extends BpfAssembler {
     return this;
   }
 
-  /** Stack at `offset` = the endpoint that the context tells, but for its protocol. */
+  /** Stores the context's address and port on the stack at `offset`. Does not set the protocol. */
   endpoint(family: Family, offset: number): this {
     if (family === 4) {
       this.zeros(offset, 8).store(4, "r10", offset + 8, MAPPED);
@@ -77,7 +77,7 @@ export class ProgramWriter extends BpfAssembler {
     return this.load(4, "r1", "r6", USER_PORT).store(2, "r10", offset + PORT_AT, "r1");
   }
 
-  /** The context's address and port = those of the endpoint at `from` + `offset`. */
+  /** Sets the context's address and port from the endpoint at `from + offset`. */
   rewrite(family: Family, from: Register, offset: number): this {
     if (family === 4) this.copy("r6", USER_IP4, from, offset + 12, 4);
     else this.copy("r6", USER_IP6, from, offset, 16);
@@ -88,7 +88,7 @@ export class ProgramWriter extends BpfAssembler {
     return this.move("r0", verdict).exit();
   }
 
-  /** The cookie in r8 becomes a number that differs in all bits (the last steps of SplitMix64). */
+  /** Hashes the cookie in r8 with the SplitMix64 finalizer. */
   mix(): this {
     for (const [shift, factor] of [
       [30, 0xbf58476d1ce4e5b9n],

@@ -19,18 +19,19 @@ import {
 import { findConnection, forgetConnection, noteConnection } from "./socket-program-record.ts";
 import { type MapDescriptors, ProgramWriter } from "./socket-program-writer.ts";
 
-/** What a program is made for. */
 export interface ProgramOptions {
   readonly maps: MapDescriptors;
-  /** The kernel is Linux 5.18 or later: programs can choose the error of a refused call, which is EPERM otherwise, and
-   *  compare and swap (5.12), without which all connections are in `crowded`. */
+  /**
+   * Targets Linux 5.18 or later. Otherwise, rejected calls fail with EPERM, and all connections are stored in `crowded`
+   * to avoid compare-and-swap (added in 5.12).
+   */
   readonly isRecent: boolean;
 }
 
 /** struct bpf_sock_addr (linux/bpf.h). */
 const CTX_PROTOCOL = 36;
 
-/** The stack of a program, by offset from its end. Keys and values lie as in socket-layout.ts. */
+/** Stack offsets from the frame pointer. socket-layout.ts defines the key and value layouts. */
 const PAIR = -48;
 const BACKEND = PAIR + ENDPOINT_BYTES;
 const NETNS = PAIR + CONNECTION_VALUE.netns;
@@ -46,11 +47,11 @@ const RECORD = { cookie: COOKIE, connection: PAIR, scratch: COOKIE - 16 } as con
 const ALLOW = 1;
 const REFUSE = 0;
 const ECONNREFUSED = 111;
-/** How often a call chooses again because the service was changed at that moment. */
+/** Maximum selection attempts if the service is updated concurrently. */
 const TRIES = 4;
 const NS_PER_SECOND = 1_000_000_000;
 
-/** The program for a hook. */
+/** Assembles the program for a hook. */
 export function socketProgram(hook: CgroupHook, options: ProgramOptions): Uint8Array {
   const writer = new ProgramWriter(options.maps, options.isRecent);
   if (hook === "release") return releaseProgram(writer);
@@ -60,12 +61,14 @@ export function socketProgram(hook: CgroupHook, options: ProgramOptions): Uint8A
   return hook === "recvmsg4" || hook === "recvmsg6" ? replyProgram(writer, family) : peerProgram(writer, family);
 }
 
-/** connect and sendmsg: the destination becomes a backend of the service that it names.
- *
- *  r7 is the service's value, r8 the random number and then the counter of the choice, r9 how many tries are left. A
- *  connection is noted first; then the service is looked at again, and when it is another version by now, all is
- *  decided again. So whoever changes a service and then looks through the connections finds every client that has gone
- *  by the old version. What else is remembered comes last: the verifier goes through the tries one by one. */
+/**
+ * connect and sendmsg: rewrites a virtual IP destination to a backend.
+ * r7 points to the service, r8 holds the random number and later the counter's address, and r9 counts remaining
+ * attempts.
+ * The program records the connection, then rechecks the service version and retries if it changed. A scan after an
+ * update therefore finds every client that used the old version. Other state is written after the loop, because the
+ * verifier checks each iteration separately.
+ */
 function choiceProgram(writer: ProgramWriter, family: Family, call: "connect" | "sendmsg"): Uint8Array {
   destination(writer, family);
   writer.socketCookie(COOKIE);
@@ -101,7 +104,7 @@ function choiceProgram(writer: ProgramWriter, family: Family, call: "connect" | 
   return writer.finish();
 }
 
-/** Puts the destination into PAIR; goes to "allow" unless it is a virtual IP. */
+/** Stores the destination in PAIR. Jumps to "allow" unless it is a virtual IP. */
 function destination(writer: ProgramWriter, family: Family): void {
   writer.move("r6", "r1").load(4, "r7", "r6", CTX_PROTOCOL);
   writer.jumpIf("r7", "==", PROTOCOL.tcp, "known").jumpIf("r7", "!=", PROTOCOL.udp, "allow").label("known");
@@ -110,8 +113,10 @@ function destination(writer: ProgramWriter, family: Family): void {
   writer.lookUp("addresses", PAIR).jumpIf("r0", "==", 0, "allow");
 }
 
-/** A virtual IP that has no such service refuses. Only the connect of a UDP socket passes: it sends nothing, and
- *  getaddrinfo(3) does it to learn its own address before it sorts what it has found (RFC 6724 section 6). */
+/**
+ * Rejects a virtual IP port that has no service. UDP connect is allowed: it sends nothing, and getaddrinfo(3) uses it
+ * to find source addresses when sorting results (RFC 6724 section 6).
+ */
 function noService(writer: ProgramWriter, call: "connect" | "sendmsg"): void {
   writer.label("no service");
   if (call === "connect") {
@@ -120,7 +125,7 @@ function noService(writer: ProgramWriter, call: "connect" | "sendmsg"): void {
   writer.jump("refuse");
 }
 
-/** An unconnected UDP socket goes on with the backend that it has for the service, as long as that is one. */
+/** Keeps an unconnected UDP socket on its backend until that backend is removed. */
 function keepFlow(writer: ProgramWriter): void {
   ownedBy(writer, COOKIE);
   writer.lookUp("flows", OWNED).jumpIf("r0", "==", 0, "no flow");
@@ -128,13 +133,13 @@ function keepFlow(writer: ProgramWriter): void {
   writer.lookUp("members", PAIR).jumpIf("r0", "==", 0, "no flow");
   replyKey(writer);
   writer.lookUp("replies", REPLY).jumpIf("r0", "!=", 0, "rewrite");
-  // Its entry had to make room for others.
+  // The reply entry was evicted.
   rememberReply(writer);
   writer.jump("rewrite");
   writer.label("no flow");
 }
 
-/** A client that came lately goes to where it was, as long as that is a backend with weight. */
+/** Reuses the client's previous backend if the affinity has not expired and the backend is active. */
 function keepAffinity(writer: ProgramWriter): void {
   writer.load(4, "r1", "r7", SERVICE_VALUE.affinity).jumpIf("r1", "==", 0, "choose");
   ownedBy(writer, NETNS);
@@ -148,7 +153,7 @@ function keepAffinity(writer: ProgramWriter): void {
   writer.load(4, "r1", "r0", MEMBER_VALUE.weight).jumpIf("r1", "!=", 0, "chosen");
 }
 
-/** Chooses a slot: by a random number, or by one made of the client. */
+/** Selects a slot at random or by hashing the client. */
 function choose(writer: ProgramWriter): void {
   writer.label("choose").load(4, "r1", "r7", SERVICE_VALUE.choices).jumpIf("r1", "==", 0, "undo");
   writer.zeros(SLOT + SLOT_KEY.index, 8);
@@ -157,7 +162,7 @@ function choose(writer: ProgramWriter): void {
   writer.label("by client").load(8, "r8", "r10", NETNS).mix().compute("rsh", "r8", 32);
   writer.load(4, "r1", "r7", SERVICE_VALUE.scheduler).jumpIf("r1", "!=", SCHEDULER_MH, "slot");
   writer.lookUp("tables", SLOT).jumpIf("r0", "==", 0, "changed");
-  // By multiplication, because the verifier doesn't see how far a remainder can go.
+  // Scale by multiplication, because the verifier cannot bound the result of a modulo.
   writer.compute("mul", "r8", MH_ENTRIES).compute("rsh", "r8", 32).compute("lsh", "r8", 1).compute("add", "r0", "r8");
   writer
     .load(2, "r1", "r0", 0)
@@ -178,13 +183,13 @@ function choose(writer: ProgramWriter): void {
   writer.label("chosen");
 }
 
-/** OWNED = the service with a cookie on the stack. */
+/** Builds the OWNED key from the service and the cookie at the given stack offset. */
 function ownedBy(writer: ProgramWriter, cookie: number): void {
   writer.copy("r10", OWNED, "r10", PAIR, ENDPOINT_BYTES).zeros(OWNED + ENDPOINT_BYTES, 4);
   writer.load(8, "r1", "r10", cookie).store(8, "r10", OWNED + OWNED_KEY.cookie, "r1");
 }
 
-/** Notes the choice for the client's next connection. */
+/** Records the backend for the client's next connection. */
 function rememberAffinity(writer: ProgramWriter): void {
   writer.load(4, "r1", "r7", SERVICE_VALUE.affinity).jumpIf("r1", "==", 0, "no affinity");
   ownedBy(writer, NETNS);
@@ -193,19 +198,19 @@ function rememberAffinity(writer: ProgramWriter): void {
   writer.update("affinities", OWNED, REMEMBERED).label("no affinity");
 }
 
-/** REMEMBERED = an endpoint on the stack, without a time. */
+/** Copies an endpoint into REMEMBERED with a zero timestamp. */
 function remembered(writer: ProgramWriter, endpoint: number): void {
   writer.copy("r10", REMEMBERED, "r10", endpoint, ENDPOINT_BYTES).zeros(REMEMBERED + ENDPOINT_BYTES, 12);
 }
 
-/** Notes the choice for what an unconnected UDP socket sends next. */
+/** Records the backend for an unconnected UDP socket's next datagram. */
 function rememberFlow(writer: ProgramWriter): void {
   ownedBy(writer, COOKIE);
   remembered(writer, BACKEND);
   writer.update("flows", OWNED, REMEMBERED);
 }
 
-/** The service, for the answers that REPLY says. */
+/** Records the service under the REPLY key, for reply translation. */
 function rememberReply(writer: ProgramWriter): void {
   remembered(writer, PAIR);
   writer.update("replies", REPLY, REMEMBERED);
@@ -216,7 +221,7 @@ function replyKey(writer: ProgramWriter): void {
   writer.load(8, "r1", "r10", COOKIE).store(8, "r10", REPLY + OWNED_KEY.cookie, "r1");
 }
 
-/** recvmsg: an answer of a backend seems to come from the service that it was asked as. */
+/** recvmsg: rewrites a reply's source from the backend to the virtual IP. */
 function replyProgram(writer: ProgramWriter, family: Family): Uint8Array {
   writer
     .move("r6", "r1")
@@ -228,7 +233,7 @@ function replyProgram(writer: ProgramWriter, family: Family): Uint8Array {
   return writer.label("allow").finishWith(ALLOW).finish();
 }
 
-/** getpeername: who connected to a service is told that it is there. The socket may have another peer by now. */
+/** getpeername: reports the virtual IP, unless the socket has since connected to another peer. */
 function peerProgram(writer: ProgramWriter, family: Family): Uint8Array {
   writer.move("r6", "r1").endpoint(family, PAIR).socketCookie(COOKIE);
   findConnection(writer, RECORD);
@@ -241,7 +246,7 @@ function peerProgram(writer: ProgramWriter, family: Family): Uint8Array {
   return writer.label("allow").finishWith(ALLOW).finish();
 }
 
-/** A socket is closed: it has no connection any more. */
+/** release: deletes the connection record of a closed socket. */
 function releaseProgram(writer: ProgramWriter): Uint8Array {
   writer.move("r6", "r1").socketCookie(COOKIE);
   forgetConnection(writer, RECORD);

@@ -19,17 +19,16 @@ import {
   slotAt,
 } from "./socket-layout.ts";
 
-/** All that the maps say of services. */
+/** Snapshots of the maps that describe backends. */
 interface Contents {
   readonly slots: MapDump;
-  /** By version: the places of its slots by number. */
+  /** Indexes into `slots`, by version and slot number. */
   readonly places: ReadonlyMap<bigint, ReadonlyMap<number, number>>;
   readonly tables: MapDump;
   readonly members: MapDump;
 }
 
-/** The services that the maps hold. One whose parts don't fit together, so that it would not do what it says, is left
- *  out. */
+/** Reads the services from the maps, omitting inconsistent ones. */
 export function readServices(maps: SocketMaps): Service[] {
   const found = new MapDump(maps.services);
   const slots = new MapDump(maps.slots);
@@ -51,7 +50,7 @@ export function readServices(maps: SocketMaps): Service[] {
   return services;
 }
 
-/** In ascending order; undefined when what belongs to the service isn't what we would write for it. */
+/** Returns the sorted backends, or undefined if the service's entries are inconsistent. */
 function backendsOf(service: string, value: ServiceValue, contents: Contents): Backend[] | undefined {
   const present = new Map<number, NewSlot>();
   const places = contents.places.get(value.version) ?? new Map<number, number>();
@@ -63,7 +62,7 @@ function backendsOf(service: string, value: ServiceValue, contents: Contents): B
     present.set(number, slot);
   }
   const backends = [...present.values()].map(({ backend }) => backend).sort(compareBackends);
-  // Changes in place leave the slots in any order.
+  // In-place updates can leave the slots in any order.
   const inOrder = [...present].sort(([a], [b]) => a - b).map(([, { backend }]) => backend);
   if (new Set(inOrder.map(backendName)).size < inOrder.length) return undefined;
   const due = slotsOf(isRandom(value.scheduler) ? inOrder : backends);
@@ -93,8 +92,10 @@ function equalSlots(a: NewSlot, b: NewSlot | undefined): boolean {
   );
 }
 
-/** What the programs have counted, for every backend that there is, and the connections that there are now. Unconnected
- *  UDP sockets have no end that we could see, so the number of connections of UDP services is unknown. */
+/**
+ * Reads total and active connections per backend. UDP services have no active count, because the end of an unconnected
+ * flow cannot be observed.
+ */
 export function readCounters(maps: SocketMaps): ServiceCounters[] {
   const services = new MapDump(maps.services);
   const slots = new MapDump(maps.slots);
@@ -119,7 +120,7 @@ export function readCounters(maps: SocketMaps): ServiceCounters[] {
   return counters;
 }
 
-/** What a member has counted itself. */
+/** Returns the number of connections assigned to a backend by affinity. */
 export function totalOf(maps: SocketMaps, key: ServiceKey, backend: Backend): bigint {
   const value = maps.members.get(pairKey(key, backend));
   return value === undefined ? 0n : new DataView(value.buffer).getBigUint64(MEMBER_VALUE.total, true);

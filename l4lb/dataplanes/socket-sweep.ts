@@ -4,18 +4,18 @@ import type { SocketMaps } from "./socket-foundation.ts";
 import { ADDRESS_BYTES, ENDPOINT_BYTES, numberValue, SERVICE_VALUE, SLOT_KEY, VERSION_BYTES } from "./socket-layout.ts";
 import { nextVersion, setNextVersion } from "./socket-version.ts";
 
-/** What a sweep has found. Services are named by their key in hexadecimal digits. */
+/** The result of a sweep. Services are identified by hex key. */
 export interface Swept {
-  /** What was wrong and is right now, human-readable. */
+  /** Descriptions of the repairs. */
   readonly repaired: readonly string[];
-  /** Services that are there in part. The plan will put those that are wanted, so what belongs to them is left alone
-   *  until the next sweep. */
+  /** Incomplete services. Their entries are kept until the next sweep, so that reconciliation can restore them. */
   readonly broken: ReadonlySet<string>;
 }
 
-/** Puts the maps in order that only serve the services: deletes what no service names, which is what is left of a
- *  change that was broken off, and counts the services of each address. `brokenBefore`: what the sweep before found;
- *  what is broken still is nobody's. */
+/**
+ * Deletes entries left by interrupted updates and recounts the services per address. Services that were incomplete in
+ * the previous sweep (`brokenBefore`) and still are get deleted.
+ */
 export function sweep(maps: SocketMaps, brokenBefore: ReadonlySet<string>): Swept {
   const services = new MapDump(maps.services);
   const slots = new MapDump(maps.slots);
@@ -44,7 +44,7 @@ export function sweep(maps: SocketMaps, brokenBefore: ReadonlySet<string>): Swep
   return { repaired, broken: new Set([...broken].filter((service) => !brokenBefore.has(service))) };
 }
 
-/** The services all of whose backends are there, each with the names of its pairs. */
+/** Returns the services that have all their backends, each with its `members` keys. */
 function wholeServices(services: MapDump, slots: MapDump, members: MapDump): Map<string, ReadonlySet<string>> {
   const places = slotPlaces(slots);
   const whole = new Map<string, ReadonlySet<string>>();
@@ -60,7 +60,7 @@ function wholeServices(services: MapDump, slots: MapDump, members: MapDump): Map
   return whole;
 }
 
-/** True when an address was missing, too much, or had another number than it has services. */
+/** Corrects the service count of each address. Returns true if anything changed. */
 function countAddresses(maps: SocketMaps): boolean {
   const services = new MapDump(maps.services);
   const addresses = new MapDump(maps.addresses);
@@ -79,7 +79,7 @@ function countAddresses(maps: SocketMaps): boolean {
   return wrong;
 }
 
-/** True when the next version was one that is in use, or would come to one: the map of it was lost. */
+/** Advances the version counter past all versions in use, in case `state` was lost. Returns true if it changed. */
 function passVersions({ state }: SocketMaps, services: MapDump, slots: MapDump): boolean {
   let least = 0n;
   for (let place = 0; place < services.count; place++) {
@@ -95,7 +95,7 @@ function passVersions({ state }: SocketMaps, services: MapDump, slots: MapDump):
   return true;
 }
 
-/** True when there was something to delete. */
+/** Returns true if any entry was deleted. */
 function drop(map: BpfMap, dump: MapDump, isDoomed: (name: string) => boolean): boolean {
   const doomed = dump.names().filter(isDoomed);
   for (const name of doomed) map.delete(Uint8Array.fromHex(name));

@@ -3,7 +3,7 @@ import type { BpfMap } from "../../kernel/bpf/map.ts";
 /** The only element of the map `state`. */
 const KEY = new Uint8Array(4);
 
-/** The version that the next state of a service gets. */
+/** Returns the next unused service version. */
 export function nextVersion(state: BpfMap): bigint {
   const value = state.get(KEY);
   return value === undefined ? 0n : new DataView(value.buffer).getBigUint64(0, true);
@@ -13,8 +13,7 @@ export function setNextVersion(state: BpfMap, version: bigint): void {
   state.set(KEY, new Uint8Array(BigUint64Array.of(version).buffer));
 }
 
-/** The first of so many versions that no other service has or will have, not even after a crash: they are taken before
- *  any of them is used. */
+/** Reserves `count` versions and returns the first. Reserving them before use keeps versions unique after a crash. */
 export function takeVersions(state: BpfMap, count: number): bigint {
   const first = nextVersion(state);
   setNextVersion(state, first + BigInt(count));

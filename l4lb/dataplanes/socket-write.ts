@@ -32,27 +32,28 @@ import {
 import { totalOf } from "./socket-read.ts";
 import { takeVersions } from "./socket-version.ts";
 
-/** One change, with what the kernel has of its service. */
+/** A change and the current kernel state of its service. */
 interface Step {
   readonly index: number;
   readonly key: ServiceKey;
-  /** It may be there in a form that isn't ours. */
+  /** True if the service has an entry, even a malformed one. */
   readonly exists: boolean;
   readonly present: ServiceValue | undefined;
-  /** Of the present version, as far as they are there: with the connections that they have had. */
+  /** The backends found for the current version, with their connection totals. */
   readonly before: readonly (Backend & { readonly total: bigint })[];
   readonly wanted: Service | undefined;
 }
 
-/** What came of changes: an entry for each, and the numbers of those that took a backend from connections. */
+/** One result per change, and the indexes of the changes that may have orphaned connections. */
 export interface Written {
   readonly outcome: (Error | undefined)[];
   readonly bereft: readonly number[];
 }
 
-/** Carries out changes in the maps. Each service goes from one state to the other in one step: first its new backends
- *  are written beside the present ones, then the service names them, then what it named before is deleted. Small
- *  changes of large services are made in place. */
+/**
+ * Applies changes to the maps. Each service switches atomically: write the new backends, point the service at them,
+ * then delete the old ones. Small changes to large services are made in place.
+ */
 export function writeChanges(maps: SocketMaps, changes: readonly Change[], large: LargeServices): Written {
   const outcome = new Array<Error | undefined>(changes.length).fill(undefined);
   const bereft: number[] = [];
@@ -73,7 +74,7 @@ export function writeChanges(maps: SocketMaps, changes: readonly Change[], large
   return { outcome, bereft };
 }
 
-/** Changes up to the first that is about a service which an earlier one is about already. */
+/** Returns the end of the longest batch in which no service appears twice. */
 function endOfRun(changes: readonly Change[], start: number): number {
   const seen = new Set<string>();
   for (let index = start; index < changes.length; index++) {
@@ -86,7 +87,7 @@ function endOfRun(changes: readonly Change[], start: number): number {
   return changes.length;
 }
 
-/** What can't be, whatever the kernel says. */
+/** Validates a change without accessing the kernel. */
 function refusalOf(change: Change): NetError | undefined {
   if (change.do !== "put") return undefined;
   const { service } = change;
@@ -99,7 +100,7 @@ function refusalOf(change: Change): NetError | undefined {
   const mapped = [service, ...service.backends].find(({ ip }) => isMapped(ip));
   if (mapped === undefined) return undefined;
   const said = `${formatIp(mapped.ip)} is an IPv4 address in IPv6 form`;
-  return new NetError("invalid", { tried: `balance ${serviceName(service)}`, said });
+  return new NetError("invalid", { tried: `configure service ${serviceName(service)}`, said });
 }
 
 function stepOf(maps: SocketMaps, change: Change, index: number): Step {
@@ -112,14 +113,14 @@ function stepOf(maps: SocketMaps, change: Change, index: number): Step {
     const slot = maps.slots.get(slotKey(present?.version ?? 0n, number));
     if (slot === undefined) continue;
     const { backend, total } = slotAt(new DataView(slot.buffer), 0);
-    // Only clients with affinity are counted elsewhere.
+    // Connections assigned by affinity are counted in `members`.
     const counted = present !== undefined && present.affinity > 0 ? totalOf(maps, key, backend) : 0n;
     before.push({ ...backend, total: total + counted });
   }
   return { index, key, exists: value !== undefined, present, before, wanted };
 }
 
-/** Gives the numbers of the changes that took a backend from connections. */
+/** Returns the indexes of the changes that may have orphaned connections. */
 function writeRun(
   maps: SocketMaps,
   steps: readonly Step[],
@@ -154,8 +155,10 @@ function writeRun(
   return bereft.map(({ index }) => index);
 }
 
-/** Writes what a service needs under a new version. Who is a member already stays one without interruption: the kernel
- *  puts the new element before the old one. What has been counted goes on in the new slots. */
+/**
+ * Writes a service's backends under a new version and carries their counters over. Existing members stay visible,
+ * because the kernel inserts the new entry before it removes the old one.
+ */
 function writeBackends(
   writes: MapWrites,
   { index, key, before }: Step,
@@ -178,7 +181,7 @@ function writeBackends(
   return { version, choices: chosen.length, backends: backends.length, scheduler, affinity };
 }
 
-/** Adds the services that have come to their addresses and takes off those that have gone. */
+/** Updates the per-address service counts for added and removed services. */
 function countAddresses(
   maps: SocketMaps,
   writes: MapWrites,
@@ -206,8 +209,7 @@ function countAt(value: Uint8Array | undefined): number {
   return value === undefined ? 0 : new DataView(value.buffer).getUint32(0, true);
 }
 
-/** Deletes what the service named before the change. True when one of the backends that are gone may have connections:
- *  it has had some. */
+/** Deletes the previous version. Returns true if a removed backend has ever had connections. */
 function deleteBefore(writes: MapWrites, { key, present, before, wanted }: Step): boolean {
   if (present === undefined) return false;
   deleteVersion(writes, present);
@@ -217,7 +219,7 @@ function deleteBefore(writes: MapWrites, { key, present, before, wanted }: Step)
   return gone.some(({ total }) => total > 0n);
 }
 
-/** Deletes what a change wrote that the kernel has not taken whole. */
+/** Rolls back a partly written change. */
 function takeBack(writes: MapWrites, { key, before, wanted }: Step, value: ServiceValue): void {
   deleteVersion(writes, value);
   const staying = new Set(before.map(backendName));

@@ -10,9 +10,10 @@ import { readCounters, readServices } from "./socket-read.ts";
 import { sweep } from "./socket-sweep.ts";
 import { writeChanges } from "./socket-write.ts";
 
-/** Virtual IPs by eBPF programs at the system calls of sockets: a connection to a service is made to a backend from
- *  the start, so that its packets cost nothing. It reaches the processes of a control group, in whichever network
- *  namespace they are. */
+/**
+ * Opens the eBPF data plane. Programs on socket system calls connect clients directly to a backend, so there is no
+ * per-packet cost. Serves all processes in a cgroup, in any network namespace.
+ */
 export function openSocketDataplane(places: SocketPlaces): Dataplane {
   return new SocketDataplane(new SocketFoundation(places));
 }
@@ -22,7 +23,7 @@ class SocketDataplane implements Dataplane {
   readonly #ender = new ConnectionEnder();
   readonly #large = new LargeServices();
   #broken: ReadonlySet<string> = new Set();
-  /** The fingerprint of what was read last; undefined when we have changed it since. */
+  /** The map fingerprint at the last read. Cleared on every write. */
   #read: bigint | undefined;
 
   constructor(private readonly foundation: SocketFoundation) {}
@@ -72,7 +73,7 @@ class SocketDataplane implements Dataplane {
     return maps === undefined ? [] : readCounters(maps);
   }
 
-  /** Connections stay: they are direct ones, and whatever carries virtual IPs next doesn't touch them. */
+  /** Existing connections survive, because they go directly to their backends. */
   remove(): void {
     this.foundation.remove();
   }
@@ -85,12 +86,12 @@ class SocketDataplane implements Dataplane {
 function unprepared(): NetError {
   return new NetError("unavailable", {
     tried: "change services of the socket data plane",
-    said: "its maps aren't there",
-    remedy: "prepare it first",
+    said: "the BPF maps do not exist",
+    remedy: "prepare the data plane first",
   });
 }
 
-/** The service that a change is about, by its key in hexadecimal digits. */
+/** Returns the hex key of the changed service. */
 function keyOf(change: Change | undefined): string | undefined {
   if (change === undefined) return undefined;
   return serviceKey(change.do === "put" ? change.service : change.key).toHex();

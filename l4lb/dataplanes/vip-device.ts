@@ -3,13 +3,15 @@ import { formatIp, hostPrefix, type Ip } from "../../lib/address.ts";
 import { VIP_DEVICE, VIP_DEVICE_ALIAS } from "../../lib/dcos-names.ts";
 import { hasErrno, messageOf, NetError } from "../../lib/error.ts";
 
-/** Who installed our routes (rtnetlink's RTPROT_*): a number that no other program and no other part of ours has. */
+/** The route protocol (RTPROT_*) that uniquely identifies virtual IP routes. */
 export const VIP_ROUTE_PROTOCOL = 172;
 const MAIN_TABLE = 254;
 const LOCAL_TABLE = 255;
 
-/** Brings the device up, as far as it isn't; tells what was made. A kernel without the dummy driver gets a bridge
- *  without ports, which swallows packets as well. A link of that name that another program made is used as it is. */
+/**
+ * Ensures that the device exists and is up, and returns the repairs. Without the dummy driver, uses an empty bridge,
+ * which also discards packets. Reuses an existing link with the same name.
+ */
 export function prepareVipDevice(kernel: Kernel): string[] {
   const present = kernel.link(VIP_DEVICE);
   if (present?.up === true) return [];
@@ -36,8 +38,7 @@ export function prepareVipDevice(kernel: Kernel): string[] {
   });
 }
 
-/** Takes the device away when we made it and none of our routes lead to it any more: another data plane, which may just
- *  be taking over, has its own there. */
+/** Removes the device if the agent created it and no virtual IP routes remain. Another data plane may still use it. */
 export function removeVipDevice(kernel: Kernel): void {
   removeRenamedDevices(kernel);
   if (kernel.link(VIP_DEVICE)?.alias !== VIP_DEVICE_ALIAS || routesOf(kernel).length > 0) return;
@@ -50,12 +51,12 @@ function removeRenamedDevices(kernel: Kernel): void {
   kernel.apply(renamed.map(({ name }): Operation => ({ do: "link.delete", dev: name })));
 }
 
-/** Takes away our routes of table main. */
+/** Removes the virtual IP routes from the main table. */
 export function removeVipRoutes(kernel: Kernel): void {
   kernel.apply(routesOf(kernel).map((route): Operation => ({ do: "route.delete", route })));
 }
 
-/** The addresses that have a route of ours. */
+/** Returns the addresses that have a virtual IP route. */
 export function readVipRoutes(kernel: Kernel): Ip[] {
   return routesOf(kernel).map(({ dst }) => dst.ip);
 }
@@ -69,8 +70,10 @@ function isHost({ ip, length }: Route["dst"]): boolean {
   return length === hostPrefix(ip).length;
 }
 
-/** Adds or removes the route of each address, so that a process of the host can connect to it, wherever its other
- *  routes lead. One error or undefined for each; one that is gone already, or its device, is no error. */
+/**
+ * Adds or deletes the routes that let host processes reach virtual IPs regardless of other routes. Returns one error or
+ * undefined per address. A deletion succeeds if the route or device is already gone.
+ */
 export function changeVipRoutes(
   kernel: Kernel,
   verb: "add" | "delete",

@@ -4,44 +4,46 @@ import { backendName, type Service, type ServiceKey } from "../service.ts";
 
 const PROTOCOL = { tcp: 6, udp: 17 } as const;
 
-/** Up to this many services are asked for one by one: a question costs the kernel a walk over its table, some
- *  milliseconds, but to hear of all flows costs us as much for every thousand of them. */
+/**
+ * Use one filtered query per service up to this count. Each query scans the kernel's table in a few milliseconds; an
+ * unfiltered dump costs the agent about that much per thousand flows.
+ */
 const SINGLE_MAX = 4;
 
-/** Names of backends (`backendName`) with which a service's connections may go on, by the service (`keyOfService`). */
+/** The backends (`backendName`) whose flows are kept, by service (`keyOfService`). */
 type Allowed = Map<string, ReadonlySet<string>>;
 
-/** Makes the kernel forget all connections to virtual IPs that have gone. */
+/** Deletes all conntrack entries for removed services. */
 export function forgetFlows(conntrack: Conntrack, services: readonly ServiceKey[]): void {
   const isDoomed = doomedBy(new Map(services.map((service) => [keyOfService(service), new Set()])));
   for (const { family, only } of searchesFor(services)) conntrack.delete(family, isDoomed, only);
 }
 
-/** Makes the kernel forget connections to virtual IPs that end at a backend which the service hasn't any more, or at
- *  none because they began before the service did. Their next packet is then judged again: a datagram goes to a backend
- *  that is there, and a segment of TCP to one that doesn't know it and ends the connection. It works while news of
- *  services goes on. */
+/**
+ * Deletes, in the background, conntrack entries that point to a removed backend or predate their service. The flow's
+ * next packet is then load balanced again: UDP moves to a current backend, and TCP gets a reset from the new backend.
+ */
 export class FlowCleanup {
   readonly #allowed: Allowed = new Map();
-  /** Services whose connections are still to be looked at. */
+  /** Services whose flows still need a scan. */
   readonly #owed = new Map<string, ServiceKey>();
   #isRunning = false;
   #problem: Error | undefined;
 
-  /** Why the last attempt failed; its services are still owed. */
+  /** The last attempt's error. The affected services stay queued. */
   get problem(): Error | undefined {
     return this.#problem;
   }
 
-  /** The service has these backends now; `endsFlows`: some connections to it are to be forgotten. */
+  /** Records a service's current backends. If `endsFlows` is set, queues a scan. */
   add(key: ServiceKey, backends: Service["backends"], endsFlows: boolean): void {
     const name = keyOfService(key);
-    // What a search under way finds is judged by what the service has by then.
+    // A scan in progress must use the latest backends.
     if (endsFlows || this.#owed.has(name)) this.#allowed.set(name, new Set(backends.map(backendName)));
     if (endsFlows) this.#owed.set(name, { protocol: key.protocol, ip: key.ip, port: key.port });
   }
 
-  /** Begins, or tries again, what is owed. */
+  /** Starts or retries the queued scans. */
   async carryOut(conntrack: Conntrack): Promise<void> {
     if (this.#isRunning) return;
     this.#isRunning = true;
@@ -85,12 +87,12 @@ function destinationOf({ protocol, ip, port }: ServiceKey): FlowDestination {
   return { protocol: PROTOCOL[protocol], destination: ip, destinationPort: port };
 }
 
-/** The virtual IP, protocol and port that a flow was sent to. */
+/** Returns a key for a flow's original destination address, protocol and port. */
 export function keyOfFlow({ protocol, destination, destinationPort }: Flow): string {
   return flowKey(protocol, destination, destinationPort);
 }
 
-/** The same of a service. */
+/** Returns a service's key in the format of `keyOfFlow`. */
 export function keyOfService({ protocol, ip, port }: ServiceKey): string {
   return flowKey(PROTOCOL[protocol], ip, port);
 }

@@ -188,7 +188,10 @@ describeLab("virtual IPs of three hosts", function () {
       async () => servers(await fetch("client", 30)),
       (seen) => seen.join() === "web1,web2",
     );
-    await named(/^task: .*no node of its tasks can be reached \(node n3\); its last backends are kept/, "lone.lab:80");
+    await named(
+      /^task: .*all backend nodes are unreachable \(node n3\); keeping the last known backends/,
+      "lone.lab:80",
+    );
     await named(/^nothing$/, "web.lab:80");
     await lab.start(3);
     await isBackedBy(3);
@@ -249,7 +252,7 @@ describeLab("virtual IPs of three hosts", function () {
       lab.tell(1, "trial", { ...TRIAL, addresses: [await lab.addressOf("web1")] });
       await named(/^nothing$/, "trial.lab");
       await lab.onHost(1, "dcos-net", "drain", "task", "trial");
-      await named(/^task: .*trial: an operator drains it or its node/, "trial.lab");
+      await named(/^task: .*trial: an operator drained it or its node/, "trial.lab");
       await lab.onHost(1, "dcos-net", "drain", "task", "trial", "--off");
     });
 
@@ -262,7 +265,7 @@ describeLab("virtual IPs of three hosts", function () {
     });
 
     it("services that somebody took away", async () => {
-      const wanted = /^kernel: (?:was missing, and is put back now: |service .* is not in the kernel)/;
+      const wanted = /^kernel: (?:restored missing kernel objects: |service .* is (?:not|out of sync) in the kernel)/;
       // The agent looks by itself, too, and is sometimes there before the trace.
       const deletedAndTraced = async () => {
         await lab.labs.run("lab", "exec", "--node", "1", "--", "nft", "delete", "table", "inet", "dcos_l4lb");

@@ -47,8 +47,8 @@ function take(book: AddressBook, step: Step): void {
   else book[step.do](step.name);
 }
 
-describe("the address book", () => {
-  it("gives a name the address of its hash until somebody claims another for it", () => {
+describe("AddressBook", () => {
+  it("uses a name's hashed address until a node claims a different one", () => {
     const book = new AddressBook(POOL);
     book.want("a");
     expect(addressOf(book, "a")).to.equal(formatIp(firstAddress("a", POOL)));
@@ -58,7 +58,7 @@ describe("the address book", () => {
     expect(addressOf(book, "a")).to.equal(formatIp(firstAddress("a", POOL)));
   });
 
-  it("never gives a name the address of a node, whoever had it first", () => {
+  it("never assigns a node's address to a name, even if the name had it first", () => {
     const book = new AddressBook(POOL);
     book.want("a");
     const hashed = firstAddress("a", POOL);
@@ -73,7 +73,7 @@ describe("the address book", () => {
     expect(addressOf(book, "a")).to.equal("11.0.0.3");
   });
 
-  it("lets the earlier of two claims to one address win, and the other name go elsewhere", () => {
+  it("gives a contested address to the earlier claim and moves the other name", () => {
     const book = new AddressBook(POOL);
     for (const name of ["a", "b"]) book.want(name);
     book.claim(claim("n1", "a", "11.0.0.3", 20));
@@ -82,7 +82,7 @@ describe("the address book", () => {
     expect(addressOf(book, "a")).not.to.be.oneOf(["11.0.0.3", undefined]);
   });
 
-  it("gives a name that lost its earliest claim the next that nobody had before", () => {
+  it("falls back to a name's next available claim if its earliest claim loses", () => {
     const book = new AddressBook(POOL);
     for (const name of ["a", "b"]) book.want(name);
     book.claim(claim("n1", "b", "11.0.0.3", 5));
@@ -91,7 +91,7 @@ describe("the address book", () => {
     expect([addressOf(book, "a"), addressOf(book, "b")]).to.deep.equal(["11.0.0.4", "11.0.0.3"]);
   });
 
-  it("believes those who can be reached, and those who can't when there are no others", () => {
+  it("uses claims from unreachable nodes only if no reachable node has one", () => {
     const book = new AddressBook(POOL);
     book.want("a");
     book.claim(claim("n1", "a", "11.0.0.3", 5, false));
@@ -100,7 +100,7 @@ describe("the address book", () => {
     expect(addressOf(book, "a")).to.equal("11.0.0.4");
   });
 
-  it("keeps names without claim off addresses of virtual IPs that have no name, and leaves claims there", () => {
+  it("keeps unclaimed names off literal virtual IP addresses but honors existing claims", () => {
     const book = new AddressBook(POOL);
     const first = firstAddress("a", POOL);
     book.take(first);
@@ -110,14 +110,14 @@ describe("the address book", () => {
     expect(addressOf(book, "a")).to.equal(formatIp(first));
   });
 
-  it("takes no claim from outside the pool", () => {
+  it("ignores claims outside the pool", () => {
     const book = new AddressBook(POOL);
     book.want("a");
     book.claim(claim("n1", "a", "10.0.0.1", 5));
     expect(addressOf(book, "a")).to.equal(formatIp(firstAddress("a", POOL)));
   });
 
-  it("is the same whatever happened before, and tells of every name that changed", () => {
+  it("is independent of update order and reports every changed name", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 50 }), fc.integer(), (steps, seed) => {
         const book = new AddressBook(POOL);

@@ -18,8 +18,8 @@ interface Vector {
   readonly v6_default_pool: string;
 }
 
-describe("the first address of a name", () => {
-  it("is where the reference looks first", () => {
+describe("firstAddress", () => {
+  it("matches the address that DC/OS tries first", () => {
     expect(lookup2("foo.bar")).to.equal(1_166_686_807);
     expect(lookup2("")).to.equal(147_926_629);
     expect(formatIp(firstAddress("foo.bar", POOL))).to.equal("11.0.0.37");
@@ -29,7 +29,7 @@ describe("the first address of a name", () => {
     expect(formatIp(firstAddress("qux.ipv6", v6))).to.equal("fd01:c::6d6d:9c64:fd19:f251");
   });
 
-  it("is that of the recorded vectors", function () {
+  it("matches the recorded vectors", function () {
     if (FIXTURES === undefined) skipBecause(this, "DCOS_NET_FIXTURES is not set");
     const vectors = JSON.parse(readFileSync(`${FIXTURES}/l4lb/vip-hash-vectors.json`, "utf8")) as Vector[];
     expect(vectors).not.to.deep.equal([]);
@@ -46,18 +46,18 @@ describe("the first address of a name", () => {
     }
   });
 
-  it("is the only one of a pool of one", () => {
+  it("returns the only address in a single-address pool", () => {
     expect(formatIp(firstAddress("foo.bar", pool("11.0.0.7", "11.0.0.7")))).to.equal("11.0.0.7");
   });
 });
 
-describe("a pool", () => {
-  it("goes on with its first address after its last", () => {
+describe("virtual IP pool", () => {
+  it("wraps around after the last address", () => {
     expect(formatIp(nextAddress(POOL.max, POOL))).to.equal("11.0.0.0");
     expect(formatIp(nextAddress(POOL.min, POOL))).to.equal("11.0.0.1");
   });
 
-  it("has its ends and what is between them", () => {
+  it("includes both bounds and the addresses between them", () => {
     expect(poolSize(POOL)).to.equal(255n);
     const inside = ["11.0.0.0", "11.0.0.254", "11.0.0.255", "10.255.255.255", "::"].map((ip) =>
       poolHas(POOL, parseIp(ip)),

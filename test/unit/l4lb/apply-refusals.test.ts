@@ -3,8 +3,8 @@ import { openIpvsDataplane } from "../../../l4lb/dataplanes/ipvs.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 import { keepsThrough } from "../../support/vip-refusals.ts";
 
-describe("the keeper of virtual IPs, when calls to the kernel fail", () => {
-  it("ends with what is wanted, on IPVS in memory, and counts every refusal and failed pass", () => {
+describe("VipReconciler with kernel failures", () => {
+  it("converges on fake IPVS and counts every rejection and failed pass", () => {
     const open = () => {
       const kernel = openFake();
       kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);

@@ -33,8 +33,8 @@ const ONE = service(80, [1, 1]);
 const TWO = service(80, [1, 1], [2, 1]);
 const OTHER = service(81, [3, 1]);
 
-describe("the keeper of a kernel's services", () => {
-  it("makes the kernel what the table says, and then does nothing", () => {
+describe("VipReconciler", () => {
+  it("syncs the kernel with the table and is idempotent", () => {
     const { dataplane, keeper, metrics } = bench();
     keeper.reconcile(wanted(TWO, OTHER), true);
     expect(dataplane.content()).to.deep.equal([
@@ -46,7 +46,7 @@ describe("the keeper of a kernel's services", () => {
     expect([dataplane.log.length, metrics.changes, metrics.repairs]).to.deep.equal([asked, 2, 0]);
   });
 
-  it("carries out news without reading the kernel", () => {
+  it("applies updates without reading the kernel", () => {
     const { dataplane, keeper } = bench();
     keeper.reconcile(wanted(ONE), true);
     keeper.change(change(ONE, TWO), true);
@@ -60,7 +60,7 @@ describe("the keeper of a kernel's services", () => {
     ]);
   });
 
-  it("removes nothing while the table may be known in part only, and then what is too much", () => {
+  it("defers removals until the table is complete", () => {
     const { dataplane, keeper } = bench();
     for (const each of [TWO, OTHER]) dataplane.services.set(serviceName(each), each);
     const drained = service(80, [1, 0]);
@@ -74,7 +74,7 @@ describe("the keeper of a kernel's services", () => {
     expect(dataplane.content()).to.deep.equal(["tcp 11.0.0.1:80 → 9.0.0.1:80*0"]);
   });
 
-  it("puts back what somebody else changed, and names it", () => {
+  it("repairs and reports drift", () => {
     const { dataplane, keeper, metrics } = bench();
     keeper.reconcile(wanted(TWO, OTHER), true);
     dataplane.services.delete(serviceName(OTHER));
@@ -86,14 +86,14 @@ describe("the keeper of a kernel's services", () => {
     expect(metrics.repairs).to.equal(3);
   });
 
-  it("calls nothing a repair that it finds at its start, nor what is new in the table", () => {
+  it("does not count the first pass or new services as repairs", () => {
     const { dataplane, keeper } = bench();
     dataplane.services.set(serviceName(OTHER), OTHER);
     expect(keeper.reconcile(wanted(ONE), true).repaired).to.deep.equal([]);
     expect(keeper.reconcile(wanted(TWO), true).repaired).to.deep.equal([]);
   });
 
-  it("tells what the kernel refuses, and tries it again with the next pass", () => {
+  it("reports rejected changes and retries them on the next pass", () => {
     const { dataplane, keeper, metrics } = bench();
     keeper.reconcile(wanted(ONE), true);
     dataplane.refuses.add("tcp 11.0.0.1:81");
@@ -108,7 +108,7 @@ describe("the keeper of a kernel's services", () => {
     expect([dataplane.content().length, keeper.refusals().size, metrics.pending]).to.deep.equal([2, 0, 0]);
   });
 
-  it("deletes before it makes, so that what is freed can be used", () => {
+  it("deletes before adding so that freed resources can be reused", () => {
     const { dataplane, keeper } = bench();
     keeper.reconcile(wanted(ONE), true);
     keeper.change([...change(undefined, OTHER), ...change(ONE, undefined)], true);

@@ -8,28 +8,28 @@ function read(said: PortBalance | undefined): { balance: Balance; problems: stri
   return { balance, problems };
 }
 
-describe("labels of balance", () => {
-  it("say nothing but weight 1 when there are none", () => {
+describe("load balancing labels", () => {
+  it("default to weight 1 with no other options", () => {
     expect(read(undefined)).to.deep.equal({
       balance: { scheduler: undefined, affinity: undefined, weight: 1 },
       problems: [],
     });
   });
 
-  it("are read", () => {
+  it("are parsed", () => {
     expect(read({ scheduler: "mh", affinity: "300", weight: "0" })).to.deep.equal({
       balance: { scheduler: "mh", affinity: 300, weight: 0 },
       problems: [],
     });
   });
 
-  it("are named when they can't be used, and then count as not said", () => {
+  it("are reported and treated as unset if invalid", () => {
     const { balance, problems } = read({ scheduler: "random", affinity: "86401", weight: "-1" });
     expect(balance).to.deep.equal({ scheduler: undefined, affinity: undefined, weight: 1 });
     expect(problems).to.deep.equal([
-      'L4LB_SCHEDULER "random" is none of wlc, rr, sh, mh',
-      'L4LB_AFFINITY "86401" is no whole number from 0 to 86400',
-      'L4LB_WEIGHT "-1" is no whole number from 0 to 65535',
+      'L4LB_SCHEDULER "random" is not one of wlc, rr, sh, mh',
+      'L4LB_AFFINITY "86401" is not an integer from 0 to 86400',
+      'L4LB_WEIGHT "-1" is not an integer from 0 to 65535',
     ]);
   });
 });

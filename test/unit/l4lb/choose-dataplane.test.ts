@@ -11,38 +11,36 @@ const missing = (kind: DataplaneKind) => (): Dataplane => {
   throw new NetError("unsupported", { tried: `open ${kind}`, said: "not in this kernel" });
 };
 
-describe("the choice of a data plane", () => {
-  it("is the first that the kernel has, and says why the ones before it are not", () => {
+describe("chooseDataplane", () => {
+  it("selects the first supported data plane and explains the skipped ones", () => {
     const openers: Openers = new Map([
       ["socket", missing("socket")],
       ["nftables", () => plane],
     ] as const);
     const { dataplane, reason } = chooseDataplane(openers, kernel, "auto");
     expect(dataplane).to.equal(plane);
-    expect(reason).to.equal(
-      "the best that this kernel has; socket is unavailable: cannot open socket: not in this kernel",
-    );
+    expect(reason).to.equal("selected automatically; socket is unavailable: cannot open socket: not in this kernel");
   });
 
-  it("says what the chosen one lacks here", () => {
+  it("reports missing features of the selected data plane", () => {
     const lame = new MemoryDataplane();
     const prepare = () => ({ made: [], lacking: ["masquerading: no tables"] });
     const openers: Openers = new Map([["ipvs", () => Object.assign(lame, { prepare })]] as const);
     expect(chooseDataplane(openers, kernel, "ipvs").reason).to.equal(
-      "the setting l4lb says so; it does without masquerading: no tables",
+      "selected by the l4lb setting; running without masquerading: no tables",
     );
   });
 
-  it("is what the setting says, or nothing", () => {
+  it("uses an explicitly configured data plane without fallback", () => {
     const openers: Openers = new Map([
       ["socket", missing("socket")],
       ["nftables", () => plane],
     ] as const);
-    expect(chooseDataplane(openers, kernel, "nftables").reason).to.equal("the setting l4lb says so");
+    expect(chooseDataplane(openers, kernel, "nftables").reason).to.equal("selected by the l4lb setting");
     expect(() => chooseDataplane(openers, kernel, "socket")).to.throw("not in this kernel");
   });
 
-  it("fails with what each of them said", () => {
+  it("lists every error if no data plane is available", () => {
     const openers: Openers = new Map([
       ["socket", missing("socket")],
       ["ipvs", missing("ipvs")],

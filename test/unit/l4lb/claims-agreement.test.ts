@@ -5,20 +5,20 @@ import { AddressBook, type SaidClaim } from "../../../l4lb/address-book.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { byLevel } from "../../support/level.ts";
 
-/** So small that hashes collide all the time. */
+/** A small pool forces frequent hash collisions. */
 const POOL: VipPool = { min: parseIp("11.0.0.0"), max: parseIp("11.0.0.11") };
 const NODES = ["n1", "n2", "n3", "n4"] as const;
 const NAMES = ["a", "b", "c", "d", "e", "f", "g"] as const;
 type NodeId = (typeof NODES)[number];
 
-/** All that one node says: which names it hosts, and what it claims for them. */
+/** A node's published state: the names that it hosts and its claims. */
 interface Word {
   readonly version: number;
   readonly hosts: ReadonlySet<string>;
   readonly claims: ReadonlyMap<string, Pick<SaidClaim, "address" | "since">>;
 }
 
-/** A node with what it has heard, itself included. */
+/** A node and its view of all nodes, including itself. */
 class Member {
   readonly heard = new Map<string, Word>();
   readonly id: NodeId;
@@ -32,7 +32,7 @@ class Member {
     return this.heard.get(this.id) ?? { version: 0, hosts: new Set(), claims: new Map() };
   }
 
-  /** What it computes from what it has heard, always from nothing, as after a restart. */
+  /** Recomputes the addresses from scratch, as after a restart. */
   book(reaches: (owner: string) => boolean): AddressBook {
     const book = new AddressBook(POOL);
     for (const [owner, { hosts, claims }] of this.heard) {
@@ -43,7 +43,7 @@ class Member {
     return book;
   }
 
-  /** Claims for the names that it hosts; false when it says what it said before. */
+  /** Updates the claims for hosted names. Returns false if nothing changed. */
   speak(reaches: (owner: string) => boolean, now: number, hosts = this.word.hosts): boolean {
     this.heard.set(this.id, { ...this.word, hosts });
     const book = this.book(reaches);
@@ -68,7 +68,7 @@ class Member {
   }
 }
 
-/** A cluster whose nodes hear each other within their part of it. */
+/** A cluster whose nodes communicate only within their partition. */
 class World {
   readonly members = new Map(NODES.map((id) => [id, new Member(id)]));
   part: ReadonlyMap<NodeId, number> = new Map(NODES.map((id) => [id, 0]));
@@ -99,8 +99,10 @@ class World {
     if (this.member(to).hear(this.member(from))) this.member(to).speak(this.reaches(to), this.now);
   }
 
-  /** Lets everybody talk until nobody has news; fails when that doesn't end. Before anybody gives up a claim, which
-   *  nodes do only after a while (l4lb/own-claims.ts), the news of nodes that came back has arrived. */
+  /**
+   * Exchanges updates until the cluster converges, and fails if it does not. Updates from returning nodes arrive before
+   * any claim is abandoned, which models the delay in l4lb/own-claims.ts.
+   */
   settle(): void {
     for (const _ of NODES) this.#pairs((from, to) => this.member(to).hear(this.member(from)));
     for (let round = 0; round < 50; round++) {
@@ -123,7 +125,7 @@ class World {
     for (const from of NODES) for (const to of NODES) if (this.part.get(from) === this.part.get(to)) action(from, to);
   }
 
-  /** Address of each name that is hosted in the part of `id`, as that node sees it. */
+  /** Returns node `id`'s address for each name hosted in its partition. */
   addresses(id: NodeId): Map<string, string> {
     const book = this.member(id).book(this.reaches(id));
     const hosted = NODES.filter(this.reaches(id)).flatMap((node) => [...this.member(node).word.hosts]);
@@ -136,7 +138,7 @@ class World {
     );
   }
 
-  /** Checks that each part agrees, and gives its addresses, by part. */
+  /** Checks that each partition agrees internally, and returns the addresses by partition. */
   agreed(): Map<number, Map<string, string>> {
     const parts = new Map<number, Map<string, string>>();
     for (const [id, part] of this.part) {
@@ -166,7 +168,7 @@ const event = fc.oneof(
 const parts = fc.tuple(...NODES.map(() => fc.integer({ min: 0, max: 1 })));
 const history = fc.array(fc.record({ events: fc.array(event, { maxLength: 12 }), parts }), { maxLength: 8 });
 
-/** Names of which some node in this part hosted them all the time. */
+/** Returns the names that a node in this partition hosted continuously. */
 function living(world: World, before: Map<string, Set<NodeId>>, part: number): Set<string> {
   return new Set(
     NAMES.filter((name) =>
@@ -177,9 +179,9 @@ function living(world: World, before: Map<string, Set<NodeId>>, part: number): S
 
 type Event = typeof event extends fc.Arbitrary<infer T> ? T : never;
 
-/** Lets things happen, and checks that nothing that lived all the time has moved. */
+/** Runs random events and checks that continuously hosted names keep their addresses. */
 function play(world: World, events: readonly Event[], before: Map<number, Map<string, string>>) {
-  // A name that was stopped and started again on the way has not lived all the time.
+  // A name that was stopped and restarted may move.
   const stopped = new Set(events.flatMap((each) => (each.type === "host" && !each.hosts ? each.name : [])));
   const hosts = new Map(
     NAMES.map((name) => [name, new Set(NODES.filter((id) => world.member(id).word.hosts.has(name)))]),
@@ -197,8 +199,8 @@ function play(world: World, events: readonly Event[], before: Map<number, Map<st
   return after;
 }
 
-describe("the addresses of names in a cluster", () => {
-  it("are the same on all nodes that hear each other, different for different names, and stay", () => {
+describe("virtual IP addresses across a cluster", () => {
+  it("are consistent within a partition, unique and stable", () => {
     fc.assert(
       fc.property(history, (stages) => {
         const world = new World();
@@ -210,7 +212,7 @@ describe("the addresses of names in a cluster", () => {
   });
 });
 
-/** Splits and joins parts, lets them settle, and checks who moved. */
+/** Splits and merges partitions, waits for convergence and checks which names moved. */
 function regroup(world: World, before: Map<number, Map<string, string>>, split: readonly number[]) {
   const was = world.part;
   world.part = new Map(NODES.map((id, index) => [id, split[index] ?? 0]));
@@ -229,8 +231,10 @@ function regroup(world: World, before: Map<number, Map<string, string>>, split: 
   return after;
 }
 
-/** Names that have an address of another name, or another address, on the other side. `addresses`: how many addresses
- *  two names have; `apart`: how many names have two addresses. */
+/**
+ * Finds conflicts between partitions. `addresses` counts addresses with two names; `apart` counts names with two
+ * addresses.
+ */
 function disputes(sides: readonly ReadonlyMap<string, string>[]) {
   const names = new Set<string>();
   let [addresses, apart] = [0, 0];

@@ -12,8 +12,8 @@ function declared(task: Partial<Task>, families: readonly (4 | 6)[] = [4, 6]) {
   return { vips, problems };
 }
 
-describe("what a task declares", () => {
-  it("is every virtual IP of its ports, tcp and udp apart", () => {
+describe("task VIP labels", () => {
+  it("declare every port's virtual IPs, separately for TCP and UDP", () => {
     const ports = [
       port({ vips: ["/app:80", "11.0.0.1:81"] }),
       port({ protocol: "udp", container: 53, vips: ["/app:80"] }),
@@ -24,12 +24,12 @@ describe("what a task declares", () => {
     });
   });
 
-  it("has both ports behind a virtual IP that two ports have", () => {
+  it("make both ports backends if they share a virtual IP", () => {
     const ports = [port({ vips: ["/app:80"] }), port({ container: 81, vips: ["app:80"] })];
     expect(declared({ ports }).vips).to.deep.equal(["tcp app.marathon:80 → 9.0.1.6:80 9.0.1.6:81"]);
   });
 
-  it("names a bad label and keeps the rest", () => {
+  it("are reported if invalid, without affecting valid labels", () => {
     const ports = [
       port({ vips: ["/app", "/good:80"], balance: { weight: "many" } }),
       port({ protocol: "sctp", vips: ["/s:1"] }),
@@ -37,26 +37,24 @@ describe("what a task declares", () => {
     expect(declared({ ports })).to.deep.equal({
       vips: ["tcp good.marathon:80 → 9.0.1.6:80"],
       problems: [
-        'label L4LB_WEIGHT: "many" is no whole number from 0 to 65535',
+        'label L4LB_WEIGHT: "many" is not an integer from 0 to 65535',
         'VIP label "/app" is not <name or address>:<port>, such as /app:80',
-        "VIP labels of port 80/sctp: virtual IPs know tcp and udp only",
+        "VIP labels of port 80/sctp: virtual IPs support only TCP and UDP",
       ],
     });
   });
 
-  it("has only backends of the family of an address, and says when there are none", () => {
+  it("use only backends in a literal address's family, and report if there are none", () => {
     const ports = [port({ vips: ["[fd01:c::1]:80"] })];
     expect(declared({ ports })).to.deep.equal({
       vips: ["tcp ip [fd01:c::1]:80 → "],
-      problems: [
-        "tcp ip [fd01:c::1]:80 gets no backend from this task: it has no address of IPv6, which the virtual IP is",
-      ],
+      problems: ["tcp ip [fd01:c::1]:80 gets no backend from this task: the task has no IPv6 address"],
     });
     const addresses = [{ address: "9.0.1.6" }, { address: "fd01:b::6" }];
     expect(declared({ ports, addresses }).vips).to.deep.equal(["tcp ip [fd01:c::1]:80 → [fd01:b::6]:80"]);
   });
 
-  it("has for a name backends of the families in which names get addresses", () => {
+  it("use only backends in families with a pool for named virtual IPs", () => {
     const addresses = [{ address: "9.0.1.6" }, { address: "fd01:b::6" }];
     const ports = [port({ vips: ["/app:80"] })];
     expect(declared({ ports, addresses }).vips).to.deep.equal(["tcp app.marathon:80 → 9.0.1.6:80 [fd01:b::6]:80"]);

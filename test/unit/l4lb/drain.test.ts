@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { Drains } from "../../../l4lb/drain.ts";
 
-describe("a drain", () => {
-  it("is over when its time is, once", () => {
+describe("Drains", () => {
+  it("reports a timeout exactly once", () => {
     const drains = new Drains(1000);
     drains.note("a", "killing", 500, 500);
     expect(drains.expire(1499)).to.deep.equal([]);
@@ -12,14 +12,14 @@ describe("a drain", () => {
     expect(drains.expire(1501)).to.deep.equal([]);
   });
 
-  it("goes on from its beginning when another reason comes", () => {
+  it("keeps the start time when the cause changes", () => {
     const drains = new Drains(1000);
     drains.note("a", "unhealthy", 500, 500);
     drains.note("a", "killing", 1400, 1400);
     expect(drains.of("a")).to.deep.equal({ cause: "killing", since: 500, isOver: false });
   });
 
-  it("begins anew after it was called off", () => {
+  it("restarts the timeout after a drain was canceled", () => {
     const drains = new Drains(1000);
     drains.note("a", "unhealthy", 500, 500);
     drains.note("a", undefined, 600, 600);
@@ -28,7 +28,7 @@ describe("a drain", () => {
     expect(drains.of("a")?.since).to.equal(700);
   });
 
-  it("doesn't last longer for a clock that is ahead elsewhere, and is over at once if it began long ago", () => {
+  it("caps future start times and expires old drains immediately", () => {
     const drains = new Drains(1000);
     drains.note("ahead", "drained", 9000, 500);
     drains.note("old", "drained", 10, 5000);

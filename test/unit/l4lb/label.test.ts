@@ -7,7 +7,7 @@ function read(value: string, framework = "marathon"): string {
   return "problem" in found ? found.problem : vipText({ protocol: "tcp", ...found });
 }
 
-describe("the value of a VIP label", () => {
+describe("readVipLabel", () => {
   const EXAMPLES: readonly [string, string][] = [
     ["/app:80", "tcp app.marathon:80"],
     ["app:80", "tcp app.marathon:80"],
@@ -24,7 +24,7 @@ describe("the value of a VIP label", () => {
     ["a:b:80", "tcp ab.marathon:80"],
   ];
   for (const [value, meant] of EXAMPLES) {
-    it(`${value} means ${meant}`, () => {
+    it(`parses ${value} as ${meant}`, () => {
       expect(read(value)).to.equal(meant);
     });
   }
@@ -39,27 +39,27 @@ describe("the value of a VIP label", () => {
     ["app:08", /has no port/],
     ["app:-1", /has no port/],
     ["/:80", /has no letter or digit/],
-    ["127.0.0.1:80", /nobody's own/],
-    ["169.254.169.254:80", /nobody's own/],
-    ["0.0.0.0:80", /nobody's own/],
-    ["224.0.0.1:80", /nobody's own/],
-    ["255.255.255.255:80", /nobody's own/],
-    ["[::1]:80", /nobody's own/],
-    ["[fe80::1]:80", /nobody's own/],
-    ["[ff02::1]:80", /nobody's own/],
+    ["127.0.0.1:80", /not a routable unicast address/],
+    ["169.254.169.254:80", /not a routable unicast address/],
+    ["0.0.0.0:80", /not a routable unicast address/],
+    ["224.0.0.1:80", /not a routable unicast address/],
+    ["255.255.255.255:80", /not a routable unicast address/],
+    ["[::1]:80", /not a routable unicast address/],
+    ["[fe80::1]:80", /not a routable unicast address/],
+    ["[ff02::1]:80", /not a routable unicast address/],
     [`${"abc.".repeat(60)}:80`, /more than 229 characters/],
   ];
   for (const [value, problem] of BAD) {
-    it(`${JSON.stringify(value.slice(0, 20))} is refused`, () => {
+    it(`rejects ${JSON.stringify(value.slice(0, 20))}`, () => {
       expect(read(value)).to.match(problem);
     });
   }
 
-  it("makes a name without the framework's part when nothing is left of that", () => {
+  it("omits a framework name that normalizes to an empty string", () => {
     expect(read("app:80", "日本")).to.equal("tcp app:80");
   });
 
-  it("gives a virtual IP or a problem, whatever it is", () => {
+  it("returns a virtual IP or an error for any input", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 300 }), fc.string(), (value, framework) => {
         const found = readVipLabel(value, framework);

@@ -9,8 +9,8 @@ const text = (words: readonly ClaimWord[]): string[] =>
     claim === undefined ? `take ${key.name}` : `${formatIp(claim.address)} since ${claim.since}`,
   );
 
-describe("the claims of a node", () => {
-  it("claim at once the address that nobody claims for a name that it hosts, and repeat nothing", () => {
+describe("OwnClaims", () => {
+  it("claims a hosted name's unclaimed address immediately and only once", () => {
     const claims = new OwnClaims();
     expect(text(claims.look(KEY, { hosts: false, standing: standing(1) }, 100, 0))).to.deep.equal([]);
     expect(text(claims.look(KEY, { hosts: true, standing: standing(1) }, 100, 0))).to.deep.equal([
@@ -20,7 +20,7 @@ describe("the claims of a node", () => {
     expect(text(claims.look(KEY, { hosts: true, standing: standing(1, 100) }, 200, 0))).to.deep.equal([]);
   });
 
-  it("join an earlier claim at once, with its date", () => {
+  it("adopts an earlier claim and its timestamp immediately", () => {
     const claims = new OwnClaims();
     claims.look(KEY, { hosts: true, standing: standing(1) }, 100, 0);
     expect(text(claims.look(KEY, { hosts: true, standing: standing(1, 50) }, 200, 0))).to.deep.equal([
@@ -28,7 +28,7 @@ describe("the claims of a node", () => {
     ]);
   });
 
-  it("give an address up only when it has been lost for a while", () => {
+  it("abandons a lost address only after a delay", () => {
     const claims = new OwnClaims();
     claims.look(KEY, { hosts: true, standing: standing(1) }, 100, 0);
     const lost = { hosts: true, standing: standing(2) };
@@ -41,7 +41,7 @@ describe("the claims of a node", () => {
     expect(text(claims.look(KEY, lost, 500, 8000))).to.deep.equal(["11.0.0.2 since 500"]);
   });
 
-  it("are kept for a minute after the last task, and then taken back", () => {
+  it("withdraws a claim one minute after the last task stops", () => {
     const claims = new OwnClaims();
     claims.look(KEY, { hosts: true, standing: standing(1) }, 100, 0);
     const gone = { hosts: false, standing: undefined };
@@ -51,7 +51,7 @@ describe("the claims of a node", () => {
     expect(claims.unfit()).to.deep.equal([]);
   });
 
-  it("go on from those of the node's former self", () => {
+  it("resumes the claims from the previous run", () => {
     const claims = new OwnClaims();
     claims.resume([{ ...KEY, address: parseIp("11.0.0.7"), since: 5 }]);
     expect(text(claims.look(KEY, { hosts: true, standing: standing(7, 5) }, 200, 0))).to.deep.equal([]);

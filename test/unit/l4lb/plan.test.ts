@@ -23,7 +23,7 @@ const service = fc
   .map((made): Service => ({ ...made, backends: made.backends.toSorted(compareBackends) }));
 const services = fc.uniqueArray(service, { selector: serviceName, maxLength: 8 });
 
-/** What a kernel has after the changes, whatever it had before. */
+/** Simulates applying the changes to a kernel. */
 function after(have: readonly Service[], want: readonly Service[]): Service[] {
   const kernel = new Map(have.map((each) => [serviceName(each), each]));
   for (const change of planServices(have, want)) {
@@ -36,8 +36,8 @@ function after(have: readonly Service[], want: readonly Service[]): Service[] {
 const sorted = (list: readonly Service[]): Service[] =>
   list.toSorted((a, b) => serviceName(a).localeCompare(serviceName(b)));
 
-describe("the plan of services", () => {
-  it("leads from anything to anything", () => {
+describe("planServices", () => {
+  it("reaches any target state from any initial state", () => {
     fc.assert(
       fc.property(services, services, (have, want) => {
         expect(sorted(after(have, want))).to.deep.equal(sorted(want));
@@ -45,7 +45,7 @@ describe("the plan of services", () => {
     );
   });
 
-  it("is empty when all is as it should be, in whatever order", () => {
+  it("returns no changes for equal services in any order", () => {
     fc.assert(
       fc.property(services, (list) => {
         expect(planServices(list.toReversed(), list)).to.deep.equal([]);
@@ -53,7 +53,7 @@ describe("the plan of services", () => {
     );
   });
 
-  it("removes before it adds, and says what was there", () => {
+  it("deletes before adding and includes the previous state", () => {
     fc.assert(
       fc.property(services, services, (have, want) => {
         const plan = planServices(have, want);

@@ -19,7 +19,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ do: fc.constantFrom("take" as const, "free" as const), at }) },
 );
 
-/** The definition: names in their order, each at the first address that is free. */
+/** The reference model: in sorted order, each name takes the first free address. */
 function expected(names: Iterable<string>, taken: ReadonlyMap<bigint, number>): Map<string, bigint> {
   const places = new Map<bigint, string>();
   for (const each of [...names].sort()) {
@@ -35,12 +35,12 @@ function expected(names: Iterable<string>, taken: ReadonlyMap<bigint, number>): 
   return new Map([...places].map(([value, each]) => [each, value]));
 }
 
-/** What was asked for, and carries it out. */
+/** Records and applies operations. */
 class Trial {
   readonly probing = new Probing(POOL);
   readonly names = new Set<string>();
   readonly taken = new Map<bigint, number>();
-  /** Addresses as the changes told of them. */
+  /** The addresses according to the reported changes. */
   readonly told = new Map<string, bigint>();
 
   run(step: Step): void {
@@ -65,8 +65,8 @@ class Trial {
   }
 }
 
-describe("probing", () => {
-  it("gives each name, in their order, the first free address from its hash on, whatever happened before", () => {
+describe("ordered linear probing", () => {
+  it("assigns sorted names the first free address from their hash, regardless of history", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const trial = new Trial();

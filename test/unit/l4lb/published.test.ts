@@ -12,8 +12,8 @@ function bench() {
   return { wanted, served, names };
 }
 
-describe("the names of virtual IPs in DNS", () => {
-  it("come after the kernel has their services", () => {
+describe("PublishedNames", () => {
+  it("publishes a name after its services are created", () => {
     const { wanted, served, names } = bench();
     wanted.set("app", ["11.0.0.1", "fd01:c::1"]);
     expect([names.before(["app"]), names.after(["app"])]).to.deep.equal([[], []]);
@@ -23,7 +23,7 @@ describe("the names of virtual IPs in DNS", () => {
     expect([names.has("app", 4), names.has("app", 6), [...names.names()]]).to.deep.equal([true, false, ["app"]]);
   });
 
-  it("go before the kernel loses their services", () => {
+  it("withdraws a name before its services are removed", () => {
     const { wanted, served, names } = bench();
     wanted.set("app", ["11.0.0.1"]);
     served.add("app 11.0.0.1");

@@ -15,15 +15,15 @@ import { type RawState, referenceTable, type VipTableText } from "../../support/
 import { applyEvent, emptyState, eventOf, type RawEvent } from "../../support/vip-reference-events.ts";
 import { rawState } from "../../support/vip-reference-tasks.ts";
 
-/** The pools of DC/OS. */
+/** The default DC/OS pools. */
 const POOLS = {
   4: { min: parseIp("11.0.0.0"), max: parseIp("11.255.255.255") },
   6: { min: parseIp("fd01:c::"), max: parseIp("fd01:c::ffff:ffff:ffff:ffff") },
 };
-/** A node on which nothing runs. */
+/** A node without tasks. */
 const ELSEWHERE = "192.0.2.1";
 
-/** What this node's kernel is to have after its leading master has said this. */
+/** Returns a node's desired services for the given Mesos master state. */
 async function tableAfter(events: readonly RawEvent[], node: string): Promise<VipTableText> {
   const lines = events.map((event) => JSON.stringify(event)).join("\n");
   const clock = fakeClock();
@@ -58,10 +58,10 @@ const eventsOf = (text: string): RawEvent[] =>
     .filter((line) => line.trim() !== "")
     .map(eventOf);
 
-/** Nodes from which the table looks different: one of each agent, and another. */
+/** The nodes with distinct tables: one per Mesos agent, plus one without tasks. */
 const nodesOf = ({ agents }: RawState): string[] => [...new Set([...agents.values(), ELSEWHERE])];
 
-describeWithFixtures("the table of virtual IPs from captured Mesos streams", () => {
+describeWithFixtures("VipTable with captured Mesos streams", () => {
   const files = [
     ...fixtureNames("operator-api", ".json").map((name) => `operator-api/${name}`),
     ...fixtureNames("mesos-live/streams", ".jsonl").map((name) => `mesos-live/streams/${name}`),
@@ -70,7 +70,7 @@ describeWithFixtures("the table of virtual IPs from captured Mesos streams", () 
   let backends = 0;
 
   for (const file of files) {
-    it(`${file}: after each event it is what the rules of the reference give`, async () => {
+    it(`${file}: matches the DC/OS rules after each event`, async () => {
       const events = eventsOf(fixtureText(file)).filter(isNews);
       let state = emptyState();
       for (const [index, event] of events.entries()) {
@@ -91,8 +91,8 @@ describeWithFixtures("the table of virtual IPs from captured Mesos streams", () 
   });
 });
 
-describe("the table of virtual IPs from generated Mesos tasks", () => {
-  it("is on every node what the rules of the reference give, for all networks, runtimes, states and labels", async () => {
+describe("VipTable with generated Mesos tasks", () => {
+  it("matches the DC/OS rules on every node for all networks, runtimes, states and labels", async () => {
     const seen = new Set<string>();
     await fc.assert(
       fc.asyncProperty(rawState, async ({ state, event }) => {

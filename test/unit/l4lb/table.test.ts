@@ -13,7 +13,7 @@ const POOLS: VipPools = {
   4: { min: parseIp("11.0.0.0"), max: parseIp("11.0.0.254") },
   6: { min: parseIp("fd01:c::"), max: parseIp("fd01:c::ff") },
 };
-/** Where names are that nothing stands in the way of. */
+/** The addresses that names get when there is no collision. */
 const APP = "11.0.0.189";
 
 const put = (fact: Fact): FactChange => ({ type: "put", fact });
@@ -24,7 +24,7 @@ const judge = (owner: string, liveness: "alive" | "unreachable" | "forgotten"): 
   liveness,
 });
 
-/** A view and the table of node `n1`, which has 10.0.0.1. */
+/** A view and the table for node `n1` (10.0.0.1). */
 class Bench {
   readonly view = new FactView();
   readonly table: VipTable;
@@ -80,7 +80,7 @@ function node(id: string): Fact {
   return { ...fact, body: { ...fact.body, addresses: [`10.0.0.${id.slice(1)}`] } };
 }
 
-describe("the table of virtual IPs", () => {
+describe("VipTable", () => {
   it("has a service for each virtual IP, with the backends of all its tasks", () => {
     const bench = new Bench([put(task("n1", 1))]).say(put(task("n2", 2)));
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.1:80*1 9.0.0.2:80*1`]);
@@ -89,13 +89,13 @@ describe("the table of virtual IPs", () => {
     expect(bench.services()).to.deep.equal([]);
   });
 
-  it("takes a mapped port by the container's address on its own node only", () => {
+  it("uses the container address of a mapped port only on the task's node", () => {
     const mapped = { mode: "bridge" as const, ports: [port({ host: 31_000 })] };
     const bench = new Bench([put(task("n1", 1, mapped)), put(task("n2", 2, mapped))]);
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.1:80*1 10.0.0.2:31000*1`]);
   });
 
-  it("weighs by label, state and health, and has no backends of tasks that don't run", () => {
+  it("derives weights from label, state and health, and omits tasks that are not running", () => {
     const bench = new Bench([
       put(task("n1", 1, { ports: [port({ balance: { weight: "7" } })] })),
       put(task("n1", 2, { health: "unhealthy" })),
@@ -107,13 +107,13 @@ describe("the table of virtual IPs", () => {
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.1:80*7 9.0.0.2:80*0 9.0.0.3:80*0 9.0.0.6:80*1`]);
   });
 
-  it("sends no datagrams to what is drained", () => {
+  it("removes draining UDP backends immediately", () => {
     const udp = { ports: [port({ protocol: "udp" })] };
     const bench = new Bench([put(task("n1", 1, udp)), put(task("n1", 2, { ...udp, state: "killing" }))]);
     expect(bench.services()).to.deep.equal([`udp ${APP}:80 → 9.0.0.1:80*1`]);
   });
 
-  it("ends a drain when its time is over, counted from when it was seen to begin", () => {
+  it("times out a drain from when it was first observed", () => {
     const bench = new Bench([put(task("n1", 1)), put(task("n1", 2))]).say(put(task("n1", 2, { state: "killing" })));
     bench.now += 4999;
     expect([bench.table.tick().services.size, bench.table.draining]).to.deep.equal([0, 1]);
@@ -123,7 +123,7 @@ describe("the table of virtual IPs", () => {
     expect(bench.table.tick().services.size).to.equal(0);
   });
 
-  it("counts a drain after a restart from when its node saw it", () => {
+  it("times a drain from the task's observation time after a restart", () => {
     const bench = new Bench([put(task("n1", 2, { state: "killing" }))], 5000);
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.2:80*0`]);
     bench.now += 1000;
@@ -131,7 +131,7 @@ describe("the table of virtual IPs", () => {
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → `]);
   });
 
-  it("drains what an operator asks for, a task or a node, until that is taken back", () => {
+  it("drains a task or node until the operator cancels the drain", () => {
     const bench = new Bench([put(task("n1", 1)), put(task("n2", 2)), put(node("n2"))]);
     const whole = drainFact("n3", "node", "n2");
     const one = drainFact("n3", "task", "F-0000/app.1");
@@ -143,7 +143,7 @@ describe("the table of virtual IPs", () => {
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.1:80*1 9.0.0.2:80*1`]);
   });
 
-  it("loses the backends of a node that can't be reached, and keeps the last when there are no others", () => {
+  it("removes backends on unreachable nodes unless no others remain", () => {
     const bench = new Bench([put(task("n2", 2)), put(task("n3", 3)), judge("n2", "unreachable")]);
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.3:80*1`]);
     bench.say(judge("n3", "unreachable"));
@@ -157,7 +157,7 @@ describe("the table of virtual IPs", () => {
     expect(bench.services()).to.deep.equal([]);
   });
 
-  it("gives a name with backends of both families an address of each", () => {
+  it("gives a dual-stack name an address in each family", () => {
     const addresses = [{ address: "9.0.0.1" }, { address: "fd01:b::1" }];
     const bench = new Bench([put(task("n1", 1, { addresses }))]);
     expect(bench.services()).to.have.length(2);
@@ -181,7 +181,7 @@ describe("the table of virtual IPs", () => {
     expect(bench.table.standing({ name: "app.marathon", family: 4 })?.since).to.equal(1000);
   });
 
-  it("knows the names that this node hosts a backend of", () => {
+  it("reports which names have a local backend", () => {
     const bench = new Bench([put(task("n1", 1)), put(task("n2", 2, { ports: [port({ vips: ["/web:80"] })] }))]);
     const hosts = (name: string, family: 4 | 6 = 4) => bench.table.hosts({ name, family });
     expect([hosts("app.marathon"), hosts("app.marathon", 6), hosts("web.marathon")]).to.deep.equal([
@@ -191,20 +191,20 @@ describe("the table of virtual IPs", () => {
     ]);
   });
 
-  it("names virtual IPs that want the same, and serves the one with the name", () => {
+  it("reports address conflicts and serves the named virtual IP", () => {
     const bench = new Bench([put(task("n1", 1)), put(vipFact("n1", "app.marathon", "11.0.0.7"))]);
     const rival = task("n2", 2, { ports: [port({ vips: ["11.0.0.7:80", "11.0.0.7:81"] })] });
     bench.say(put(rival));
     expect(bench.services()).to.deep.equal(["tcp 11.0.0.7:80 → 9.0.0.1:80*1", "tcp 11.0.0.7:81 → 9.0.0.2:80*1"]);
     expect(bench.problems()).to.deep.equal([
-      "tcp ip 11.0.0.7:80 is not served: tcp app.marathon:80 has the same address, protocol and port, tcp 11.0.0.7:80; give it another",
+      "tcp ip 11.0.0.7:80 is not served: tcp app.marathon:80 has the same address, protocol and port (tcp 11.0.0.7:80); choose another address or port",
     ]);
     bench.say(drop(task("n1", 1)));
     expect(bench.services()).to.deep.equal(["tcp 11.0.0.7:80 → 9.0.0.2:80*1", "tcp 11.0.0.7:81 → 9.0.0.2:80*1"]);
     expect(bench.problems()).to.deep.equal([]);
   });
 
-  it("balances as the first of its tasks says, and names contradictions and bad labels", () => {
+  it("uses the first task's options and reports conflicting or invalid labels", () => {
     const bench = new Bench([
       put(task("n1", 1, { ports: [port({ balance: { scheduler: "rr", affinity: "60" } })] })),
       put(task("n2", 2, { ports: [port({ balance: { scheduler: "sh" }, vips: ["/app:80", "oh no"] })] })),
@@ -212,11 +212,11 @@ describe("the table of virtual IPs", () => {
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 rr 60s → 9.0.0.1:80*1 9.0.0.2:80*1`]);
     expect(bench.problems()).to.deep.equal([
       'task app.2 of marathon: VIP label "oh no" is not <name or address>:<port>, such as /app:80',
-      `tcp ${APP}:80: its tasks say different things in L4LB_SCHEDULER: rr, sh; rr counts`,
+      `tcp ${APP}:80: tasks have conflicting L4LB_SCHEDULER values: rr, sh; using rr`,
     ]);
   });
 
-  it("says nothing when nothing of a service is different", () => {
+  it("reports no change for an unchanged service", () => {
     const bench = new Bench([put(task("n1", 1))]).say(put(task("n1", 1, { health: "healthy" })));
     expect([...(bench.last?.services ?? [])]).to.deep.equal([]);
   });
@@ -263,7 +263,7 @@ const anyChange: fc.Arbitrary<FactChange> = fc.oneof(
     .map(({ owner, verdict }) => judge(owner, verdict)),
 );
 
-describe("the table of many virtual IPs", () => {
+describe("VipTable at scale", () => {
   it("reads no other task when one of 10,000 changes", () => {
     const reads = new Set<string>();
     const watched = noting(reads);
@@ -281,15 +281,15 @@ describe("the table of many virtual IPs", () => {
   });
 });
 
-describe("the table of virtual IPs, whatever happens", () => {
-  it("takes the claims of a forgotten node, once it is heard of again, as those of any other", () => {
+describe("VipTable consistency", () => {
+  it("treats a forgotten node's claims normally when it returns", () => {
     const bench = new Bench([put(nodeFact("n3")), judge("n3", "unreachable")]);
     bench.say(judge("n3", "forgotten"), put(vipFact("n3", "app.marathon", "11.0.0.1", 1)));
     bench.say(put(task("n1", 1)), put(vipFact("n1", "app.marathon", "11.0.0.2", 2)));
     expect(bench.services()).to.deep.equal(["tcp 11.0.0.1:80 → 9.0.0.1:80*1"]);
   });
 
-  it("is what a new one computes from all there is, and tells of every change", () => {
+  it("matches a freshly built table and reports every change", () => {
     fc.assert(
       fc.property(fc.array(fc.array(anyChange, { maxLength: 4 }), { maxLength: 25 }), (batches) => {
         const bench = new Bench();

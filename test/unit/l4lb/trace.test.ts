@@ -12,13 +12,13 @@ import { drainFact, nodeFact, sampleTask, taskFact, vipFact } from "../../suppor
 
 const NOW = 61_000;
 
-/** What stands between a question and its answer. */
+/** The scenario to trace. */
 interface Scene {
   readonly facts?: readonly Fact[];
   readonly changes?: readonly FactChange[];
   readonly pool?: readonly [string, string];
   readonly kernel?: Partial<KernelView>;
-  /** Changes what the kernel has of what it should have. */
+  /** Simulates drift from the desired kernel state. */
   readonly damage?: (services: Map<string, Service>) => void;
   readonly inDns?: boolean | "off";
 }
@@ -67,13 +67,13 @@ function broken(scene: Scene, question: Partial<VipQuestion> = {}): string {
   return hop === undefined ? "nothing" : `${hop.hop}: ${hop.text}`;
 }
 
-describe("the trace of a virtual IP", () => {
-  it("walks from label to kernel when all is well", () => {
+describe("traceVip", () => {
+  it("passes every hop for a healthy virtual IP", () => {
     expect(trace({ facts: [task(1), vipFact("n2", "app.marathon", "11.0.0.7")] })).to.deep.equal([
       { hop: "label", ok: true, text: "tcp app.marathon:80: VIP label of 1 task: app.1" },
-      { hop: "task", ok: true, text: "task app.1 is running, so says node n2.example 60 s ago" },
+      { hop: "task", ok: true, text: "task app.1 is running, reported by node n2.example 60 s ago" },
       { hop: "address", ok: true, text: "tcp 11.0.0.7:80 for app.marathon, claimed 60 s ago" },
-      { hop: "name", ok: true, text: "app.marathon.l4lb.thisdcos.directory is 11.0.0.7 in DNS here" },
+      { hop: "name", ok: true, text: "app.marathon.l4lb.thisdcos.directory resolves to 11.0.0.7 on this node" },
       { hop: "kernel", ok: true, text: "service tcp 11.0.0.7:80 with 1 backend is in the kernel" },
     ]);
     for (const name of ["app", "APP.marathon", "app.marathon.l4lb.thisdcos.directory.", "11.0.0.189"])
@@ -83,83 +83,83 @@ describe("the trace of a virtual IP", () => {
   const unreachable: FactChange = { type: "owner", owner: "n2", liveness: "unreachable" };
   const FAULTS: readonly [fault: string, Scene, named: string, Partial<VipQuestion>?][] = [
     [
-      "a name that nobody has",
+      "an unknown name",
       {},
-      "label: no task that this node knows of has a VIP label for apq.marathon; did you mean app.marathon?",
+      "label: no task known to this node has a VIP label for apq.marathon; did you mean app.marathon?",
       { name: "apq.marathon" },
     ],
     [
       "another port",
       {},
-      "label: app.marathon has tcp port 80, but not port 81: no task has a VIP label with that",
+      "label: app.marathon has tcp port 80, but not port 81: no task has a matching VIP label",
       { port: 81 },
     ],
     [
       "another protocol",
       {},
-      "label: app.marathon has tcp port 80, but not udp: no task has a VIP label with that",
+      "label: app.marathon has tcp port 80, but not udp: no task has a matching VIP label",
       { protocol: "udp" },
     ],
     [
-      "a label without port",
+      "a label without a port",
       { facts: [task(1, { ports: [port({ vips: ["/app"] })] })] },
       'label: task app.1 of marathon: VIP label "/app" is not <name or address>:<port>, such as /app:80',
     ],
     [
-      "a label on a port of sctp",
+      "a label on an SCTP port",
       { facts: [task(1, { ports: [port({ protocol: "sctp" })] })] },
-      "label: task app.1 of marathon has that VIP label on a port of sctp; virtual IPs know tcp and udp only",
+      "label: task app.1 of marathon has that VIP label on an SCTP port; virtual IPs support only TCP and UDP",
     ],
     [
       "a task that has not started",
       { facts: [task(1, { state: "preparing" })] },
-      "task: its task app.1 of marathon is preparing, so says node n2.example 60 s ago",
+      "task: task app.1 of marathon is preparing, reported by node n2.example 60 s ago",
     ],
     [
       "a task that has ended",
       { facts: [task(1, { state: "terminal" })] },
-      "task: its task app.1 of marathon is terminal, so says node n2.example 60 s ago",
+      "task: task app.1 of marathon is terminal, reported by node n2.example 60 s ago",
     ],
     [
-      "a task that is being ended",
+      "a task that is stopping",
       { facts: [task(1, { state: "killing" })] },
-      "task: tcp 11.0.0.189:80: none of its tasks gets new connections: app.1: its framework ends it",
+      "task: tcp 11.0.0.189:80: no task accepts new connections: app.1: its framework is stopping it",
     ],
     [
       "a task whose health check fails",
       { facts: [task(1, { health: "unhealthy" })] },
-      "task: tcp 11.0.0.189:80: none of its tasks gets new connections: app.1: its health check fails",
+      "task: tcp 11.0.0.189:80: no task accepts new connections: app.1: its health check fails",
     ],
     [
       "a drained node",
       { facts: [task(1), drainFact("n3", "node", "n2")] },
-      "task: tcp 11.0.0.189:80: none of its tasks gets new connections: app.1: an operator drains it or its node",
+      "task: tcp 11.0.0.189:80: no task accepts new connections: app.1: an operator drained it or its node",
     ],
     [
       "a weight of 0",
       { facts: [task(1, { ports: [port({ balance: { weight: "0" } })] })] },
-      "task: tcp 11.0.0.189:80: none of its tasks gets new connections: app.1: its label L4LB_WEIGHT is 0",
+      "task: tcp 11.0.0.189:80: no task accepts new connections: app.1: its label L4LB_WEIGHT is 0",
     ],
     [
       "a node that can't be reached",
       { changes: [unreachable] },
-      "task: tcp 11.0.0.189:80: no node of its tasks can be reached (node n2.example); its last backends are kept",
+      "task: tcp 11.0.0.189:80: all backend nodes are unreachable (node n2.example); keeping the last known backends",
     ],
     [
-      "a task without address",
+      "a task without an address",
       { facts: [task(1, { addresses: [] })] },
-      "task: tcp app.marathon:80 gets no backend: app.1: tcp app.marathon:80 gets no backend from this task: it has no address of a family in which names get addresses",
+      "task: tcp app.marathon:80 gets no backend: app.1: tcp app.marathon:80 gets no backend from this task: no virtual IP pool matches the task's address family",
     ],
     [
-      "an IPv6 address with tasks of IPv4",
+      "an IPv6 address with IPv4-only tasks",
       { facts: [task(1, { ports: [port({ vips: ["[fd01:c::9]:80"] })] })] },
-      "task: tcp ip [fd01:c::9]:80 gets no backend: app.1: tcp ip [fd01:c::9]:80 gets no backend from this task: it has no address of IPv6, which the virtual IP is",
+      "task: tcp ip [fd01:c::9]:80 gets no backend: app.1: tcp ip [fd01:c::9]:80 gets no backend from this task: the task has no IPv6 address",
       { name: "fd01:c::9" },
     ],
     [
-      "a pool that is used up",
+      "an exhausted pool",
       { facts: [task(1), task(2, { ports: [port({ vips: ["/aaa:80"] })] })], pool: ["11.0.0.7", "11.0.0.7"] },
-      "address: tcp app.marathon:80 has no address: the pool of its family is full",
+      "address: tcp app.marathon:80 has no address: the address pool is full",
     ],
     [
       "two virtual IPs with one address and port",
@@ -170,43 +170,43 @@ describe("the trace of a virtual IP", () => {
           vipFact("n2", "app.marathon", "11.0.0.7"),
         ],
       },
-      "address: tcp ip 11.0.0.7:80 is not served: tcp app.marathon:80 has the same address, protocol and port, tcp 11.0.0.7:80; give it another",
+      "address: tcp ip 11.0.0.7:80 is not served: tcp app.marathon:80 has the same address, protocol and port (tcp 11.0.0.7:80); choose another address or port",
       { name: "11.0.0.7" },
     ],
     [
-      "a name that DNS hasn't",
+      "a name missing from DNS",
       { inDns: false },
-      "name: app.marathon.l4lb.thisdcos.directory is not 11.0.0.189 in DNS here: names come after the kernel has their services",
+      "name: app.marathon.l4lb.thisdcos.directory does not resolve to 11.0.0.189 on this node: a name is published only after its service is in the kernel",
     ],
     [
-      "a service that somebody deleted",
+      "a service that another program deleted",
       { damage: (services) => services.clear() },
-      "kernel: service tcp 11.0.0.189:80 is not in the kernel; it is put back within seconds",
+      "kernel: service tcp 11.0.0.189:80 is not in the kernel; the agent will restore it within seconds",
     ],
     [
-      "a service that somebody changed",
+      "a service that another program changed",
       { damage: empty },
-      "kernel: service tcp 11.0.0.189:80 is not in the kernel as it should be; it is put back within seconds",
+      "kernel: service tcp 11.0.0.189:80 is out of sync in the kernel; the agent will restore it within seconds",
     ],
     [
-      "a kernel that refuses",
+      "a rejected change",
       { damage: (services) => services.clear(), kernel: { problem: "cannot add rule: EPERM" } },
       "kernel: service tcp 11.0.0.189:80 is not in the kernel: cannot add rule: EPERM",
     ],
     [
-      "a table or device that somebody deleted",
+      "a table or device that another program deleted",
       { kernel: { missing: ["table inet dcos_l4lb"] } },
-      "kernel: was missing, and is put back now: table inet dcos_l4lb",
+      "kernel: restored missing kernel objects: table inet dcos_l4lb",
     ],
   ];
   for (const [fault, scene, named, question] of FAULTS) {
-    it(`names ${fault}`, () => {
+    it(`reports ${fault}`, () => {
       expect(broken(scene, question)).to.equal(named);
     });
   }
 
-  it("says so where no DNS server of ours runs", () => {
-    expect(trace({ inDns: "off" }).find(({ hop }) => hop === "name")?.text).to.match(/no DNS server of ours runs/);
+  it("reports that the DNS server is disabled", () => {
+    expect(trace({ inDns: "off" }).find(({ hop }) => hop === "name")?.text).to.match(/DNS server is disabled/);
   });
 });
 

@@ -5,14 +5,14 @@ import { expect } from "chai";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { UsedDataplanes } from "../../../l4lb/used-dataplanes.ts";
 
-describe("the data planes that a node has used", () => {
+describe("UsedDataplanes", () => {
   let directory: string;
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), "dcos-net-used-"));
   });
   afterEach(() => rmSync(directory, { recursive: true }));
 
-  it("are remembered until they are removed", () => {
+  it("remembers data planes until they are removed", () => {
     const used = new UsedDataplanes(linuxFiles, directory);
     expect(used.others(undefined)).to.deep.equal([]);
     used.add("nftables");
@@ -24,7 +24,7 @@ describe("the data planes that a node has used", () => {
     expect(readFileSync(join(directory, "l4lb-dataplanes"), "utf8")).to.equal("socket\n");
   });
 
-  it("are only those that there are", () => {
+  it("ignores unknown data plane names", () => {
     writeFileSync(join(directory, "l4lb-dataplanes"), "carrier-pigeon\nipvs\n");
     expect(new UsedDataplanes(linuxFiles, directory).others(undefined)).to.deep.equal(["ipvs"]);
   });

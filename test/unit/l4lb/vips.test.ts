@@ -28,8 +28,8 @@ const STALE: Service = {
   backends: [{ ip: parseIp("9.0.0.9"), port: 80, weight: 1 }],
 };
 
-describe("the virtual IPs of a node", () => {
-  it("are claimed, in the kernel and in DNS, in that order, within a few milliseconds of the news", async () => {
+describe("Vips", () => {
+  it("updates claims, the kernel and DNS, in that order, within milliseconds", async () => {
     const node = new VipNode();
     await node.clock.advance(1000);
     node.say(put(task("n1", 1)));
@@ -41,7 +41,7 @@ describe("the virtual IPs of a node", () => {
     expect(node.story.slice(2)).to.deep.equal(["name app.marathon gone", `delete ${APP}`]);
   });
 
-  it("report the delay from an update until the kernel has it", async () => {
+  it("reports the delay between an update and its kernel change", async () => {
     const node = new VipNode();
     await node.clock.advance(1000);
     node.dataplane.onChange = () => node.clock.spend(1500);
@@ -55,7 +55,7 @@ describe("the virtual IPs of a node", () => {
     expect(node.vips.metrics).to.include({ lastDelayMs: 5, longestDelayMs: 1505 });
   });
 
-  it("read the kernel for no news", async () => {
+  it("applies updates without reading the kernel", async () => {
     const node = new VipNode();
     await node.clock.advance(1000);
     const { reads } = node.dataplane;
@@ -66,7 +66,7 @@ describe("the virtual IPs of a node", () => {
     expect([node.dataplane.reads - reads, node.dataplane.content()[0]?.split(" ").length]).to.deep.equal([0, 8]);
   });
 
-  it("neither take anything away nor claim anything before the view is complete", async () => {
+  it("removes and claims nothing before the initial sync completes", async () => {
     const node = new VipNode([put(task("n2", 2))], [STALE]);
     node.isComplete = false;
     await node.clock.advance(1000);
@@ -80,7 +80,7 @@ describe("the virtual IPs of a node", () => {
     expect([node.claims().length, node.settled]).to.deep.equal([1, 1]);
   });
 
-  it("go on with the claims of the node's former self, and keep them a while after the last task", async () => {
+  it("resumes the previous run's claims and keeps them briefly after the last task", async () => {
     const node = new VipNode([put(task("n1", 1)), put(vipFact("n1", "app.marathon", "11.0.0.7", 5))]);
     await node.clock.advance(1000);
     expect(node.claims()).to.deep.equal(["app.marathon 11.0.0.7 5"]);
@@ -91,7 +91,7 @@ describe("the virtual IPs of a node", () => {
     expect(node.claims()).to.deep.equal([]);
   });
 
-  it("are put back within five seconds when somebody else removes them, which is told", async () => {
+  it("restores deleted services within five seconds and reports the repair", async () => {
     const node = new VipNode([put(task("n2", 2))]);
     await node.clock.advance(5000);
     node.dataplane.services.clear();
@@ -102,7 +102,7 @@ describe("the virtual IPs of a node", () => {
     expect(node.logged.join("")).to.include("foreign change of virtual IPs repaired");
   });
 
-  it("are put back within five seconds again and again, however long a repair takes", async () => {
+  it("repairs repeated drift within five seconds, even after slow repairs", async () => {
     const node = new VipNode([put(task("n2", 2))]);
     await node.clock.advance(5000);
     node.dataplane.onChange = () => node.clock.spend(900);
@@ -113,7 +113,7 @@ describe("the virtual IPs of a node", () => {
     }
   });
 
-  it("are compared with the kernel more rarely where that takes long, so that it costs little", async () => {
+  it("checks less often if checks are slow", async () => {
     const node = new VipNode([put(task("n2", 2))]);
     node.dataplane.onRead = () => node.clock.spend(1000);
     await node.clock.advance(150_000);
@@ -122,7 +122,7 @@ describe("the virtual IPs of a node", () => {
     expect(node.dataplane.reads - reads).to.be.within(4, 6);
   });
 
-  it("are not compared while the kernel says that nothing has changed, but when it doesn't or when asked", async () => {
+  it("skips full passes unless drift is reported or a pass is requested", async () => {
     const node = new VipNode([put(task("n2", 2))]);
     node.dataplane.quiet = true;
     await node.clock.advance(5000);
@@ -139,7 +139,7 @@ describe("the virtual IPs of a node", () => {
     expect(node.vips.repairs.map(({ objects }) => objects)).to.deep.equal([[`service ${APP}`]]);
   });
 
-  it("are compared after a refusal, and while the view isn't complete, however quiet the kernel is", async () => {
+  it("runs full passes after a rejection and during the initial sync, even without drift", async () => {
     const node = new VipNode([put(task("n2", 2)), put(task("n3", 3))]);
     node.dataplane.quiet = true;
     await node.clock.advance(5000);
@@ -159,7 +159,7 @@ describe("the virtual IPs of a node", () => {
     expect(node.dataplane.content()[0]?.split(" ").length).to.equal(5);
   });
 
-  it("are tried again when the kernel refuses, have no name until then, and say why", async () => {
+  it("reports and retries a rejected service, and withholds its name until it succeeds", async () => {
     const node = new VipNode();
     await node.clock.advance(1000);
     node.dataplane.refuses.add(APP);
@@ -173,7 +173,7 @@ describe("the virtual IPs of a node", () => {
     expect(node.story.at(-1)).to.equal("name app.marathon 11.0.0.189");
   });
 
-  it("end what a drained task has left when its time is over", async () => {
+  it("removes a draining backend after the timeout", async () => {
     const node = new VipNode([put(task("n2", 2)), put(task("n3", 3))]);
     await node.clock.advance(1000);
     node.say(put(task("n3", 3, { state: "killing" })));
@@ -183,7 +183,7 @@ describe("the virtual IPs of a node", () => {
     expect(node.dataplane.content()).to.deep.equal([`${APP} → 9.0.0.2:80*1`]);
   });
 
-  it("leave the kernel as it is when the agent ends", async () => {
+  it("leaves the kernel unchanged on shutdown", async () => {
     const node = new VipNode([put(task("n2", 2))]);
     await node.clock.advance(1000);
     await node.vips.stop();

@@ -9,7 +9,7 @@ const DIRECTORY = "/var/run/dcos/cni/l4lb";
 const WEB = service("tcp 11.0.0.1:80", ["9.0.1.5"]);
 const DNS = service("udp 11.0.0.2:53", ["9.0.1.6"]);
 
-/** A node, its containers by name, and the directory of their registrations. */
+/** A node, its containers by name, and the registration directory. */
 function world() {
   const kernel = openFake();
   kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
@@ -52,8 +52,8 @@ function portsOf(kernel: FakeKernel): (number | undefined)[] {
   return kernel.ipvs.services().map((each) => ("port" in each ? each.port : undefined));
 }
 
-describe("virtual IPs in namespaces of containers", () => {
-  it("one that comes gets all services at the next preparation, and every change from then on", () => {
+describe("IPVS in container namespaces", () => {
+  it("copies all services to a new namespace on prepare, then applies later changes", () => {
     const { plane, container, want } = world();
     plane.prepare();
     want(WEB);
@@ -67,7 +67,7 @@ describe("virtual IPs in namespaces of containers", () => {
     expect(plane.prepare()).to.deep.equal({ made: [] });
   });
 
-  it("connections there begin with the container's own address, and no firewall is needed", () => {
+  it("uses the container's address as the source and needs no firewall", () => {
     const { plane, container, want } = world();
     plane.prepare();
     want(WEB);
@@ -78,7 +78,7 @@ describe("virtual IPs in namespaces of containers", () => {
     expect(inner.nftables.chains("inet", "dcos_l4lb_ipvs")).to.equal(undefined);
   });
 
-  it("damage there is repaired, and named with its place", () => {
+  it("repairs drift and reports the namespace", () => {
     const { plane, container, want } = world();
     const inner = container("a");
     plane.prepare();
@@ -90,7 +90,7 @@ describe("virtual IPs in namespaces of containers", () => {
     expect(plane.prepare().made).to.deep.equal([]);
   });
 
-  it("one that goes is let go of, one that is refused doesn't harm the others", () => {
+  it("releases removed namespaces and isolates failures", () => {
     const { kernel, plane, container, registered, want } = world();
     const a = container("a");
     container("b");
@@ -108,7 +108,7 @@ describe("virtual IPs in namespaces of containers", () => {
     expect(portsOf(within(kernel, "/run/netns/b"))).to.deep.equal([]);
   });
 
-  it("the same namespace registered twice is one", () => {
+  it("deduplicates a namespace that is registered twice", () => {
     const { plane, container, registered, want } = world();
     const inner = container("a");
     registered.set("again", "/run/netns/a");
@@ -123,7 +123,7 @@ describe("virtual IPs in namespaces of containers", () => {
     ]);
   });
 
-  it("removal leaves nothing in any of them", () => {
+  it("cleans up every namespace on removal", () => {
     const { plane, container, want } = world();
     const inner = container("a");
     plane.prepare();

@@ -5,10 +5,10 @@ import { serviceName } from "../../../../l4lb/service.ts";
 import { openFake } from "../../../fake-kernel/kernel.ts";
 import { services } from "../../../support/vip-services.ts";
 
-describe("steps between two states of a service", () => {
+describe("IPVS service operations", () => {
   const anyService = services.filter((list) => list.length > 0).map((list) => list[0] ?? expect.fail());
 
-  it("lead from any state to any other, one step for each backend that differs", () => {
+  it("reach any target state with one operation per changed backend", () => {
     fc.assert(
       fc.property(anyService, anyService, fc.double({ min: 0, max: 0.999 }), (first, second, chance) => {
         const kernel = openFake();
@@ -33,7 +33,7 @@ describe("steps between two states of a service", () => {
     );
   });
 
-  it("a key survives the way to the kernel and back", () => {
+  it("use keys that round-trip through the kernel format", () => {
     fc.assert(
       fc.property(anyService, (service) => {
         const back = serviceKey(ipvsKey(service));

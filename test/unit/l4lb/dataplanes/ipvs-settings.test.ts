@@ -5,8 +5,8 @@ function reuseMode(release: string): string | undefined {
   return ipvsSettings(release).find(({ path }) => path.endsWith("conn_reuse_mode"))?.value;
 }
 
-describe("settings of IPVS", () => {
-  it("reused ports are balanced anew where the kernel can do that without a lost packet", () => {
+describe("ipvsSettings", () => {
+  it("reschedules reused ports only if the kernel can do so without packet loss", () => {
     for (const release of ["5.9.0", "5.10.0-28-amd64", "6.1.176", "6.18.44-fc-v509", "10.0"]) {
       expect(reuseMode(release), release).to.equal("1");
     }
@@ -15,11 +15,11 @@ describe("settings of IPVS", () => {
     }
   });
 
-  it("a release that can't be read counts as new", () => {
+  it("treats an unparsable release as recent", () => {
     expect(reuseMode("")).to.equal("1");
   });
 
-  it("each setting has its reason", () => {
+  it("gives a reason for each setting", () => {
     for (const { path, reason } of ipvsSettings("6.1")) expect(reason, path).to.match(/\w+ \w+/);
   });
 });

@@ -42,8 +42,8 @@ function elements(kernel: FakeKernel, set: string): string[] | undefined {
   return kernel.nftables.elements(...TABLE, set)?.map(({ key }) => key.join(" "));
 }
 
-describe("virtual IPs on IPVS in memory", () => {
-  it("the first preparation makes settings, device and table, the next one nothing", () => {
+describe("IPVS data plane on the fake kernel", () => {
+  it("sets up sysctls, the device and the table only on the first prepare", () => {
     const { kernel, plane } = open();
     expect(plane.prepare().made).to.deep.equal([
       "setting net.ipv4.vs.conntrack = 1",
@@ -56,25 +56,25 @@ describe("virtual IPs on IPVS in memory", () => {
     expect(plane.prepare()).to.deep.equal({ made: [] });
   });
 
-  it("without dummy devices a bridge does", () => {
+  it("falls back to a bridge without the dummy driver", () => {
     const { kernel, plane } = open({ dummy: false });
     plane.prepare();
     expect(kernel.link("minuteman")).to.include({ kind: "bridge", up: true });
   });
 
-  it("a kernel without IPVS says so before anything is made", () => {
+  it("fails before creating anything if the kernel lacks IPVS", () => {
     const { kernel, plane } = open({ schedulers: [] });
     expect(() => plane.prepare()).to.throw(NetError, "this kernel has none");
     expect(kernel.link("minuteman")).to.equal(undefined);
   });
 
-  it("balances by wlc, and says why, when a scheduler has no room for all backends", () => {
+  it("falls back to wlc with an error above a scheduler's backend limit", () => {
     const { kernel, plane } = open();
     plane.prepare();
     const addresses = Array.from({ length: 257 }, (_, index) => `9.0.${index >> 8}.${index & 255}`);
     const crowded = service("tcp 11.0.0.1:80", addresses, { scheduler: "sh" });
     const [error] = want(plane, crowded);
-    expect(error?.message).to.include("room for 256 backends").and.include("it has 257, so wlc is used");
+    expect(error?.message).to.include("257 backends exceed").and.include("limit of 256, so wlc is used");
     expect(kernel.ipvs.services().map(({ scheduler }) => scheduler)).to.deep.equal(["wlc"]);
     expect(plane.read()).to.deep.equal([{ ...crowded, scheduler: "wlc" }]);
     const fitting = service("tcp 11.0.0.1:80", addresses.slice(1), { scheduler: "sh" });
@@ -82,7 +82,7 @@ describe("virtual IPs on IPVS in memory", () => {
     expect(plane.read()).to.deep.equal([fitting]);
   });
 
-  it("an address is the node's from its first service on, and a while beyond its last", () => {
+  it("keeps an address local from its first service until shortly after its last", () => {
     const { kernel, plane } = open();
     plane.prepare();
     want(plane, WEB, DNS, WEB6);
@@ -96,7 +96,7 @@ describe("virtual IPs on IPVS in memory", () => {
     expect(elements(kernel, "vips6")).to.deep.equal([]);
   });
 
-  it("connections of the node's own processes begin with its main address, also after that has changed", () => {
+  it("uses the node's current primary address as the source of local connections", () => {
     const { kernel, plane } = open();
     const give = (verb: "address.add" | "address.delete", dev: string, text: string, noDad = false) =>
       kernel.apply([{ do: verb, address: { dev, address: parsePrefix(text), noDad } }]);
@@ -116,7 +116,7 @@ describe("virtual IPs on IPVS in memory", () => {
     expect(plane.prepare()).to.deep.equal({ made: [] });
   });
 
-  it("the table masquerades by the same rules as that of the nftables data plane", () => {
+  it("uses the same masquerade rules as the nftables data plane", () => {
     const { kernel, plane } = open();
     const other = openNftablesDataplane(kernel, systemClock);
     plane.prepare();
@@ -131,7 +131,7 @@ describe("virtual IPs on IPVS in memory", () => {
     expect(rules(TABLE[1], "postrouting")).to.deep.equal(["translated IPv4", "translated IPv6"]);
   });
 
-  it("an address whose service comes back between two preparations stays", () => {
+  it("keeps an address whose service returns between two prepare calls", () => {
     const { kernel, plane } = open();
     plane.prepare();
     want(plane, WEB);
@@ -143,19 +143,19 @@ describe("virtual IPs on IPVS in memory", () => {
     expect(routed(kernel)).to.deep.equal(["11.0.0.1"]);
   });
 
-  it("a missing scheduler is named, and another balances meanwhile", () => {
+  it("reports a missing scheduler and uses the fallback", () => {
     const { kernel, plane } = open({ schedulers: ["wlc", "wrr"] });
     plane.prepare();
     const [error, other] = want(plane, { ...WEB, scheduler: "mh" }, { ...DNS, scheduler: "rr" });
     expect(error?.message).to.equal(
-      "cannot balance tcp 11.0.0.1:80 by mh: the kernel has no such scheduler, so wlc is used; load its module (modprobe ip_vs_mh)",
+      "cannot use scheduler mh for tcp 11.0.0.1:80: the kernel has no such scheduler, so wlc is used; load its module (modprobe ip_vs_mh)",
     );
     expect(other).to.equal(undefined);
     expect(sorted(plane.read())).to.deep.equal(sorted([WEB, { ...DNS, scheduler: "rr" }]));
     expect(kernel.ipvs.services().map(({ scheduler }) => scheduler)).to.have.members(["wlc", "wrr"]);
   });
 
-  it("a change that starts from a wrong belief ends with what is wanted", () => {
+  it("converges if a change is based on stale state", () => {
     const { plane } = open();
     plane.prepare();
     want(plane, WEB);
@@ -171,7 +171,7 @@ describe("virtual IPs on IPVS in memory", () => {
     }
   });
 
-  it("a service of somebody else is neither changed nor deleted, and the refusal says whose it is", () => {
+  it("leaves another program's service unchanged and reports the conflict", () => {
     const { kernel, plane } = open();
     plane.prepare();
     const theirs = {
@@ -185,14 +185,14 @@ describe("virtual IPs on IPVS in memory", () => {
     };
     kernel.ipvs.attempt([{ do: "service.add", service: theirs }]);
     const [error, other] = plane.apply([put(WEB), put(DNS)]);
-    expect(error?.message).to.include("somebody else has a service of this address and port");
+    expect(error?.message).to.include("another program owns an IPVS service with this address and port");
     expect(other).to.equal(undefined);
     expect(plane.apply([{ do: "delete", key: WEB, before: WEB }])).to.deep.equal([undefined]);
     plane.remove();
     expect(kernel.ipvs.services().map(({ scheduler }) => scheduler)).to.deep.equal(["lc"]);
   });
 
-  it("what the reference has left is taken over without a break", () => {
+  it("adopts DC/OS services without interruption", () => {
     const { kernel, plane } = open();
     const ip = parseIp("11.0.0.1");
     const key = { protocol: 6, ip, port: 80 };
@@ -217,7 +217,7 @@ describe("virtual IPs on IPVS in memory", () => {
     expect(plane.prepare()).to.deep.equal({ made: [] });
   });
 
-  it("lost answers are the failure of their own change, and the next pass makes it good", () => {
+  it("fails only the change whose reply was lost, and recovers on the next pass", () => {
     const { kernel, plane } = open();
     plane.prepare();
     kernel.failNext("ENOBUFS", "ipvs", 3);
@@ -228,7 +228,7 @@ describe("virtual IPs on IPVS in memory", () => {
     expect(planServices(plane.read(), [WEB, DNS, WEB6])).to.deep.equal([]);
   });
 
-  it("an address that can't be made the node's fails its services, and comes with the next preparation", () => {
+  it("fails services whose route cannot be added, and retries on the next prepare", () => {
     for (const point of ["route.replace", "nftables"] as const) {
       const { kernel, plane } = open();
       plane.prepare();
@@ -240,7 +240,7 @@ describe("virtual IPs on IPVS in memory", () => {
     }
   });
 
-  it("rules that somebody has changed are made anew with their addresses", () => {
+  it("restores modified rules and their addresses", () => {
     const { kernel, plane } = open();
     plane.prepare();
     want(plane, WEB);
@@ -255,7 +255,7 @@ describe("virtual IPs on IPVS in memory", () => {
     expect(plane.prepare().made).to.deep.equal([]);
   });
 
-  it("the device stays while another data plane has routes there, and goes with the last of them", () => {
+  it("keeps the device until no data plane has routes on it", () => {
     for (const first of ["ipvs", "nftables"] as const) {
       const { kernel, plane } = open();
       const other = openNftablesDataplane(kernel, systemClock);
@@ -273,7 +273,7 @@ describe("virtual IPs on IPVS in memory", () => {
     }
   });
 
-  it("removal leaves nothing of ours", () => {
+  it("removes all managed objects", () => {
     const { kernel, plane } = open();
     plane.prepare();
     want(plane, WEB, DNS, WEB6);

@@ -6,8 +6,8 @@ import { service, services } from "../../../support/vip-services.ts";
 
 const placed = (each: Service) => elementsOf({ service: each, lead: leadOf(each) });
 
-describe("elements of a service", () => {
-  it("are in the kernel's form: fields in registers of four bytes, network order but for the number", () => {
+describe("nftables service elements", () => {
+  it("use four-byte registers, in network byte order except for the slot number", () => {
     const elements = placed(service("tcp 11.0.0.1:80", ["10.88.0.11", ["10.88.0.12", 0]], { affinity: 300 }));
     const owner = "0b000001" + "06000000" + "00500000";
     expect(elements).to.deep.equal([
@@ -21,7 +21,7 @@ describe("elements of a service", () => {
     expect(first?.element.key).to.equal("fd110000000000000000000000000001" + "11000000" + "00350000");
   });
 
-  it("tell the service again, all begin with its key, and none comes twice", () => {
+  it("round-trip, start with the service key and are unique", () => {
     fc.assert(
       fc.property(services, (all) => {
         for (const each of all) {
@@ -37,7 +37,7 @@ describe("elements of a service", () => {
     );
   });
 
-  it("that don't name a service make none", () => {
+  it("decode to undefined without a valid header element", () => {
     const [named, ...others] = placed(service("tcp 11.0.0.1:80", ["10.88.0.11"]));
     expect(serviceOf(4, others)).to.equal(undefined);
     for (const comment of ["", "wlc", "best 0", "wlc 1234567"]) {

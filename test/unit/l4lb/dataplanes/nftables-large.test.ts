@@ -10,7 +10,7 @@ import { service } from "../../../support/vip-services.ts";
 
 const TABLE = ["inet", "dcos_l4lb"] as const;
 
-/** A service with a backend for each weight; undefined stands for one that isn't there. */
+/** Builds a service with one backend per weight, skipping undefined entries. */
 function weighted(weights: readonly (number | undefined)[]): Service {
   return service(
     "tcp 11.0.0.1:80",
@@ -31,8 +31,8 @@ function countsOf({ lead }: ServiceEntry): Map<string, number> {
   return counts;
 }
 
-describe("the choice among the backends of a large service", () => {
-  it("gives each its slots, fills more than half of its map from 0 on, and moves no more than changes", () => {
+describe("nftables slot map of a large service", () => {
+  it("follows the weights, fills over half the map without gaps and moves few slots", () => {
     fc.assert(
       fc.property(many, changes, (first, later) => {
         let weights = first;
@@ -56,7 +56,7 @@ describe("the choice among the backends of a large service", () => {
     );
   });
 
-  it("is read back from its elements in whatever order they come, and not from others", () => {
+  it("is recovered from its elements in any order, but not from mismatched elements", () => {
     const wanted = weighted([...new Array<number>(400).fill(1), 0, 5]);
     const held = heldAs(wanted, heldAs(weighted(new Array<number>(450).fill(1)), undefined));
     const elements = elementsOf(held);
@@ -65,7 +65,7 @@ describe("the choice among the backends of a large service", () => {
     expect(heldBy(wanted, elements.toSpliced(slot, 1)), "one slot less").to.equal(undefined);
   });
 
-  it("is changed by a few elements, found by another object, and put right when somebody has damaged it", () => {
+  it("is updated incrementally, adopted by a new instance and repaired after drift", () => {
     const kernel = openFake();
     const open = () => openNftablesDataplane(kernel, { monotonic: () => 0 });
     const plane = open();

@@ -13,8 +13,8 @@ function hashed(list: readonly number[]): Service {
   return { ...key, scheduler: "mh", affinity: 0, backends: backends.sort(compareBackends) };
 }
 
-describe("slots of a service", () => {
-  it("are as many as the weights say, without their common divisor, when these are small", () => {
+describe("nftables slots", () => {
+  it("match small weights exactly, reduced by their greatest common divisor", () => {
     expect(slotCounts([1, 2, 3])).to.deep.equal([1, 2, 3]);
     expect(slotCounts([100, 200, 0])).to.deep.equal([1, 2, 0]);
     expect(slotCounts([WEIGHT_MAX])).to.deep.equal([1]);
@@ -23,7 +23,7 @@ describe("slots of a service", () => {
     );
   });
 
-  it("keep every share within a fortieth, but for those that get the one slot that each gets at least", () => {
+  it("keep each share within 2.5%, except for the one-slot minimum", () => {
     fc.assert(
       fc.property(weights, (list) => {
         const counts = slotCounts(list);
@@ -39,7 +39,7 @@ describe("slots of a service", () => {
     );
   });
 
-  it("of clients all lead to backends that take connections, in shares of their weights", () => {
+  it("hash clients to active backends in proportion to their weights", () => {
     fc.assert(
       fc.property(weights, (list) => {
         const slots = slotsOf(hashed(list));
@@ -55,7 +55,7 @@ describe("slots of a service", () => {
     );
   });
 
-  it("of clients mostly stay where they are when a backend goes", () => {
+  it("keep most hashed clients in place when a backend is removed", () => {
     const ten = new Array<number>(10).fill(1);
     const before = slotsOf(hashed(ten))?.backends ?? [];
     const after = slotsOf(hashed(ten.with(4, 0)))?.backends ?? [];
@@ -64,7 +64,7 @@ describe("slots of a service", () => {
     expect(moved / before.length, "share of clients that lose a backend which stays").to.be.lessThan(0.2);
   });
 
-  it("are none when no backend takes connections", () => {
+  it("are undefined if no backend is active", () => {
     expect(slotsOf(hashed([0, 0]))).to.equal(undefined);
     expect(slotsOf(hashed([]))).to.equal(undefined);
   });

@@ -17,16 +17,16 @@ function open(kernel: FakeKernel, time = { now: 0 }): Dataplane {
   return plane;
 }
 
-/** Makes these the services, and tells what was refused. */
+/** Reconciles to these services and returns the errors. */
 function settle(plane: Dataplane, wanted: readonly Service[]): Error[] {
   return plane.apply(planServices(plane.read(), wanted)).filter((error) => error !== undefined);
 }
 
-/** Connections are forgotten while the data plane goes on. */
+/** Flows are deleted in the background. */
 const flowsSettle = () => Bun.sleep(0);
 
-describe("the nftables data plane when the kernel refuses", () => {
-  it("does what it can, says what it can't, and has it all with the next pass", () => {
+describe("nftables data plane with kernel failures", () => {
+  it("applies accepted changes, reports the rest and converges on the next pass", () => {
     const failure = fc.record({
       errno: fc.constantFrom("EBUSY", "ENOBUFS", "EEXIST", "ENOENT", "EPERM"),
       point: fc.constantFrom<FailurePoint>("nftables", "nftables", "conntrack", "route.replace", "route.delete"),
@@ -57,7 +57,7 @@ describe("the nftables data plane when the kernel refuses", () => {
     );
   });
 
-  it("owes the end of connections until the kernel has forgotten them", async () => {
+  it("retries flow deletion until it succeeds", async () => {
     const kernel = openFake();
     const plane = open(kernel);
     settle(plane, [service("udp 11.0.0.1:53", ["10.0.0.1"])]);
@@ -86,7 +86,7 @@ describe("the nftables data plane when the kernel refuses", () => {
     expect(plane.isQuiet?.()).to.equal(true);
   });
 
-  it("forgets clients of a backend that went, also when what the service had been is damaged", () => {
+  it("deletes a removed backend's affinity entries even if the service was damaged", () => {
     const kernel = openFake();
     const plane = open(kernel);
     const sticky = (client: string, backend: string) => ({
@@ -116,7 +116,7 @@ describe("the nftables data plane when the kernel refuses", () => {
     expect(left()).to.deep.equal([]);
   });
 
-  it("tries once more from what is there, so that one refusal by chance goes unnoticed", () => {
+  it("rereads the kernel and retries after a transient failure", () => {
     const kernel = openFake();
     const plane = open(kernel);
     const wanted = [service("tcp 11.0.0.1:80", ["10.0.0.1", "10.0.0.2"])];
@@ -126,7 +126,7 @@ describe("the nftables data plane when the kernel refuses", () => {
     expect(plane.read()).to.deep.equal(wanted);
   });
 
-  it("goes by what is there, when somebody has changed elements since the last reading", () => {
+  it("replans if another program changed elements since the last read", () => {
     const kernel = openFake();
     const plane = open(kernel);
     const wanted = [service("tcp 11.0.0.1:80", ["10.0.0.1"]), service("tcp 11.0.0.2:80", ["10.0.0.1", "10.0.0.2"])];
@@ -144,7 +144,7 @@ describe("the nftables data plane when the kernel refuses", () => {
     expect(sorted(plane.read())).to.deep.equal(sorted(changed));
   });
 
-  it("names the one service that can't be, and makes all the others", () => {
+  it("reports an invalid service and creates the others", () => {
     const kernel = openFake();
     const plane = open(kernel);
     const many = Array.from({ length: 20 }, (_, index) => service(`tcp 11.0.0.1:${index + 1}`, ["10.0.0.1"]));
@@ -155,7 +155,7 @@ describe("the nftables data plane when the kernel refuses", () => {
     expect(plane.read()).to.have.length(20);
   });
 
-  it("makes a bridge where the kernel has no dummy devices, and says so when it has neither", () => {
+  it("falls back to a bridge without the dummy driver, and fails if neither is supported", () => {
     const kernel = openFake();
     kernel.failNext("EOPNOTSUPP", "link.add");
     open(kernel);
@@ -167,14 +167,14 @@ describe("the nftables data plane when the kernel refuses", () => {
   });
 });
 
-describe("the nftables data plane, asked whether all is as it was left", () => {
+describe("nftables isQuiet", () => {
   const SERVICE = service("tcp 11.0.0.1:80", ["9.0.0.1"]);
   const pass = (plane: Dataplane) => {
     plane.prepare();
     plane.read();
   };
 
-  it("says yes after a pass and changes of its own, and no before that and when an address is due to go", () => {
+  it("is true after a pass or own changes, and false initially or when an address expires", () => {
     const kernel = openFake();
     const time = { now: 0 };
     const plane = open(kernel, time);
@@ -194,7 +194,7 @@ describe("the nftables data plane, asked whether all is as it was left", () => {
     expect([plane.isQuiet?.(), kernel.routes({ dev: "minuteman", family: 4 })]).to.deep.equal([true, []]);
   });
 
-  it("says yes, and reads nothing, whatever others do with tables of their own", () => {
+  it("stays true without a read when other tables change", () => {
     const kernel = openFake();
     const plane = open(kernel);
     settle(plane, [SERVICE]);
@@ -217,7 +217,7 @@ describe("the nftables data plane, asked whether all is as it was left", () => {
     expect(open(kernel).read()).to.deep.equal([changed]);
   });
 
-  it("says no until the next pass when somebody has changed rules, routes or the device, or a flow has to go", async () => {
+  it("is false until the next pass after rule, route or device drift, or with flow cleanup pending", async () => {
     const kernel = openFake();
     const plane = open(kernel);
     settle(plane, [SERVICE]);
@@ -243,11 +243,11 @@ describe("the nftables data plane, asked whether all is as it was left", () => {
   });
 });
 
-describe("addresses of the nftables data plane", () => {
+describe("nftables virtual IP addresses", () => {
   const routes = (kernel: FakeKernel) =>
     kernel.routes({ dev: "minuteman" }).flatMap(({ dst, protocol }) => (protocol === 172 ? [formatIp(dst.ip)] : []));
 
-  it("stay for a minute after their last service, so that late senders are refused, and go then", () => {
+  it("remain for one minute after their last service to reject late clients", () => {
     const kernel = openFake();
     const time = { now: 1000 };
     const plane = open(kernel, time);
@@ -264,7 +264,7 @@ describe("addresses of the nftables data plane", () => {
     expect(kernel.nftables.rawElements(...TABLE, "vips4")).to.deep.equal([{ key: "0b000002" }]);
   });
 
-  it("that come back in that minute stay", () => {
+  it("are kept if a service returns within that minute", () => {
     const kernel = openFake();
     const time = { now: 0 };
     const plane = open(kernel, time);
@@ -280,7 +280,7 @@ describe("addresses of the nftables data plane", () => {
     expect(plane.read()).to.deep.equal(wanted);
   });
 
-  it("have their flows forgotten when their services come and go, and nobody else's", async () => {
+  it("have only their own flows deleted when services are added or removed", async () => {
     const kernel = openFake();
     const plane = open(kernel);
     const flow = (destination: string, replySource: string, destinationPort = 80) => ({

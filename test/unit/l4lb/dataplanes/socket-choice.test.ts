@@ -12,8 +12,10 @@ const weights = fc.array(fc.oneof(fc.integer({ min: 0, max: 5 }), fc.integer({ m
   maxLength: 40,
 });
 
-/** How often each backend is chosen, of all draws: a slot is drawn with equal chance, and keeps those of its 2^32
- *  numbers that are at most its threshold. */
+/**
+ * Computes each backend's selection probability. Slots are equally likely, and each keeps the 32-bit values up to its
+ * threshold.
+ */
 function shares(list: readonly Backend[]): number[] {
   const slots = slotsOf(list);
   const drawn = list.filter(({ weight }) => weight > 0).length;
@@ -28,8 +30,8 @@ function shares(list: readonly Backend[]): number[] {
   return list.map((backend) => share.get(backend) ?? 0);
 }
 
-describe("choice among backends on sockets", () => {
-  it("gives each backend exactly its share by weight, to one in a hundred million", () => {
+describe("socket backend selection", () => {
+  it("matches the weights to one part in 100 million", () => {
     fc.assert(
       fc.property(weights, (each) => {
         const total = each.reduce((sum, weight) => sum + weight, 0);
@@ -40,7 +42,7 @@ describe("choice among backends on sockets", () => {
     );
   });
 
-  it("has a slot for every backend, those with weight first", () => {
+  it("gives every backend a slot, active backends first", () => {
     fc.assert(
       fc.property(weights, (each) => {
         const list = backends(each);
@@ -52,14 +54,14 @@ describe("choice among backends on sockets", () => {
     );
   });
 
-  it("the table of mh names every backend in proportion to its weight", () => {
+  it("fills the Maglev table in proportion to the weights", () => {
     const table = maglevTable(backends([1, 2, 3, 4]));
     const counts = [0, 1, 2, 3].map((index) => table.filter((entry) => entry === index).length);
     expect(counts.reduce((sum, count) => sum + count, 0)).to.equal(MH_ENTRIES);
     for (const [index, count] of counts.entries()) expect(count / MH_ENTRIES).to.be.closeTo((index + 1) / 10, 0.01);
   });
 
-  it("when a backend goes, mh moves hardly any client of the others", () => {
+  it("moves few other Maglev entries when a backend is removed", () => {
     const all = backends([1, 1, 1, 1, 1, 1, 1, 1]);
     const before = maglevTable(all);
     for (const gone of all.keys()) {

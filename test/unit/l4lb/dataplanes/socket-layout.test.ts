@@ -38,8 +38,8 @@ function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-describe("bytes that the programs on sockets share", () => {
-  it("what is written is read back", () => {
+describe("socket map layout", () => {
+  it("round-trips values", () => {
     const space = new DataView(new ArrayBuffer(64));
     fc.assert(
       fc.property(key, backend, value, u32, u32, (service, target, kept, threshold, alias) => {
@@ -58,13 +58,13 @@ describe("bytes that the programs on sockets share", () => {
     );
   });
 
-  it("IPv4 addresses are written as IPv6 sockets know them", () => {
+  it("encodes IPv4 addresses in IPv4-mapped form", () => {
     const service: ServiceKey = { protocol: "tcp", ip: parseIp("11.0.0.1"), port: 80 };
     expect(toHex(serviceKey(service))).to.equal("00000000000000000000ffff0b000001" + "0050" + "0600");
     expect(toHex(slotKey(5n, 2))).to.equal("0500000000000000" + "02000000" + "00000000");
   });
 
-  it("what isn't ours is nothing", () => {
+  it("decodes malformed data as undefined", () => {
     expect(endpointAt(viewOf(new Uint8Array(ENDPOINT_BYTES)), 0)).to.equal(undefined);
     expect(serviceAt(viewOf(new Uint8Array(SERVICE_VALUE.bytes).fill(7)), 0)).to.equal(undefined);
   });
