@@ -6,26 +6,28 @@ import { emptyReply, type Reply } from "./reply.ts";
 import { negativeSoa, type Zone } from "./zone.ts";
 import type { NameData, RecordSet, ZoneLookup } from "./zones.ts";
 
-/** Links of a chain of CNAMEs at most; a longer one is taken for a loop. */
+/** Maximum CNAME chain length. A longer chain is treated as a loop. */
 const MAX_CHAIN = 16;
-/** Targets of service or server records whose addresses are sent along at most. */
+/** Maximum number of SRV or NS targets whose addresses go in the additional section. */
 const MAX_TARGETS = 64;
 
-/** Names under `from` are answered as if asked under `to`, and renamed back in the answer. */
+/** A domain alias. Names under `from` are looked up under `to` and renamed back in the response. */
 export interface Alias {
   readonly from: Name;
   readonly to: Name;
 }
 
 export interface AnswerOptions {
-  /** The longest that fits is used. */
+  /** The longest matching alias applies. */
   readonly aliases: readonly Alias[];
-  /** Over UDP an ANY question gets one record set (RFC 8482 section 4.1), or it would serve to amplify. */
+  /** Over UDP, an ANY query gets only one record set to prevent amplification (RFC 8482 section 4.1). */
   readonly overUdp: boolean;
 }
 
-/** The answer from local zones, or undefined when the name is in none of them. Pure: it depends on the query, its id
- *  (which turns the order of the records) and the zones alone. */
+/**
+ * Answers a query from the local zones, or returns undefined for an external name. The result is deterministic: the
+ * query ID selects the record rotation.
+ */
 export function answer(query: Query, zones: ZoneLookup, { aliases, overUdp }: AnswerOptions): Reply | undefined {
   const alias = aliasOf(query.name, aliases);
   const name = alias === undefined ? query.name : renamed(query.name, alias.from, alias.to);
@@ -35,7 +37,7 @@ export function answer(query: Query, zones: ZoneLookup, { aliases, overUdp }: An
   return alias === undefined ? reply : renameBack(reply, alias);
 }
 
-/** The records of a type that the local zones answer with for a name; none for a name that is in no local zone. */
+/** Resolves a name and type in the local zones. Returns no records for an external name. */
 export function recordsAt(
   name: Name,
   type: number,
@@ -68,7 +70,7 @@ class Answering {
   reply(name: Name, zone: Zone): Reply {
     const { type } = this.#query;
     if (type === TYPE.AXFR || type === TYPE.IXFR) {
-      return emptyReply(RCODE.REFUSED, { code: EXTENDED_ERROR.PROHIBITED, text: "zones are not transferred" });
+      return emptyReply(RCODE.REFUSED, { code: EXTENDED_ERROR.PROHIBITED, text: "zone transfers are not allowed" });
     }
     const answers: DnsRecord[] = [];
     let [at, in_] = [name, zone];
@@ -86,7 +88,7 @@ class Answering {
       if (next === undefined) return this.#found(answers);
       [at, in_] = [target.name, next];
     }
-    return emptyReply(RCODE.SERVFAIL, { code: EXTENDED_ERROR.NOT_SUPPORTED, text: `${name} leads round in a circle` });
+    return emptyReply(RCODE.SERVFAIL, { code: EXTENDED_ERROR.NOT_SUPPORTED, text: `CNAME loop at ${name}` });
   }
 
   #setsOf({ sets }: NameData): readonly RecordSet[] {
@@ -95,7 +97,7 @@ class Answering {
     return this.#overUdp ? sets.slice(0, 1) : sets;
   }
 
-  /** Records beginning with another one for each query id, so that clients spread. */
+  /** Rotates records by query ID to spread clients across them. */
   #rotated(records: readonly DnsRecord[]): readonly DnsRecord[] {
     const turn = this.#query.id % records.length;
     return turn === 0 ? records : [...records.slice(turn), ...records.slice(0, turn)];

@@ -8,19 +8,18 @@ import { NOTRACK_TABLE, notrackCommands, notrackRemoval } from "./notrack.ts";
 
 export interface DnsKeeperOptions {
   readonly kernel: Kernel;
-  /** Name of the link that carries `addresses`; empty when they are none of ours to set up. */
+  /** Name of the link for `addresses`, or empty if another program configures them. */
   readonly device: string;
   readonly addresses: readonly Ip[];
-  /** Addresses whose queries aren't tracked as connections; none: no such rules. */
+  /** Addresses exempt from connection tracking. If empty, no rules are installed. */
   readonly untracked: readonly Ip[];
   readonly port: number;
 }
 
-/** Keeps in one kernel what the DNS server needs there: the link with its addresses, and the rules that keep its
- *  queries out of connection tracking. */
+/** Reconciles the DNS server's link, addresses and notrack rules with the kernel. */
 export class DnsKeeper {
   readonly #options: DnsKeeperOptions;
-  /** How nft lists our table; it writes rules in its own words, so the listing is compared with itself. */
+  /** The table as read back after the last write. Rules are normalized, so drift is detected against this listing. */
   #listing: string | undefined;
   readonly #list: () => string | undefined;
   #kind: DeviceKind | undefined;
@@ -31,13 +30,12 @@ export class DnsKeeper {
     this.#list = tableReader(options.kernel, NOTRACK_TABLE);
   }
 
-  /** Kind of the link that was made here; undefined when it was there before, or isn't there yet. */
+  /** Kind of the link, if this instance created it. */
   get kind(): DeviceKind | undefined {
     return this.#kind;
   }
 
-  /** One pass: what is missing is put back. Gives what was changed, in words. Everything that can be done is done
-   *  before the first refusal is thrown. */
+  /** Runs one reconciliation pass and describes the changes. Attempts every step before throwing the first error. */
   pass(): readonly string[] {
     const changes: string[] = [];
     const refusals: unknown[] = [];
@@ -56,13 +54,13 @@ export class DnsKeeper {
     return changes;
   }
 
-  /** What passes have made and is there still, also those of an earlier process, in human-readable words. */
+  /** Describes the existing managed resources, including any from a previous run. */
   remains(): readonly string[] {
     const links = ownDevices(this.#options.kernel.links()).map((name) => `link ${name}`);
     return hasTable(this.#options.kernel, NOTRACK_TABLE) ? [...links, `table inet ${NOTRACK_TABLE}`] : links;
   }
 
-  /** Takes away what passes have made, also those of an earlier process. Gives what was there, in words. */
+  /** Removes all managed resources, including any from a previous run, and describes the changes. */
   remove(): readonly string[] {
     return [...this.#removeDevices(), ...this.#removeTable()];
   }
@@ -115,7 +113,7 @@ export class DnsKeeper {
     return { link, addresses: link === undefined ? [] : kernel.addresses(device) };
   }
 
-  /** The first kind that this kernel has. */
+  /** Creates the link with the first kind that the kernel supports. */
   #create(changes: string[]): void {
     const { kernel, device } = this.#options;
     for (const kind of DEVICE_KINDS) {
@@ -131,9 +129,9 @@ export class DnsKeeper {
       if (!hasErrno(error, "EOPNOTSUPP")) throw error;
     }
     throw new NetError("unsupported", {
-      tried: `make ${device} for the addresses of the DNS server`,
-      said: `this kernel has none of: ${DEVICE_KINDS.join(", ")}`,
-      remedy: "set dns_device to empty and put the addresses on a link of your own",
+      tried: `create the DNS interface ${device}`,
+      said: `the kernel supports none of these link types: ${DEVICE_KINDS.join(", ")}`,
+      remedy: "leave dns_device empty and assign the DNS addresses to another interface",
     });
   }
 
@@ -149,9 +147,9 @@ export class DnsKeeper {
       kernel.nftables.run(notrackCommands(untracked, port));
     } catch (error) {
       throw new NetError("kernel", {
-        tried: "keep queries out of connection tracking",
+        tried: "exempt DNS queries from connection tracking",
         said: messageOf(error),
-        remedy: "names are answered all the same; set dns_notrack to off where the kernel can't",
+        remedy: "set dns_notrack to off if the kernel lacks support; DNS works without these rules",
         cause: error,
       });
     }
@@ -163,7 +161,7 @@ export class DnsKeeper {
     try {
       return this.#list();
     } catch {
-      // Where nftables is unavailable there is no table of ours; where one is wanted, setting it up tells why it fails.
+      // Without nftables the table cannot exist. If it is required, the attempt to create it reports the error.
       return undefined;
     }
   }

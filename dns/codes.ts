@@ -1,4 +1,4 @@
-/** Record types that we know by name (IANA "Resource Record (RR) TYPEs"). */
+/** Known record types (IANA "Resource Record (RR) TYPEs"). */
 export const TYPE = {
   A: 1,
   NS: 2,
@@ -17,7 +17,7 @@ export const TYPE = {
   ANY: 255,
 } as const;
 
-/** Classes (RFC 1035 section 3.2.4): we serve the Internet only. */
+/** Classes (RFC 1035 section 3.2.4). Only IN records are served. */
 export const CLASS = { IN: 1, ANY: 255 } as const;
 
 /** Response codes (RFC 1035 section 4.1.1, RFC 6891 section 9 for BADVERS). */
@@ -48,22 +48,21 @@ export const EXTENDED_ERROR = {
   NO_REACHABLE_AUTHORITY: 22,
 } as const;
 
-/** Bytes of a message over UDP without EDNS at most (RFC 1035 section 2.3.4). */
+/** Maximum UDP message size without EDNS (RFC 1035 section 2.3.4). */
 export const PLAIN_UDP_BYTES = 512;
 
-/** What we say that we take over UDP, and the most that we send: fits every path without fragments (the figure of DNS
- *  flag day 2020). */
+/** Advertised and maximum UDP payload size. DNS Flag Day 2020 chose this value to avoid fragmentation. */
 export const EDNS_UDP_BYTES = 1232;
 
-/** Bytes of a message over TCP at most: its length is sent in 16 bits. */
+/** Maximum TCP message size, limited by the 16-bit length prefix. */
 export const TCP_BYTES = 65_535;
 
-/** `A`, or `TYPE65` for one without a name here (RFC 3597 section 5). */
+/** Formats a type as `A`, or as `TYPE65` if it is unknown (RFC 3597 section 5). */
 export function typeText(type: number): string {
   return Object.entries(TYPE).find(([, code]) => code === type)?.[0] ?? `TYPE${type}`;
 }
 
-/** `NXDOMAIN`, or `RCODE11`. */
+/** Formats a response code as `NXDOMAIN`, or as `RCODE11` if it is unknown. */
 export function rcodeText(rcode: number): string {
   return Object.entries(RCODE).find(([, code]) => code === rcode)?.[0] ?? `RCODE${rcode}`;
 }

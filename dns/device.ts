@@ -1,23 +1,23 @@
 import type { Link, LinkAddress, Operation } from "../kernel/kernel.ts";
 import { compareIp, equalIp, equalPrefix, hostPrefix, type Ip, type Prefix } from "../lib/address.ts";
 
-/** Text on the link by which we know our own again: only what carries it is ever removed. */
+/** Ownership marker. Only links with this alias are ever removed. */
 export const DEVICE_ALIAS = "dcos-net: addresses of the DNS server";
 
-/** Kinds that carry addresses without a lower device, best first. A bridge without ports serves where the kernel has no
- *  dummy device. */
+/** Link kinds in order of preference. An empty bridge is the fallback on kernels without dummy devices. */
 export const DEVICE_KINDS = ["dummy", "bridge"] as const;
 export type DeviceKind = (typeof DEVICE_KINDS)[number];
 
-/** What the kernel has under the device's name. */
+/** The current kernel state of the DNS interface. */
 export interface DeviceState {
   readonly link: Link | undefined;
-  /** Addresses of that link. */
   readonly addresses: readonly LinkAddress[];
 }
 
-/** Steps to a link that is up and has these addresses, each for itself (/32, /128); none when that is so already. A
- *  link of that name that isn't ours keeps whatever else it has. */
+/**
+ * Plans the operations that bring the link up with these host addresses (/32 or /128). If another program created the
+ * link, its other addresses are preserved.
+ */
 export function devicePlan(name: string, wanted: readonly Ip[], state: DeviceState, kind: DeviceKind): Operation[] {
   const { link, addresses } = state;
   const isWanted = (address: Prefix): boolean => wanted.some((ip) => equalPrefix(hostPrefix(ip), address));
@@ -42,8 +42,7 @@ function addition(name: string, kind: DeviceKind): Operation {
   return { do: "link.add", link: { kind, name, up: true, alias: DEVICE_ALIAS } };
 }
 
-/** Without duplicate address detection: the same addresses are on every node, and none of them is asked for on a
- *  wire. */
+/** Skips duplicate address detection: every node has the same addresses and uses them only locally. */
 function addressAddition(dev: string, ip: Ip): Operation {
   const address = { dev, address: hostPrefix(ip) };
   return { do: "address.add", address: ip.family === 6 ? { ...address, noDad: true } : address };

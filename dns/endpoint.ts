@@ -1,22 +1,21 @@
 import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
 
-/** A place where DNS is spoken, over UDP and TCP. */
+/** The address and port of a DNS server, for both UDP and TCP. */
 export interface Endpoint {
   readonly ip: Ip;
-  /** 0 lets the kernel choose, where it is one to listen on. */
+  /** When listening, 0 lets the kernel choose a port. */
   readonly port: number;
 }
 
-/** `10.0.0.1:53`, `[fd01::1]:53`; equal for equal endpoints. */
+/** Returns the canonical form, such as `10.0.0.1:53` or `[fd01::1]:53`. */
 export function endpointText({ ip, port }: Endpoint): string {
   return ip.family === 4 ? `${formatIp(ip)}:${port}` : `[${formatIp(ip)}]:${port}`;
 }
 
-/** Where DNS is spoken when nothing else is said (RFC 1035 section 4.2). */
+/** The default port (RFC 1035 section 4.2). */
 const DNS_PORT = 53;
 
-/** `10.0.0.1`, `10.0.0.1:5353`, `fd01::1` or `[fd01::1]:5353`, on port 53 if none is named; undefined when it isn't
- *  one. */
+/** Parses `10.0.0.1`, `10.0.0.1:5353`, `fd01::1` or `[fd01::1]:5353`. Returns undefined for invalid input. */
 export function tryParseUpstream(text: string): Endpoint | undefined {
   const alone = tryParseIp(text);
   if (alone !== undefined) return { ip: alone, port: DNS_PORT };

@@ -10,16 +10,16 @@ import { parseResolvConf } from "./resolv-conf.ts";
 
 export interface ForwardingOptions {
   readonly zones: readonly ForwardZone[];
-  /** Where the server of this process listens. */
+  /** This server's listen endpoints. */
   readonly listen: readonly Endpoint[];
-  /** Memory for answers, bytes. */
+  /** Cache capacity. */
   readonly cacheBytes: number;
   readonly log: Log;
-  /** Milliseconds after which a client gets the answer that no upstream has answered; undefined for the usual time. */
+  /** Overrides the default query timeout. */
   readonly deadlineMs?: number;
 }
 
-/** Asks others over the machine's own network. Throws a NetError `invalid` for an upstream that is this server. */
+/** Starts a forwarder on real sockets. Throws a NetError `invalid` if an upstream is this server itself. */
 export function startForwarder({ listen, ...rest }: ForwardingOptions): Forwarder {
   return new Forwarder({
     ...rest,
@@ -30,8 +30,7 @@ export function startForwarder({ listen, ...rest }: ForwardingOptions): Forwarde
   });
 }
 
-/** The name servers of `/etc/resolv.conf` (resolv.conf(5)) but those at which this server listens; none when there is
- *  no such file. */
+/** Returns the name servers in `/etc/resolv.conf`, excluding this server. The list is empty if the file is missing. */
 export function hostResolvers(files: Files, listen: readonly Endpoint[]): readonly Endpoint[] {
   const text = new TextDecoder().decode(files.read("/etc/resolv.conf") ?? new Uint8Array(0));
   const own = new Set(listen.flatMap(ownEndpoints).map(endpointText));
@@ -39,7 +38,7 @@ export function hostResolvers(files: Files, listen: readonly Endpoint[]): readon
   return servers.filter((server) => !own.has(endpointText(server)));
 }
 
-/** An unpredictable number from 0 to 1. */
+/** Returns a cryptographically random number in [0, 1). */
 export function unpredictable(): number {
   if (used === numbers.length) {
     crypto.getRandomValues(numbers);

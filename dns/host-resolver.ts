@@ -4,17 +4,17 @@ import type { ResolvConfFile } from "./resolv-conf-file.ts";
 
 export interface HostResolverOptions {
   readonly file: ResolvConfFile;
-  /** False: the file is only read. */
+  /** If false, the file is never written. */
   readonly isKept: boolean;
-  /** Addresses that the file may lead to, best first. */
+  /** Candidate name server addresses, in order of preference. */
   readonly servers: readonly Ip[];
-  /** Every address of the server: none of them is an upstream. */
+  /** All of this server's addresses, which are excluded from the upstreams. */
   readonly own: readonly Ip[];
   /** Domains for the search list. */
   readonly search: readonly string[];
 }
 
-/** The name servers that this host's programs use, and the upstreams that they used before us. */
+/** Points the host's resolver at this server and provides the original name servers as upstreams. */
 export class HostResolver {
   readonly #options: HostResolverOptions;
 
@@ -22,14 +22,16 @@ export class HostResolver {
     this.#options = options;
   }
 
-  /** Who answers for other names, by the file as it was before us. */
+  /** Returns the name servers from the original resolv.conf. */
   upstreams(): Ip[] {
     const { file, own } = this.#options;
     return upstreamsOf(file.before(), own);
   }
 
-  /** Leads the host's programs to those of our addresses that answer; as long as none does the file stays as it is.
-   *  True when it had to be written. Throws a NetError `io`. */
+  /**
+   * Writes the addresses that are being served to resolv.conf, unless there are none yet. Returns true if the file
+   * changed. Throws a NetError `io`.
+   */
   keep(answers: (ip: Ip) => boolean): boolean {
     const { file, isKept, servers, search } = this.#options;
     const answering = servers.filter(answers);

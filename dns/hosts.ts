@@ -1,8 +1,7 @@
 import { lookup } from "node:dns/promises";
 import { formatIp, tryParseIp } from "../lib/address.ts";
 
-/** Resolves what are not addresses, each once; a host that has none gives none. The function that comes back knows all
- *  of them. */
+/** Resolves each distinct host and returns a lookup function. A host that fails to resolve has no addresses. */
 export async function resolveHosts(hosts: Iterable<string>): Promise<(host: string) => readonly string[]> {
   const known = new Map<string, readonly string[]>();
   await Promise.all([...new Set(hosts)].map(async (host) => known.set(host, await addressesOf(host))));

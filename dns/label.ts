@@ -1,7 +1,9 @@
 import { labelCharacters, labelledParts } from "../lib/dcos-label.ts";
 
-/** How Mesos-DNS makes labels: `rfc1123`, up to 63 characters, or `rfc952`, up to 24 that don't begin with a digit
- *  (its setting EnforceRFC952). */
+/**
+ * Label rules, selected by the Mesos-DNS setting EnforceRFC952. `rfc1123` allows 63 characters. `rfc952` allows 24 and
+ * no leading digit.
+ */
 export type LabelMode = "rfc1123" | "rfc952";
 
 const MODE = {
@@ -9,8 +11,10 @@ const MODE = {
   rfc952: { most: 24, leading: /^[-0-9]+/ },
 } as const;
 
-/** The label that Mesos-DNS makes of one part of a name. What was cut off fills the room of dashes that stood at the
- *  cut, once, and may then end in a dash itself: names must be as they always were. (labels.go) */
+/**
+ * Converts text to a label exactly as Mesos-DNS does (labels.go). If truncation leaves trailing dashes, they are
+ * replaced once with the following characters, so the result can still end in a dash.
+ */
 export function mesosLabel(text: string, mode: LabelMode): string {
   const { most, leading } = MODE[mode];
   const all = labelCharacters(text).replace(leading, "");

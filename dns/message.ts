@@ -2,41 +2,42 @@ import { CLASS, FLAG, OPTION, PLAIN_UDP_BYTES, RCODE, TYPE } from "./codes.ts";
 import { isCookieLength } from "./cookie.ts";
 import { type Name, readName } from "./name.ts";
 
-/** Bytes of a message's header. */
 export const HEADER_BYTES = 12;
 
-/** What the client's OPT record says (RFC 6891 section 6.1). */
+/** The client's OPT record (RFC 6891 section 6.1). */
 export interface Edns {
-  /** Bytes that it takes over UDP, at least 512. */
+  /** The client's UDP payload size in bytes, at least 512. */
   readonly size: number;
   readonly version: number;
   readonly dnssecOk: boolean;
   /** Content of the client's cookie option (RFC 7873). */
   readonly cookie?: Uint8Array;
-  /** The cookie option of the reply, with its head. */
+  /** The cookie option for the reply, including its header. */
   readonly replyCookie?: Uint8Array;
 }
 
-/** A question with what is needed to answer it. */
+/** A parsed query. */
 export interface Query {
   readonly id: number;
   /** The header's flag word. */
   readonly flags: number;
   readonly name: Name;
   readonly type: number;
-  /** Question section byte for byte: its letters' case goes back to the client (draft-vixie-dnsext-dns0x20). */
+  /** The raw question section. The reply must preserve its letter case (draft-vixie-dnsext-dns0x20). */
   readonly question: Uint8Array;
   readonly edns: Edns | undefined;
 }
 
-/** What to do with a datagram: answer the query, refuse with a code, or say nothing. */
+/** Indicates whether to answer a message, reject it with a response code or drop it. */
 export type Decoded =
   | { readonly outcome: "query"; readonly query: Query }
   | { readonly outcome: "refused"; readonly query: Query; readonly rcode: number }
   | { readonly outcome: "dropped" };
 
-/** Reads a query. Packets that are no query, or shorter than a header, are dropped, since an answer to an answer would
- *  be the start of a loop. What can't be read gets FORMERR with as much of the question as could be. */
+/**
+ * Parses a query. Drops messages shorter than a header, and drops responses because answering them could start a loop.
+ * A malformed query gets FORMERR, which includes the question if it could be parsed.
+ */
 export function decodeQuery(message: Uint8Array): Decoded {
   if (message.length < HEADER_BYTES) return { outcome: "dropped" };
   const flags = u16(message, 2);
@@ -66,7 +67,7 @@ interface Question {
   readonly end: number;
 }
 
-/** A question's name has nothing before it to point to but the header, which is another one in the answer. */
+/** Rejects compressed names: a pointer could only target the header, which differs in the response. */
 function readQuestion(message: Uint8Array): Question | undefined {
   const read = readName(message, HEADER_BYTES);
   if (read === undefined || read.end + 4 > message.length || hasPointer(message, HEADER_BYTES)) return undefined;
@@ -80,7 +81,7 @@ function readQuestion(message: Uint8Array): Question | undefined {
   };
 }
 
-/** Whether a name, which has been read, ends in a pointer. */
+/** Returns true if an already validated name ends in a compression pointer. */
 function hasPointer(message: Uint8Array, start: number): boolean {
   let offset = start;
   for (let size = message[offset] ?? 0; size > 0; size = message[offset] ?? 0) {
@@ -90,7 +91,7 @@ function hasPointer(message: Uint8Array, start: number): boolean {
   return false;
 }
 
-/** The OPT record among what follows the question; undefined when the rest is malformed. */
+/** Finds the OPT record after the question. Returns undefined if the remaining records are malformed. */
 function readAdditional(message: Uint8Array, start: number): { edns: Edns | undefined } | undefined {
   const before = u16(message, 6) + u16(message, 8);
   const total = before + u16(message, 10);
@@ -100,7 +101,7 @@ function readAdditional(message: Uint8Array, start: number): { edns: Edns | unde
     const record = readRecord(message, offset);
     if (record === undefined) return undefined;
     if (record.type === TYPE.OPT) {
-      // RFC 6891 section 6.1.1: one OPT, of the root, in the additional section.
+      // RFC 6891 section 6.1.1 allows one OPT record, owned by the root, in the additional section.
       if (edns !== undefined || record.name !== "" || index < before) return undefined;
       edns = readOpt(message, record);
       if (edns === undefined) return undefined;
@@ -115,17 +116,17 @@ export interface WireRecord {
   readonly name: Name;
   readonly type: number;
   readonly class: number;
-  /** Seconds; flags in OPT. */
+  /** TTL in seconds. An OPT record stores flags here. */
   readonly ttl: number;
-  /** Offset of the four bytes of the TTL. */
+  /** Offset of the 4-byte TTL. */
   readonly ttlAt: number;
-  /** Offset of its data. */
+  /** Offset of the record data. */
   readonly dataAt: number;
-  /** Offset of the first byte after it. */
+  /** Offset of the first byte after the record. */
   readonly end: number;
 }
 
-/** The record that begins at an offset; undefined when there is none. */
+/** Parses the record at `offset`. Returns undefined if it is malformed. */
 export function readRecord(message: Uint8Array, offset: number): WireRecord | undefined {
   const owner = readName(message, offset);
   if (owner === undefined || owner.end + 10 > message.length) return undefined;
@@ -144,7 +145,7 @@ export function readRecord(message: Uint8Array, offset: number): WireRecord | un
   };
 }
 
-/** Options must be whole; of what they say, the first cookie is for us. */
+/** Validates option lengths and extracts the first cookie. Other options are ignored. */
 function readOpt(message: Uint8Array, { class: size, ttl, dataAt, end }: WireRecord): Edns | undefined {
   let offset = dataAt;
   let cookie: Uint8Array | undefined;

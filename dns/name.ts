@@ -1,9 +1,9 @@
-/** Bytes of a label at most (RFC 1035 section 2.3.4). */
+/** Maximum label length (RFC 1035 section 2.3.4). */
 export const LABEL_BYTES = 63;
-/** Bytes of a name on the wire at most, its closing zero included. */
+/** Maximum length of a name in wire format, including the root label. */
 const NAME_BYTES = 255;
 
-/** Pointers that one name may follow; a name of 255 bytes can't need more. */
+/** Maximum compression pointers per name. A 255-byte name cannot need more. */
 const MAX_POINTERS = 127;
 
 const DOT = 0x2e;
@@ -12,9 +12,10 @@ const UPPER_A = 0x41;
 const UPPER_Z = 0x5a;
 const DIGIT_0 = 0x30;
 
-/** A name as we hold it: lower case, labels joined by dots, without the closing dot; the root is the empty text. A
- *  byte that isn't printable ASCII, and a dot or backslash inside a label, is `\ddd` (RFC 1035 section 5.1), so that
- *  splitting at dots always gives the labels. */
+/**
+ * A lowercase domain name without the trailing dot. The root is the empty string. Within a label, dots, backslashes and
+ * unprintable bytes are escaped as `\ddd` (RFC 1035 section 5.1), so splitting on dots always yields the labels.
+ */
 export type Name = string;
 
 export interface ReadName {
@@ -23,8 +24,10 @@ export interface ReadName {
   readonly end: number;
 }
 
-/** The name that begins at `start`, following compression pointers (RFC 1035 section 4.1.4), which must lead backwards.
- *  Undefined when it isn't one. */
+/**
+ * Parses the name at `start`, or returns undefined if it is malformed. Compression pointers (RFC 1035 section 4.1.4)
+ * must point backward.
+ */
 export function readName(message: Uint8Array, start: number): ReadName | undefined {
   let text = 0;
   let length = 1;
@@ -49,10 +52,10 @@ export function readName(message: Uint8Array, start: number): ReadName | undefin
   }
 }
 
-/** Where a name's text is put together: joining strings would leave one for every letter to the collector. */
+/** Scratch buffer for decoding. String concatenation would allocate for every character. */
 const TEXT = Buffer.alloc(4 * NAME_BYTES);
 
-/** Appends the text of the label whose length byte is at `offset`; gives the new length of the text. */
+/** Appends the label at `offset` to the scratch buffer and returns the new text length. */
 function writeLabelText(message: Uint8Array, offset: number, start: number): number {
   let text = start;
   const end = offset + (message[offset] ?? 0);
@@ -68,8 +71,10 @@ function writeLabelText(message: Uint8Array, offset: number, start: number): num
   return text;
 }
 
-/** The name in bytes without compression, or undefined when it can't be one: an empty or too long label, more than 255
- *  bytes, or a character beyond ASCII. */
+/**
+ * Encodes a name without compression. Returns undefined if a label is empty or too long, or if the name exceeds 255
+ * bytes or contains non-ASCII characters.
+ */
 export function nameBytes(name: Name): Uint8Array | undefined {
   if (name === "") return new Uint8Array(1);
   if (name.length > NAME_BYTES * 4) return undefined;
@@ -83,8 +88,10 @@ export function nameBytes(name: Name): Uint8Array | undefined {
   return bytes.length <= NAME_BYTES ? Uint8Array.from(bytes) : undefined;
 }
 
-/** Writes the bytes of a name, as {@link nameBytes} gives them, to the start of a buffer of 255 bytes or more. Gives
- *  their number, 0 when it can't be a name. Leaves no garbage for names without escapes. */
+/**
+ * Like {@link nameBytes}, but writes to a buffer of at least 255 bytes. Returns the length, or 0 if the name is
+ * invalid. Allocates only for names with escapes.
+ */
 export function writeName(name: Name, to: Uint8Array): number {
   let labelAt = 0;
   if (name === "") {
@@ -116,14 +123,14 @@ function writeEscaped(name: Name, to: Uint8Array): number {
   return bytes.length;
 }
 
-/** True when the name can go on the wire. */
+/** Returns true if the name can be encoded in wire format. */
 export function isSendableName(name: Name): boolean {
   return writeName(name, scratch) > 0;
 }
 
 const scratch = new Uint8Array(NAME_BYTES + 1);
 
-/** Bytes of one label; undefined when it is empty, too long, or has a character that is not ASCII. */
+/** Encodes one label. Returns undefined if it is empty, too long or not ASCII. */
 function labelBytes(label: string): number[] | undefined {
   const bytes: number[] = [];
   for (let index = 0; index < label.length; index++) {
@@ -137,13 +144,13 @@ function labelBytes(label: string): number[] | undefined {
   return bytes.length > 0 && bytes.length <= LABEL_BYTES ? bytes : undefined;
 }
 
-/** The name that a user wrote, with or without closing dot, in whatever case; undefined when it can't be one. */
+/** Normalizes the case and trailing dot of a user-supplied name. Returns undefined if it is invalid. */
 export function parseName(text: string): Name | undefined {
   const name = (text.endsWith(".") ? text.slice(0, -1) : text).toLowerCase();
   return nameBytes(name) === undefined ? undefined : name;
 }
 
-/** The name without its first label; the root's is the root. */
+/** Removes the first label. The root is its own parent. */
 export function parentOf(name: Name): Name {
   const dot = name.indexOf(".");
   return dot < 0 ? "" : name.slice(dot + 1);
@@ -155,7 +162,7 @@ export function isUnder(name: Name, zone: Name): boolean {
   return name.length > zone.length && name.endsWith(zone) && name[name.length - zone.length - 1] === ".";
 }
 
-/** `name` with the end `from`, which it must have, replaced by `to`. */
+/** Replaces the suffix `from` with `to`. The name must end in `from`. */
 export function renamed(name: Name, from: Name, to: Name): Name {
   return name.slice(0, name.length - from.length) + to;
 }

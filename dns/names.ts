@@ -17,34 +17,34 @@ import type { RecordSource } from "./trace.ts";
 import { dcosZone, type Zone } from "./zone.ts";
 import { Zones } from "./zones.ts";
 
-/** Where containers and virtual IPs of DC/OS have their addresses. */
+/** The default DC/OS address ranges for containers and virtual IPs. */
 export const DCOS_RANGES: readonly Prefix[] = ["9.0.0.0/8", "11.0.0.0/8", "fd01:b::/64", "fd01:c::/64"].map(
   parsePrefix,
 );
 
 export interface NamesOptions {
-  /** Id of this node among the node facts. */
+  /** Key of this node's fact. */
   readonly node: string;
-  /** Addresses under which this node is reached from outside, canonical text. */
+  /** This node's public addresses, in canonical form. */
   readonly publicAddresses: readonly string[];
   readonly custom: readonly CustomAlias[];
-  /** Ranges whose addresses have their names here, until {@link Names.ranges} says otherwise. */
+  /** Initial ranges for reverse zones. {@link Names.ranges} replaces them. */
   readonly ranges: readonly Prefix[];
-  /** Zones that the operator has others answer for; see {@link ReverseClaims}. */
+  /** Configured forward zones; see {@link ReverseClaims}. */
   readonly forwarded: readonly Name[];
-  /** Zones beside those of DC/OS. */
+  /** Zones to serve in addition to the DC/OS zones. */
   readonly zones: readonly Zone[];
 }
 
-/** What the origins of tasks' records begin with; the task's key follows. */
+/** Origin prefix for task records, followed by the task key. */
 const TASK_ORIGIN = "task/";
 
-/** Keeps the local zones as the facts say: one changed task changes its own records and nothing else. */
+/** Updates the local zones incrementally from facts. A task change touches only that task's records. */
 export class Names {
   readonly zones: Zones;
   readonly #options: NamesOptions;
   readonly #vips = new Map<string, NamedVip>();
-  /** What was last said of each node that has records. */
+  /** Last known state of each node that has records. */
   readonly #nodes = new Map<string, NamedNode>();
   readonly #reverse: ReverseNames;
   readonly #mesos = new Map<Name, readonly Subject[]>();
@@ -58,8 +58,7 @@ export class Names {
     for (const alias of options.custom) this.zones.put(`custom/${alias.name}`, recordsOf({ kind: "custom", alias }));
   }
 
-  /** Takes a whole snapshot, in the place of all that was said of tasks and nodes before. The deltas that follow it go
-   *  to `change`. */
+  /** Replaces all task and node records from a snapshot. Pass subsequent deltas to `change`. */
   begin(snapshot: Snapshot): void {
     const gone = [...this.zones.origins()].filter((origin) => {
       return origin.startsWith(TASK_ORIGIN) && !snapshot.tasks.has(origin.slice(TASK_ORIGIN.length));
@@ -69,7 +68,7 @@ export class Names {
     this.#cluster([...this.#nodes.keys(), ...snapshot.nodes.keys()], snapshot);
   }
 
-  /** The ranges whose addresses have their names here from now on. */
+  /** Sets the ranges for which reverse zones are served. */
   ranges(ranges: readonly Prefix[], snapshot: Snapshot): void {
     this.#reverse.claim(ranges, (concerns) => {
       for (const [key, node] of this.#nodes) if (node.addresses.some(concerns)) this.#node(key, node);
@@ -81,7 +80,7 @@ export class Names {
     });
   }
 
-  /** Takes one delta of the view, with the snapshot after it. */
+  /** Applies a delta. `snapshot` is the view after the delta. */
   change({ tasks, nodes }: ViewDelta, snapshot: Snapshot): void {
     for (const { key, value } of tasks.added) this.#task(key, recordsOf({ kind: "task", task: value.body }));
     for (const { key, after } of tasks.changed) this.#task(key, recordsOf({ kind: "task", task: after.body }));
@@ -90,7 +89,7 @@ export class Names {
     if (keys.length > 0) this.#cluster(keys, snapshot);
   }
 
-  /** The virtual IPs that there are now; `key` tells them apart. */
+  /** Updates virtual IPs by key. An undefined `vip` removes the entry. */
   vips(changed: readonly { readonly key: string; readonly vip: NamedVip | undefined }[]): void {
     for (const { key, vip } of changed) {
       if (vip === undefined) this.#vips.delete(key);
@@ -99,7 +98,7 @@ export class Names {
     }
   }
 
-  /** The records that a name of Mesos-DNS has now, which are under `mesos.thisdcos.directory` too. */
+  /** Replaces the records of a Mesos-DNS name and their copies under `mesos.thisdcos.directory`. */
   mesos(name: Name, records: readonly DnsRecord[], domain: Name): void {
     const subjects = records.map((record) => ({ kind: "mesos", record, domain }) as const);
     if (subjects.length === 0) this.#mesos.delete(name);
@@ -108,7 +107,7 @@ export class Names {
     this.zones.put(`mesos-copy/${name}`, subjects.flatMap(recordsOf));
   }
 
-  /** Everything that the records are made of, for traces; `snapshot` is the one that was taken last. */
+  /** Yields all record sources for tracing. `snapshot` must be the last one applied. */
   *sources(snapshot: Snapshot): Generator<RecordSource> {
     yield { subject: { kind: "fixed" }, fact: undefined };
     yield* this.#clusterSources(snapshot);
@@ -118,7 +117,7 @@ export class Names {
     for (const alias of this.#options.custom) yield { subject: { kind: "custom", alias }, fact: undefined };
   }
 
-  /** Each node with the part of the cluster's names that its own word makes. */
+  /** Attributes each cluster-wide record to the node fact that produced it. */
   *#clusterSources(snapshot: Snapshot): Generator<RecordSource> {
     const whole = clusterOf(snapshot, this.#options);
     for (const { fact } of snapshot.nodes.values()) {
@@ -142,7 +141,7 @@ export class Names {
     this.zones.put(`node/${key}`, this.#reverse.claimed(recordsOf({ kind: "node", node })));
   }
 
-  /** `keys`: of the nodes that may be different. */
+  /** Updates cluster and node records. `keys` lists the nodes that may have changed. */
   #cluster(keys: readonly string[], snapshot: Snapshot): void {
     this.zones.put("cluster", recordsOf({ kind: "cluster", cluster: clusterOf(snapshot, this.#options) }));
     for (const key of keys) {
@@ -160,8 +159,10 @@ export class Names {
   }
 }
 
-/** Where the leading Mesos master is, by the newest word of a node that is alive. Versions that don't say it only tell
- *  when they heard the leader last: there the node that heard it last is taken for it. */
+/**
+ * Returns the Mesos leader's address from the latest report by a live node. Older versions report only a timestamp, so
+ * the fallback is the master that saw the leader most recently.
+ */
 function leaderOf({ nodes }: Pick<Snapshot, "nodes">): readonly string[] {
   const facts = [...nodes.values()].flatMap(({ fact, liveness }) => (liveness === "alive" ? fact : []));
   const last = newestBy(facts, ({ body }) => body.speaks.leading?.since);
@@ -178,7 +179,7 @@ function newestBy(facts: readonly NodeFact[], since: (fact: NodeFact) => number 
   return facts.reduce<NodeFact | undefined>((a, b) => ((since(b) ?? 0) > (a ? (since(a) ?? 0) : 0) ? b : a), undefined);
 }
 
-/** The cluster as the node facts tell it. */
+/** Derives the master, leader and local addresses from node facts. */
 export function clusterOf(
   snapshot: Pick<Snapshot, "nodes">,
   { node, publicAddresses }: Pick<NamesOptions, "node" | "publicAddresses">,

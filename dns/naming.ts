@@ -7,7 +7,7 @@ import { addressData, type DnsRecord, type RecordData } from "./record.ts";
 import { reverseName } from "./reverse.ts";
 import { agentSuffix, taskHash } from "./zbase32.ts";
 
-/** Seconds that every record of DC/OS may be kept: task records move within seconds. */
+/** TTL in seconds. It is short because tasks can move within seconds. */
 const TTL = 5;
 const DIRECTORY = "thisdcos.directory";
 const DCOS = `dcos.${DIRECTORY}`;
@@ -16,31 +16,30 @@ const THIS_NODE = `thisnode.${DIRECTORY}`;
 
 /** A named virtual IP. */
 export interface NamedVip {
-  /** What stands before the last `:` of the VIP label. */
+  /** The part of the VIP label before the last `:`. */
   readonly label: string;
-  /** Framework name of its tasks. */
+  /** Framework name of the backend tasks. */
   readonly framework: string;
-  /** At most one of each family, canonical text. */
+  /** At most one canonical address per family. */
   readonly addresses: readonly string[];
 }
 
-/** What is known of the cluster beside tasks and virtual IPs. Addresses are canonical text. */
+/** Addresses for cluster-wide names, in canonical form. */
 export interface Cluster {
-  /** One address of each family at most for each master. */
+  /** At most one address per family for each master. */
   readonly masters: readonly string[];
   /** Addresses of the leading master. */
   readonly leader: readonly string[];
-  /** This node's own. */
+  /** This node's addresses. */
   readonly node: readonly string[];
-  /** Addresses under which this node is reached from outside. */
+  /** This node's public addresses. */
   readonly publicNode: readonly string[];
 }
 
-/** A node as others know it. */
 export interface NamedNode {
   /** Host name. */
   readonly name: string;
-  /** Canonical text. */
+  /** Addresses in canonical form. */
   readonly addresses: readonly string[];
 }
 
@@ -50,7 +49,7 @@ export interface CustomAlias {
   readonly target: Name;
 }
 
-/** What names are made of. */
+/** The input to a naming rule. */
 export type Subject =
   | { readonly kind: "fixed" }
   | { readonly kind: "cluster"; readonly cluster: Cluster }
@@ -62,12 +61,12 @@ export type Subject =
 
 type SubjectOf<K extends Subject["kind"]> = Extract<Subject, { kind: K }>;
 
-/** One form of names: of what it is made, how it reads, and its records. */
+/** Generates the records for one name pattern. */
 export interface NamingRule {
-  /** Named in traces and tests. */
+  /** Identifies the rule in traces and tests. */
   readonly id: string;
   readonly kind: Subject["kind"];
-  /** The form, human-readable: parts in angle brackets vary. */
+  /** The pattern for display, with placeholders in angle brackets. */
   readonly form: string;
   readonly records: (subject: Subject) => readonly DnsRecord[];
 }
@@ -85,7 +84,7 @@ function isKind<K extends Subject["kind"]>(subject: Subject, kind: K): subject i
   return subject.kind === kind;
 }
 
-/** The three kinds of names of a task: at its node, at its container, and where others reach it best. */
+/** A task has names for its node address, its container address and the address that clients should use. */
 const KINDS: Readonly<Record<"agentip" | "containerip" | "autoip", (task: Task) => Reach>> = {
   agentip: atNode,
   containerip: atContainer,
@@ -94,7 +93,7 @@ const KINDS: Readonly<Record<"agentip" | "containerip" | "autoip", (task: Task) 
 
 type Kind = keyof typeof KINDS;
 
-/** Every form of names there is. A new form is a new line here with its example in the test. */
+/** All name patterns. Each rule needs an example in naming.test.ts. */
 export const NAMING_RULES: readonly NamingRule[] = [
   rule("ready", "fixed", "ready.spartan", () => addresses("ready.spartan", ["127.0.0.1"])),
   rule("name-server", "fixed", "ns.spartan", () => addresses("ns.spartan", ["198.51.100.1", "fd01:d::c633:6401"])),
@@ -127,8 +126,10 @@ export function recordsOf(subject: Subject): DnsRecord[] {
   return NAMING_RULES.filter(({ kind }) => kind === subject.kind).flatMap(({ records }) => records(subject));
 }
 
-/** Names of other forms that mean the same (dcos_dns_router). `clusterId` is the z-base-32 text of the cluster's public
- *  key, where there is one. */
+/**
+ * Returns the domain aliases that DC/OS defines in dcos_dns_router. The optional `clusterId` is the cluster's public
+ * key in z-base-32.
+ */
 export function aliases(clusterId?: string): { readonly from: Name; readonly to: Name }[] {
   return [
     { from: `dclb.${DIRECTORY}`, to: VIP_ZONE },
@@ -143,8 +144,7 @@ export function aliases(clusterId?: string): { readonly from: Name; readonly to:
   ];
 }
 
-/** Zones that we answer for everywhere. `thisdcos.directory` itself is one of them, so that no name of the cluster is
- *  ever forwarded. */
+/** Zones that every node serves. `thisdcos.directory` is included so that cluster names are never forwarded. */
 export const LOCAL_ZONES: readonly Name[] = ["spartan", "localhost", "zk", DIRECTORY, DCOS, MESOS, VIP_ZONE, THIS_NODE];
 
 function taskRules(kind: Kind): NamingRule[] {
@@ -157,13 +157,13 @@ function taskRules(kind: Kind): NamingRule[] {
   ];
 }
 
-/** Letters that no label has are dropped, and dots become dashes, as in the names of tasks. */
+/** Sanitizes the hostname like a task name: invalid characters are dropped and dots become dashes. */
 function nodeAddresses({ name, addresses: list }: NamedNode): DnsRecord[] {
   const label = dcosLabel(name);
   return label === "" ? [] : addresses(`${label}.node.${DCOS}`, list);
 }
 
-/** Only tasks that run have names. The second name is that of the instance, which service records point to. */
+/** A running task gets a shared name and a per-instance name, which is the target of its SRV records. */
 function taskAddresses(task: Task, kind: Kind, zone: Name): DnsRecord[] {
   if (task.state !== "running") return [];
   const reached = KINDS[kind](task).addresses.map(addressData);
@@ -188,7 +188,7 @@ function taskServices(task: Task, kind: Kind, zone: Name): DnsRecord[] {
   });
 }
 
-/** The task that was asked for last: six forms of names have its instance in them, one after the other. */
+/** Caches the last instance label, which six consecutive rules need. */
 let lastInstance: { readonly task: Task; readonly label: string } | undefined;
 
 function instanceLabel(task: Task): string {
@@ -196,20 +196,19 @@ function instanceLabel(task: Task): string {
   return lastInstance.label;
 }
 
-/** The same parts as in Mesos-DNS: task, hash of the task's id, agent; the task's part gives way where all is too
- *  long. */
+/** Joins the task name, task ID hash and agent suffix as Mesos-DNS does. Truncates the task name to fit. */
 function newInstanceLabel(task: Task): string {
   const agent = dcosLabel(agentSuffix(task.agent.id)).slice(0, 16);
   const end = `-${taskHash(task.id)}${agent === "" ? "" : `-${agent}`}`;
   return `${dcosLabel(discoveryName(task)).slice(0, LABEL_BYTES - end.length)}${end}`.replace(/^-+|-+$/g, "");
 }
 
-/** Room for the underscore. */
+/** Leaves room for the leading underscore. */
 function serviceLabel(text: string): string {
   return dcosLabel(text).slice(0, LABEL_BYTES - 1);
 }
 
-/** Addresses behind a mapping aren't unique in the cluster, and those in host mode are the node's. */
+/** Only container mode gets PTR records. Bridge addresses are not unique, and host addresses belong to the node. */
 function containerReverse(task: Task): DnsRecord[] {
   if (task.state !== "running" || task.mode !== "container") return [];
   const name = `${dcosLabel(discoveryName(task))}.${dcosLabel(task.framework.name)}.containerip.${DCOS}`;
@@ -220,7 +219,7 @@ function vipName({ label, framework }: NamedVip): Name {
   return [dcosFragment(label), dcosFragment(framework), VIP_ZONE].filter((part) => part !== "").join(".");
 }
 
-/** Five names however many masters there are. */
+/** Generates five names, cycling through the masters if there are fewer. */
 function zooKeepers(masters: readonly string[]): DnsRecord[] {
   const first = masters.slice(0, 5);
   return [1, 2, 3, 4, 5].flatMap((number) => {

@@ -1,6 +1,6 @@
 import { formatIp, type Ip } from "../lib/address.ts";
 
-/** The nftables table of the DNS server; whatever is in it is ours. */
+/** The nftables table owned by the DNS server. */
 export const NOTRACK_TABLE = "dcos_dns";
 
 const SIDES = [
@@ -9,12 +9,10 @@ const SIDES = [
 ] as const;
 
 /**
- * nft commands that replace our table, as one transaction: queries to the server's own addresses, and its answers, are
- * not tracked as connections.
- *
- * Two queries from one socket at the same moment, as glibc and musl send them for A and AAAA, would otherwise race for
- * one entry of connection tracking, and one of them would be dropped: a resolver then waits five seconds. It also keeps
- * a busy node's table of connections free of queries.
+ * Returns an nft transaction that replaces the table and exempts the server's traffic from connection tracking.
+ * glibc and musl send A and AAAA queries concurrently from one socket. With tracking, the packets race for one
+ * conntrack entry, and dropping the loser causes a five-second resolver timeout. The rules also keep queries from
+ * filling the conntrack table.
  */
 export function notrackCommands(addresses: readonly Ip[], port: number): string[] {
   const families = ([4, 6] as const).flatMap((family) => {
@@ -35,16 +33,16 @@ export function notrackCommands(addresses: readonly Ip[], port: number): string[
         return `add rule inet ${NOTRACK_TABLE} ${chain} ${isOwn} meta l4proto { tcp, udp } notrack`;
       }),
     ]),
-    // Before connection tracking looks at a packet, which it does at priority -200.
+    // The raw priority runs before connection tracking (-200).
     ...["prerouting", "output"].flatMap((hook) => [
       `add chain inet ${NOTRACK_TABLE} ${hook} { type filter hook ${hook} priority raw ; policy accept ; }`,
-      // Every packet of the host comes here, and comparing a port costs a fraction of a look-up in a set.
+      // Every packet traverses this chain, so match the port before the more expensive set lookup.
       ...SIDES.map((side) => `add rule inet ${NOTRACK_TABLE} ${hook} th ${side.port} ${port} jump ${side.chain}`),
     ]),
   ];
 }
 
-/** nft commands that remove the table whether it is there or not. */
+/** Returns nft commands that remove the table and succeed even if it does not exist. */
 export function notrackRemoval(): string[] {
   return [`add table inet ${NOTRACK_TABLE}`, `delete table inet ${NOTRACK_TABLE}`];
 }

@@ -2,7 +2,7 @@ import { networkInterfaces } from "node:os";
 import { parseIp } from "../lib/address.ts";
 import type { Endpoint } from "./endpoint.ts";
 
-/** An endpoint with each address that this machine has now in place of "any address". */
+/** Expands a wildcard endpoint to the host's current addresses of that family. */
 export function ownEndpoints({ ip, port }: Endpoint): Endpoint[] {
   if (ip.value !== 0n) return [{ ip, port }];
   const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? []);

@@ -1,29 +1,30 @@
-/** Large answers that one network of clients gets over UDP each second, and at once. */
+/** Rate and burst limits for large UDP responses, per client network. */
 const PER_SECOND = 200;
 const BURST = 400;
 const BUCKETS = 4096;
 const INTERVAL_MS = 1000 / PER_SECOND;
 
-/** Answers of more bytes than this count: smaller ones are of no use to an attacker who wants to flood another, since
- *  they are hardly larger than the questions. */
+/** Only responses above this size are limited. Smaller ones offer little amplification. */
 export const LARGE_BYTES = 512;
 
 const AF_INET = 2;
 
-/** Limits the large answers that go to a network whose addresses may be spoofed (IPv4 /24, IPv6 /56). Clients
- *  that ask for more are told to come over TCP, where they can't. Networks that fall into the same bucket share it.
- *  Never limits this machine itself. Pure: given the monotonic time. */
+/**
+ * Rate-limits large responses per client network (IPv4 /24, IPv6 /56) to prevent reflection attacks. Clients over the
+ * limit must retry over TCP. Networks that hash to the same bucket share a limit, and loopback is exempt. Callers pass
+ * the monotonic time.
+ */
 export class RateLimit {
-  /** When the bucket of each network is empty again, milliseconds. */
+  /** Time at which each leaky bucket will be empty, in milliseconds. */
   readonly #until = new Float64Array(BUCKETS);
   readonly #seed: number;
 
-  /** `seed`: a number that clients don't know, so that they can't choose whose bucket they share. */
+  /** `seed` must be secret so that an attacker cannot target another network's bucket. */
   constructor(seed: number) {
     this.#seed = seed | 0;
   }
 
-  /** Whether a large answer may go to the struct sockaddr at `at`. Allocates nothing. */
+  /** Returns true if a large response may be sent to the struct sockaddr at offset `at`. Does not allocate. */
   allows(address: Uint8Array, at: number, now: number): boolean {
     const four = address[at] === AF_INET;
     const from = at + (four ? 4 : 8);

@@ -4,7 +4,7 @@ import { isSendableName, type Name } from "./name.ts";
 
 export interface AddressData {
   readonly type: "A" | "AAAA";
-  /** Canonical text of an IPv4 address for A, of an IPv6 address for AAAA. */
+  /** The IPv4 or IPv6 address in canonical form. */
   readonly address: string;
 }
 
@@ -37,7 +37,7 @@ export interface SoaData {
 /** Content of a record, by type. */
 export type RecordData = AddressData | ServiceData | TargetData | SoaData;
 
-/** A record with its owner: what naming rules make and messages carry. */
+/** A resource record. */
 export interface DnsRecord {
   readonly name: Name;
   /** Seconds. */
@@ -49,7 +49,7 @@ export function typeOf(data: RecordData): number {
   return TYPE[data.type];
 }
 
-/** Content in one line, in the form of zone files (RFC 1035 section 5.1); equal for equal content. */
+/** Formats record data in canonical zone file syntax (RFC 1035 section 5.1). */
 export function dataText(data: RecordData): string {
   switch (data.type) {
     case "A":
@@ -68,24 +68,24 @@ export function dataText(data: RecordData): string {
   }
 }
 
-/** An address record for canonical text of either family. */
+/** Returns A or AAAA data for a canonical address. */
 export function addressData(address: string): AddressData {
   return { type: address.includes(":") ? "AAAA" : "A", address };
 }
 
-/** True when every name of the record can go on the wire. */
+/** Returns true if every name in the record can be encoded in wire format. */
 export function isSendable({ name, data }: DnsRecord): boolean {
   if (!isSendableName(name)) return false;
   if (data.type === "SOA") return isSendableName(data.mname) && isSendableName(data.rname);
   return !("target" in data) || isSendableName(data.target);
 }
 
-/** Four or sixteen bytes. */
+/** Encodes the address as 4 or 16 bytes. */
 export function addressBytes({ address }: AddressData): Uint8Array {
   return ipBytes(parseIp(address));
 }
 
-/** Writes four or sixteen bytes at an offset. Leaves no garbage for IPv4. */
+/** Writes the 4 or 16 address bytes at offset `at`. Does not allocate for IPv4. */
 export function writeAddress(data: AddressData, to: Uint8Array, at: number): void {
   const { type, address } = data;
   if (type === "AAAA") {

@@ -3,7 +3,7 @@ import { HEADER_BYTES, type Query } from "./message.ts";
 import { type Name, parentOf } from "./name.ts";
 import { addressBytes, type DnsRecord, type RecordData, typeOf } from "./record.ts";
 
-/** Why an answer is as it is, human-readable (RFC 8914). */
+/** An Extended DNS Error (RFC 8914). */
 export interface ExtendedError {
   readonly code: number;
   readonly text: string;
@@ -15,23 +15,23 @@ export interface Reply {
   readonly authoritative: boolean;
   readonly answers: readonly DnsRecord[];
   readonly authority: readonly DnsRecord[];
-  /** Left out where there is no room. */
+  /** Omitted if they do not fit. */
   readonly additional: readonly DnsRecord[];
   readonly extendedError?: ExtendedError;
-  /** Sent without records, so that the client comes back over TCP. */
+  /** Forces the TC flag so that the client retries over TCP. */
   readonly truncated?: boolean;
 }
 
 export interface EncodeOptions {
-  /** Bytes that the message may have. */
+  /** Maximum message size in bytes. */
   readonly limit: number;
   /** Whether the server forwards: the RA flag. */
   readonly recursion: boolean;
 }
 
-/** What the OPT record of a reply says beyond the client's own. */
+/** The OPT fields that depend on the reply rather than the query. */
 export interface OptContent {
-  /** Its upper bits are in the OPT record. */
+  /** The OPT record carries the upper bits of the response code. */
   readonly rcode: number;
   readonly extendedError?: ExtendedError | undefined;
 }
@@ -42,7 +42,7 @@ export function emptyReply(rcode: number, extendedError?: ExtendedError): Reply 
   return extendedError === undefined ? bare : { ...bare, extendedError };
 }
 
-/** The message that answers a query. Where the records don't fit, as many answers as do, with TC set. */
+/** Encodes a reply. If it is too large, includes as many answers as fit and sets TC. */
 export function encodeReply(query: Query, reply: Reply, options: EncodeOptions): Uint8Array {
   const opt = query.edns === undefined ? new Uint8Array(0) : encodeOpt(query, reply);
   const writer = new Writer(options.limit - opt.length);
@@ -82,12 +82,14 @@ export function encodeOpt({ edns }: Query, { rcode, extendedError }: OptContent)
   return Uint8Array.from([0, 0, TYPE.OPT, ...size, rcode >> 4, 0, dnssecOk, 0, ...length, ...options]);
 }
 
-/** Where replies are written, one at a time: any message, and the record that was one too many. */
+/** Scratch buffer with room for the largest message plus one overflowing record. */
 const SCRATCH = new Uint8Array(TCP_BYTES + 2048);
 const BACKSLASH = 0x5c;
 
-/** Writes records one after another, as long as they fit, pointing back to names that were written before (RFC 1035
- *  section 4.1.4). There is one at a time. */
+/**
+ * Writes records with name compression (RFC 1035 section 4.1.4). Only one writer may be active because all share the
+ * scratch buffer.
+ */
 class Writer {
   #length = HEADER_BYTES;
   readonly #limit: number;
@@ -107,7 +109,7 @@ class Writer {
     }
   }
 
-  /** How many of the records fitted. */
+  /** Writes as many records as fit and returns their count. */
   section(records: readonly DnsRecord[]): number {
     for (const [index, record] of records.entries()) {
       const start = this.#length;
@@ -120,7 +122,7 @@ class Writer {
     return records.length;
   }
 
-  /** A copy of what was written, with `tail` behind it. */
+  /** Appends `tail` and returns a copy of the message. */
   finish(tail: Uint8Array): Uint8Array {
     this.#put(tail);
     return SCRATCH.slice(0, this.#length);

@@ -5,38 +5,37 @@ import type { DnsRecord } from "./record.ts";
 import type { NameTrace } from "./trace.ts";
 import type { ZoneCount } from "./zones.ts";
 
-/** The DNS server of this node as the HTTP API and commands show it: all that this gives is data. */
+/** A read-only view of the DNS server for the HTTP API and the CLI. */
 export interface DnsState {
   readonly aliases: readonly Alias[];
-  /** What the local zones answer to a question, aliases followed; empty when that is nothing. */
+  /** Resolves a name in the local zones, following aliases. */
   readonly answers: (name: Name, type: number) => readonly DnsRecord[];
-  /** All records of the local zones. Those that come or go meanwhile may be among them or not. */
+  /** Iterates over all local records. Concurrent changes may or may not be included. */
   readonly records: () => Iterator<DnsRecord>;
-  /** The walk from a name back to facts. */
+  /** Traces a name's records to the facts that produced them. */
   readonly trace: (name: Name, type: number) => NameTrace;
-  /** The upstreams of a name outside the local zones; undefined when it has none. */
+  /** Describes how an external name is forwarded. Returns undefined if it has no upstreams. */
   readonly explain: (name: Name, type: number) => Explained | undefined;
   readonly report: () => DnsReport;
-  /** What each zone holds. */
+  /** Returns name and record counts by zone. */
   readonly zoneCounts: () => ReadonlyMap<Name, ZoneCount>;
-  /** How long clients waited for names of others, by forward zone. */
+  /** Returns response times by forward zone. */
   readonly times: () => ReadonlyMap<Name, ZoneTimes>;
 }
 
-/** How the DNS server of this node does. */
+/** The DNS server's status. */
 export interface DnsReport {
-  /** Where it listens: `198.51.100.1:53`; without those that are unavailable yet. */
+  /** Bound endpoints, such as `198.51.100.1:53`. */
   readonly listening: readonly string[];
-  /** Where it should listen besides, and doesn't. */
+  /** Configured endpoints that are not bound yet. */
   readonly waiting: readonly string[];
-  /** What is wrong with addresses, rules or resolv.conf; empty when all is well. */
+  /** Current problems with addresses, rules or resolv.conf. */
   readonly problems: readonly string[];
   readonly workers: number;
-  /** Names that workers answer by themselves, and the memory that these take, bytes. */
+  /** Entry count and memory use of the workers' shared table. */
   readonly fastNames: number;
   readonly fastBytes: number;
-  /** Queries that workers have answered by themselves. */
+  /** Number of queries answered on the fast path. */
   readonly fastAnswers: number;
-  /** How it goes with those who are asked about other names. */
   readonly forwarding: ForwarderStatus;
 }

@@ -15,31 +15,32 @@ import { messageOf, NetError } from "../lib/error.ts";
 import { readText } from "../lib/text-file.ts";
 import { isOwnResolvConf, parseResolvConf, type ResolvConf } from "./resolv-conf.ts";
 
-/** Where programs look for their name servers (resolv.conf(5)). */
 export const DEFAULT_RESOLV_CONF = "/etc/resolv.conf";
-/** The file of systemd-resolved with the servers behind its stub. */
+/** The file in which systemd-resolved lists its upstream servers. */
 const RESOLVED_UPSTREAMS = "/run/systemd/resolve/resolv.conf";
-/** Address of that stub (systemd-resolved.service(8)). */
+/** Address of the stub resolver (systemd-resolved.service(8)). */
 const RESOLVED_STUB = "127.0.0.53";
-/** Where programs that own resolv.conf keep theirs. */
+/** Directories in which other resolv.conf managers keep their generated files. */
 const RUNTIME = /^\/(?:var\/)?run\//;
 const MAX_BYTES = 1 << 20;
 
-/** What stood at the path before us. */
+/** The saved state of the original resolv.conf. */
 export type Before =
   | { readonly path: string; readonly kind: "file"; readonly text: string; readonly mode: number }
   | { readonly path: string; readonly kind: "link"; readonly target: string }
   | { readonly path: string; readonly kind: "nothing" };
 
 export interface ResolvConfPlaces {
-  /** The file, /etc/resolv.conf. */
+  /** Usually /etc/resolv.conf. */
   readonly path: string;
-  /** Where what was there before us is kept. */
+  /** Path at which the original is saved. */
   readonly backup: string;
 }
 
-/** The file that tells a host's programs whom to ask, with what was there before. A link to a file that another program
- *  keeps below /run is replaced and comes back; any other link stays, and the file that it leads to is written. */
+/**
+ * Writes, backs up and restores resolv.conf. A symlink into /run belongs to another program, so the link is replaced
+ * and later restored. Other symlinks are preserved and their target is written.
+ */
 export class ResolvConfFile {
   readonly #places: ResolvConfPlaces;
 
@@ -47,7 +48,7 @@ export class ResolvConfFile {
     this.#places = places;
   }
 
-  /** What is there now; undefined when there is none. Throws a NetError for what can't be a resolv.conf. */
+  /** Returns the current content, or undefined if the file is missing. Throws a NetError if it is unreadable. */
   text(): string | undefined {
     return readText(this.#places.path, MAX_BYTES);
   }
@@ -61,7 +62,7 @@ export class ResolvConfFile {
     return this.#isDeleted() || this.isOwn();
   }
 
-  /** What the file said before us: what it says now, when it isn't ours. */
+  /** Returns the original configuration: the backup if the file is managed, otherwise the current content. */
   before(): ResolvConf {
     const text = this.text() ?? "";
     if (!isOwnResolvConf(text) && !this.#isDeleted()) return behindStub(parseResolvConf(text));
@@ -71,8 +72,7 @@ export class ResolvConfFile {
     return behindStub(parseResolvConf(target === "" ? "" : (readText(target, MAX_BYTES) ?? "")));
   }
 
-  /** Puts this text there, in one step for every reader, and keeps what was there. False when it was there. Throws a
-   *  NetError `io`. */
+  /** Backs up the original and writes `text` atomically. Returns false if unchanged. Throws a NetError `io`. */
   apply(text: string): boolean {
     if (this.text() === text) return false;
     this.#attempt("write", () => {
@@ -83,14 +83,16 @@ export class ResolvConfFile {
     return true;
   }
 
-  /** Brings back what was there before us. False when what is there isn't ours: then it is left alone, and only the
-   *  copy goes. Throws a NetError `io`, or `not-found` when the copy is lost. */
+  /**
+   * Restores the original. If the file is not managed, only deletes the backup and returns false. Throws a NetError
+   * `io`, or `not-found` if the backup is missing.
+   */
   restore(): boolean {
     const { path, backup } = this.#places;
     const own = this.isManaged();
     const saved = this.#saved();
     if (own && saved === undefined) {
-      const remedy = `write ${path} again, or start the program that keeps it`;
+      const remedy = `recreate ${path}, or start the program that manages it`;
       throw new NetError("not-found", { tried: `restore ${path}`, said: `${backup} is missing`, remedy });
     }
     this.#attempt("restore", () => {
@@ -124,7 +126,7 @@ export class ResolvConfFile {
     return before?.path === path ? before : undefined;
   }
 
-  /** False for a link of the operator's own, which stays. */
+  /** Returns false for a symlink that the operator created, which must be preserved. */
   #isReplaceable(): boolean {
     const { path } = this.#places;
     if (statOf(path)?.isSymbolicLink() !== true) return true;
@@ -136,19 +138,19 @@ export class ResolvConfFile {
     try {
       action();
     } catch (cause) {
-      const remedy = "what was there is as it was";
+      const remedy = "fix the cause and try again; the file is unchanged";
       throw new NetError("io", { tried: `${verb} ${path}`, said: messageOf(cause), remedy, cause });
     }
   }
 }
 
-/** The stub of systemd-resolved asks servers that its own file names: these can be asked without it. */
+/** Replaces the systemd-resolved stub with its upstream servers so that they are queried directly. */
 function behindStub(conf: ResolvConf): ResolvConf {
   const text = conf.servers.join() === RESOLVED_STUB ? readText(RESOLVED_UPSTREAMS, MAX_BYTES) : undefined;
   return text === undefined ? conf : { ...conf, servers: parseResolvConf(text).servers };
 }
 
-/** A file that something is mounted on, as in a container, can't be replaced; it is written in place. */
+/** Replaces a file atomically. A bind-mounted file, as in a container, must be written in place instead. */
 function replace(path: string, text: string, mode: number): void {
   const temporary = `${path}.dcos-net.${process.pid}`;
   try {

@@ -1,24 +1,25 @@
 import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
 
-/** First line of a file that we wrote, by which we know it again. */
 // Identifies files written by any version, so it must never change.
 const MARK = "# Written by dcos-net;";
-/** Name servers that resolvers look at (MAXNS of resolv.h, and of musl). */
+/** Resolvers ignore further name servers (MAXNS in glibc and musl). */
 const MAX_SERVERS = 3;
-/** As DC/OS: the next address is asked after a second, and each of them three times. */
+/** The DC/OS defaults: a one-second timeout and three attempts per server. */
 const OWN_OPTIONS = ["timeout:1", "attempts:3"];
 
-/** What resolv.conf(5) says, as far as it matters here. */
+/** The relevant directives of resolv.conf(5). */
 export interface ResolvConf {
-  /** Texts of addresses, as they stand there; with a zone (`fe80::1%eth0`) perhaps. */
+  /** Addresses as written, possibly with a zone ID (`fe80::1%eth0`). */
   readonly servers: readonly string[];
   readonly search: readonly string[];
   readonly options: readonly string[];
   readonly sortlist: readonly string[];
 }
 
-/** Reads a file in the way of glibc: keywords begin a line, the last `search` or `domain` counts, comments begin with
- *  `#` or `;`. What it doesn't know it leaves out. */
+/**
+ * Parses resolv.conf as glibc does. Keywords must start a line, and the last `search` or `domain` wins. Comments and
+ * unknown keywords are ignored.
+ */
 export function parseResolvConf(text: string): ResolvConf {
   const servers: string[] = [];
   const options: string[] = [];
@@ -35,22 +36,24 @@ export function parseResolvConf(text: string): ResolvConf {
   return { servers, search, options, sortlist };
 }
 
-/** True for a file that we wrote, whoever has changed it since below the first line. */
+/** Returns true if the file starts with the ownership marker, even if the rest was edited. */
 export function isOwnResolvConf(text: string): boolean {
   return text.startsWith(MARK);
 }
 
 export interface OwnResolvConf {
-  /** Addresses that answer, best first. */
+  /** Name server addresses in order of preference. */
   readonly servers: readonly Ip[];
-  /** Domains that come before those of the file before; of all together the first of each name counts. */
+  /** Domains to prepend to the original search list. Duplicates are removed. */
   readonly search: readonly string[];
-  /** The file before ours: its search list, options and sort list stay. */
+  /** The original configuration, whose search list, options and sort list are preserved. */
   readonly before: ResolvConf;
 }
 
-/** The file that leads a host's resolver to us, and to nobody else: a resolver that asks several servers at once, as
- *  musl does, would take another's word that a name of the cluster doesn't exist. */
+/**
+ * Renders a resolv.conf that lists only this server. musl queries all servers in parallel and would accept another
+ * server's NXDOMAIN for a cluster name.
+ */
 export function renderResolvConf({ servers, search, before }: OwnResolvConf): string {
   const domains = [...new Set([...search, ...before.search])];
   const named = new Set(OWN_OPTIONS.map(nameOf));
@@ -65,8 +68,7 @@ export function renderResolvConf({ servers, search, before }: OwnResolvConf): st
   ].join("\n");
 }
 
-/** The servers of a file that can be asked about other names: no addresses of our own, each once, and no more than
- *  resolvers look at. */
+/** Returns up to three distinct name servers to use as upstreams, excluding this server's addresses. */
 export function upstreamsOf({ servers }: ResolvConf, own: readonly Ip[]): Ip[] {
   const ours = new Set(own.map(formatIp));
   const texts = servers.flatMap((text) => {

@@ -4,17 +4,17 @@ import { decodeQuery, type Query } from "./message.ts";
 import { emptyReply, encodeReply, type Reply } from "./reply.ts";
 import type { ZoneLookup } from "./zones.ts";
 
-/** What a server answers from. */
+/** The zones and options used to answer queries. */
 export interface Authority {
   readonly zones: ZoneLookup;
   readonly aliases: readonly Alias[];
-  /** Changes the name that is looked up before anything else; Mesos-DNS drops `.*`. */
+  /** Rewrites the query before lookup. Mesos-DNS uses this to remove `.*`. */
   readonly rewrite?: (query: Query) => Query;
-  /** Whether names outside the zones are asked of others: the RA flag. */
+  /** Whether external names are forwarded. Sets the RA flag. */
   readonly recursion: boolean;
 }
 
-/** Answer to a message: bytes to send, silence, or a query for a name outside the zones. */
+/** The result of handling a message: a reply to send, a query to forward, or a drop. */
 export type Outcome =
   | { readonly outcome: "reply"; readonly query: Query; readonly message: Uint8Array }
   | { readonly outcome: "foreign"; readonly query: Query }
@@ -22,10 +22,10 @@ export type Outcome =
 
 export type Transport = "udp" | "tcp";
 
-/** Makes the cookie option that goes back, with its head, from the content of the client's. */
+/** Builds the reply's cookie option, including its header, from the client's cookie. */
 export type MakeCookie = (cookie: Uint8Array) => Uint8Array;
 
-/** What comes of a message of unknown origin. Pure. */
+/** Handles an untrusted message without side effects. */
 export function respond(
   message: Uint8Array,
   transport: Transport,
@@ -55,12 +55,12 @@ function withCookie(query: Query, makeCookie: MakeCookie | undefined): Query {
   return { ...query, edns: { ...query.edns, replyCookie: makeCookie(cookie) } };
 }
 
-/** The reply in bytes, as many as the client takes over this transport. */
+/** Encodes a reply within the client's size limit for the transport. */
 export function encode(query: Query, reply: Reply, transport: Transport, { recursion }: Authority): Uint8Array {
   return encodeReply(query, reply, { limit: limitOf(query, transport), recursion });
 }
 
-/** Bytes that the client takes, and that we send. */
+/** Returns the maximum response size in bytes. */
 export function limitOf({ edns }: Query, transport: Transport): number {
   if (transport === "tcp") return TCP_BYTES;
   return edns === undefined ? PLAIN_UDP_BYTES : Math.min(edns.size, EDNS_UDP_BYTES);

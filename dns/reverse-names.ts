@@ -6,18 +6,18 @@ import { isBelow, reverseZonesOf } from "./reverse-zones.ts";
 import type { Zone } from "./zone.ts";
 import type { Zones } from "./zones.ts";
 
-/** True when the name of an address (canonical text) is in one of the zones that come or go. */
+/** Returns true if a canonical address belongs to a reverse zone that is being added or removed. */
 type ZoneChange = (address: string) => boolean;
 
-/** Keeps the zones of reverse names while ranges and nodes come and go, and says which records belong in them. */
+/** Maintains reverse zones as ranges and nodes change, and filters PTR records to match. */
 export class ReverseNames {
   readonly #zones: Zones;
   readonly #forwarded: ReadonlySet<Name>;
   #claimed = new Map<Name, Zone>();
   #ranges: readonly Prefix[] = [];
-  /** Single addresses, each with the number of those who have it. */
+  /** Reference counts of individual addresses. */
   readonly #addresses = new Map<string, number>();
-  /** Zones that are about to go: nothing belongs in them any more. */
+  /** Zones that are being removed and no longer accept records. */
   #closing: ReadonlyMap<Name, Zone> = new Map();
 
   constructor(zones: Zones, forwarded: readonly Name[]) {
@@ -25,8 +25,10 @@ export class ReverseNames {
     this.#forwarded = new Set(forwarded);
   }
 
-  /** Makes the zones those of these ranges. `putAgain` must put what a change concerns; it is called before zones go,
-   *  and after others have come. */
+  /**
+   * Sets the served ranges. `putAgain` must republish the affected records. It is called before zones are removed and
+   * again after zones are added.
+   */
   claim(ranges: readonly Prefix[], putAgain: (change: ZoneChange) => void): void {
     if (Bun.deepEquals(ranges, this.#ranges)) return;
     const before = this.#claimed;
@@ -42,7 +44,7 @@ export class ReverseNames {
     if (opening.size > 0) putAgain(changeOf(opening));
   }
 
-  /** One more, or one less, has each of these single addresses. Records of those that go must have gone. */
+  /** Adjusts each address's reference count. Remove an address's records before releasing its last reference. */
   count(addresses: readonly string[], change: 1 | -1): void {
     const flipped = addresses.filter((address) => {
       const before = this.#addresses.get(address) ?? 0;
@@ -66,12 +68,12 @@ export class ReverseNames {
     }
   }
 
-  /** The records without reverse names that no zone has. */
+  /** Filters out PTR records that belong to no served zone. */
   claimed(records: readonly DnsRecord[]): readonly DnsRecord[] {
     return records.filter(({ name, data }) => data.type !== "PTR" || this.#has(name));
   }
 
-  /** The records without reverse names outside the ranges. */
+  /** Filters out PTR records outside the served ranges. */
   inRanges(records: readonly DnsRecord[]): readonly DnsRecord[] {
     return records.filter(({ name, data }) => data.type !== "PTR" || (this.#has(name) && !this.#isSingle(name)));
   }
@@ -93,7 +95,7 @@ function isIn(name: Name, zones: ReadonlyMap<Name, Zone>): boolean {
   return zones.has(name) || isBelow(name, zones);
 }
 
-/** What of one map isn't in the other; a zone of a range isn't the zone of one address, though the names be equal. */
+/** Returns the set difference. A range zone and a single-address zone differ even if their names match. */
 function without(zones: ReadonlyMap<Name, Zone>, others: ReadonlyMap<Name, Zone>): Map<Name, Zone> {
   return new Map(
     [...zones].filter(([name, { countedAs }]) => others.get(name)?.countedAs !== countedAs || !others.has(name)),

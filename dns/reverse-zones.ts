@@ -3,18 +3,20 @@ import { type Name, parentOf } from "./name.ts";
 import { reverseName, reverseZones } from "./reverse.ts";
 import { dcosZone, type Zone } from "./zone.ts";
 
-/** Whose reverse names we answer for. */
+/** The addresses for which the server answers reverse queries. */
 export interface ReverseClaims {
-  /** Ours alone, and so all names in them: overlays and pools of virtual IPs. */
+  /** Ranges that the cluster owns entirely: overlays and virtual IP pools. */
   readonly ranges: readonly Prefix[];
-  /** Addresses among those of others, such as those of nodes, canonical text. */
+  /** Individual addresses on shared networks, such as node addresses, in canonical form. */
   readonly addresses: Iterable<string>;
-  /** Zones that the operator has others answer for: they know more of the single addresses below. */
+  /** Configured forward zones, which take precedence over individual addresses. */
   readonly forwarded: ReadonlySet<Name>;
 }
 
-/** The zones of reverse names, by name, none of which is below another. Whole zones for ranges; each single address has
- *  one of its own, so that its neighbours' names are still asked of others. */
+/**
+ * Returns non-overlapping reverse zones by name. Each individual address gets its own zone so that queries for
+ * neighboring addresses are still forwarded.
+ */
 export function reverseZonesOf({ ranges, addresses, forwarded }: ReverseClaims): Map<Name, Zone> {
   const wide = new Set(ranges.flatMap(reverseZones));
   const zones = new Map<Name, Zone>();
@@ -27,7 +29,7 @@ export function reverseZonesOf({ ranges, addresses, forwarded }: ReverseClaims):
   return zones;
 }
 
-/** True when one of the zones is above the name; the root, which is above all, doesn't count. */
+/** Returns true if any zone other than the root is a proper ancestor of the name. */
 export function isBelow(name: Name, zones: { has(name: Name): boolean }): boolean {
   for (let above = parentOf(name); above !== ""; above = parentOf(above)) if (zones.has(above)) return true;
   return false;

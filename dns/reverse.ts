@@ -2,14 +2,18 @@ import { type Ip, ipBytes, type Prefix, parseIp } from "../lib/address.ts";
 import { toHex } from "../lib/bytes.ts";
 import type { Name } from "./name.ts";
 
-/** The name under which the name of an address is found: `5.2.0.9.in-addr.arpa` (RFC 1035 section 3.5), or nibbles
- *  under `ip6.arpa` (RFC 3596 section 2.5). */
+/**
+ * Returns an address's PTR name, such as `5.2.0.9.in-addr.arpa` (RFC 1035 section 3.5). IPv6 uses nibbles under
+ * `ip6.arpa` (RFC 3596 section 2.5).
+ */
 export function reverseName(address: string): Name {
   return reverseLabels(parseIp(address), 128);
 }
 
-/** The zones in which all addresses of a prefix have their names: one where the prefix ends at a label, else one for
- *  each value of the label in which it ends (`9.0.0.0/15` → two). */
+/**
+ * Returns the reverse zones that cover a prefix. A prefix that does not end on a label boundary needs several; for
+ * example, `9.0.0.0/15` needs two.
+ */
 export function reverseZones({ ip, length }: Prefix): Name[] {
   const [bits, width] = ip.family === 4 ? [8, 32] : [4, 128];
   const labels = Math.max(1, Math.ceil(length / bits));

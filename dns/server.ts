@@ -20,18 +20,18 @@ import { type Authority, encode, respond, type Transport } from "./respond.ts";
 import { listenTcp, type TcpServer } from "./tcp.ts";
 import type { Zones } from "./zones.ts";
 
-/** Time between two tries to bind an address that another process has, or that isn't there yet, milliseconds. */
+/** Interval between attempts to bind an address that is in use or not assigned yet. */
 const RETRY_MS = 2000;
-/** Time between two times that workers are given the time, milliseconds. */
+/** Interval between updates of the workers' clock. */
 const TIME_MS = 250;
-/** Names that one turn of the event loop publishes; queries are answered in between. */
+/** Number of names published per event loop iteration, so that queries are not delayed. */
 const PUBLISHED_AT_ONCE = 1000;
 
 export type { Endpoint } from "./endpoint.ts";
 
 const OVER_TCP: Reply = { ...emptyReply(RCODE.NOERROR), truncated: true };
 
-/** How long a server that ends waits for the answers of others, at which intervals it looks, milliseconds. */
+/** Timeout and poll interval for draining forwarded queries at shutdown. */
 const LAST_ANSWERS_MS = 2000;
 const LAST_POLL_MS = 10;
 
@@ -39,19 +39,19 @@ export interface DnsServerOptions {
   readonly listen: readonly Endpoint[];
   readonly zones: Zones;
   readonly authority: Omit<Authority, "zones" | "recursion">;
-  /** Undefined: names outside the zones are refused. */
+  /** If undefined, queries for external names are refused. */
   readonly forward: Forwarding | undefined;
-  /** Threads that answer over UDP. */
+  /** Number of UDP worker threads. */
   readonly workers: number;
-  /** Memory reserved for what they answer from, bytes. */
+  /** Memory reserved for the workers' shared table. */
   readonly tableBytes: number;
-  /** 16 bytes of which cookies are made; servers that share it take each other's. Undefined: some of its own. */
+  /** A 16-byte secret, random by default. Servers that share it accept each other's cookies. */
   readonly cookieSecret?: Uint8Array;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** Where an endpoint is served. */
+/** A bound listen address. */
 export interface Bound {
   readonly ip: Ip;
   readonly udpPort: number;
@@ -67,12 +67,12 @@ export class DnsServer {
   readonly #tcp: TcpServer[] = [];
   readonly #cancels = new Set<Cancel>();
   readonly #bound: Bound[] = [];
-  /** Names to publish, by change. */
+  /** A stack of name batches waiting to be published. */
   readonly #due: Iterator<Name>[] = [];
   #publishing = false;
   readonly #cookies: ServerCookies;
   readonly #limit: RateLimit;
-  /** `ending`: takes no more queries, and answers those that it has. */
+  /** While `ending`, the server completes pending queries but accepts no new ones. */
   #state: "serving" | "ending" | "stopped" = "serving";
 
   constructor(options: DnsServerOptions) {
@@ -96,30 +96,34 @@ export class DnsServer {
     this.listen(options.listen);
   }
 
-  /** Serves these endpoints, too; what is unavailable is tried again. */
+  /** Adds listen endpoints. Failed binds are retried. */
   listen(endpoints: readonly Endpoint[]): void {
     for (const endpoint of endpoints) this.#listen(endpoint, false);
   }
 
-  /** Endpoints that are served by now. */
+  /** Returns the endpoints bound so far. */
   bound(): readonly Bound[] {
     return this.#bound;
   }
 
-  /** Names that the workers answer by themselves, and queries that they have. */
+  /** Returns fast path statistics. */
   fastPath(): { readonly names: number; readonly answered: number; readonly bytes: number } {
     return { names: this.#table.size, answered: this.#workers.answered(), bytes: this.#table.bytesUsed };
   }
 
-  /** Makes what changed in the zones visible to the workers. Few names at once, many a part in each turn of the event
-   *  loop; until a name's turn has come, it is answered as it was. What changes meanwhile goes first. */
+  /**
+   * Publishes zone changes to the workers, newest first. Large changes are spread over several event loop iterations,
+   * and workers serve a name's previous records until it is published.
+   */
   publish(): void {
     this.#due.push(this.#options.zones.settle());
     this.#publishSome();
   }
 
-  /** Takes no more queries, answers those that it has, for a while, and ends. Where another process serves the same
-   *  addresses by now, no query is lost. */
+  /**
+   * Stops accepting queries and drains pending ones, with a timeout. No query is lost if another process already serves
+   * the same addresses.
+   */
   async stop(): Promise<void> {
     this.#state = "ending";
     for (const cancel of this.#cancels) cancel();
@@ -137,7 +141,7 @@ export class DnsServer {
     this.#workers.close();
   }
 
-  /** Workers tell from it how old answers are. */
+  /** Keeps the workers' clock current so that they can age cached responses. */
   #tellTime(): void {
     const { clock } = this.#options;
     const tell = (): void => this.#table.setSeconds(Math.floor(clock.monotonic() / 1000));
@@ -181,7 +185,7 @@ export class DnsServer {
     }
   }
 
-  /** TCP chooses: closed connections keep their ports for a minute, so one that is free for UDP often isn't for it. */
+  /** Picks a free port using TCP, because TIME_WAIT often blocks a port that is free for UDP. */
   #anyPort(ip: Ip): number {
     const trial = listenTcp(formatIp(ip), 0, (message) => this.#answer(message, "tcp"));
     const { port } = trial;
@@ -189,8 +193,10 @@ export class DnsServer {
     return port;
   }
 
-  /** Over UDP the kernel answers for "any address" from the one that leads to the client, which needn't be the one that
-   *  was asked; then the client ignores it. So each address gets a socket of its own, those that come later too. */
+  /**
+   * Binds a UDP socket to each current and future host address. A wildcard socket picks its source address by route,
+   * and clients ignore replies from an address that they did not query.
+   */
   #followAddresses(everywhere: Endpoint, served: Set<string>): void {
     for (const endpoint of ownEndpoints(everywhere)) {
       const text = endpointText(endpoint);
@@ -206,7 +212,7 @@ export class DnsServer {
     this.#later(RETRY_MS, () => this.#followAddresses(everywhere, served));
   }
 
-  /** TCP has the port of UDP; it is tried again by itself when another process has it. */
+  /** Listens for TCP on the UDP port number, retrying if the port is in use. */
   #listenTcp(ip: Ip, udpPort: number): void {
     try {
       const tcp = listenTcp(formatIp(ip), udpPort, (message) => this.#answer(message, "tcp"));
@@ -228,7 +234,7 @@ export class DnsServer {
     this.#cancels.add(cancel);
   }
 
-  /** At once where that can be: a promise for each query is much of what unknown names cost. */
+  /** Replies synchronously if possible. A promise per query would be a large part of the cost of NXDOMAIN. */
   #answerHanded(handed: Handed): void {
     const reply = this.#answer(handed.message, "udp", handed.source);
     if (reply instanceof Promise) void reply.then((late) => this.#sendHanded(handed, late));
@@ -243,7 +249,7 @@ export class DnsServer {
     }
   }
 
-  /** `source`: over UDP, who asks, as a struct sockaddr. Undefined for silence. Neither throws nor rejects. */
+  /** `source` is the UDP client's struct sockaddr. Returns undefined to drop the query. Never throws or rejects. */
   #answer(
     message: Uint8Array,
     transport: Transport,
@@ -272,31 +278,31 @@ export class DnsServer {
     return reply instanceof Uint8Array ? reply : encode(query, reply, transport, this.#authority);
   }
 
-  /** The reply, or over UDP, where it is large and the client may not have it, one that says to come over TCP. */
+  /** Replaces a large UDP reply with a truncated one if the client is rate-limited. */
   #limited(reply: Uint8Array, query: Query, source: Uint8Array | undefined): Uint8Array {
     if (source === undefined || reply.length <= LARGE_BYTES || this.#mayHaveLarge(query, source)) return reply;
     return encode(query, OVER_TCP, "udp", this.#authority);
   }
 
-  /** A cookie shows that the address is not faked. */
+  /** A valid cookie proves that the source address is not spoofed. */
   #mayHaveLarge({ edns }: Query, source: Uint8Array): boolean {
     if (edns?.cookie !== undefined && this.#cookies.isGood(edns.cookie, addressIn(source), this.#now())) return true;
     return this.#limit.allows(source, 0, this.#options.clock.monotonic());
   }
 
-  /** Seconds since 1970. */
+  /** Returns Unix time in seconds. */
   #now(): number {
     return Math.floor(this.#options.clock.now() / 1000);
   }
 
   async #forward(query: Query, transport: Transport): Promise<Uint8Array | Reply> {
-    const text = "nobody to ask for this name";
+    const text = "no upstream is configured for this name";
     const unable = emptyReply(RCODE.REFUSED, { code: EXTENDED_ERROR.NOT_AUTHORITATIVE, text });
     return (await this.#options.forward?.forward(query, transport)) ?? unable;
   }
 }
 
-/** fe80::/10, which only a link makes whole. */
+/** Matches fe80::/10, which cannot be bound without a scope ID. */
 function isLinkLocal({ family, value }: Ip): boolean {
   return family === 6 && value >> 118n === 0x3fan;
 }

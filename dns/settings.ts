@@ -7,13 +7,13 @@ import { isUnder, type Name, parseName } from "./name.ts";
 import type { CustomAlias } from "./naming.ts";
 import { DEFAULT_RESOLV_CONF, type ResolvConfPlaces } from "./resolv-conf-file.ts";
 
-/** Addresses of a list at most: a worker looks at each of its sockets in turn. */
+/** Listen addresses are limited because each worker polls all of its sockets. */
 const MAX_ADDRESSES = 15;
-/** Below it operators may have names of their own, but not in these zones, which are made from facts. */
+/** Custom aliases must be under this domain, but outside the zones generated from facts. */
 const ALIAS_ZONE = "thisdcos.directory";
 const TAKEN_ZONES = ["l4lb", "mesos", "dcos", "thisnode"].map((label) => `${label}.${ALIAS_ZONE}`);
 
-/** The settings by the names of the manual. */
+/** The raw settings, named as in the configuration file. */
 interface GivenSettings {
   readonly dns_addresses: string;
   readonly dns_listen: string;
@@ -33,32 +33,32 @@ interface GivenSettings {
 }
 type Key = keyof GivenSettings;
 
-/** The settings of the DNS server, read and checked. */
+/** Parsed and validated DNS settings. */
 export interface DnsSettings {
-  /** Link that carries the addresses; empty: another program sets them up. */
+  /** Name of the DNS interface, or empty if another program configures the addresses. */
   readonly device: string;
   readonly port: number;
   /** Addresses that the agent puts on the device. */
   readonly addresses: readonly Ip[];
-  /** All that are served. */
+  /** All listen endpoints. */
   readonly listen: readonly Endpoint[];
-  /** Addresses whose queries aren't tracked. */
+  /** Addresses exempt from connection tracking. */
   readonly untracked: readonly Ip[];
   readonly workers: number;
-  /** Memory for the answers of others. */
+  /** Capacity of the response cache. */
   readonly cacheBytes: number;
-  /** Who is asked about names that no other zone has; undefined: whom resolv.conf named before us. */
+  /** Default upstreams. If undefined, they come from the original resolv.conf. */
   readonly upstreams: readonly Endpoint[] | undefined;
   readonly forwardZones: readonly ForwardZone[];
   readonly custom: readonly CustomAlias[];
-  /** Under which this node is reached from outside, canonical text. */
+  /** This node's public addresses, in canonical form. */
   readonly publicAddresses: readonly string[];
-  /** Label of the cluster's names below `dcos.directory`. */
+  /** The cluster's label under `dcos.directory`. */
   readonly clusterId: string | undefined;
   /** Domains for the host's search list. */
   readonly search: readonly Name[];
   readonly resolvConf: ResolvConfPlaces & {
-    /** False: the file is only read. */
+    /** If false, the file is never written. */
     readonly isKept: boolean;
   };
 }
@@ -69,8 +69,8 @@ export function dnsSettings(config: GivenSettings): DnsSettings {
   const further = addressList(config, "dns_listen");
   const listen = distinct([...addresses, ...further]).map((ip) => ({ ip, port: config.dns_port }));
   if (listen.length === 0 || listen.length > MAX_ADDRESSES) {
-    const said = `dns_addresses and dns_listen name ${listen.length} addresses`;
-    const remedy = `name 1 to ${MAX_ADDRESSES}`;
+    const said = `dns_addresses and dns_listen contain ${listen.length} addresses`;
+    const remedy = `specify 1 to ${MAX_ADDRESSES} addresses`;
     throw new NetError("invalid", { tried: "start the DNS server", said, remedy });
   }
   const upstreams = wordsOf(config.dns_upstreams).map((word) => upstreamOf("dns_upstreams", word));
@@ -96,16 +96,16 @@ export function dnsSettings(config: GivenSettings): DnsSettings {
   };
 }
 
-/** One for each processor but one, which is for the programs that ask. */
+/** Returns one worker per CPU, up to eight, leaving one CPU for clients. */
 export function defaultWorkers(): number {
   return Math.min(8, Math.max(1, navigator.hardwareConcurrency - 1));
 }
 
-/** The IP addresses that a setting lists, each once. */
+/** Parses a list of IP addresses and removes duplicates. */
 function addressList(config: GivenSettings, key: Key): Ip[] {
   const list = wordsOf(String(config[key])).map((word) => {
     const ip = tryParseIp(word);
-    if (ip === undefined) throw refusal(key, word, "is no IP address", "give addresses separated by commas");
+    if (ip === undefined) throw refusal(key, word, "is not an IP address", "specify comma-separated addresses");
     return ip;
   });
   return distinct(list);
@@ -118,14 +118,19 @@ function distinct(list: readonly Ip[]): Ip[] {
 function upstreamOf(key: Key, word: string): Endpoint {
   const upstream = tryParseUpstream(word);
   if (upstream !== undefined) return upstream;
-  throw refusal(key, word, "is no address with or without port", "give for example 10.0.0.53,[fd00::53]:5353");
+  throw refusal(
+    key,
+    word,
+    "is not an IP address with an optional port",
+    "use a value such as 10.0.0.53,[fd00::53]:5353",
+  );
 }
 
 function forwardZone(word: string): ForwardZone {
   const zone = tryParseForwardZone(word);
   if (zone !== undefined) return zone;
-  const remedy = "give for example corp.example=10.0.0.54,10.0.0.55:5353";
-  throw refusal("dns_forward_zones", word, "is no zone with addresses to ask", remedy);
+  const remedy = "use a value such as corp.example=10.0.0.54,10.0.0.55:5353";
+  throw refusal("dns_forward_zones", word, "is not a valid forward zone", remedy);
 }
 
 function customAlias(word: string): CustomAlias {
@@ -134,14 +139,14 @@ function customAlias(word: string): CustomAlias {
   const [name, target] = [nameOf(key, left), nameOf(key, right)];
   const isOwn = isUnder(name, ALIAS_ZONE) && name !== ALIAS_ZONE && !TAKEN_ZONES.some((zone) => isUnder(name, zone));
   if (isOwn) return { name, target };
-  const remedy = `give names below ${ALIAS_ZONE}, such as registry.component.${ALIAS_ZONE}`;
-  throw refusal(key, left, "is no name that can be given away", remedy);
+  const remedy = `use an unreserved name under ${ALIAS_ZONE}, such as registry.component.${ALIAS_ZONE}`;
+  throw refusal(key, left, "is not allowed as an alias", remedy);
 }
 
 function nameOf(key: Key, word: string): Name {
   const name = parseName(word);
   if (name !== undefined && name !== "") return name;
-  throw refusal(key, word, "is no name", "give names such as a.example");
+  throw refusal(key, word, "is not a valid domain name", "use a name such as a.example");
 }
 
 function refusal(key: Key, word: string, problem: string, remedy: string): NetError {

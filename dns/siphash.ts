@@ -1,7 +1,6 @@
 const MASK = 0xffff_ffff_ffff_ffffn;
 
-/** SipHash-2-4 (Aumasson and Bernstein, 2012) of a message under a key of 16 bytes: eight bytes, least significant
- *  first. */
+/** Computes SipHash-2-4 (Aumasson and Bernstein, 2012) with a 16-byte key. Returns 8 bytes, little-endian. */
 export function sipHash24(key: Uint8Array, message: Uint8Array): Uint8Array {
   const [k0, k1] = [wordAt(key, 0), wordAt(key, 8)];
   const state = {

@@ -1,16 +1,16 @@
 import type { Socket, TCPSocketListener } from "bun";
 import { TCP_BYTES } from "./codes.ts";
 
-/** Seconds after which a connection without a query is closed (RFC 7766 section 6.2.3 leaves it to us). */
+/** Idle connection timeout. RFC 7766 section 6.2.3 leaves the value to the server. */
 const IDLE_SECONDS = 10;
-/** Connections at a time; one more is closed at once. */
+/** Connections beyond this limit are closed immediately. */
 const MAX_CONNECTIONS = 1024;
-/** Queries of a connection that wait for others at a time. */
+/** Maximum number of pending queries per connection. */
 const MAX_PIPELINED = 64;
-/** Bytes of answers that a client may leave unread. */
+/** Maximum response data buffered for a slow client. */
 const UNSENT_BYTES = 4 * TCP_BYTES;
 
-/** Answers one message; undefined for silence. Doesn't reject. */
+/** Returns the response to a message, or undefined to drop it. Never rejects. */
 export type AnswerMessage = (message: Uint8Array) => Promise<Uint8Array | undefined> | Uint8Array | undefined;
 
 interface Connection {
@@ -21,15 +21,16 @@ interface Connection {
 
 export interface TcpServer {
   readonly port: number;
-  /** Takes no more connections, and ends each of those that are there once it waits for no answer. */
+  /** Stops accepting connections and closes each existing one when it has no pending queries. */
   end(): void;
-  /** Ends everything at once. */
+  /** Closes the listener and all connections immediately. */
   stop(): void;
 }
 
-/** A TCP server for DNS (RFC 7766): each message behind its length in two bytes, any number on a connection, answered
- *  as the answers come. Another process may serve the same address, as one that takes over from this does
- *  (SO_REUSEPORT). Throws when the address is unavailable. */
+/**
+ * Serves DNS over TCP (RFC 7766), with pipelining and out-of-order responses. SO_REUSEPORT lets another process share
+ * the address during a handover. Throws if binding fails.
+ */
 export function listenTcp(hostname: string, port: number, answer: AnswerMessage): TcpServer {
   const connections = new Set<Socket<Connection>>();
   let isEnding = false;
@@ -41,7 +42,7 @@ export function listenTcp(hostname: string, port: number, answer: AnswerMessage)
   const options = {
     hostname,
     port,
-    // Not among Bun's types of a listener, though it is heeded there.
+    // Bun supports this option on listeners, but its type definitions omit it.
     reusePort: true,
     socket: {
       open(socket: Socket<Connection>) {
@@ -83,8 +84,7 @@ export function listenTcp(hostname: string, port: number, answer: AnswerMessage)
 
 const EMPTY = new Uint8Array(0);
 
-/** Answers the complete messages; what is left over waits for the rest. A client that pipelines more than we take waits
- *  until answers have gone. */
+/** Answers complete messages up to the pipelining limit. The remaining data stays buffered. */
 function takeMessages(socket: Socket<Connection>, answer: AnswerMessage, onAnswered: () => void): void {
   const { data } = socket;
   while (data.received.length >= 2 && data.waiting < MAX_PIPELINED) {
@@ -95,7 +95,7 @@ function takeMessages(socket: Socket<Connection>, answer: AnswerMessage, onAnswe
     data.waiting++;
     void answerOne(socket, message, answer, onAnswered);
   }
-  // More than one whole message beyond those in work is a client that doesn't listen.
+  // Disconnect a client that keeps sending without waiting for responses.
   if (data.received.length > 2 * (TCP_BYTES + 2)) socket.terminate();
 }
 

@@ -10,36 +10,36 @@ import type { Reply } from "./reply.ts";
 import { reverseName } from "./reverse.ts";
 import type { ZoneLookup } from "./zones.ts";
 
-/** What a record may come from, with the fact that it came from, where there is one. */
+/** A naming rule input and the fact that it came from, if any. */
 export interface RecordSource {
   readonly subject: Subject;
   readonly fact: TaskFact | NodeFact | undefined;
 }
 
-/** Where a record comes from: the naming rule that made it, and of what. */
+/** The naming rule and input that produced a record. */
 export interface Origin {
   readonly rule: string;
   readonly form: string;
   readonly source: RecordSource;
 }
 
-/** A record of an answer with where it comes from. */
+/** An answer record and its origins. */
 export interface TracedRecord {
   readonly record: DnsRecord;
-  /** The first of them. */
+  /** Limited to {@link MAX_ORIGINS} entries. */
   readonly origins: readonly Origin[];
-  /** Of all that there are: instances of a task share records. */
+  /** Total number of origins. Instances of a task can share a record. */
   readonly originCount: number;
 }
 
-/** The walk from a name back to facts. */
+/** The result of tracing a name to its facts. */
 export interface NameTrace {
-  /** The name that was looked up: another one when that which was asked is an alias. */
+  /** The query name after applying domain aliases. */
   readonly name: Name;
   readonly alias: Alias | undefined;
-  /** The local zone of the name; undefined when it is none of ours. */
+  /** The local zone, or undefined for an external name. */
   readonly zone: Name | undefined;
-  /** The answer from it, undefined without a zone. */
+  /** The local response, or undefined for an external name. */
   readonly reply: Reply | undefined;
   readonly records: readonly TracedRecord[];
 }
@@ -47,15 +47,14 @@ export interface NameTrace {
 export interface TraceOptions {
   readonly zones: ZoneLookup;
   readonly aliases: readonly Alias[];
-  /** Everything that records are made of. */
+  /** All inputs to the naming rules. */
   readonly sources: Iterable<RecordSource>;
 }
 
-/** Origins of one record that are kept. */
+/** Maximum number of origins listed per record. */
 const MAX_ORIGINS = 10;
 
-/** Answers a question from the local zones and says of each record where it comes from. Pure; costs a look at every
- *  task. */
+/** Resolves a name in the local zones and finds each record's origins. Scans every task. */
 export function traceName(asked: Name, type: number, { zones, aliases, sources }: TraceOptions): NameTrace {
   const alias = aliasOf(asked, aliases);
   const name = alias === undefined ? asked : renamed(asked, alias.from, alias.to);
@@ -94,7 +93,7 @@ class Tracing implements TracedRecord {
   }
 }
 
-/** False for tasks that none of the names can come from: to make all records of every task would take long. */
+/** Cheaply rules out unrelated tasks, because generating the records of every task is slow. */
 function mayMake(subject: Subject, names: ReadonlySet<Name>): boolean {
   if (subject.kind !== "task") return true;
   const { task } = subject;

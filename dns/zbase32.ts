@@ -1,6 +1,6 @@
 const ALPHABET = "ybndrfg8ejkmcpqxot1uwisza345h769";
 
-/** Bytes in z-base-32 (O'Whielacronx, 2002): most significant bit first, the last character filled with zeros. */
+/** Encodes bytes as z-base-32 (O'Whielacronx, 2002), most significant bit first and zero-padded. */
 export function zbase32(bytes: Uint8Array): string {
   let text = "";
   let bits = 0;
@@ -13,12 +13,12 @@ export function zbase32(bytes: Uint8Array): string {
   return held === 0 ? text : text + ALPHABET[(bits << (5 - held)) & 31];
 }
 
-/** The five characters that tell instances of a task apart in Mesos-DNS: the SHA-1 of the task's id in z-base-32. */
+/** Returns the Mesos-DNS instance hash: the first five z-base-32 characters of the task ID's SHA-1. */
 export function taskHash(taskId: string): string {
   return zbase32(new Uint8Array(new Bun.CryptoHasher("sha1").update(taskId).digest())).slice(0, 5);
 }
 
-/** The part of an agent's id behind its last dash, which Mesos-DNS ends instance names with: `…-S12` → `s12`. */
+/** Returns the agent ID suffix used in Mesos-DNS instance names, such as `s12` for `…-S12`. */
 export function agentSuffix(agentId: string): string {
   return agentId.slice(agentId.lastIndexOf("-") + 1).toLowerCase();
 }

@@ -1,7 +1,7 @@
 import type { Name } from "./name.ts";
 import type { DnsRecord, SoaData } from "./record.ts";
 
-/** A part of the name space that we answer for. */
+/** A zone for which this server is authoritative. */
 export interface Zone {
   readonly name: Name;
   readonly soa: SoaData;
@@ -11,11 +11,11 @@ export interface Zone {
   readonly servers: readonly Name[];
   /** TTL of the NS records, seconds. */
   readonly serverTtl: number;
-  /** Of one of many small zones: the name under which all of them are counted. */
+  /** The name under which statistics aggregate this zone with other small zones. */
   readonly countedAs?: Name;
 }
 
-/** A zone with the values of DC/OS: serial 1 that never grows, and a negative TTL of one second. */
+/** Creates a zone with the DC/OS values: a constant serial of 1 and a one-second negative TTL. */
 export function dcosZone(name: Name): Zone {
   const soa: SoaData = {
     type: "SOA",
@@ -38,7 +38,7 @@ export function apexRecords({ name, soa, soaTtl, servers, serverTtl }: Zone): Dn
   ];
 }
 
-/** The SOA record that goes with a negative answer, for as long as that may be kept (RFC 2308 section 3). */
+/** Returns the SOA record for a negative response, with the negative caching TTL (RFC 2308 section 3). */
 export function negativeSoa({ name, soa, soaTtl }: Zone): DnsRecord {
   return { name, ttl: Math.min(soaTtl, soa.minimum), data: soa };
 }

@@ -8,45 +8,48 @@ import { Origins } from "./store/origins.ts";
 import { Records } from "./store/records.ts";
 import { apexRecords, type Zone } from "./zone.ts";
 
-/** Words of a name's node: the list of its records in their order, how many names at and below it have records, and
- *  the last round in which it changed. */
+/**
+ * Word offsets in a name node: the sorted record list, the number of names with records in its subtree, and the last
+ * round in which it changed.
+ */
 const NODE = { records: 0, inhabited: 1, touched: 2, words: 3 } as const;
-/** Records of a name that has so many stay decoded, up to a number in all: every query reads them all. */
+/** Decoded records are cached for names with at least this many, because each query reads them all. */
 const MANY_RECORDS = 32;
 const MAX_DECODED = 20_000;
 
-/** Records of one type at a name, in their order before rotation; never changes. */
+/** An immutable, sorted set of records with the same name and type. */
 export interface RecordSet {
   readonly type: number;
   readonly records: readonly DnsRecord[];
 }
 
-/** All that is known of a name; never changes. */
+/** An immutable snapshot of a name's records. */
 export interface NameData {
   readonly zone: Zone;
   readonly sets: readonly RecordSet[];
 }
 
-/** What a zone holds. */
 export interface ZoneCount {
   /** Names that have records, the apex included. */
   readonly names: number;
   readonly records: number;
 }
 
-/** What answers are made from. */
+/** Read access to the local zones. */
 export interface ZoneLookup {
-  /** The zone of a name: the longest that it is under. */
+  /** Returns the longest zone that contains the name. */
   zoneOf(name: Name): Zone | undefined;
-  /** Records of a name; undefined when it has none. */
+  /** Returns a name's records, or undefined if it has none. */
   get(name: Name): NameData | undefined;
-  /** True for names with records and for those above them in the zone (empty non-terminals, RFC 4592 section 2.2.2). */
+  /** Returns true for names with records and for empty non-terminals (RFC 4592 section 2.2.2). */
   exists(name: Name): boolean;
 }
 
-/** All local zones. Each origin (a task, a virtual IP, the cluster) has its own records; a record that several origins
- *  have is there once, until the last of them goes. A change costs what it changes; what is read of a name never
- *  changes, so a reader has either all of a change at that name or nothing of it. */
+/**
+ * Stores all local zones. Records belong to origins (a task, a virtual IP, the cluster), and identical records are
+ * shared and reference-counted. Update cost is proportional to the change. Lookups return immutable data, so a reader
+ * never sees a partial update of a name.
+ */
 export class Zones implements ZoneLookup {
   readonly #zones = new Map<Name, Zone>();
   readonly #unopened = new Set<Name>();
@@ -56,9 +59,9 @@ export class Zones implements ZoneLookup {
   readonly #records = new Records(this.#arena, this.#tree);
   readonly #origins = new Origins(this.#arena);
   readonly #decoded = new Map<number, DnsRecord>();
-  /** By the node of a zone's apex, which is held. */
+  /** Counts by apex node. Each entry holds a reference to its node. */
   readonly #counts = new Map<number, { names: number; records: number }>();
-  /** Nodes that changed in this round, which are held until `settle` has named them. */
+  /** Nodes changed in this round. Each stays referenced until `settle` yields its name. */
   #touched: number[] = [];
   #round = 1;
 
@@ -67,33 +70,37 @@ export class Zones implements ZoneLookup {
     for (const zone of zones) this.open(zone);
   }
 
-  /** Takes records of one zone more, which is neither above nor below a name that has records. What isn't there is
-   *  asked of others until the zone is opened. */
+  /**
+   * Adds a zone that accepts records but is not authoritative until `open` is called. Missing names are forwarded until
+   * then. The zone must not be above or below a name that has records.
+   */
   prepare(zone: Zone): void {
     if (!this.#zones.has(zone.name)) this.#counts.set(this.#tree.intern(zone.name), { names: 0, records: 0 });
     this.#zones.set(zone.name, zone);
     this.#unopened.add(zone.name);
   }
 
-  /** Answers for one zone more, which is prepared, or neither above nor below a name that has records. */
+  /** Starts serving a zone. Unless already prepared, it must not be above or below a name that has records. */
   open(zone: Zone): void {
     this.prepare(zone);
     this.#unopened.delete(zone.name);
     this.put(`zone/${zone.name}`, apexRecords(zone));
   }
 
-  /** Answers for a zone no more, all of whose other records have gone. */
+  /** Stops serving a zone. Only its SOA and NS records may remain. */
   close(name: Name): void {
     this.put(`zone/${name}`, []);
-    if (this.exists(name)) throw new Error(`zone ${name} has records still`);
+    if (this.exists(name)) throw new Error(`zone ${name} still has records`);
     if (!this.#zones.delete(name)) return;
     const apex = this.#tree.find(name);
     this.#counts.delete(apex);
     this.#tree.release(apex);
   }
 
-  /** Replaces all records of an origin; with none the origin is forgotten. Records outside all zones, or that can't
-   *  go on the wire, are left out, and their number is returned. */
+  /**
+   * Replaces an origin's records. An empty list removes the origin. Returns the number of records skipped because they
+   * are invalid or outside all zones.
+   */
   put(origin: string, records: readonly DnsRecord[]): number {
     const held = records
       .map((record) => (isSendable(record) ? this.#add(record) : NULL))
@@ -107,8 +114,7 @@ export class Zones implements ZoneLookup {
     return this.#origins.keys();
   }
 
-  /** Names whose records became different since the last call. One that is gone takes memory until it has been read
-   *  from here. */
+  /** Yields the names changed since the last call. A removed name is freed only after it has been yielded. */
   settle(): IteratorObject<Name> {
     const touched = this.#touched;
     this.#touched = [];
@@ -144,7 +150,7 @@ export class Zones implements ZoneLookup {
     );
   }
 
-  /** What the workers need of a name: all its addresses, and one record of each other type. */
+  /** Returns the subset that workers need: all address records and one record of each other type. */
   outline(name: Name): NameData | undefined {
     let last = 0;
     const needed = this.#recordsAt(name).filter((record) => {
@@ -175,7 +181,7 @@ export class Zones implements ZoneLookup {
     return node !== NULL && this.#arena.get(node + NODE.inhabited) > 0;
   }
 
-  /** Memory that names, records and origins take. */
+  /** Memory used by names, records and origins. */
   get bytes(): number {
     return this.#arena.used * Int32Array.BYTES_PER_ELEMENT;
   }
@@ -184,7 +190,7 @@ export class Zones implements ZoneLookup {
     return [...this.#zones.values()];
   }
 
-  /** By zone; many small ones together, under the name that they are counted as. */
+  /** Returns counts by zone, aggregating small zones under `countedAs`. */
   counts(): ReadonlyMap<Name, ZoneCount> {
     const counts = new Map<Name, ZoneCount>();
     for (const { name, countedAs = name } of this.#zones.values()) {
@@ -195,7 +201,7 @@ export class Zones implements ZoneLookup {
     return counts;
   }
 
-  /** Every name that has records, in no order. Those that come or go meanwhile may be among them or not. */
+  /** Yields names with records in arbitrary order. Concurrent changes may or may not be included. */
   *[Symbol.iterator](): Generator<{ readonly name: Name; readonly data: NameData }> {
     for (const name of this.#tree.names()) {
       const data = this.get(name);
@@ -203,12 +209,11 @@ export class Zones implements ZoneLookup {
     }
   }
 
-  /** The records of all those names. */
   *records(): Generator<DnsRecord> {
     for (const { data } of this) for (const { records } of data.sets) yield* records;
   }
 
-  /** One origin more has this content; the TTL is that of the first. {@link NULL} outside all zones. */
+  /** Adds or references a record. A shared record keeps its first TTL. Returns {@link NULL} outside all zones. */
   #add(given: DnsRecord): number {
     const records = this.#records;
     const record = records.store(given);
@@ -234,7 +239,7 @@ export class Zones implements ZoneLookup {
     this.#records.free(record);
   }
 
-  /** Notes a record that comes or goes, while it isn't in the list of its node. */
+  /** Updates counts for an added or removed record. Call while the record is not in the node's list. */
   #count(node: number, apex: number, change: 1 | -1): void {
     const count = this.#counts.get(apex);
     if (count === undefined) throw new Error(`${this.#tree.nameOf(node)} is outside all zones`);
@@ -255,7 +260,7 @@ export class Zones implements ZoneLookup {
     return at;
   }
 
-  /** Where a record is or belongs among those of a node, and the one there with the same content. */
+  /** Returns the record's sorted position in the node and the existing equal record, if any. */
   #search(node: number, record: number): { readonly index: number; readonly same: number } {
     let low = 0;
     let high = this.#lists.length(node + NODE.records);

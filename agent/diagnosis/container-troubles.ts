@@ -10,10 +10,10 @@ import { bridgeName } from "../../overlay/subnet.ts";
 import { type ContainerLook, containersOn } from "./containers.ts";
 import type { Observed } from "./observe.ts";
 
-/** A program has so long to begin to listen, milliseconds. */
+/** Grace period for a new task to start listening. */
 const BEGINS_MS = 10_000;
 
-/** What is wrong inside the containers of this node's overlays. */
+/** Finds backends without a listener and duplicate addresses among this node's overlay containers. */
 export async function troublesOfContainers(
   kernel: Kernel,
   { overlays }: Cluster,
@@ -27,12 +27,12 @@ export async function troublesOfContainers(
   return { deaf: deafAmong(looks, state), twins: twinsAmong(looks, networks, leases) };
 }
 
-/** Of each container, with addresses as text. */
+/** Returns a container's listening sockets with formatted addresses. */
 export function listeningIn({ sockets }: ContainerLook): ListeningSeen[] {
   return sockets.map(({ ip, ...socket }) => ({ ...socket, ip: formatIp(ip) }));
 }
 
-/** Backends of virtual IPs that nobody listens for. */
+/** Finds virtual IP backends on which no process listens. */
 function deafAmong(looks: readonly ContainerLook[], { facts, now }: Observed): DeafSeen[] {
   if (looks.length === 0) return [];
   const byAddress = new Map(looks.flatMap((look) => look.addresses.map(({ ip }) => [ip, look] as const)));
@@ -49,8 +49,10 @@ function deafAmong(looks: readonly ContainerLook[], { facts, now }: Observed): D
   return found;
 }
 
-/** Where clients of its virtual IPs end. Ports without a label may be there for later; and a program that serves one
- *  family only is no trouble, since clients take the other. */
+/**
+ * Yields a task's IPv4 backends. Ports without a VIP label may be unused on purpose. IPv6 is skipped because clients
+ * fall back to IPv4.
+ */
 function* backendsOf({ addresses, ports }: Task): Generator<Wanted> {
   for (const { address } of addresses) {
     if (tryParseIp(address)?.family !== 4) continue;
@@ -60,7 +62,7 @@ function* backendsOf({ addresses, ports }: Task): Generator<Wanted> {
   }
 }
 
-/** Containers that have an address that another one has. Who has the lease is its owner, and comes first. */
+/** Finds containers that share an IP address. The lease holder is listed first. */
 function twinsAmong(looks: readonly ContainerLook[], networks: readonly string[], leases: string): TwinSeen[] {
   const holders = Map.groupBy(
     looks.flatMap(({ id, pid, link, addresses }) => {
@@ -78,10 +80,10 @@ function twinsAmong(looks: readonly ContainerLook[], networks: readonly string[]
   });
 }
 
-/** Bytes. */
+/** Maximum size of a lease file, in bytes. */
 const MAX_LEASE = 4096;
 
-/** A lease has the id of its container in the first line. */
+/** Reads the container ID from the first line of a lease file. */
 function ownerOf(path: string): string | undefined {
   try {
     return readText(path, MAX_LEASE)?.split(/\r?\n/, 1)[0];

@@ -4,22 +4,24 @@ import { linkLeadsTo } from "../../kernel/link-netns.ts";
 import { SocketDiag, type WaitingSocket } from "../../kernel/socket-diag.ts";
 import { formatIp, formatPrefix } from "../../lib/address.ts";
 
-/** A container on a bridge of this host, as its own network namespace shows it. */
+/** A container on a local bridge, as seen from inside its network namespace. */
 export interface ContainerLook {
-  /** Its id, by the link that our plugins made for it; the link's name where others made it. */
+  /** Container ID from the link alias, or the link name if another program created the link. */
   readonly id: string;
-  /** A process in it. */
+  /** PID of any process in the container. */
   readonly pid: number;
-  /** As a command takes it: {@link linkWord}. */
+  /** Shell-safe interface name; see {@link shellSafeLinkName}. */
   readonly link: string;
-  /** Of all its links but the loopback, with prefix length. */
+  /** Global addresses of all interfaces. */
   readonly addresses: readonly { readonly ip: string; readonly prefix: string; readonly dev: string }[];
-  /** Where its programs listen. */
+  /** Listening sockets. */
   readonly sockets: readonly WaitingSocket[];
 }
 
-/** Looks into every network namespace that has the other end of a port of these bridges, and a process; gives what is
- *  found step by step, since there may be many. */
+/**
+ * Inspects each network namespace that has a process and is attached to one of the bridges. Yields after each namespace
+ * so that the caller can keep the event loop responsive.
+ */
 export function* containersOn(kernel: Kernel, bridges: readonly string[]): Generator<readonly ContainerLook[]> {
   const links = kernel.links();
   const masters = new Set(links.filter(({ name }) => bridges.includes(name)).map(({ index }) => index));
@@ -41,7 +43,7 @@ export function* containersOn(kernel: Kernel, bridges: readonly string[]): Gener
 interface Place {
   readonly path: string;
   readonly pid: number;
-  /** Of the bridges, by index. */
+  /** Bridge ports by interface index. */
   readonly ports: ReadonlyMap<number, Link>;
 }
 
@@ -73,13 +75,15 @@ function lookInto(kernel: Kernel, home: Netns, { path, pid, ports }: Place): Con
   }
 }
 
-/** What `ip` knows a link by, fit for a command that people paste: who may name links in a container may call one
- *  `x;reboot`. Such a link goes by its number. */
+/**
+ * Returns a link name that is safe to paste into an `ip` command. A container can choose a name such as `x;reboot`, so
+ * unusual names are replaced with the interface index.
+ */
 export function linkWord({ name, index }: Pick<Link, "name" | "index">): string {
   return /^\w[\w.@-]*$/.test(name) ? name : `if${index}`;
 }
 
-/** Where programs of the calling thread's network namespace listen. */
+/** Lists the listening sockets in the calling thread's network namespace. */
 export function waitingSockets(): WaitingSocket[] {
   const diag = SocketDiag.open();
   try {

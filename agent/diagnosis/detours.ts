@@ -5,14 +5,14 @@ import { contains, formatIp, formatPrefix, type Ip, type Prefix } from "../../li
 import type { Cluster } from "../../overlay/cluster.ts";
 import { bridgeName, rangeOf } from "../../overlay/subnet.ts";
 
-/** Nodes that are looked up at once; the next ones come the next time. */
+/** Number of nodes checked per poll. */
 const AT_ONCE = 32;
 const MAIN = 254;
 
 export interface DetourLook {
-  /** Grows with each look. */
+  /** Poll counter, which selects the batch of nodes. */
   readonly turn: number;
-  /** Nodes that the last look has found, which are looked at again. */
+  /** Nodes that were misrouted in the previous poll. They are always checked again. */
   readonly astrayBefore: ReadonlySet<string>;
 }
 
@@ -24,8 +24,10 @@ interface Way {
   readonly packet: RoutedPacket;
 }
 
-/** Where containers' packets for other nodes would not go into the tunnel, by the kernel's own word: rules of policy
- *  routing, VPNs and routes that are more exact than ours. */
+/**
+ * Uses kernel route lookups to find overlay traffic that bypasses the tunnel, for example because of policy routing, a
+ * VPN or a more specific route.
+ */
 export function detoursIn(
   kernel: Kernel,
   cluster: Cluster,
@@ -46,7 +48,7 @@ export function detoursIn(
     return route?.link === tunnel.index ? [] : [{ way, route }];
   });
   if (astray.length === 0) return [];
-  // A packet that comes from nowhere, as when no container has run yet, may be refused for its sender alone.
+  // The kernel may reject the source address if no container has run yet, so retry without a source.
   const own = kernel.enter(() => lookUpRoutes(astray.map(({ way }) => ({ to: way.packet.to }))));
   return astray.flatMap(({ way, route }, index) => {
     if (route === undefined && own[index]?.link === tunnel.index) return [];
@@ -54,7 +56,7 @@ export function detoursIn(
   });
 }
 
-/** To the first container of each node, from the first of ours. */
+/** Builds a test packet from the first local container address to the first one on each other node. */
 function waysOf(kernel: Kernel, { overlays, nodes }: Cluster, self: string): Way[] {
   const own = nodes.find(({ name }) => name === self);
   return overlays.flatMap((overlay): Way[] => {
@@ -105,7 +107,7 @@ function routeFor(kernel: Kernel, to: Ip, table: number): Route | undefined {
   return routes.sort((a, b) => b.dst.length - a.dst.length)[0];
 }
 
-/** As `ip route` takes it. */
+/** Formats a route in `ip route` syntax. */
 function routeText({ dst, gateway, dev }: Route): string {
   const words = [
     dst.length === 0 ? "default" : formatPrefix(dst),

@@ -7,15 +7,14 @@ import { equalIp, formatIp } from "../../lib/address.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
 
-/** Traffic that a node lives on, as a firewall sees it. */
+/** A flow that the firewall must allow for the node to work. */
 interface Vital {
   readonly traffic: DropperSeen["traffic"];
   readonly port?: number;
   readonly flow: Flow;
 }
 
-/** What other programs' firewall rules would do with the cluster's traffic. Rules are read only when some have
- *  changed. */
+/** Evaluates other programs' firewall rules against cluster traffic. Reloads the ruleset only after a change. */
 export class ForeignRules {
   readonly #kernel: Kernel;
   #generation: number | undefined;
@@ -25,7 +24,7 @@ export class ForeignRules {
     this.#kernel = kernel;
   }
 
-  /** `gossip`: the port, undefined in a static cluster. */
+  /** Finds rules that drop cluster traffic. `gossip` is the gossip port, or undefined in a static cluster. */
   droppers(cluster: Cluster, self: string, gossip: number | undefined): DropperSeen[] {
     const generation = this.#kernel.nftables.generation();
     if (generation !== this.#generation) {

@@ -4,19 +4,19 @@ import type { Finding } from "../../diagnosis/finding.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
 
-/** Time between two looks at what is wrong: that changes without a word. */
+/** Findings are polled because they have no change notification. */
 const POLL_INTERVAL_MS = 5000;
 
-/** Writes down what becomes different in the cluster, for as long as the agent runs. */
+/** Records cluster changes while the agent runs. */
 export class RunningHistory {
   readonly history = new History(() => systemClock.now());
   readonly #cancels: readonly Cancel[];
 
   constructor(source: Pick<ClusterSource, "facts" | "isSettled" | "self">, findings: () => readonly Finding[]) {
     const { name } = source.self;
-    this.history.add({ kind: "agent", object: name, text: "its agent started", condition: "ok" });
+    this.history.add({ kind: "agent", object: name, text: "agent started", condition: "ok" });
     this.#cancels = [
-      // Before it is known who is there, nodes and tasks are new to this node only.
+      // Nodes and tasks discovered during the initial sync are not cluster changes.
       source.facts.view.subscribe((delta, snapshot) => {
         if (source.isSettled) this.history.note(delta, snapshot);
       }),

@@ -5,15 +5,15 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { mounts } from "../../kernel/mounts.ts";
 import { equalIp, tryParseIp } from "../../lib/address.ts";
 
-/** What a lease or the status needs at least, bytes. */
+/** Free bytes needed to write a lease or the status file. */
 const ROOM = 64 << 10;
 
-/** What keeps the folders from being written to, each file system once. */
+/** Finds directories that are not writable. Reports each file system once. */
 export function folderTroubles(folders: readonly string[]): FolderSeen[] {
   const all = mounts();
   const found = new Map<string, FolderSeen>();
   for (const path of folders) {
-    // The last mount that holds the folder is on top.
+    // Later mounts hide earlier ones.
     const mount = all.findLast((each) => isBelow(path, each.path));
     const problem = mount?.isReadOnly === true ? "read-only" : lackIn(path);
     if (problem !== undefined && !found.has(mount?.path ?? "/"))
@@ -26,20 +26,22 @@ function isBelow(path: string, folder: string): boolean {
   return folder === "/" || path === folder || path.startsWith(`${folder}/`);
 }
 
-/** Folders that aren't there yet are made in the one above. */
+/** Checks free space and inodes. If the directory does not exist yet, checks its parent. */
 function lackIn(path: string): FolderSeen["problem"] | undefined {
   try {
     const { bavail, bsize, files, ffree } = statfsSync(path);
     if (bavail * bsize < ROOM) return "full";
-    // File systems without a fixed number of inodes have none to count.
+    // File systems that allocate inodes dynamically report a total of 0.
     return files > 0 && ffree === 0 ? "no inodes" : undefined;
   } catch {
     return path === "/" ? undefined : lackIn(dirname(path));
   }
 }
 
-/** Open descriptors of a process, and how many it may have; undefined when that can't be seen. One that has none left
- *  can't even look at itself. */
+/**
+ * Returns the file descriptor usage and limits of a process. Returns undefined if /proc is unreadable, which also
+ * happens when the caller has run out of descriptors.
+ */
 export function descriptors(pid: number): HostSeen["descriptors"] {
   try {
     const limits = readFileSync(`/proc/${pid}/limits`, "utf8");
@@ -50,7 +52,7 @@ export function descriptors(pid: number): HostSeen["descriptors"] {
   }
 }
 
-/** The link with this address; undefined when no link has it. */
+/** Returns the state of the link that has this address, if any. */
 export function uplink(kernel: Kernel, address: string): Observations["uplink"] {
   const ip = tryParseIp(address);
   const dev = ip && kernel.addresses().find((each) => equalIp(each.address.ip, ip))?.dev;

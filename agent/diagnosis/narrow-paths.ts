@@ -1,7 +1,9 @@
 import type { PathSeen } from "../../diagnosis/observations.ts";
 
-/** Nodes to which less passes than the links say, as probes through the tunnel have shown, with the largest packet that
- *  does, in bytes. What isn't known for a while, or anew, stays as it was. */
+/**
+ * Tracks the probed path MTU, in bytes, of nodes for which it is below the link MTU. The previous value is kept while a
+ * measurement is unavailable.
+ */
 export class NarrowPaths {
   readonly #most = new Map<string, number>();
 

@@ -6,10 +6,10 @@ import type { Snapshot } from "../../facts/view.ts";
 import { memoLast } from "../../lib/memo.ts";
 import type { Feature, HostObservations } from "../feature.ts";
 
-/** A running agent without what is found of it. */
+/** The agent's state, excluding diagnosis results. */
 export type Observed = Omit<ApiState, "findings" | "paths">;
 
-/** Repairs that are counted together, milliseconds. */
+/** Time window in which repeated repairs are counted. */
 const REPAIRS_MS = 120_000;
 
 /** Returns the core diagnosis rules, followed by the rules of each feature. */
@@ -70,7 +70,7 @@ function clusterSeen(
   return {
     isSettled: isSettled(),
     ...(gossip() === undefined && { isStatic: true }),
-    // A static cluster has no leader that gives anything.
+    // A static cluster has no leader and needs no assignment.
     hasAssignment: gossip() === undefined || facts().assignments.has(self.id),
     ...(problem !== undefined && problem !== leadership && { problem }),
     ...(leadership !== undefined && { leadership }),
@@ -79,7 +79,7 @@ function clusterSeen(
   };
 }
 
-/** Neither gone on purpose nor forgotten. */
+/** Returns true unless the member has left or was forgotten. */
 export function isThere(status: MemberState["status"]): boolean {
   return status !== "left" && status !== "forgotten";
 }

@@ -3,9 +3,10 @@ import type { HolderSeen } from "../../diagnosis/observations.ts";
 import { socketRows } from "../../host/socket-table.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 
-/** The program that has a port of this address, UDP or TCP, or of "any address", in this process' network namespace
- *  (proc_net(5)); undefined for a port that is free, or this process' own. Looks through all processes, so it isn't for
- *  every second. */
+/**
+ * Finds another process in this network namespace that has bound the UDP or TCP port on this address or the wildcard
+ * address (proc_net(5)). Scans all processes, so call it sparingly.
+ */
 export function holderOf(address: string, port: number): HolderSeen | undefined {
   const inodes = new Set(["udp", "udp6", "tcp", "tcp6"].flatMap((table) => inodesIn(table, address, port)));
   if (inodes.size === 0) return undefined;
@@ -31,7 +32,7 @@ function hasSocket(pid: string, inodes: ReadonlySet<string>): boolean {
       return inodes.has(inode);
     });
   } catch {
-    // It has ended, or we may not look.
+    // The process has exited, or access was denied.
     return false;
   }
 }
@@ -50,8 +51,10 @@ function describe(pid: number): HolderSeen {
   return { pid, program, ...(unit !== undefined && { unit }) };
 }
 
-/** The service of systemd that a process belongs to, by its control groups (cgroups(7)). Those below a service or a
- *  container are named by whoever runs there, and would end in a command that people paste. */
+/**
+ * Extracts the systemd service from a process's cgroups (cgroups(7)). Groups nested in a service or container are
+ * ignored: their names are untrusted and would appear in a suggested command.
+ */
 export function unitIn(groups: string): string | undefined {
   return /:\/(?:[^/\n]+\.slice\/)*(\w[\w@.:-]*\.service)(?:\/|$)/m.exec(groups)?.[1];
 }

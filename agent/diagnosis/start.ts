@@ -27,19 +27,19 @@ import { diagnosisRows, isThere, type Observed, observe } from "./observe.ts";
 import { holderOf } from "./port-holder.ts";
 import { Connections, judged, Probes } from "./tunnel-probes.ts";
 
-/** Time between two looks at kernel and host, milliseconds. */
+/** Interval between kernel and host checks. */
 const POLL_INTERVAL_MS = 2000;
-/** What costs more is looked at each so many looks. */
+/** Expensive checks run once per this many polls. */
 const RARELY = 3;
-/** An address of nobody (RFC 2544), to which only a default route leads. */
+/** A reserved address (RFC 2544) that only a default route matches. */
 const OUTSIDE = parseIp("198.18.0.1");
-/** Looks in a row after which a detour is no passing state. */
+/** Number of consecutive polls in which a detour must appear before it is reported. */
 const LASTING = 3;
-/** Nodes that gossip doesn't reach and that are looked for at most. */
+/** Maximum number of unreachable nodes to probe. */
 const SOUGHT = 8;
-/** A ping at a host's own address; nobody asks there for large packets. */
+/** Size of underlay pings, which test only reachability. */
 const PING_BYTES = 576;
-/** What other nodes notice of a finding here, and are told. */
+/** Finding kinds that affect other nodes and are therefore published to them. */
 const TOLD: ReadonlySet<string> = new Set(["dropped", "disk", "changed-by-others", "address-twice", "not-listening"]);
 const MAX_REPORTED = 4;
 
@@ -52,7 +52,7 @@ export interface DiagnosisParts {
   readonly state: ApiState;
 }
 
-/** Looks after the health of a running agent. */
+/** Monitors the health of a running agent. */
 export class RunningDiagnosis {
   readonly #parts: DiagnosisParts;
   readonly #tunnel: Probes;
@@ -70,7 +70,7 @@ export class RunningDiagnosis {
   readonly #journal: Journal;
   readonly #stop: () => void;
   #looks = 0;
-  /** How often in a row packets for a node were seen to go astray. */
+  /** Number of consecutive polls in which each node was misrouted. */
   #detours = new Map<string, number>();
   #isInContainers = false;
   #hasOutside = false;
@@ -93,29 +93,29 @@ export class RunningDiagnosis {
     this.#underlay.stop();
   }
 
-  /** What is wrong now, worst first. */
+  /** Returns the current findings, most severe first. */
   findings(): readonly Finding[] {
     return this.#journal.findings();
   }
 
-  /** What was found before a pass of the overlay may be over after it. */
+  /** Invalidates cached findings, for example after an overlay reconciliation pass. */
   expire(): void {
     this.#journal.expire();
   }
 
-  /** How probes through the tunnel go, by node. */
+  /** Returns the tunnel probe results for each node. */
   paths(): readonly PathSeen[] {
     return judged(this.#tunnel.report(), this.#throughTunnel);
   }
 
-  /** The largest packet that passes, in bytes, for nodes to which that is less than the links say. */
+  /** Returns the path MTU, in bytes, of nodes for which it is below the link MTU. */
   narrow(): ReadonlyMap<string, number> {
     return this.#narrow.most;
   }
 
   #observations(state: ApiState): Observations {
     const { source, features } = this.#parts;
-    // Nothing would be found in a report on a thousand good paths.
+    // Skip the per-node report if all paths are healthy; it is expensive in a large cluster.
     const isCalm = this.#tunnel.isCalm && this.#narrow.most.size === 0;
     const paths = judged(isCalm ? [] : this.#tunnel.report(), this.#throughTunnel);
     this.#narrow.follow(paths);
@@ -164,7 +164,7 @@ export class RunningDiagnosis {
     source.tell(troublesIn(this.findings()));
   }
 
-  /** Those that were there at the last looks, too: a route of ours that somebody deletes is put back before. */
+  /** Keeps only persistent detours, which gives reconciliation time to restore a deleted route. */
   #lasting(detours: readonly DetourSeen[]): DetourSeen[] {
     this.#detours = new Map(detours.map(({ node }) => [node, (this.#detours.get(node) ?? 0) + 1]));
     return detours.filter(({ node }) => (this.#detours.get(node) ?? 0) >= LASTING);
@@ -188,7 +188,7 @@ export class RunningDiagnosis {
     );
   }
 
-  /** Takes its time, since there may be many. */
+  /** Runs asynchronously because a node can have many containers. */
   async #lookAtContainers(cluster: Cluster, state: Observed): Promise<void> {
     if (this.#isInContainers) return;
     this.#isInContainers = true;
@@ -209,7 +209,7 @@ export class RunningDiagnosis {
     if (own !== undefined && link !== undefined) this.#tunnel.follow(own, link.mtu, peers);
   }
 
-  /** Pings the hosts of nodes that gossip has lost, to tell a dead host from a dead agent and from a firewall. */
+  /** Pings unreachable nodes to distinguish a failed host from a stopped agent or a firewall. */
   #seekMissing(state: Observed): void {
     const own = tryParseIp(state.self.address);
     const sought = missingMembers(state).slice(0, SOUGHT);
@@ -246,7 +246,7 @@ export class RunningDiagnosis {
     });
   }
 
-  /** What can't be looked at leaves what was seen before; said once. */
+  /** Runs a check. If it fails, keeps the previous observation and logs the error once. */
   #attempt(what: string, action: () => void): void {
     try {
       action();
@@ -277,7 +277,7 @@ const missingAmong = memoLast((members: Iterable<MemberState>, self: string) =>
   }),
 );
 
-/** Of this node, and of the others that gossip hears: all of them in a static cluster, which has no `members`. */
+/** Returns the tunnel endpoints of this node and its live peers. In a static cluster, all peers count as live. */
 function tunnelEnds(
   cluster: Cluster,
   self: string,

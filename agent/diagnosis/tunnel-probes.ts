@@ -6,12 +6,12 @@ import { isNoRoute, probe } from "../../l4lb/probe.ts";
 import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 
-/** A connection through the tunnel takes this long at most, milliseconds. */
+/** Timeout for a connection probe. */
 const CONNECT_MS = 1000;
-/** What a connection has shown holds for so long, milliseconds. */
+/** How long a connection probe result stays valid. */
 const SHOWN_MS = 10_000;
 
-/** Probes from one address of this node to others, while there are any. */
+/** Pings a set of peers from one local address. */
 export class Probes {
   readonly #kernel: Kernel;
   #socket: EchoSocket | undefined;
@@ -22,7 +22,7 @@ export class Probes {
     this.#kernel = kernel;
   }
 
-  /** `full`: bytes of the longest packet that should pass. Throws a NetError while this node hasn't the address. */
+  /** Sets the peers. `full` is the expected MTU in bytes. Throws a NetError if `from` is not a local address. */
   follow(from: Ip, full: number, peers: readonly Peer[]): void {
     const place = `${formatIp(from)} ${full}`;
     if (place !== this.#place) {
@@ -52,7 +52,7 @@ export class Probes {
   }
 }
 
-/** What tells a path on which nothing passes from a host that only drops pings: whether connections come through. */
+/** TCP probes that distinguish a broken path from a host that only drops pings. */
 export class Connections {
   readonly #kernel: Kernel;
   readonly #port: number;
@@ -64,14 +64,14 @@ export class Connections {
     this.#port = port;
   }
 
-  /** How it went the last time: `connected`, `no answer` or an errno name; undefined while nothing is known. */
+  /** Returns the latest result, if any: `connected`, `no answer` or an errno name. Refreshes it in the background. */
   resultOf(address: string): string | undefined {
     const known = this.#shown.get(address);
     if (known === undefined || systemClock.monotonic() - known.at > SHOWN_MS) void this.#try(address);
     return known?.result;
   }
 
-  /** Forgets all but these. */
+  /** Discards the results for all other addresses. */
   keep(addresses: ReadonlySet<string>): void {
     for (const address of this.#shown.keys()) if (!addresses.has(address)) this.#shown.delete(address);
   }
@@ -84,21 +84,21 @@ export class Connections {
       const { result } = await probe(from, parseIp(address), this.#port, CONNECT_MS);
       this.#shown.set(address, { at: systemClock.monotonic(), result: isNoRoute(result) ? "no answer" : result });
     } catch {
-      // No socket is to be had: another observation says why.
+      // The socket could not be created. Another check reports the cause.
     } finally {
       this.#running.delete(address);
     }
   }
 }
 
-/** What the probes have shown, with pings that are only dropped told from a path that is broken. */
+/** Combines ping and TCP results so that a host that drops pings is not reported as unreachable. */
 export function judged(paths: readonly PathSeen[], connections: Connections): PathSeen[] {
   const silent = paths.filter(({ silentMs }) => silentMs !== undefined);
   connections.keep(new Set(silent.map(({ endpoint }) => endpoint)));
   return paths.map((path) => {
     if (path.silentMs === undefined) return path;
     const result = connections.resultOf(path.endpoint);
-    // A refusal has come through the tunnel, too.
+    // A TCP reset also proves that the tunnel works.
     if (result === "connected" || result === "ECONNREFUSED") return { ...path, hidesPings: true };
     if (result !== undefined) return path;
     const { silentMs: _, ...rest } = path;

@@ -5,34 +5,36 @@ import { NetError } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 import { wordsOf } from "../../lib/words.ts";
 
-/** What agents of DC/OS get there (gen/dcos-config.yaml). */
+/** Defaults based on the DC/OS configuration (gen/dcos-config.yaml). */
 const DCOS = {
   port: MESOS_DNS_PORT,
   refreshSeconds: 30,
-  // Other nodes keep answers for as long as this: names of tasks and of the leader are to be right there soon.
+  // A short TTL lets other nodes see task and leader changes quickly.
   ttl: 5,
   domain: "mesos",
   listener: "0.0.0.0",
   IPSources: ["host", "netinfo"],
-  // The agent's own server asks others; this one is asked for its own names only.
+  // The agent's main DNS server handles forwarding.
   externalOn: false,
 } as const;
 
-/** Configuration of the Mesos-DNS that an agent is: the file of the setting, or that of DC/OS with the masters of
- *  `mesos_master`. Throws a NetError `invalid` or `not-found`. */
+/**
+ * Returns the embedded Mesos-DNS configuration: `mesos_dns_file` if set, otherwise the DC/OS defaults with the masters
+ * from `mesos_master`. Throws a NetError `invalid` or `not-found`.
+ */
 export function agentMesosDns(config: Config, nowSeconds: number): MesosDnsConfig {
   const { mesos_dns_file: path, mesos_master: masters } = config;
   if (path !== "") {
     const content = readTextFile(path);
     if (content === undefined) {
-      const remedy = "write it, or leave the setting mesos_dns_file empty";
-      throw new NetError("not-found", { tried: `read ${path}`, said: "there is no such file", remedy });
+      const remedy = "create the file, or leave the setting mesos_dns_file empty";
+      throw new NetError("not-found", { tried: `read ${path}`, said: "the file does not exist", remedy });
     }
     return readMesosDnsConfig(content, path, nowSeconds);
   }
   if (masters === "") {
-    const said = "it isn't known where the Mesos masters are";
-    throw new NetError("invalid", { tried: "make the names of Mesos-DNS", said, remedy: "set mesos_master" });
+    const said = "no Mesos masters are configured";
+    throw new NetError("invalid", { tried: "start Mesos-DNS", said, remedy: "set mesos_master" });
   }
   const place = masters.startsWith("zk://") ? { zk: masters } : { masters: hostPorts(masters) };
   const https = masters.startsWith("https:") || (masters.startsWith("zk://") && config.mesos_scheme === "https");
@@ -40,7 +42,7 @@ export function agentMesosDns(config: Config, nowSeconds: number): MesosDnsConfi
   return readMesosDnsConfig(text, "the setting mesos_master", nowSeconds);
 }
 
-/** `http://10.0.0.5:5050` as `10.0.0.5:5050`. */
+/** Converts URLs such as `http://10.0.0.5:5050` to `10.0.0.5:5050`. */
 function hostPorts(urls: string): string[] {
   return wordsOf(urls).flatMap((url) => URL.parse(url)?.host ?? []);
 }

@@ -8,14 +8,16 @@ import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 
-/** How long an agent that ends waits until its standby answers, milliseconds: a busy host takes seconds to start a
- *  process, and names must not be missing until then. Well below the 90 s after which systemd kills the agent. */
+/**
+ * How long a stopping agent waits for the standby responder. A busy host can take seconds to start a process. The value
+ * must stay well below systemd's 90 s stop timeout.
+ */
 const READY_MS = 15_000;
 const POLL_INTERVAL_MS = 5;
-/** Records that are written at a time. */
+/** Number of records per write. */
 const RECORDS_AT_ONCE = 2000;
 
-/** The first line of a handover as JSON can hold it: addresses as text. */
+/** The first JSON line of a handover, with endpoints as strings. */
 interface HandoverLine extends Omit<Handover, "listen" | "forwardZones"> {
   readonly listen: readonly string[];
   readonly forwardZones: readonly { readonly zone: string; readonly upstreams: readonly string[] }[];
@@ -29,14 +31,15 @@ export interface StandbyParts {
   readonly log: Log;
 }
 
-/** Starts a process of our own that answers the same from the same addresses, and returns when it does: the caller may
- *  then end without a query going unanswered. A failure is only logged: names are then missing until the next agent
- *  answers. */
+/**
+ * Starts the standby responder with the same records and addresses, and waits until it is serving. The caller can then
+ * exit without losing queries. A failure is only logged; DNS is then down until the next agent starts.
+ */
 export async function startStandby({ handover, zones, runDir, files, log }: StandbyParts): Promise<void> {
   try {
     const child = Bun.spawn([executable(), "dns", "linger", "--run-dir", runDir], {
       cwd: "/",
-      // Nothing of the agent's own settings is meant for it: it is handed everything.
+      // The standby gets its whole configuration on stdin and must not inherit the agent's settings.
       env: { PATH: "/usr/sbin:/usr/bin:/sbin:/bin" },
       stdio: ["pipe", "inherit", "inherit"],
       detached: true,
@@ -50,8 +53,8 @@ export async function startStandby({ handover, zones, runDir, files, log }: Stan
     await stdin.end();
     const deadline = performance.now() + READY_MS;
     while (findStandby(files, runDir)?.pid !== child.pid) {
-      if (child.exitCode !== null) throw new Error(`it ended with status ${child.exitCode}`);
-      if (performance.now() > deadline) throw new Error(`it didn't begin within ${READY_MS} ms`);
+      if (child.exitCode !== null) throw new Error(`the standby responder exited with status ${child.exitCode}`);
+      if (performance.now() > deadline) throw new Error(`the standby responder did not start within ${READY_MS} ms`);
       await Bun.sleep(POLL_INTERVAL_MS);
     }
     log.info("names are answered until the next agent does", { pid: child.pid });
@@ -60,7 +63,7 @@ export async function startStandby({ handover, zones, runDir, files, log }: Stan
   }
 }
 
-/** Writes a handover in lines of JSON, a part at a time. */
+/** Writes a handover as JSON lines, in batches. */
 export async function writeHandover(
   handover: Handover,
   zones: Zones,
@@ -86,7 +89,7 @@ function lineOf({ listen, forwardZones, ...rest }: Handover): HandoverLine {
   };
 }
 
-/** Reads what {@link writeHandover} writes. Throws when it isn't that. */
+/** Parses the output of {@link writeHandover}. Throws on malformed input. */
 export async function readHandover(
   stream: AsyncIterable<Uint8Array>,
 ): Promise<{ readonly handover: Handover; readonly records: readonly DnsRecord[] }> {
@@ -96,7 +99,7 @@ export async function readHandover(
     if (handover === undefined) handover = handoverOf(JSON.parse(line) as HandoverLine);
     else records.push(JSON.parse(line) as DnsRecord);
   }
-  if (handover === undefined) throw new Error("nothing was handed over");
+  if (handover === undefined) throw new Error("the DNS handover is empty");
   return { handover, records };
 }
 

@@ -19,8 +19,10 @@ import { type MesosMasters, mesosMasters } from "./mesos-masters.ts";
 import { fetchState } from "./mesos-state.ts";
 import { ownAddresses } from "./own-addresses.ts";
 
-/** From news of a change until the masters are asked, milliseconds: many changes cost one question, and masters have
- *  heard by then what agents saw before them. */
+/**
+ * Delay between a change notification and the refresh. It batches changes and gives the masters time to receive updates
+ * from the Mesos agents.
+ */
 const NEWS_WAIT_MS = 5000;
 
 export interface MesosDnsOptions {
@@ -28,18 +30,19 @@ export interface MesosDnsOptions {
   readonly sourceRule: SourceRule;
   readonly files: Files;
   readonly log: Log;
-  /** Default: who asks as the configuration says. */
+  /** HTTP client for the masters. By default, it is built from the configuration. */
   readonly caller?: Caller;
-  /** Takes the records of a name that has others than before; none when it is gone. */
+  /** Called when a name's records change. The list is empty if the name was removed. */
   readonly onName: (name: Name, records: readonly DnsRecord[]) => void;
-  /** Called when the state of the masters was read, and every name that it changes was taken. */
+  /** Called after each successful refresh, once all changed names have been reported. */
   readonly onRead: () => void;
-  /** Told why the masters' state can't be read, and with undefined when it was. */
+  /** Called with the error after a failed refresh, and with undefined after a successful one. */
   readonly onProblem?: (problem: string | undefined) => void;
 }
 
-/** What Mesos-DNS does: asks the masters for their state again and again and makes records of it, for DNS and for its
- *  HTTP API. Whoever has it serves the records. */
+/**
+ * Polls the Mesos masters, generates Mesos-DNS records and serves the HTTP API. The caller serves the records over DNS.
+ */
 export class MesosDns {
   readonly zone: Zone;
   readonly #options: MesosDnsOptions;
@@ -51,7 +54,7 @@ export class MesosDns {
   #made: MesosRecords | undefined;
   #http: { stop(): unknown } | undefined;
 
-  /** Throws a NetError `invalid` for a configuration that can't be used. */
+  /** Throws a NetError `invalid` if the configuration is invalid. */
   constructor(options: MesosDnsOptions) {
     const { config, files } = options;
     this.#options = options;
@@ -62,7 +65,7 @@ export class MesosDns {
     this.#api = new MesosDnsApi(() => ({ config, made: this.#made, serial, version: VERSION }));
   }
 
-  /** Begins to ask. The HTTP API, if there is to be one, is served once the names are known, as that of Mesos-DNS. */
+  /** Starts polling. As in Mesos-DNS, the HTTP API (if enabled) starts after the first successful refresh. */
   start(): void {
     const { config, log } = this.#options;
     const loop = startLoop({
@@ -82,12 +85,12 @@ export class MesosDns {
     this.#loop = loop;
   }
 
-  /** Asks the masters now. */
+  /** Requests an immediate refresh. */
   refresh(): void {
     this.#loop?.request();
   }
 
-  /** Asks the masters a while from now, without waiting for the next of its own times. */
+  /** Schedules a refresh after a short delay, ahead of the regular interval. */
   refreshSoon(): void {
     this.#news ??= systemClock.schedule(NEWS_WAIT_MS, () => {
       this.#news = undefined;

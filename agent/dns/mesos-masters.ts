@@ -6,18 +6,22 @@ import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 
-/** The masters that a configuration of Mesos-DNS leads to. */
+/** Discovers the masters for a Mesos-DNS configuration. */
 export interface MesosMasters {
-  /** Begins to look for them. In the order in which to ask them and to number them; with ZooKeeper the leader first.
-   *  Throws a NetError `unavailable` while there is none. */
+  /**
+   * Starts discovery if needed and returns the masters in query and numbering order. With ZooKeeper, the leader is
+   * first. Throws a NetError `unavailable` if no master is known.
+   */
   list(): Promise<readonly HostPort[]>;
-  /** Calls `changed` when others are to be asked. Once only. */
+  /** Registers the single listener for changes to the master list. */
   watch(changed: () => void): void;
   stop(): Promise<void>;
 }
 
-/** As Mesos-DNS finds them: `Zk` is `zk://…`, a master's `<host>:<port>`, or `file://` and the path of a file that has
- *  one of them; without it, or until a leader is found there, `Masters`. Throws a NetError `invalid`. */
+/**
+ * Discovers masters as Mesos-DNS does. `Zk` is a `zk://` URL, a master's `<host>:<port>`, or a `file://` URL of a file
+ * containing either. `Masters` applies if `Zk` is empty or has not yielded a leader yet. Throws a NetError `invalid`.
+ */
 export function mesosMasters(config: MesosDnsConfig, files: Files): MesosMasters {
   const listed = (config.Masters ?? []).flatMap((master) => parseHostPort(master) ?? []);
   const place = placeOf(config.Zk.trim(), files);
@@ -32,9 +36,9 @@ function placeOf(zk: string, files: Files): string {
   const bytes = files.read(path);
   if (bytes !== undefined) return new TextDecoder().decode(bytes).trim();
   throw new NetError("not-found", {
-    tried: `read ${path}, which Zk names`,
-    said: "there is no such file",
-    remedy: "correct Zk",
+    tried: `read the Zk file ${path}`,
+    said: "the file does not exist",
+    remedy: "correct Zk in the Mesos-DNS configuration",
   });
 }
 

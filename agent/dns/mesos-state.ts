@@ -8,24 +8,26 @@ import { systemClock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { parseLargeJson } from "../../lib/large-json.ts";
 
-/** Bytes of a state at most. */
+/** Maximum size of a state response. */
 const STATE_BYTES = 512 * 1024 * 1024;
 
-/** Masters that don't lead send on to the one that does. */
+/** Maximum number of redirects. Standby masters redirect to the leader. */
 const REDIRECTS = 3;
 
 export interface FetchOptions {
   readonly config: MesosDnsConfig;
-  /** Masters in the order in which to ask them. */
+  /** Masters in query order. */
   readonly masters: readonly HostPort[];
-  /** Default: who asks as the configuration says. */
+  /** HTTP client for the masters. By default, it is built from the configuration. */
   readonly caller?: Caller | undefined;
-  /** Told of each entry of the state that can't be used. */
+  /** Called for each invalid entry in the state. */
   readonly onSkipped: (what: string) => void;
 }
 
-/** Asks the masters in their order until one answers, then the leader that it names, when that is another. Throws a
- *  NetError `unavailable` that says what each of them said. */
+/**
+ * Tries each master in order. If the response names a different leader, fetches the state from that leader. Throws a
+ * NetError `unavailable` that lists each master's error.
+ */
 export async function fetchState(options: FetchOptions): Promise<MesosState> {
   const said: string[] = [];
   for (const master of options.masters) {
@@ -37,7 +39,7 @@ export async function fetchState(options: FetchOptions): Promise<MesosState> {
       said.push(`${master.host}:${master.port}: ${messageOf(error)}`);
     }
   }
-  const remedy = "names stay as they were; it is tried again";
+  const remedy = "check the masters; existing records are served until a retry succeeds";
   throw new NetError("unavailable", { tried: "read the state of the Mesos masters", said: said.join("; "), remedy });
 }
 
@@ -58,8 +60,10 @@ async function stateOf({ host, port }: HostPort, options: FetchOptions): Promise
   }
 }
 
-/** Who asks with the login and the certificates of a configuration of Mesos-DNS. Without a file of authorities the
- *  master's certificate isn't checked, as in Mesos-DNS. */
+/**
+ * Builds an HTTP client from the configured credentials and certificates. As in Mesos-DNS, the master's certificate is
+ * verified only if a CA file is set.
+ */
 function callerOf({ MesosAuthentication, MesosCredentials, CACertFile, CertFile, KeyFile }: MesosDnsConfig): Caller {
   const login = basicLogin(MesosCredentials.Principal, MesosCredentials.Secret);
   return {
@@ -75,8 +79,10 @@ function callerOf({ MesosAuthentication, MesosCredentials, CACertFile, CertFile,
   };
 }
 
-/** Who asks for an agent that is a Mesos-DNS: as its sources of tasks do, unless the file that it was given has a login
- *  or authorities of its own. */
+/**
+ * Returns the HTTP client for embedded Mesos-DNS. Credentials or a CA file in the Mesos-DNS configuration override the
+ * task sources' settings in `own`.
+ */
 export function agentCaller(config: MesosDnsConfig, own: Caller): Caller {
   const stated = callerOf(config);
   return {

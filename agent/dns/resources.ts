@@ -7,10 +7,10 @@ import { findStandby } from "../../host/standby.ts";
 import { NetError } from "../../lib/error.ts";
 import { resolvConfResources } from "./resolv-conf.ts";
 
-/** How long the standby has to end by itself, milliseconds. */
+/** Grace period for the standby responder to exit. */
 const GRACE_MS = 5000;
 
-/** resolv.conf first, so that the host's programs never ask an address that is gone. */
+/** Lists resolv.conf first so that cleanup restores it before removing the DNS addresses. */
 export function dnsResources(host: Host): ManagedResource[] {
   const { config, kernel } = host;
   const { device, port, addresses, untracked } = dnsSettings(config);
@@ -23,16 +23,16 @@ export function dnsResources(host: Host): ManagedResource[] {
   ];
 }
 
-/** The process that answers names for an agent that has ended. */
+/** Lists the standby responder if it is running. */
 function standbyResources({ config: { run_dir: runDir }, files }: Host): ManagedResource[] {
   const process = findStandby(files, runDir);
   if (process === undefined) return [];
-  // It takes its file away first, and ends when it has answered what it has.
+  // Track the process itself: it deletes its PID file before it finishes pending queries.
   const running = () => (isAlive(process) ? [process] : []);
-  const what = `process ${process.pid}, which answers names for the agent`;
+  const what = `DNS standby process ${process.pid}`;
   const remove = async () => {
     if (await endProcesses(running, GRACE_MS)) return;
-    throw new NetError("busy", { tried: `end ${what}`, said: "it goes on running", remedy: "try again" });
+    throw new NetError("busy", { tried: `stop ${what}`, said: "the process is still running", remedy: "try again" });
   };
   return [{ what, remove }];
 }

@@ -31,11 +31,11 @@ export interface DnsParts {
   readonly source: ClusterSource;
 }
 
-/** How long names are waited for that only come now, while the standby answers, milliseconds. */
+/** Timeout for each step of the takeover from the standby responder. */
 const NAMED_MS = 5000;
 const POLL_INTERVAL_MS = 5;
 
-/** The DNS server of an agent, and the process that answers in its place while there is no agent: the standby. */
+/** Runs the agent's DNS server and coordinates handovers with the standby responder. */
 export class RunningDns implements RunningFeature {
   readonly dns: AgentDns;
   readonly state: Pick<FeatureState, "dns">;
@@ -46,10 +46,10 @@ export class RunningDns implements RunningFeature {
   readonly #unsubscribe: () => void;
   readonly #ending = Promise.withResolvers<void>();
   #hasEnded = false;
-  /** Ranges of the overlays, as the server has them. */
+  /** The overlay ranges last passed to the server. */
   #overlays: string | undefined;
 
-  /** Throws a NetError `invalid` for settings that can't be used. */
+  /** Throws a NetError `invalid` if the settings are invalid. */
   constructor(parts: DnsParts) {
     const { config, kernel, files, log, retries, source } = parts;
     const { view } = source.facts;
@@ -76,14 +76,14 @@ export class RunningDns implements RunningFeature {
     if (known !== undefined) this.overlayApplied({ cluster: known });
     mesosDns?.start();
     if (mesosDns === undefined) this.#mesosNamed.resolve();
-    // Masters are asked from time to time, and where this node hears sooner of a task, soon after that.
+    // Refresh ahead of the polling interval when gossip reports a leader or task change.
     this.#unsubscribe = view.subscribe(({ tasks, nodes }) => {
       if (nodes.changed.some(({ before, after }) => isLedElsewhere(before.fact, after.fact))) mesosDns?.refresh();
       if (tasks.added.length + tasks.changed.length + tasks.removed.length > 0) mesosDns?.refreshSoon();
     });
   }
 
-  /** Takes the ranges of the cluster's overlays. */
+  /** Updates the reverse zones from the overlay ranges. */
   overlayApplied({ cluster: { overlays } }: Pick<AppliedOverlay, "cluster">): void {
     const ranges = overlays.flatMap(({ v4, v6 }) => [v4, v6].flatMap((range) => range?.subnet ?? []));
     const text = ranges.map(formatPrefix).join();
@@ -124,7 +124,7 @@ export class RunningDns implements RunningFeature {
     this.#ending.resolve();
     this.#unsubscribe();
     await this.#mesosDns?.stop();
-    // An agent that ends before it has begun to answer leaves that to the standby that is there already.
+    // If this agent never started serving, leave the existing standby running.
     const isAnswering = findStandby(files, runDir) === undefined || this.dns.isListening();
     const { zones } = this.dns.names;
     if (reason === "leave" || isAnswering) endStandby(files, runDir);
@@ -151,7 +151,7 @@ export class RunningDns implements RunningFeature {
   }
 }
 
-/** True when a node was led to another Mesos master than before. */
+/** Returns true if the node now reports a different Mesos leader. */
 function isLedElsewhere(before: NodeFact, after: NodeFact): boolean {
   return before.body.speaks.leading?.address !== after.body.speaks.leading?.address;
 }

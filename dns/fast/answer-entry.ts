@@ -5,11 +5,13 @@ import { u16 } from "../message.ts";
 import { nameBytes } from "../name.ts";
 import { ANSWER, ANSWER_ENTRY, ENTRY_WORDS, KEY_TAIL_BYTES, LIFETIME_BITS } from "./layout.ts";
 
-/** Longer answers don't go over UDP, so that workers have no use for them. */
+/** Workers serve only UDP, so they cannot use larger responses. */
 const MAX_BODY = 1232;
 
-/** What an answer is found under: the name, and what else makes the question. No name of a local zone can be equal to
- *  it, since a name ends where its root is. */
+/**
+ * Builds the table key of a cached response from the name, type and flags. It cannot collide with a local name's key,
+ * which ends at the root label.
+ */
 export function answerKey({ name, type, dnssecOk, checkingDisabled }: Question): Uint8Array | undefined {
   const bytes = nameBytes(name);
   if (bytes === undefined) return undefined;
@@ -19,7 +21,7 @@ export function answerKey({ name, type, dnssecOk, checkingDisabled }: Question):
   return key;
 }
 
-/** The entry of an answer, or undefined for one that the main thread must give. */
+/** Encodes a cached response as a table entry. Returns undefined if only the main thread can serve it. */
 export function encodeAnswer(
   key: Uint8Array,
   { type }: Question,
@@ -43,7 +45,7 @@ export function encodeAnswer(
   return lifetime < 2 ** LIFETIME_BITS ? entry : undefined;
 }
 
-/** Bytes of an answer's entry behind its key, which ends at `at`. */
+/** Returns the size of the entry data that follows the key. The key ends at `at`. */
 export function answerBytes(bytes: Uint8Array, at: number): number {
   return ANSWER.bytes + 2 * u16(bytes, at + ANSWER.ttls) + u16(bytes, at + ANSWER.body);
 }

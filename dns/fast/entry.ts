@@ -7,24 +7,24 @@ import { negativeSoa, type Zone } from "../zone.ts";
 import type { NameData } from "../zones.ts";
 import { A_BYTES, AAAA_BYTES, ENTRY_WORDS, OTHER_TYPES } from "./layout.ts";
 
-/** An entry that is to be written: what it holds, and how much room it needs. */
+/** The table entry for a local name, before encoding. */
 export interface LocalEntry {
-  /** The name on the wire, in the first `keyBytes` bytes. Used again by the next entry. */
+  /** The first `keyBytes` bytes hold the name in wire format. The next entry reuses this buffer. */
   readonly key: Uint8Array;
   readonly keyBytes: number;
   readonly a: readonly DnsRecord[];
   readonly aaaa: readonly DnsRecord[];
-  /** Where the SOA record of its negative answers is. */
+  /** Offset of the SOA record for negative responses. */
   readonly soa: number;
   readonly otherTypes: boolean;
 }
 
-/** Bytes of an entry. */
+/** Returns the encoded size in bytes. */
 export function sizeOfEntry({ keyBytes, a, aaaa }: LocalEntry): number {
   return ENTRY_WORDS * 4 + keyBytes + a.length * A_BYTES + aaaa.length * AAAA_BYTES;
 }
 
-/** Writes an entry at a word's offset. Leaves no garbage, since a million are written one after another. */
+/** Writes an entry at a word offset. Avoids allocation because a million entries may be written in a row. */
 export function writeEntry(
   { key, keyBytes, a, aaaa, soa, otherTypes }: LocalEntry,
   words: Int32Array,
@@ -58,24 +58,24 @@ function put16(bytes: Uint8Array, offset: number, value: number): void {
   bytes[offset + 1] = value & 0xff;
 }
 
-/** Makes entries of what is known of names. */
+/** Builds table entries from zone data. */
 export class EntryMaker {
   readonly #key = new Uint8Array(256);
-  /** Places of SOA records as they follow a question, by zone and by the bytes of the name that is asked for. */
+  /** Offsets of encoded SOA records, by zone and query name length. */
   readonly #soas = new WeakMap<Zone, Map<number, number>>();
   readonly #share: (soa: Uint8Array) => number | undefined;
 
-  /** `share` tells where a SOA record is in the table; undefined when there is no room for it. */
+  /** `share` stores an SOA record in the table and returns its offset, or undefined if the table is full. */
   constructor(share: (soa: Uint8Array) => number | undefined) {
     this.#share = share;
   }
 
-  /** The bytes of a name, in a buffer that is used again, and how many; 0 for one that can't be sent. */
+  /** Encodes a name into a reused buffer. `keyBytes` is 0 if the name is invalid. */
   keyOf(name: Name): { readonly key: Uint8Array; readonly keyBytes: number } {
     return { key: this.#key, keyBytes: writeName(name, this.#key) };
   }
 
-  /** Undefined for a name that the main thread must answer. The name must be one that can be sent. */
+  /** Builds the entry for a valid name. Returns undefined if only the main thread can serve it. */
   entryOf(name: Name, { zone, sets }: NameData): LocalEntry | undefined {
     const recordsOf = (type: number): readonly DnsRecord[] => sets.find((set) => set.type === type)?.records ?? NONE;
     const [a, aaaa] = [recordsOf(TYPE.A), recordsOf(TYPE.AAAA)];
@@ -86,7 +86,7 @@ export class EntryMaker {
     return soa === undefined ? undefined : { key, keyBytes, a, aaaa, soa, otherTypes };
   }
 
-  /** Names of one length in one zone have the same record, unless the names in it point to labels below the zone. */
+  /** Names of equal length in a zone share an encoded SOA, unless it has compression pointers below the apex. */
   #soaOf(name: Name, keyBytes: number, zone: Zone): number | undefined {
     const child = childOf(name, zone.name);
     const { mname, rname } = zone.soa;
@@ -107,14 +107,14 @@ export class EntryMaker {
 
 const NONE: readonly DnsRecord[] = [];
 
-/** The name one label below the zone that a name is at or below; undefined for the zone itself. */
+/** Truncates a name to one label below the zone apex. Returns undefined for the apex. */
 function childOf(name: Name, zone: Name): Name | undefined {
   if (name === zone) return undefined;
   const above = zone === "" ? name.length : name.length - zone.length - 1;
   return name.slice(name.lastIndexOf(".", above - 1) + 1);
 }
 
-/** The SOA record as it follows a question about the name. */
+/** Encodes the SOA record with compression pointers into a question for `name`. */
 function encodeSoa(name: Name, zone: Zone): Uint8Array {
   const question = Uint8Array.from([...(nameBytes(name) ?? []), 0, TYPE.A, 0, CLASS.IN]);
   const query = { id: 0, flags: 0, name, type: TYPE.A, question, edns: undefined };

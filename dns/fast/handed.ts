@@ -1,42 +1,45 @@
-/** A query that a worker leaves to the main thread, which answers through the same socket. */
+/** A query that a worker passes to the main thread, which replies on the same socket. */
 export interface Handed {
   readonly fd: number;
   readonly message: Uint8Array;
-  /** Whom to answer: a struct sockaddr; bytes behind a shorter one mean nothing. */
+  /** The client's struct sockaddr. Trailing bytes are ignored. */
   readonly source: Uint8Array;
 }
 
-/** Words of the ring; a power of two. 256 KiB hold some 2,500 usual queries. */
+/** Ring size; must be a power of two. 256 KiB holds about 2,500 typical queries. */
 const RING_WORDS = 1 << 16;
-/** The words before the ring: how many were written and taken since the start, modulo 2^32, and the bell. */
+/** Header words: the write and read positions (in words, modulo 2^32) and the wakeup flag. */
 const WRITTEN = 0;
 const TAKEN = 1;
 const BELL = 2;
 const RING = 16;
-/** Bytes of struct sockaddr_in6, the larger one. */
+/** Size of struct sockaddr_in6, the larger address structure. */
 const SOURCE_BYTES = 28;
-/** Words before a query's message: descriptor, bytes of the message, source. */
+/** Size of a query header: file descriptor, message length and source address. */
 const HEAD_WORDS = 2 + SOURCE_BYTES / 4;
-/** In place of a descriptor: the next query is at the ring's beginning. */
+/** Replaces the file descriptor to indicate that the next query is at the start of the ring. */
 const SKIP = -1;
 
-/** Queries on their way from one worker to the main thread, in memory that both share: a message of their own for each
- *  would cost copies, events and garbage on both sides, and a flood of unknown names is when there is no room for that.
- *  One thread puts, one takes. */
+/**
+ * A single-producer, single-consumer ring in shared memory that carries queries from a worker to the main thread.
+ * Calling postMessage per query would cost too many copies, events and allocations during a flood of unknown names.
+ */
 export class HandedQueries {
   readonly memory: SharedArrayBuffer;
   readonly #words: Int32Array;
   readonly #bytes: Uint8Array;
 
-  /** Over the memory of the other thread's, or some of its own. */
+  /** Attaches to another thread's ring, or allocates a new one. */
   constructor(memory = new SharedArrayBuffer((RING + RING_WORDS) * 4)) {
     this.memory = memory;
     this.#words = new Int32Array(memory);
     this.#bytes = new Uint8Array(memory);
   }
 
-  /** Adds the query of `length` bytes at `at` in `input`, from the struct sockaddr at `sourceAt`; false when there is
-   *  no room. Allocates nothing. */
+  /**
+   * Enqueues `length` bytes of `input` from offset `at`, with the struct sockaddr at `sourceAt`. Returns false if the
+   * ring is full. Does not allocate.
+   */
   put(fd: number, input: Uint8Array, at: number, length: number, sources: Uint8Array, sourceAt: number): boolean {
     const words = this.#words;
     const written = words[WRITTEN] ?? 0;
@@ -57,12 +60,12 @@ export class HandedQueries {
     return true;
   }
 
-  /** Whether the main thread must be woken: no worker has done so since it looked last. */
+  /** Sets the wakeup flag. Returns true if it was clear, in which case the caller must wake the main thread. */
   mustTell(): boolean {
     return Atomics.exchange(this.#words, BELL, 1) === 0;
   }
 
-  /** Takes all that is there. What comes meanwhile wakes it again. */
+  /** Drains the ring. Queries that arrive in the meantime trigger another wakeup. */
   *take(): Generator<Handed> {
     const words = this.#words;
     Atomics.store(words, BELL, 0);
@@ -84,13 +87,13 @@ export class HandedQueries {
     }
   }
 
-  /** Bytes from this word on, out of the shared memory. */
+  /** Copies bytes out of shared memory, starting at a word offset. */
   #copy(word: number, length: number): Uint8Array {
     return new Uint8Array(this.#bytes.subarray(word * 4, word * 4 + length));
   }
 }
 
-/** Words that a query of so many bytes takes. */
+/** Returns the number of ring words needed for a query of `length` bytes. */
 function wordsOf(length: number): number {
   return HEAD_WORDS + ((length + 3) >>> 2);
 }

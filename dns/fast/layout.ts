@@ -1,21 +1,23 @@
-/** Layout of the memory that the main thread writes and the workers read: control words, then an arena that holds the
- *  slots of a hash table and the entries that they lead to. Offsets are in 32-bit words. */
+/**
+ * Layout of the shared table: control words, followed by an arena of hash slots and entries. The main thread writes
+ * entries and the workers read them. Offsets are in 32-bit words.
+ */
 
 /** The control words. */
 export const CONTROL = {
-  /** Not 0: workers end. */
+  /** Workers exit when this is nonzero. */
   stop: 0,
-  /** Descriptor of the slots: `region << 5 | log2(number of slots)`, the region in units of {@link REGION_WORDS}. */
+  /** Slot array descriptor: `region << 5 | log2(slot count)`, with `region` in units of {@link REGION_WORDS}. */
   slots: 1,
-  /** Grows whenever something was taken out of the table. */
+  /** Incremented whenever a block is retired. */
   epoch: 2,
-  /** Queries that workers handed to the main thread and that it hasn't answered. */
+  /** Number of queries waiting for the main thread to answer. */
   waiting: 3,
-  /** Seconds of the main thread's monotonic clock, which tell the age of kept answers. */
+  /** The main thread's monotonic time in seconds, used to age cached responses. */
   seconds: 4,
-  /** Number of sockets of each worker, then their descriptors: one row for each worker. */
+  /** One row per worker: the socket count, followed by the file descriptors. */
   sockets: 64,
-  /** Epoch that each worker reads in, {@link IDLE} while it reads nothing. */
+  /** The epoch in which each worker started its current batch, or {@link IDLE}. */
   workers: 2112,
   /** Queries answered by each worker, modulo 2^32. */
   answered: 2176,
@@ -23,47 +25,50 @@ export const CONTROL = {
 
 export const MAX_WORKERS = 64;
 export const MAX_SOCKETS = 31;
-/** Words of a worker's row of sockets. */
+/** Size of a worker's socket row, in words. */
 export const SOCKET_ROW = MAX_SOCKETS + 1;
 export const IDLE = -1;
 export const REGION_WORDS = 1024;
 /** First word of the arena. */
 export const ARENA = 4096;
 
-/** A slot has two words: the hash of a name, and where its entry is, or one of these. */
+/** A slot has two words: the key hash, and either the entry offset or one of these markers. */
 export const EMPTY = 0;
 export const REMOVED = 1;
 
-/** Words of an entry before its name: bytes of the name with flags above, numbers of A and AAAA records, where the
- *  negative answer's SOA record is (a word with its length, then its bytes). Then, in bytes: name, A records, AAAA
- *  records. All records are ready for the wire, with pointers to the question. */
+/**
+ * An entry starts with three words: the name length and flags, the A and AAAA record counts, and the offset of the SOA
+ * record (a length word followed by its bytes). The name, A records and AAAA records follow. Records are in wire
+ * format, with compression pointers to the question.
+ */
 export const ENTRY_WORDS = 3;
-/** Flag of an entry: the name has records of other types, which the main thread answers. */
+/** Entry flag: the name also has other record types, which the main thread serves. */
 export const OTHER_TYPES = 0x10000;
 
-/** Flag of an entry that holds the answer of an upstream to one question. Its words: bytes of the key with the flag,
- *  the second in which it came, seconds that it lives with how often it was used above. Then, in bytes: the key (name,
- *  type, flags of the question), the fields of {@link ANSWER}, offsets of the TTLs in the body, body. */
+/**
+ * Entry flag for a cached upstream response. The header words are the key length with this flag, the arrival time in
+ * seconds, and the lifetime with the hit count. They are followed by the key (name, type, query flags), the {@link
+ * ANSWER} fields, the TTL offsets and the body.
+ */
 export const ANSWER_ENTRY = 0x20000;
-/** Bits of the seconds that an answer lives; the rest counts uses. */
+/** Number of low bits that hold the lifetime in seconds. The high bits count hits. */
 export const LIFETIME_BITS = 17;
 export const MAX_USES = 0x7fff;
-/** Bytes of a question's key behind its name. */
+/** Size of the type and flags that follow the name in a cache key. */
 export const KEY_TAIL_BYTES = 3;
-/** Offsets of 16-bit fields behind the key of an answer: the header's flag word and numbers of records, bytes of the
- *  body, number of TTLs. */
+/** Byte offsets of the 16-bit fields after a cache key: header flags, record counts, body length and TTL count. */
 export const ANSWER = { flags: 0, answers: 2, authority: 4, additional: 6, body: 8, ttls: 10, bytes: 12 } as const;
 
-/** Bytes of an A and of an AAAA record whose owner is a pointer. */
+/** Sizes of A and AAAA records with a compressed owner name. */
 export const A_BYTES = 16;
 export const AAAA_BYTES = 28;
 
-/** FNV-1a, the start and the factor of 32 bits. */
+/** The 32-bit FNV-1a offset basis and prime. */
 export const HASH_START = 0x811c9dc5 | 0;
 export const HASH_FACTOR = 0x01000193;
 
-/** Queries that may wait for the main thread; more are dropped, as a full socket would. */
+/** Maximum number of queries waiting for the main thread. Further queries are dropped. */
 export const MAX_WAITING = 4096;
 
-/** Longest time until a worker sees that it should end, or that it has another socket, milliseconds. */
+/** Maximum delay before a worker notices a stop request or a new socket. */
 export const POLL_INTERVAL_MS = 100;

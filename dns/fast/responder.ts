@@ -21,12 +21,13 @@ const HEADER = 12;
 const OPT_BYTES = 11;
 const LIFETIME_MASK = 2 ** LIFETIME_BITS - 1;
 
-/** Lower case of each byte. */
+/** ASCII lowercase lookup table. */
 const LOWER = Uint8Array.from({ length: 256 }, (_, byte) => (byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte));
 
-/** Answers A and AAAA questions, and others about names that have no other records, from the shared table; the answers
- *  are byte for byte those of the main thread. Whatever is not simple (another section filled, EDNS options, unknown
- *  names, errors) is left to the main thread. Allocates nothing. */
+/**
+ * Serves A, AAAA, NODATA and cached responses from the shared table without allocating. The output is byte-identical to
+ * the main thread's. Queries with extra records, EDNS options, unknown names or errors are left to the main thread.
+ */
 export class Responder {
   readonly #words: Int32Array;
   readonly #bytes: Uint8Array;
@@ -46,7 +47,9 @@ export class Responder {
     this.#recursion = recursion ? FLAG.RA : 0;
   }
 
-  /** Writes the reply to the query at `at` to `out`; gives its length, or 0 when the main thread must answer. */
+  /**
+   * Answers the query at offset `at`, writing at offset `out`. Returns the length, or 0 to defer to the main thread.
+   */
   respond(input: Uint8Array, at: number, length: number, output: Uint8Array, out: number): number {
     const hash = this.#readQuery(input, at, length);
     const end = this.#nameEnd;
@@ -59,7 +62,7 @@ export class Responder {
     const limit = this.#limit();
     const answers = Math.min(this.#count, Math.floor((limit - question) / this.#size));
     if (this.#count === 0 && this.#size > limit - question) return 0;
-    // With the header, whose other words are written after.
+    // Copy the header and question. The flags and counts are overwritten below.
     for (let index = 0; index < question; index++) output[out + index] = input[at + index] ?? 0;
     const truncated = answers < this.#count ? FLAG.TC : 0;
     const kept = u16(input, at + 2) & (FLAG.RD | FLAG.CD);
@@ -73,8 +76,7 @@ export class Responder {
     return this.#withOpt(output, out, question + (this.#count === 0 ? this.#size : answers * this.#size));
   }
 
-  /** Makes the reply that was just written at `out` one without records, whose client is to come over TCP; gives its
-   *  length. */
+  /** Strips the records from the last reply and sets TC so that the client retries over TCP. Returns the new length. */
   cut(output: Uint8Array, out: number): number {
     const end = HEADER + this.#nameLength + 4;
     output[out + 2] = (output[out + 2] ?? 0) | (FLAG.TC >> 8);
@@ -83,8 +85,10 @@ export class Responder {
     return this.#withOpt(output, out, end);
   }
 
-  /** Finds the records that answer a type: `#count` of `#size` bytes at `#from`, or none and the SOA record there.
-   *  False when the main thread must answer. */
+  /**
+   * Selects `#count` records of `#size` bytes at `#from`. If `#count` is 0, the selection is the SOA record. Returns
+   * false to defer to the main thread.
+   */
   #chooseRecords(entry: number, type: number): boolean {
     const words = this.#words;
     const head = words[entry] ?? 0;
@@ -106,10 +110,10 @@ export class Responder {
     return true;
   }
 
-  /** Hash of the query's name; `#nameEnd` is 0 when the query is not simple. */
+  /** Returns the hash of the query name. Sets `#nameEnd` to 0 if the fast path cannot handle the query. */
   #readQuery(input: Uint8Array, at: number, length: number): number {
     this.#nameEnd = 0;
-    // Header of a query with one question, and nothing but perhaps an OPT record behind it.
+    // Accept only a standard query with one question and an optional OPT record.
     if (length < HEADER + 5 || ((input[at + 2] ?? 0) & 0xf8) !== 0) return 0;
     if (u16(input, at + 4) !== 1 || u16(input, at + 6) !== 0 || u16(input, at + 8) !== 0) return 0;
     const hash = this.#readName(input, at + HEADER, at + length);
@@ -120,7 +124,7 @@ export class Responder {
     return hash;
   }
 
-  /** Writes the answer of an upstream, if it is cached, not stale, and fits. */
+  /** Writes a cached upstream response if it is fresh and fits. */
   #giveKept(nameHash: number, input: Uint8Array, at: number, output: Uint8Array, out: number): number {
     const flags = u16(input, at + 2);
     if ((flags & FLAG.RD) === 0) return 0;
@@ -154,7 +158,7 @@ export class Responder {
     return this.#withOpt(output, out, question + size);
   }
 
-  /** Goes on hashing with type and flags, which are put behind the name. */
+  /** Appends the type and flags to the key and extends the hash. */
   #hashQuestion(nameHash: number, input: Uint8Array, end: number, flags: number): number {
     const dnssecOk = this.#optSize !== 0 && this.#dnssecOk !== 0;
     const name = this.#name;
@@ -177,7 +181,7 @@ export class Responder {
     }
   }
 
-  /** Hash of the name in lower case, which is left in `#name`; `#nameEnd` is 0 when it isn't one. */
+  /** Copies the lowercased name to `#name` and returns its hash. Sets `#nameEnd` to 0 if the name is invalid. */
   #readName(input: Uint8Array, start: number, end: number): number {
     const name = this.#name;
     this.#nameEnd = 0;
@@ -200,7 +204,7 @@ export class Responder {
     return hash;
   }
 
-  /** Takes the OPT record, when there is just a plain one (RFC 6891 section 6.1.2). */
+  /** Parses the OPT record, if any (RFC 6891 section 6.1.2). Accepts only version 0 without options. */
   #readOpt(input: Uint8Array, offset: number, end: number, additional: number): boolean {
     this.#optSize = 0;
     if (additional === 0) return offset === end;
@@ -233,7 +237,7 @@ export class Responder {
     return true;
   }
 
-  /** So many of the chosen records, beginning with another one for each query id. */
+  /** Copies `answers` of the selected records, rotated by query ID. */
   #copyTurned(answers: number, id: number, output: Uint8Array, to: number): void {
     const size = this.#size;
     const turn = id % this.#count;
@@ -247,12 +251,12 @@ export class Responder {
     for (let index = 0; index < length; index++) output[to + index] = bytes[from + index] ?? 0;
   }
 
-  /** Bytes that a reply may have before its OPT record. */
+  /** Returns the maximum reply size, excluding the OPT record. */
   #limit(): number {
     return this.#optSize === 0 ? PLAIN_UDP_BYTES : Math.min(this.#optSize, EDNS_UDP_BYTES) - OPT_BYTES;
   }
 
-  /** Puts an OPT record behind a reply of so many bytes, when the query had one; gives the length of all. */
+  /** Appends an OPT record if the query had one. Returns the total length. */
   #withOpt(output: Uint8Array, out: number, length: number): number {
     if (this.#optSize === 0) return length;
     const at = out + length;

@@ -25,53 +25,54 @@ import {
 
 const FIRST_SLOTS_LOG2 = 10;
 
-/** Memory that no entry refers to any more, but that a worker may still be reading. */
+/** An unlinked block that a worker may still be reading. */
 interface Retired {
   readonly epoch: number;
   readonly offset: number;
   readonly words: number;
 }
 
-/** Names of the local zones in memory that workers read while this thread, the only one that writes, changes it. An
- *  entry is complete before it is referred to, and never changes; its memory is used again when no worker can be
- *  reading it. The memory is reserved at once, but the machine gives only what is used. */
+/**
+ * A shared-memory hash table of local names and cached responses. The main thread is the only writer. Entries are fully
+ * written before they are linked, and their memory is reused only when no worker can be reading it. The buffer is
+ * reserved up front, but only used pages consume memory.
+ */
 export class SharedTable implements AnswerTable {
   readonly memory: SharedArrayBuffer;
   readonly #words: Int32Array;
   readonly #bytes: Uint8Array;
   readonly #entries = new EntryMaker((soa) => this.#shareSoa(soa));
-  /** Where each SOA record is, by its bytes. They differ in little but a pointer, so they are few, and stay. */
+  /** SOA record offsets by content. They differ mostly in one pointer, so there are few and they are never freed. */
   readonly #soas = new Map<string, number>();
-  /** Free blocks by the class of their size. */
+  /** Free blocks by size class. */
   readonly #free: number[][] = Array.from({ length: SIZE_CLASSES }, () => []);
   #retired: Retired[] = [];
   #end = ARENA;
   #live = 0;
   #used = 0;
 
-  /** `bytes`: memory to reserve. */
+  /** `bytes` is the amount of memory to reserve. */
   constructor(bytes: number) {
     this.memory = new SharedArrayBuffer(bytes);
     this.#words = new Int32Array(this.memory);
     this.#bytes = new Uint8Array(this.memory);
     for (let worker = 0; worker < MAX_WORKERS; worker++) this.#words[CONTROL.workers + worker] = IDLE;
     const slots = this.#allocateSlots(FIRST_SLOTS_LOG2);
-    if (slots === undefined) throw new Error(`${bytes} bytes are too few`);
+    if (slots === undefined) throw new Error(`the DNS table size of ${bytes} bytes is too small`);
     this.#setSlots(FIRST_SLOTS_LOG2, slots);
   }
 
-  /** Names in the table. */
+  /** Number of live entries. */
   get size(): number {
     return this.#live;
   }
 
-  /** Bytes of the memory that were ever used. */
+  /** High-water mark of the arena. */
   get bytesUsed(): number {
     return this.#end * 4;
   }
 
-  /** Publishes what is known of a name, or takes it out. What the workers can't answer is left out: names with aliases,
-   *  and all that there is no room for. */
+  /** Publishes a name, or removes it if `data` is undefined. Skips CNAMEs and entries that do not fit. */
   put(name: Name, data: NameData | undefined): void {
     const { key, keyBytes } = this.#entries.keyOf(name);
     if (keyBytes === 0) return;
@@ -108,7 +109,7 @@ export class SharedTable implements AnswerTable {
     return lived >>> LIFETIME_BITS;
   }
 
-  /** Tells the workers the time, seconds of the monotonic clock. */
+  /** Publishes the monotonic time to the workers. */
   setSeconds(seconds: number): void {
     Atomics.store(this.#words, CONTROL.seconds, seconds);
   }
@@ -152,7 +153,7 @@ export class SharedTable implements AnswerTable {
     this.#growIfFull();
   }
 
-  /** The slot of a name, or the first that it may take. */
+  /** Returns the key's slot, or the first free slot if the key is absent. */
   #slotOf(key: Uint8Array, keyBytes: number, hash: number): number {
     const { first, mask } = this.#slots();
     let free: number | undefined;
@@ -172,7 +173,7 @@ export class SharedTable implements AnswerTable {
     return true;
   }
 
-  /** Twice the slots, or as many without those of removed names, when three of four are taken. */
+  /** Rehashes at 75% load to discard tombstones. Doubles the size if at least half of the slots are live. */
   #growIfFull(): void {
     const { first, log2, mask } = this.#slots();
     if (this.#used * 4 < (mask + 1) * 3) return;
@@ -194,7 +195,7 @@ export class SharedTable implements AnswerTable {
     this.#retire(first, (mask + 1) * 2);
   }
 
-  /** False when there was no room to grow: one slot in eight stays empty, or searches would never end. */
+  /** If the table cannot grow, one slot in eight must stay empty so that lookups terminate. */
   #hasFreeSlots(): boolean {
     const { mask } = this.#slots();
     return this.#used * 8 < (mask + 1) * 7;
@@ -237,7 +238,7 @@ export class SharedTable implements AnswerTable {
     return offset;
   }
 
-  /** What is taken out now may be used again when every worker has begun again since. */
+  /** Marks a block for reuse once every worker has finished its current batch. */
   #retire(offset: number, words: number): void {
     this.#retired.push({ epoch: Atomics.add(this.#words, CONTROL.epoch, 1), offset, words });
   }

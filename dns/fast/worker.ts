@@ -6,24 +6,26 @@ import { HandedQueries } from "./handed.ts";
 import { CONTROL, IDLE, MAX_SOCKETS, MAX_WAITING, POLL_INTERVAL_MS, SOCKET_ROW } from "./layout.ts";
 import { Responder } from "./responder.ts";
 
-/** What a worker is started with. */
+/** The startup message for a worker. */
 export interface WorkerStart {
   readonly memory: SharedArrayBuffer;
-  /** Its number, from 0. */
+  /** Zero-based worker index. */
   readonly worker: number;
   readonly recursion: boolean;
-  /** Where it puts what it leaves to the main thread: the memory of a {@link HandedQueries}. */
+  /** Memory of the {@link QueryRing} that carries queries to the main thread. */
   readonly handed: SharedArrayBuffer;
 }
 
-/** What a worker tells: that there are queries for the main thread, or that it has ended. */
+/** Notifies the main thread that queries are queued or that the worker has stopped. */
 export type WorkerNews = "handed" | "ended";
 
 const BATCH = 64;
-/** Longer queries are dropped: no honest one is that long. */
+/** Maximum query size. Legitimate queries are much shorter, and longer ones are dropped. */
 const SLOT_BYTES = 2048;
-/** A worker rests when more queries than this have come at once, so that its next answers are sent together: it gains
- *  more than the clients wait. Programs with that many questions on their way don't wait for each. */
+/**
+ * After a batch larger than this, the worker pauses briefly so that it can coalesce more replies. Clients with this
+ * many queries in flight gain more from throughput than they lose in latency.
+ */
 const CROWD = 16;
 const REST_MICROSECONDS = 20;
 
@@ -34,9 +36,10 @@ self.onmessage = ({ data }: MessageEvent<WorkerStart>) => {
   tell("ended");
 };
 
-/** Answers until it is asked to end. Its thread does nothing else, so that waiting for datagrams may block it; and
- *  leaves no garbage: the collector, which counts the shared table as this thread's too, would let it grow to more than
- *  that before it came. */
+/**
+ * Serves queries on a dedicated thread with blocking reads. The loop must not allocate: the garbage collector counts
+ * the shared table toward this thread's heap, so garbage would exceed the table size before a collection.
+ */
 class QueryWorker {
   readonly #control: Int32Array;
   readonly #worker: number;
@@ -58,18 +61,18 @@ class QueryWorker {
     const { fds } = this.#poll;
     while (Atomics.load(this.#control, CONTROL.stop) === 0) {
       this.#takeSockets();
-      // With one socket the same call waits and receives.
+      // With a single socket, a blocking receive saves the poll call.
       if (fds.length === 1) this.#answerBatch(fds[0] ?? -1, true);
       else if (this.#poll.wait(POLL_INTERVAL_MS)) this.#answerReady();
       if (this.#mayRest) this.#poll.rest(REST_MICROSECONDS);
       this.#mayRest = false;
     }
-    // No more come by now; those that have come are still answered.
+    // The sockets no longer receive queries. Answer the ones already queued.
     this.#takeSockets();
     for (const fd of fds) while (this.#answerBatch(fd, false) > 0);
   }
 
-  /** Sockets are added, and stay for as long as there are workers. */
+  /** Picks up new sockets. Sockets are never removed while workers run. */
   #takeSockets(): void {
     const row = CONTROL.sockets + this.#worker * SOCKET_ROW;
     const count = Atomics.load(this.#control, row);
@@ -82,7 +85,7 @@ class QueryWorker {
       if (this.#poll.hasSome(index)) this.#answerBatch(fds[index] ?? -1, false);
   }
 
-  /** Gives how many queries came. */
+  /** Returns the number of queries received. */
   #answerBatch(fd: number, wait: boolean): number {
     const batch = this.#batch;
     const received = batch.receive(fd, wait);
@@ -96,7 +99,7 @@ class QueryWorker {
     Atomics.store(this.#control, CONTROL.workers + this.#worker, IDLE);
     if (batch.nextReply > 0) {
       const messages = batch.send(fd);
-      // A full batch means that more are there; and nothing is gained where each answer is for another client.
+      // Pausing does not help if the batch was full or if each reply went to a different client.
       if (received > CROWD && received < BATCH && messages * 1.25 <= received) this.#mayRest = true;
       Atomics.add(this.#control, CONTROL.answered + this.#worker, batch.nextReply);
     }
@@ -104,7 +107,7 @@ class QueryWorker {
     return received;
   }
 
-  /** Bytes of the reply, which is in the slot of the next one; 0 when the main thread must answer. */
+  /** Writes the reply to the next output slot. Returns its length, or 0 to defer to the main thread. */
   #respond(index: number): number {
     const { input, output, sources, nextReply } = this.#batch;
     const out = this.#batch.offsetOf(nextReply);
@@ -114,7 +117,7 @@ class QueryWorker {
     return allowed ? reply : this.#responder.cut(output, out);
   }
 
-  /** False when too many wait already; the query is lost then, as in a full socket. */
+  /** Queues a query for the main thread. If the queue is full, drops the query and returns false. */
   #handOver(fd: number, index: number): boolean {
     const control = this.#control;
     const batch = this.#batch;

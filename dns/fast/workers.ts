@@ -6,38 +6,39 @@ import { CONTROL, IDLE, MAX_SOCKETS, POLL_INTERVAL_MS, SOCKET_ROW } from "./layo
 import type { SharedTable } from "./table.ts";
 import type { WorkerNews, WorkerStart } from "./worker.ts";
 
-/** Receive buffer of each socket, bytes: what comes while a worker is busy elsewhere. */
+/** Receive buffer size per socket. It absorbs bursts while a worker is busy. */
 const RECEIVE_BYTES = 1 << 20;
 
-/** Time before another thread takes the place of one that failed, milliseconds. */
+/** Delay before a failed worker is restarted. */
 const RESTART_MS = 100;
 
-/** Where the threads' code is. The executable holds it under its path in the tree; an absolute path, so that no file
- *  of the working directory can take its place. */
+/**
+ * The worker script, which the executable embeds under its source path. The path is absolute so that a file in the
+ * working directory cannot shadow it.
+ */
 const WORKER = import.meta.url.includes("/$bunfs/")
   ? "/$bunfs/root/dns/fast/worker.js"
   : new URL("./worker.ts", import.meta.url).href;
 
 export interface WorkersOptions {
   readonly table: SharedTable;
-  /** How many, 1 … 64. */
+  /** Number of workers, from 1 to 64. */
   readonly count: number;
-  /** The RA flag of answers. */
+  /** Whether responses set the RA flag. */
   readonly recursion: boolean;
-  /** Takes what the workers can't answer. */
+  /** Handles queries that the workers cannot answer. */
   readonly onHanded: (query: Handed) => void;
-  /** Called when a thread couldn't go on, and another takes its place. */
+  /** Called when a worker fails, before it is restarted. */
   readonly onFailure: (message: string) => void;
 }
 
-/** The threads that answer over UDP. Every address has a socket for each of them; the kernel spreads clients over
- *  them. */
+/** The UDP worker threads. Each has its own socket per address, and the kernel distributes clients among them. */
 export class Workers {
   readonly #options: WorkersOptions;
   readonly #control: Int32Array;
-  /** By the worker's number. */
+  /** Threads by worker index. */
   readonly #threads = new Map<number, Worker>();
-  /** Resolve when a thread has answered its last query. */
+  /** Each promise resolves when its worker has answered its last query. */
   readonly #ended: Promise<void>[] = [];
   readonly #sockets: { readonly fd: number; readonly ip: Ip }[] = [];
 
@@ -51,8 +52,7 @@ export class Workers {
     }
   }
 
-  /** Begins to serve an address too; port 0 lets the kernel choose. Gives the port. Throws a NetError when it can't be
-   *  had. */
+  /** Binds another address and returns the port. Port 0 lets the kernel choose. Throws a NetError if binding fails. */
   listen(ip: Ip, port: number): number {
     const opened: number[] = [];
     try {
@@ -70,24 +70,26 @@ export class Workers {
     return portOf(opened[0] ?? -1);
   }
 
-  /** A query that was handed over is done with. */
+  /** Marks one deferred query as completed. */
   finished(): void {
     Atomics.sub(this.#control, CONTROL.waiting, 1);
   }
 
-  /** Queries that the workers answered by themselves, since the start. */
+  /** Returns the total number of queries answered on the fast path. */
   answered(): number {
     const counts = this.#control.subarray(CONTROL.answered, CONTROL.answered + this.#options.count);
     return counts.reduce((sum, count) => sum + (count >>> 0), 0);
   }
 
-  /** Queries that were handed over and aren't done with. */
+  /** Returns the number of deferred queries still in progress. */
   waiting(): number {
     return Atomics.load(this.#control, CONTROL.waiting);
   }
 
-  /** Takes no more queries, and ends the threads once they have answered those that are there. Others that share the
-   *  addresses get what comes from now on. */
+  /**
+   * Stops receiving, answers queued queries and terminates the threads. New queries go to other processes bound to the
+   * same addresses.
+   */
   async end(): Promise<void> {
     for (const { fd, ip } of this.#sockets) retireDatagram(fd, ip);
     Atomics.store(this.#control, CONTROL.stop, 1);
@@ -95,7 +97,7 @@ export class Workers {
     for (const thread of this.#threads.values()) thread.terminate();
   }
 
-  /** Closes the sockets, after `end`. */
+  /** Closes the sockets. Call after `end`. */
   close(): void {
     for (const { fd } of this.#sockets) closeDatagram(fd);
   }
@@ -107,7 +109,7 @@ export class Workers {
     const take = (): void => {
       for (const query of handed.take()) onHanded(query);
     };
-    let problem = "its thread has ended";
+    let problem = "the DNS worker thread exited";
     thread.addEventListener("message", ({ data }: MessageEvent<WorkerNews>) => {
       if (data === "ended") onEnded();
       else take();
@@ -119,9 +121,9 @@ export class Workers {
       if (Atomics.load(this.#control, CONTROL.stop) !== 0) return onEnded();
       onFailure(problem);
       take();
-      // It reads nothing any more, so that memory may be used again.
+      // A dead worker must not block memory reclamation.
       Atomics.store(this.#control, CONTROL.workers + worker, IDLE);
-      // The kernel goes on giving clients to its sockets, which the next thread finds.
+      // The sockets keep receiving queries, which the replacement thread will answer.
       systemClock.schedule(RESTART_MS, () => this.#start(worker, onEnded));
     });
     const start: WorkerStart = { memory: table.memory, worker, recursion, handed: handed.memory };
@@ -132,7 +134,7 @@ export class Workers {
   #give(worker: number, fd: number): void {
     const row = CONTROL.sockets + worker * SOCKET_ROW;
     const count = this.#control[row] ?? 0;
-    if (count >= MAX_SOCKETS) throw new Error(`more than ${MAX_SOCKETS} addresses`);
+    if (count >= MAX_SOCKETS) throw new Error(`the DNS server cannot listen on more than ${MAX_SOCKETS} addresses`);
     this.#control[row + 1 + count] = fd;
     Atomics.store(this.#control, row, count + 1);
   }

@@ -4,33 +4,32 @@ import { type ExtendedError, encodeOpt } from "../reply.ts";
 
 /** Offsets of a record within a body. */
 export interface AnswerRecord {
-  /** Of the four bytes of its TTL. */
+  /** Offset of the 4-byte TTL. */
   readonly ttlAt: number;
-  /** Of the first byte after it. */
+  /** Offset of the first byte after the record. */
   readonly end: number;
 }
 
-/** What an upstream answered, checked, without header, question and OPT record. */
+/** A validated upstream response without its header, question and OPT record. */
 export interface Answer {
-  /** With the bits from the OPT record. */
+  /** Response code, including the extended bits from the OPT record. */
   readonly rcode: number;
-  /** The upstream found the signatures to be right: the AD flag. */
+  /** The AD flag: the upstream validated the DNSSEC signatures. */
   readonly authenticated: boolean;
-  /** Numbers of records by section. */
+  /** Record counts by section. */
   readonly answers: number;
   readonly authority: number;
   readonly additional: number;
-  /** The records. Pointers in them count from the start of a message, whose question is as long as the one asked. */
+  /** Encoded records. Compression pointers are valid in any message whose question has the original length. */
   readonly body: Uint8Array;
   readonly records: readonly AnswerRecord[];
-  /** Seconds that it may be kept; 0: not at all. */
+  /** Cache lifetime in seconds, or 0 if the response is not cacheable. */
   readonly lifetime: number;
-  /** Why the upstream failed, in its words. */
+  /** The extended error sent by the upstream. */
   readonly extendedError: ExtendedError | undefined;
 }
 
-/** Longest time that anything is kept, seconds: a day for what there is, an hour for what there isn't (RFC 2308
- *  section 5 wants one to three hours at most). */
+/** Maximum cache lifetimes in seconds. RFC 2308 section 5 suggests one to three hours as the negative limit. */
 const MAX_KEPT = { positive: 86_400, negative: 3600 } as const;
 
 export interface LifetimeInput {
@@ -40,9 +39,11 @@ export interface LifetimeInput {
   readonly authority: readonly WireRecord[];
 }
 
-/** Seconds that an answer may be kept: the least TTL of its answers; for a negative one, what the SOA record says (RFC
- *  2308 section 5). Without one, or with an error, not at all. TTLs of 2^31 and more count as 0 (RFC 2181 section
- *  8). */
+/**
+ * Returns the cache lifetime in seconds: the lowest answer TTL, further limited by the SOA record for a negative
+ * response (RFC 2308 section 5). Errors and negative responses without an SOA are not cacheable. TTLs of 2^31 or more
+ * count as 0 (RFC 2181 section 8).
+ */
 export function lifetimeOf({ rcode, message, answers, authority }: LifetimeInput): number {
   if (rcode !== RCODE.NOERROR && rcode !== RCODE.NXDOMAIN) return 0;
   const chain = Math.min(...answers.map(({ ttl }) => (ttl >= 2 ** 31 ? 0 : ttl)));
@@ -52,12 +53,12 @@ export function lifetimeOf({ rcode, message, answers, authority }: LifetimeInput
   return soa === undefined ? 0 : Math.min(chain, soa.ttl, minimumOf(message, soa), MAX_KEPT.negative);
 }
 
-/** The last field of a SOA record's data, which has been checked. */
+/** Reads MINIMUM, the last field of a validated SOA record. */
 function minimumOf(message: Uint8Array, { end }: WireRecord): number {
   return new DataView(message.buffer, message.byteOffset).getUint32(end - 4);
 }
 
-/** The answer, to be kept for so many seconds at most, whoever has it. */
+/** Returns a copy with the cache lifetime and all TTLs capped at `seconds`. */
 export function keptAtMost(answer: Answer, seconds: number): Answer {
   const body = new Uint8Array(answer.body);
   const view = new DataView(body.buffer);
@@ -66,17 +67,19 @@ export function keptAtMost(answer: Answer, seconds: number): Answer {
 }
 
 export interface RelayOptions {
-  /** Bytes that the message may have. */
+  /** Maximum message size in bytes. */
   readonly limit: number;
-  /** Seconds since the answer came. */
+  /** Time since the response was received. */
   readonly ageSeconds: number;
-  /** Instead of the TTLs that are left, seconds: for a stale answer. */
+  /** Overrides all TTLs in a stale response, in seconds. */
   readonly ttl?: number;
   readonly extendedError?: ExtendedError | undefined;
 }
 
-/** The reply to a query with what an upstream answered: the client's id and letters, TTLs less by the age. What is too
- *  long is cut after whole records; the additional section without a word, the others with TC. */
+/**
+ * Builds a reply from an upstream response, using the client's ID and letter case and subtracting the age from each
+ * TTL. Truncates at a record boundary and sets TC unless only additional records were dropped.
+ */
 export function relay(query: Query, answer: Answer, options: RelayOptions): Uint8Array {
   const { answers, authority, body, records } = answer;
   const { extendedError } = options;
@@ -107,7 +110,7 @@ export function relay(query: Query, answer: Answer, options: RelayOptions): Uint
 
 const EMPTY = new Uint8Array(0);
 
-/** AD goes to those who show that they know it (RFC 6840 section 5.8). */
+/** Sets AD only if the query had AD or DO set (RFC 6840 section 5.8). */
 function flagsOf({ flags, edns }: Query, { rcode, authenticated }: Answer): number {
   const told = authenticated && (edns?.dnssecOk === true || (flags & FLAG.AD) !== 0);
   return FLAG.QR | FLAG.RA | (flags & (FLAG.RD | FLAG.CD)) | (told ? FLAG.AD : 0) | (rcode & 0xf);

@@ -8,7 +8,7 @@ import { type Manner, type Question, type SentQuestion, writeQuestion } from "./
 import { orderOf, type Upstream, type UpstreamFailure } from "./upstream.ts";
 import { judge } from "./validate.ts";
 
-/** What came of asking. A failure has the first answer that was of no use, if any came, and what each upstream did. */
+/** The result of an upstream query. A failure includes the first error response, if any, and each upstream's error. */
 export type AskOutcome =
   | { readonly outcome: "answer"; readonly answer: Answer; readonly upstream: Upstream }
   | { readonly outcome: "failed"; readonly unwanted: Answer | undefined; readonly said: string };
@@ -16,24 +16,24 @@ export type AskOutcome =
 export interface AskOptions {
   readonly network: UpstreamNetwork;
   readonly clock: Clock;
-  /** Numbers from 0 to 1 that can't be predicted. */
+  /** Returns a cryptographically random number in [0, 1). */
   readonly random: () => number;
-  /** When an answer must be there, milliseconds from now. */
+  /** Total timeout, measured from the start of the query. */
   readonly deadlineMs: number;
-  /** Told of an upstream that is down from now on, or up again. */
+  /** Called when an upstream goes down or recovers. */
   readonly onChange: (upstream: Upstream, up: boolean) => void;
 }
 
-/** What servers from the time before EDNS say to it (RFC 6891 section 7). */
+/** Response codes from servers that do not support EDNS (RFC 6891 section 7). */
 const CONFUSED: ReadonlySet<number> = new Set([RCODE.FORMERR, RCODE.NOTIMP, RCODE.BADVERS]);
 
-/** What answers a question: a name's records, or that there are none. */
+/** Response codes that count as a definitive answer. */
 const GOOD: ReadonlySet<number> = new Set([RCODE.NOERROR, RCODE.NXDOMAIN]);
 
-/** Messages that one exchange may bring without the true answer; more is a flood. */
+/** An exchange is abandoned as a flood after this many mismatched messages. */
 const MAX_STRANGE = 100;
 
-/** Asks upstreams until one gives a good answer: a name's records, or that there are none. Doesn't reject. */
+/** Queries upstreams until one returns NOERROR or NXDOMAIN. Never rejects. */
 export function ask(question: Question, upstreams: readonly Upstream[], options: AskOptions): Promise<AskOutcome> {
   return new Asking(question, upstreams, options).begin();
 }
@@ -94,7 +94,7 @@ class Asking {
       const judged = judge(message, sent, true);
       if (judged.verdict === "not-ours") return false;
       if (judged.verdict === "answer") this.#judged(upstream, manner, judged.answer, latencyMs);
-      else if (judged.verdict === "garbage") this.#lost(upstream, "garbage", "sent what can't be read");
+      else if (judged.verdict === "garbage") this.#lost(upstream, "garbage", "sent a malformed response");
       else {
         this.#alive(upstream, latencyMs);
         if (!this.#settled) this.#overTcp(upstream, sent, judged.verdict === "case");
@@ -103,8 +103,10 @@ class Asking {
     });
   }
 
-  /** `hasOtherLetters`: over UDP the question came back in other letters. The answer is safe over TCP, where nobody else
-   *  can slip one in; an upstream without that is asked in small letters from now on. */
+  /**
+   * Retries over TCP, which resists spoofing. `hasCaseMismatch` means that the UDP response changed the question's
+   * letter case. If TCP then fails too, case randomization is disabled for the upstream.
+   */
   #overTcp(upstream: Upstream, sent: SentQuestion, hasOtherLetters: boolean): void {
     const onFailure = hasOtherLetters ? () => this.#inSmallLetters(upstream) : undefined;
     this.#exchange(
@@ -114,28 +116,27 @@ class Asking {
       (message, latencyMs) => {
         const judged = judge(message, sent, false);
         if (judged.verdict === "answer") this.#take(upstream, judged.answer, latencyMs);
-        else this.#lost(upstream, "garbage", "sent what can't be read over TCP");
+        else this.#lost(upstream, "garbage", "sent a malformed response over TCP");
         return true;
       },
       onFailure,
     );
   }
 
-  /** An answer over UDP. What it doesn't say may be due to the way that it was asked, so it is asked once more in a
-   *  simpler one. */
+  /** Handles a UDP response. Retries without EDNS or case randomization if either may have caused a failure. */
   #judged(upstream: Upstream, { edns, mixedCase }: Manner, answer: Answer, latencyMs: number): void {
     const hasRecords = answer.answers > 0;
     if (edns && CONFUSED.has(answer.rcode)) {
       upstream.noEdns(this.#options.clock.monotonic());
       this.#again(upstream);
     } else if (mixedCase && !hasRecords && GOOD.has(answer.rcode) && !upstream.hasReadMixedCase) {
-      // To some servers the letters of a name matter.
+      // Some servers match names case-sensitively.
       if (!this.#settled && this.#hedge.again(upstream)) this.#overUdp(upstream, { mixedCase: false });
       else this.#take(upstream, answer, latencyMs);
     } else {
       const now = this.#options.clock.monotonic();
       if (hasRecords && mixedCase) upstream.readMixedCase();
-      // It was asked in small letters because it had found nothing in mixed ones.
+      // The lowercase retry found records that the mixed-case query did not.
       else if (hasRecords && upstream.mannerAt(now).mixedCase) upstream.noMixedCase(now);
       this.#take(upstream, answer, latencyMs);
     }
@@ -149,11 +150,13 @@ class Asking {
   #again(upstream: Upstream): void {
     if (this.#settled) return;
     if (this.#hedge.again(upstream)) this.#overUdp(upstream);
-    else this.#lost(upstream, "garbage", "has sent nothing of use");
+    else this.#lost(upstream, "garbage", "sent no usable response");
   }
 
-  /** Runs until `onMessage` takes a message, the other side fails, or the deadline; beyond the end of the whole too,
-   *  since a late answer tells how slow an upstream is, and none that it is dead. */
+  /**
+   * Runs until `onMessage` accepts a message, the upstream fails or the deadline passes. Continues even after another
+   * upstream has answered, so that latency and health are still measured.
+   */
   #exchange(
     upstream: Upstream,
     over: "udp" | "tcp",
@@ -168,11 +171,11 @@ class Asking {
     const stop = network[over](upstream.endpoint, sent.message, {
       message: (bytes) => {
         if (onMessage(bytes, clock.monotonic() - began)) end();
-        else if (++strange >= MAX_STRANGE) fail("garbage", `sent ${strange} messages that answer nothing`);
+        else if (++strange >= MAX_STRANGE) fail("garbage", `sent ${strange} mismatched responses`);
       },
       failed: (said) => fail("unreachable", said),
     });
-    // An answer that has to be fetched over TCP may have come at the last moment.
+    // A TCP retry may start when the deadline has already been reached.
     const cancel = clock.schedule(Math.max(1, this.#deadline - began), () =>
       fail("timeout", `no answer in ${Math.round(this.#deadline - began)} ms`),
     );
@@ -229,5 +232,5 @@ class Asking {
 }
 
 function reasonOf(upstream: Upstream): string {
-  return upstream.isLooping ? "asks us what we ask it" : "did not answer in time";
+  return upstream.isLooping ? "has a forwarding loop" : "did not answer in time";
 }

@@ -1,36 +1,34 @@
 import type { Answer } from "./answer.ts";
 import { type Question, questionKey } from "./question.ts";
 
-/** How long an answer is cached beyond its time, for when no upstream answers, seconds (RFC 8767 section 5: one to
- *  three days). */
+/** Seconds to retain an expired response for upstream outages. RFC 8767 section 5 suggests one to three days. */
 const MAX_STALE = 86_400;
-/** Bytes that an entry takes beside its content, about: objects, keys, its place in the workers' table. */
+/** Estimated overhead per entry for objects, keys and the shared table slot. */
 const ENTRY_BYTES = 700;
 const RECORD_BYTES = 64;
-/** A cached answer is refreshed when so much of its time has passed and it was used so often. */
+/** An entry with at least `uses` hits is prefetched after `share` of its lifetime. */
 const PREFETCH = { share: 0.9, uses: 3, leastSeconds: 5 } as const;
 
-/** Where fresh answers are put too, so that workers can give them. */
+/** A mirror of fresh responses from which the workers answer. */
 export interface AnswerTable {
-  /** `bornSeconds`: when it came, seconds of the monotonic clock. */
+  /** `bornSeconds` is the monotonic time at which the response arrived. */
   putAnswer(question: Question, answer: Answer, bornSeconds: number): void;
   removeAnswer(question: Question): void;
-  /** How often workers gave the answer since the last time that this was asked. */
+  /** Returns and resets the workers' hit count for the question. */
   takeUses(question: Question): number;
 }
 
-/** A cached answer. */
 export interface CachedAnswer {
   readonly question: Question;
   readonly answer: Answer;
-  /** The upstream that gave it, human-readable. */
+  /** The upstream that sent the response, for display. */
   readonly from: string;
   readonly bornSeconds: number;
   readonly bytes: number;
   uses: number;
 }
 
-/** What is found for a question: `expired` answers are for when there is nothing better. */
+/** A cache lookup result. An expired response is used only as a fallback. */
 export interface CacheHit {
   readonly cached: CachedAnswer;
   readonly ageSeconds: number;
@@ -43,19 +41,18 @@ export interface CacheStatus {
   readonly evicted: number;
 }
 
-/** Answers of others, for as long as these allow, within a bound of bytes. When it is full, the oldest that wasn't used
- *  since it was last looked at goes. Pure: given the monotonic time in whole seconds. */
+/** A size-limited response cache with second-chance eviction. Callers pass the monotonic time in whole seconds. */
 export class AnswerCache {
   readonly #limit: number;
   readonly #table: AnswerTable;
   readonly #entries = new Map<string, CachedAnswer>();
-  /** Keys by the second in which they are due to be refreshed. */
+  /** Keys by prefetch time, in seconds. */
   readonly #dueAt = new Map<number, Set<string>>();
   #dueUntil: number | undefined;
   #bytes = 0;
   #evicted = 0;
 
-  /** `limit`: bytes. */
+  /** `limit` is the capacity in bytes. */
   constructor(limit: number, table: AnswerTable) {
     this.#limit = limit;
     this.#table = table;
@@ -75,7 +72,7 @@ export class AnswerCache {
     return { cached, ageSeconds, expired };
   }
 
-  /** Keeps an answer instead of the one before; one that may not be cached only takes that away. */
+  /** Replaces the cached response. An uncacheable response only removes the previous entry. */
   put(question: Question, answer: Answer, from: string, now: number): void {
     const key = questionKey(question);
     const before = this.#entries.get(key);
@@ -89,7 +86,7 @@ export class AnswerCache {
     this.#evict();
   }
 
-  /** Questions that were asked often and whose answers will soon be stale. */
+  /** Returns the popular questions that are due for prefetching. */
   takeDue(now: number): readonly Question[] {
     const due: Question[] = [];
     for (let second = this.#dueUntil ?? now; second <= now; second++) {

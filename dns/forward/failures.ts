@@ -1,9 +1,10 @@
 import type { AskOutcome } from "./ask.ts";
 
-/** How long no upstream is asked again after a failure, milliseconds: RFC 9520 section 3.2 wants 1 s at least. Each
- *  further one doubles it, up to what RFC 8767 section 5 gives for stale answers. */
+/**
+ * Exponential backoff after a resolution failure. The minimum is from RFC 9520 section 3.2, and the maximum is from RFC
+ * 8767 section 5.
+ */
 const PAUSE_MS = { first: 1000, longest: 30_000 } as const;
-/** Questions that are remembered at a time. */
 const MAX_QUESTIONS = 10_000;
 
 type Failure = Extract<AskOutcome, { outcome: "failed" }>;
@@ -14,8 +15,10 @@ interface Remembered {
   readonly until: number;
 }
 
-/** Questions that no upstream could answer, so that whoever repeats one doesn't make us repeat it to them. Pure: given
- *  the monotonic time in milliseconds. */
+/**
+ * Caches resolution failures so that client retries do not flood the upstreams. Callers pass the monotonic time in
+ * milliseconds.
+ */
 export class Failures {
   readonly #remembered = new Map<string, Remembered>();
 
@@ -26,13 +29,13 @@ export class Failures {
     this.#remembered.set(key, { failure, pauseMs, until: now + pauseMs });
   }
 
-  /** What came of the question a moment ago; undefined when it may be asked again. */
+  /** Returns the cached failure, or undefined if the query may be retried. */
   recent(key: string, now: number): Failure | undefined {
     const found = this.#remembered.get(key);
     return found !== undefined && now < found.until ? found.failure : undefined;
   }
 
-  /** Whether it had no answer the last time. */
+  /** Returns true if the last attempt failed, even if the backoff has expired. */
   has(key: string): boolean {
     return this.#remembered.has(key);
   }

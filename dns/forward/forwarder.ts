@@ -17,71 +17,72 @@ import { type Question, questionKey, questionOf } from "./question.ts";
 import { type ForwardZone, Routes, refuseOwn } from "./route.ts";
 import { Upstream, type UpstreamStatus } from "./upstream.ts";
 
-/** What a server needs of one who asks others. */
+/** The forwarder interface that the server depends on. */
 export interface Forwarding {
-  /** The answer to a query about a name outside the local zones: a message, or a reply to encode. Doesn't reject. */
+  /** Resolves an external name. Returns an encoded message or a reply to encode. Never rejects. */
   forward(query: Query, transport: Transport): Promise<Uint8Array | Reply>;
-  /** Puts answers where workers find them too. To be called before the first query. */
+  /** Mirrors cached responses to the workers' table. Call before the first query. */
   publishTo(table: AnswerTable): void;
 }
 
-/** When a client must have an answer, milliseconds: before resolvers with short patience ask again (2 s and more). What
- *  an upstream answers later is cached for the next client. */
+/** Default query timeout. It is shorter than the 2 s after which the fastest client resolvers retry. */
 const DEADLINE_MS = 1800;
-/** When a client gets a stale answer while upstreams are still silent, milliseconds. */
+/** How long to wait for upstreams before serving a stale response. */
 const STALE_AFTER_MS = 700;
-/** TTL of a stale answer, seconds (RFC 8767 section 4). */
+/** TTL of a stale response, in seconds (RFC 8767 section 4). */
 const STALE_TTL = 30;
-/** Least time between two lines of the log about one upstream, milliseconds. */
+/** Minimum interval between warnings about the same upstream. */
 const LOG_GAP_MS = 1000;
-/** Seconds between two looks at upstreams that seem well. */
+/** Seconds between probes of healthy upstreams. */
 const POLL_BEATS = 30;
-/** Questions in work at a time. */
+/** Maximum number of distinct queries in flight. */
 const MAX_FLIGHTS = 1000;
 
 export interface ForwarderOptions {
-  /** Who is asked about names, by zone; the root zone, empty, for all the rest. */
+  /** Upstreams by zone. The root zone (an empty name) is the default. */
   readonly zones: readonly ForwardZone[];
-  /** Where this server listens, each address of the machine in place of "any address": upstreams there are refused. */
+  /** This server's endpoints, with wildcard addresses expanded. They are rejected as upstreams. */
   readonly own: readonly Endpoint[];
-  /** Memory for answers, bytes; 0 for none. */
+  /** Cache capacity. 0 disables the cache. */
   readonly cacheBytes: number;
   readonly network: UpstreamNetwork;
   readonly clock: Clock;
-  /** Numbers from 0 to 1 that can't be predicted: ids, letters and ports rest on them. */
+  /** Returns a cryptographically random number in [0, 1). Spoofing resistance depends on it. */
   readonly random: () => number;
   readonly log: Log;
-  /** Milliseconds until a client is told that no upstream answered. */
+  /** How long to wait for upstreams before failing a query. */
   readonly deadlineMs?: number;
 }
 
-/** Of the histogram, seconds: those of DC/OS. */
+/** Histogram bucket bounds in seconds, matching DC/OS. */
 const BOUNDS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5];
 
-/** How long clients waited for names of a forward zone, and how often for nothing. */
+/** Response times and failure count for a forward zone. */
 export interface ZoneTimes {
   readonly durations: Histogram;
   failures: number;
 }
 
-/** How forwarding goes, for operators and metrics. */
+/** Forwarder statistics for status output and metrics. */
 export interface ForwarderStatus {
   readonly zones: readonly { readonly zone: Name; readonly upstreams: readonly UpstreamStatus[] }[];
   readonly cache: CacheStatus;
-  /** Questions in work. */
+  /** Number of queries in flight. */
   readonly flights: number;
   readonly counters: Readonly<Record<ForwardCounter, number>>;
 }
 
-/** `hits`: cached answers, by the main thread; `joined`: clients that waited for another one's question;
- *  `stale`: stale answers; `failed`: clients that got none. */
+/**
+ * `hits` counts cache hits on the main thread, `joined` counts queries merged with one in flight, `stale` counts stale
+ * responses, and `failed` counts unresolved queries.
+ */
 export type ForwardCounter = "queries" | "hits" | "asked" | "joined" | "prefetched" | "stale" | "failed";
 
-/** What is known of a name that others answer for. */
+/** The forward zone, upstreams and cache state for an external name. */
 export interface Explained {
   readonly zone: Name;
   readonly upstreams: readonly UpstreamStatus[];
-  /** The kept answer, if there is one. */
+  /** The cached response, if any. */
   readonly kept:
     | {
         readonly from: string;
@@ -92,18 +93,17 @@ export interface Explained {
     | undefined;
 }
 
-/** Answers queries about names outside the local zones by asking others. */
+/** Resolves external names through upstream resolvers. */
 export class Forwarder implements Forwarding {
-  /** By zone. These come from the settings, so there are few. */
+  /** Bounded by the number of configured zones. */
   readonly #times = new Map<Name, ZoneTimes>();
   readonly #options: ForwarderOptions;
   readonly #deadlineMs: number;
   readonly #upstreams = new Map<string, Upstream>();
   readonly #probes: Probes;
   readonly #flights = new Map<string, Promise<AskOutcome>>();
-  /** By question: what was said when no upstream could answer. */
   readonly #failures = new Failures();
-  /** When each upstream was last written about, milliseconds. */
+  /** Time of the last warning about each upstream, in milliseconds. */
   readonly #logged = new Map<string, number>();
   readonly #counters: Record<ForwardCounter, number> = {
     queries: 0,
@@ -135,8 +135,10 @@ export class Forwarder implements Forwarding {
     this.#cache = new AnswerCache(this.#options.cacheBytes, table);
   }
 
-  /** Asks others from now on. What is known of upstreams that stay is kept, answers are not. Throws a NetError
-   *  `invalid`, and changes nothing, for an upstream that is this server itself. */
+  /**
+   * Replaces the forward zones and clears the cache. Remaining upstreams keep their health statistics. If an upstream
+   * is this server itself, throws a NetError `invalid` and changes nothing.
+   */
   setZones(zones: readonly ForwardZone[]): void {
     if (JSON.stringify(textOf(zones)) === JSON.stringify(textOf(this.#routes.zones()))) return;
     this.#routes = this.#routesFor(zones);
@@ -154,7 +156,7 @@ export class Forwarder implements Forwarding {
     return reply;
   }
 
-  /** How long clients waited for names of each zone, and how often for nothing. */
+  /** Returns response times and failure counts by zone. */
   times(): ReadonlyMap<Name, ZoneTimes> {
     return this.#times;
   }
@@ -163,7 +165,8 @@ export class Forwarder implements Forwarding {
     const refusal = this.#refusalOf(query, transport);
     if (refusal !== undefined) return refusal;
     const route = this.#routes.routeOf(query.name);
-    if (route === undefined) return refused(EXTENDED_ERROR.NOT_AUTHORITATIVE, "nobody to ask for this name");
+    if (route === undefined)
+      return refused(EXTENDED_ERROR.NOT_AUTHORITATIVE, "no upstream is configured for this name");
     this.#counters.queries++;
     const question = questionOf(query);
     const found = this.#cache.get(question, this.#seconds());
@@ -179,7 +182,7 @@ export class Forwarder implements Forwarding {
     if (found !== undefined) return give(found.cached.answer, this.#staleOptions(found));
     this.#counters.failed++;
     if (asked === undefined || asked === "busy")
-      return servfail(EXTENDED_ERROR.NOT_READY, "too many questions at once");
+      return servfail(EXTENDED_ERROR.NOT_READY, "too many concurrent queries");
     const error = { code: EXTENDED_ERROR.NO_REACHABLE_AUTHORITY, text: asked.said };
     if (asked.unwanted === undefined) return emptyReply(RCODE.SERVFAIL, error);
     return give(asked.unwanted, { ageSeconds: 0, extendedError: asked.unwanted.extendedError ?? error });
@@ -194,7 +197,7 @@ export class Forwarder implements Forwarding {
     };
   }
 
-  /** Which upstreams a name goes to, and what is cached of it; undefined when it goes to none. */
+  /** Describes how a name is forwarded. Returns undefined if it has no upstreams. */
   explain(name: Name, type: number): Explained | undefined {
     const route = this.#routes.routeOf(name);
     if (route === undefined) return undefined;
@@ -215,20 +218,23 @@ export class Forwarder implements Forwarding {
     this.#probes.stop();
   }
 
-  /** What is never forwarded: transfers and other meta types, questions that don't want recursion, and over UDP those
-   *  for everything, whose answers are large (RFC 8482). */
+  /**
+   * Rejects looped probes, zone transfers, other meta types and queries without RD. ANY over UDP gets a truncated reply
+   * because the response would be large (RFC 8482).
+   */
   #refusalOf({ name, type, flags }: Query, transport: Transport): Reply | undefined {
-    if (this.#probes.hasComeBack(name))
-      return refused(EXTENDED_ERROR.PROHIBITED, "this question has come back to its asker");
+    if (this.#probes.hasComeBack(name)) return refused(EXTENDED_ERROR.PROHIBITED, "forwarding loop detected");
     if (type === TYPE.OPT || (type >= 128 && type <= 254))
-      return refused(EXTENDED_ERROR.NOT_SUPPORTED, "this type is not asked of others");
+      return refused(EXTENDED_ERROR.NOT_SUPPORTED, "this query type is not forwarded");
     if ((flags & FLAG.RD) === 0) return refused(EXTENDED_ERROR.NOT_AUTHORITATIVE, "recursion is not desired");
     if (type === TYPE.ANY && transport === "udp") return { ...emptyReply(RCODE.NOERROR), truncated: true };
     return undefined;
   }
 
-  /** Asks, unless no upstream could answer a moment ago. With a stale answer at hand it waits for a while; not at all
-   *  when none could answer the last time. */
+  /**
+   * Queries the upstreams unless a recent failure is cached. If a stale response is available, waits only briefly, or
+   * not at all if the previous attempt failed.
+   */
   async #askUnlessStale(
     question: Question,
     route: ForwardZone,
@@ -248,7 +254,7 @@ export class Forwarder implements Forwarding {
     return first;
   }
 
-  /** One exchange for all who ask the same at the same time. */
+  /** Merges identical concurrent queries into one upstream query. */
   #asked(question: Question, route: ForwardZone): Promise<AskOutcome> | "busy" {
     const key = questionKey(question);
     const flying = this.#flights.get(key);
@@ -284,7 +290,7 @@ export class Forwarder implements Forwarding {
       return;
     }
     this.#failures.delete(key);
-    // Routes that changed meanwhile may lead elsewhere.
+    // Do not cache the response if the forward zones changed in the meantime.
     if (this.#routes.routeOf(question.name) !== route) return;
     this.#cache.put(question, asked.answer, endpointText(asked.upstream.endpoint), now);
   }
@@ -292,7 +298,7 @@ export class Forwarder implements Forwarding {
   #staleOptions({ cached, ageSeconds }: CacheHit): Omit<RelayOptions, "limit"> {
     this.#counters.stale++;
     const code = cached.answer.rcode === RCODE.NXDOMAIN ? EXTENDED_ERROR.STALE_NXDOMAIN : EXTENDED_ERROR.STALE_ANSWER;
-    const text = `no upstream answers; ${cached.from} said this ${ageSeconds} s ago, for ${cached.answer.lifetime} s`;
+    const text = `no upstream answers; cached from ${cached.from} ${ageSeconds} s ago with TTL ${cached.answer.lifetime} s`;
     return { ageSeconds, ttl: STALE_TTL, extendedError: { code, text } };
   }
 
@@ -310,7 +316,7 @@ export class Forwarder implements Forwarding {
     });
   }
 
-  /** Whoever nobody asks may have ended, or begun to lie; those that are down are looked at more often anyway. */
+  /** Detects idle upstreams that have failed or started to hijack NXDOMAIN. Failed ones have their own schedule. */
   #lookAtGood(): void {
     for (const upstream of this.#upstreams.values()) if (!upstream.isDown) this.#probes.look(upstream);
   }
@@ -358,7 +364,7 @@ export class Forwarder implements Forwarding {
     }
   };
 
-  /** One that goes up and down many times a second doesn't fill the log. */
+  /** Rate-limits warnings so that a flapping upstream cannot flood the log. */
   #logFor(upstream: string): Log["warn"] {
     const { log, clock } = this.#options;
     const now = clock.monotonic();

@@ -1,17 +1,19 @@
-/** How often one question is sent at most, to all and to one of them (RFC 9520 section 3.1). */
+/** Maximum attempts per query, in total and per upstream (RFC 9520 section 3.1). */
 const MAX_ATTEMPTS = 6;
 const ATTEMPTS_EACH = 3;
-/** Shortest time until one who was asked is asked the same again, milliseconds. */
+/** Minimum delay before retransmitting to the same upstream. */
 const AGAIN_MS = 250;
 
 export interface Candidate<T> {
   readonly upstream: T;
-  /** How long to wait for it before another is asked too, milliseconds. */
+  /** How long to wait for this upstream before also querying the next. */
   readonly patienceMs: number;
 }
 
-/** When to ask whom: the best at once; the next when the one before is later than it usually is, or has failed; all of
- *  them again when nothing came. Pure: given the monotonic time, it says what is due. */
+/**
+ * Schedules hedged requests. The best upstream is queried immediately, and the next when the previous one fails or is
+ * slower than usual. If none responds, all are retried. Callers pass the monotonic time.
+ */
 export class Hedge<T> {
   readonly #candidates: readonly Candidate<T>[];
   readonly #given = new Set<T>();
@@ -21,14 +23,14 @@ export class Hedge<T> {
   #asked = 0;
   #dueAt: number;
 
-  /** `candidates` in the order of asking; `deadline`: when the client must have an answer. */
+  /** `candidates` are in order of preference. `deadline` is the time at which the query fails. */
   constructor(candidates: readonly Candidate<T>[], now: number, deadline: number) {
     this.#candidates = candidates;
     this.#deadline = deadline;
     this.#dueAt = now;
   }
 
-  /** The upstream to ask now; undefined when there is none. */
+  /** Returns the upstream to query now, if any. */
   due(now: number): T | undefined {
     if (now < this.#dueAt || this.isOver(now)) return undefined;
     const next = this.#next();
@@ -43,31 +45,31 @@ export class Hedge<T> {
     return next.upstream;
   }
 
-  /** Counts one more question to an upstream that needs it in another form; false when it has had enough. */
+  /** Counts a retry with different query options. Returns false if the upstream has no attempts left. */
   again(upstream: T): boolean {
     const may = this.#mayAsk(upstream);
     if (may) this.#count(upstream);
     return may;
   }
 
-  /** An upstream that was asked is of no use for this question: another is asked at once. */
+  /** Excludes a failed upstream from this query and makes the next one due immediately. */
   lost(upstream: T, now: number): void {
     this.#given.add(upstream);
     this.#waitingFor.delete(upstream);
     this.#dueAt = Math.min(this.#dueAt, now);
   }
 
-  /** True when no answer can come any more in time. */
+  /** Returns true if the deadline has passed or no upstream can still respond. */
   isOver(now: number): boolean {
     return now >= this.#deadline || (this.#waitingFor.size === 0 && this.#next() === undefined);
   }
 
-  /** When to look again: an upstream is due then, or it is over. */
+  /** Returns the time of the next attempt or the deadline, whichever is first. */
   wakeAt(): number {
     return this.#next() === undefined ? this.#deadline : Math.min(this.#dueAt, this.#deadline);
   }
 
-  /** Those who were asked and have neither failed nor answered. */
+  /** Returns the upstreams with outstanding requests. */
   waitingFor(): readonly T[] {
     return [...this.#waitingFor];
   }

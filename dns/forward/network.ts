@@ -5,22 +5,23 @@ import { messageOf } from "../../lib/error.ts";
 import { TCP_BYTES } from "../codes.ts";
 import type { Endpoint } from "../endpoint.ts";
 
-/** Told what comes of a message that was sent; either is called any number of times until the exchange is called off,
- *  and never before the call that sends it has returned. */
+/** Callbacks for one exchange. They are never called synchronously and may fire repeatedly until cancellation. */
 export interface Replies {
   message(bytes: Uint8Array): void;
-  /** Nothing can come any more; `said` is the other side's or the kernel's word. */
+  /** Reports that no further response can arrive. `said` is the cause. */
   failed(said: string): void;
 }
 
-/** How upstreams are reached. Each exchange has a socket of its own, so that its port is as hard to guess as the kernel
- *  can make it, and what others send to that socket never arrives (RFC 5452 section 9.2). What is returned ends it. */
+/**
+ * Transport to upstreams. Each exchange uses its own connected socket, so the kernel randomizes the source port and
+ * filters other senders (RFC 5452 section 9.2). The returned function cancels the exchange.
+ */
 export interface UpstreamNetwork {
   udp(to: Endpoint, message: Uint8Array, replies: Replies): Cancel;
   tcp(to: Endpoint, message: Uint8Array, replies: Replies): Cancel;
 }
 
-/** The machine's own network. */
+/** The transport that uses real sockets. */
 export const systemNetwork: UpstreamNetwork = { udp, tcp };
 
 function udp({ ip, port }: Endpoint, message: Uint8Array, replies: Replies): Cancel {
@@ -33,11 +34,11 @@ function udp({ ip, port }: Endpoint, message: Uint8Array, replies: Replies): Can
     data(_: unknown, bytes: Uint8Array) {
       if (!ended) replies.message(Uint8Array.from(bytes));
     },
-    // A connected socket learns when nothing listens there.
+    // A connected socket receives ICMP port unreachable errors.
     error: (...given: readonly unknown[]) => fail(given.at(-1)),
   };
-  // Where there is no route, opening and sending throw instead of rejecting.
-  // Bun takes an IPv4 socket when it isn't asked for another.
+  // Bun opens an IPv4 socket unless the hostname is IPv6. Promise.try is needed because Bun throws synchronously if
+  // there is no route.
   const hostname = ip.family === 6 ? "::" : "0.0.0.0";
   Promise.try(() => Bun.udpSocket({ hostname, connect: { hostname: formatIp(ip), port }, socket }))
     .then((opened) => {
@@ -72,9 +73,9 @@ function tcp({ ip, port }: Endpoint, message: Uint8Array, replies: Replies): Can
         const whole = Uint8Array.from(received.subarray(2, length + 2));
         received = received.subarray(length + 2);
         replies.message(whole);
-      } else if (received.length > TCP_BYTES + 2) fail("it sends more than one message can have");
+      } else if (received.length > TCP_BYTES + 2) fail("sent an oversized response");
     },
-    close: () => fail("it closed the connection"),
+    close: () => fail("closed the connection"),
     error: (_: unknown, error: Error) => fail(messageOf(error)),
     connectError: (_: unknown, error: Error) => fail(messageOf(error)),
   };

@@ -6,10 +6,10 @@ import { writeQuestion } from "./question.ts";
 import type { Upstream } from "./upstream.ts";
 import { judge } from "./validate.ts";
 
-/** Names that only probes have; nobody owns what is below it (RFC 6761 section 6.2). */
+/** Domain for probe queries. `.test` is reserved (RFC 6761 section 6.2). */
 const PROBE_ZONE: Name = "loop.dcos-net.test";
 const GOOD: ReadonlySet<number> = new Set([RCODE.NOERROR, RCODE.NXDOMAIN]);
-/** How long an upstream may take to answer a probe, milliseconds. */
+/** Probe timeout. */
 const PROBE_MS = 2000;
 /** A first measurement above this is repeated once. The first probe is sent while the agent starts, so its response
  *  can wait for a busy event loop, and the upstream would be reported as slow until enough queries correct that. */
@@ -18,20 +18,19 @@ const MAX_TRUSTED_FIRST_LATENCY_MS = 200;
 export interface ProbeOptions {
   readonly network: UpstreamNetwork;
   readonly clock: Clock;
-  /** Numbers from 0 to 1 that can't be predicted. */
+  /** Returns a cryptographically random number in [0, 1). */
   readonly random: () => number;
-  /** Told of an upstream that is down from now on, or up again. */
+  /** Called when an upstream goes down or recovers. */
   readonly onChange: (upstream: Upstream, up: boolean) => void;
 }
 
 interface Probe {
   readonly upstream: Upstream;
-  /** It came back to us. */
+  /** True if the probe was forwarded back to this server. */
   looped: boolean;
 }
 
-/** Asks upstreams for names that nobody has, to learn two things: that one which was down answers again, and, when such
- *  a question comes back to this server, that asking it leads in a circle. */
+/** Queries upstreams for random nonexistent names to detect recovery and forwarding loops. */
 export class Probes {
   readonly #options: ProbeOptions;
   readonly #open = new Map<Name, Probe>();
@@ -41,14 +40,14 @@ export class Probes {
     this.#options = options;
   }
 
-  /** Asks when it is time to; not at all while it is being asked. */
+  /** Schedules a probe after the upstream's backoff, unless one is already pending. */
   later(upstream: Upstream): void {
     if (this.#cancels.has(upstream)) return;
     const cancel = this.#options.clock.schedule(upstream.nextProbeMs(), () => this.look(upstream));
     this.#cancels.set(upstream, cancel);
   }
 
-  /** Asks now, and again until it answers, if it doesn't. */
+  /** Probes immediately and retries until the upstream responds. */
   look(upstream: Upstream, isRepeat = false): void {
     const { network, clock, random, onChange } = this.#options;
     this.forget(upstream);
@@ -76,7 +75,7 @@ export class Probes {
       message: (bytes) => {
         const judged = judge(bytes, sent, true);
         if (judged.verdict === "not-ours") return;
-        // One that led in a circle must show that it leads elsewhere now.
+        // A looping upstream counts as recovered only when it resolves the probe.
         if (judged.verdict === "answer")
           upstream.noteInvention(judged.answer.rcode === RCODE.NOERROR && judged.answer.answers > 0);
         const resolves = judged.verdict === "answer" && GOOD.has(judged.answer.rcode);
@@ -97,7 +96,7 @@ export class Probes {
     this.#cancels.set(upstream, end);
   }
 
-  /** True for a name that we are asking an upstream for just now: it, or one that it asks, asks us. */
+  /** Returns true if the name belongs to a pending probe, and marks that probe's upstream as looping. */
   hasComeBack(name: Name): boolean {
     const probe = this.#open.get(name);
     if (probe === undefined) return false;
@@ -105,13 +104,13 @@ export class Probes {
       const { clock, onChange } = this.#options;
       probe.looped = true;
       const wasLooping = probe.upstream.isLooping;
-      probe.upstream.failed(clock.monotonic(), "loop", "asks us what we ask it");
+      probe.upstream.failed(clock.monotonic(), "loop", "has a forwarding loop");
       if (!wasLooping) onChange(probe.upstream, false);
     }
     return true;
   }
 
-  /** Asks it no more. */
+  /** Stops probing the upstream. */
   forget(upstream: Upstream): void {
     this.#cancels.get(upstream)?.();
     this.#cancels.delete(upstream);

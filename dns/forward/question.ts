@@ -2,13 +2,13 @@ import { CLASS, EDNS_UDP_BYTES, FLAG, TYPE } from "../codes.ts";
 import type { Query } from "../message.ts";
 import { type Name, nameBytes } from "../name.ts";
 
-/** What is asked of others, and what an answer is cached under: two clients whose questions are equal get the same. */
+/** The query fields that are forwarded upstream. Together they form the cache key. */
 export interface Question {
   readonly name: Name;
   readonly type: number;
-  /** The client wants signatures (RFC 3225). */
+  /** The DO bit: the client requests DNSSEC records (RFC 3225). */
   readonly dnssecOk: boolean;
-  /** The client checks signatures by itself (RFC 4035 section 3.2.2). */
+  /** The CD bit: the client does its own validation (RFC 4035 section 3.2.2). */
   readonly checkingDisabled: boolean;
 }
 
@@ -16,12 +16,11 @@ export function questionOf({ name, type, flags, edns }: Query): Question {
   return { name, type, dnssecOk: edns?.dnssecOk === true, checkingDisabled: (flags & FLAG.CD) !== 0 };
 }
 
-/** Equal for equal questions. */
 export function questionKey({ name, type, dnssecOk, checkingDisabled }: Question): string {
   return `${name} ${type} ${flagsOf(dnssecOk, checkingDisabled)}`;
 }
 
-/** The two flags in one number: as the workers find kept answers by it too. */
+/** Packs DO and CD into one number, which is also part of the shared table key. */
 export function flagsOf(dnssecOk: boolean, checkingDisabled: boolean): number {
   return (dnssecOk ? 1 : 0) | (checkingDisabled ? 2 : 0);
 }
@@ -29,27 +28,28 @@ export function flagsOf(dnssecOk: boolean, checkingDisabled: boolean): number {
 /** A question as it was sent to an upstream. */
 export interface SentQuestion {
   readonly id: number;
-  /** Question section, its letters in random case. */
+  /** The question section, with the letter case as sent. */
   readonly question: Uint8Array;
   readonly message: Uint8Array;
 }
 
-/** How an upstream is asked; what it can't take is left out. */
+/** Optional query features. Each is disabled if the upstream does not support it. */
 export interface Manner {
   readonly edns: boolean;
   readonly mixedCase: boolean;
 }
 
-/** The message that asks an upstream, with random id and letter case (draft-vixie-dnsext-dns0x20): what an answer must
- *  repeat, and what an attacker who doesn't see the question can't guess. `random` gives numbers from 0 to 1, and must
- *  not be predictable. The name must be one that can be sent. */
+/**
+ * Encodes an upstream query for a valid name. The response must echo the random ID and letter case, which an off-path
+ * attacker cannot guess (draft-vixie-dnsext-dns0x20). `random` must return cryptographically random numbers in [0, 1).
+ */
 export function writeQuestion(question: Question, { edns, mixedCase }: Manner, random: () => number): SentQuestion {
   const plain = nameBytes(question.name) ?? new Uint8Array(1);
   const name = mixedCase ? mixCase(plain, random) : plain;
   const section = Uint8Array.from([...name, question.type >> 8, question.type & 0xff, 0, CLASS.IN]);
   const opt = edns ? optRecord(question.dnssecOk) : [];
   const id = Math.floor(random() * 65_536);
-  // AD asks whether the answer was found to be right (RFC 6840 section 5.7).
+  // Setting AD requests the DNSSEC validation result (RFC 6840 section 5.7).
   const flags = FLAG.RD | FLAG.AD | (question.checkingDisabled ? FLAG.CD : 0);
   const header = [id >> 8, id & 0xff, flags >> 8, flags & 0xff, 0, 1, 0, 0, 0, 0, 0, edns ? 1 : 0];
   return { id, question: section, message: Uint8Array.from([...header, ...section, ...opt]) };

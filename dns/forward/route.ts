@@ -2,22 +2,22 @@ import { NetError } from "../../lib/error.ts";
 import { type Endpoint, endpointText, tryParseUpstream } from "../endpoint.ts";
 import { type Name, parentOf, parseName } from "../name.ts";
 
-/** Upstreams of one zone at most; the rest would never be asked. */
+/** Maximum number of upstreams per zone. */
 const MAX_UPSTREAMS = 16;
 
-/** A part of the name space with those who are asked about it. */
+/** A domain and the upstreams that resolve it. */
 export interface ForwardZone {
-  /** Names at and below it; the root, empty, is all that no other zone has. */
+  /** Matches this name and its subdomains. The root (an empty name) is the default zone. */
   readonly zone: Name;
-  /** Best first where nothing is known of them. With none, names below the zone are refused. */
+  /** Upstreams in initial order of preference. If empty, queries for the zone are refused. */
   readonly upstreams: readonly Endpoint[];
-  /** Nobody has said that these serve the zone: they may, and are no trouble if they don't. */
+  /** The upstreams were inferred rather than configured, so it is not a problem if they never respond. */
   readonly assumed?: boolean;
-  /** Seconds that answers may be kept at most, here and by whoever asks; as long as they say when absent. */
+  /** Optional cap on the cache lifetime and on TTLs sent to clients, in seconds. */
   readonly keptMost?: number;
 }
 
-/** `corp.example=10.0.0.1,10.0.0.2:5353`; undefined for anything else. */
+/** Parses `corp.example=10.0.0.1,10.0.0.2:5353`. Returns undefined for invalid input. */
 export function tryParseForwardZone(text: string): ForwardZone | undefined {
   const [name = "", list = ""] = text.split(/=(.*)/s);
   const zone = parseName(name);
@@ -27,21 +27,21 @@ export function tryParseForwardZone(text: string): ForwardZone | undefined {
   return isWhole ? { zone, upstreams } : undefined;
 }
 
-/** Says who is asked about a name: the longest zone that it is under, however the zones were ordered. */
+/** Selects the forward zone for a name by longest suffix match. */
 export class Routes {
   readonly #zones: ReadonlyMap<Name, ForwardZone>;
 
-  /** Of two zones of one name the later holds. Throws a NetError `invalid` for more upstreams than are ever asked. */
+  /** If a zone is listed twice, the last entry wins. Throws a NetError `invalid` if a zone has too many upstreams. */
   constructor(zones: readonly ForwardZone[]) {
     for (const { zone, upstreams } of zones) {
       if (upstreams.length <= MAX_UPSTREAMS) continue;
-      const said = `${upstreams.length} upstreams, and at most ${MAX_UPSTREAMS} are used`;
-      throw new NetError("invalid", { tried: `forward names of zone ${zone === "" ? "." : zone}`, said });
+      const said = `the zone has ${upstreams.length} upstreams, but at most ${MAX_UPSTREAMS} are allowed`;
+      throw new NetError("invalid", { tried: `forward zone ${zone === "" ? "." : zone}`, said });
     }
     this.#zones = new Map(zones.map((zone) => [zone.zone, zone]));
   }
 
-  /** Undefined when the name is not forwarded. */
+  /** Returns undefined if the name is not forwarded. */
   routeOf(name: Name): ForwardZone | undefined {
     for (let rest = name; ; rest = parentOf(rest)) {
       const found = this.#zones.get(rest);
@@ -55,18 +55,19 @@ export class Routes {
   }
 }
 
-/** Refuses upstreams at which this server itself listens: a query would come back forever. `own` are the endpoints of
- *  this server, with each address of the machine in place of "any address". Throws a NetError `invalid` that names the
- *  first such upstream. */
+/**
+ * Throws a NetError `invalid` for the first upstream that is this server itself. `own` lists the server's endpoints
+ * with wildcard addresses expanded.
+ */
 export function refuseOwn(zones: readonly ForwardZone[], own: readonly Endpoint[]): void {
   const mine = new Set(own.map(endpointText));
   for (const { zone, upstreams } of zones) {
     const looping = upstreams.find((upstream) => mine.has(endpointText(upstream)));
     if (looping === undefined) continue;
     throw new NetError("invalid", {
-      tried: `forward ${zone === "" ? "names outside the local zones" : `names of zone ${zone}`} to ${endpointText(looping)}`,
-      said: "this server itself listens there, and would ask itself for ever",
-      remedy: "name the resolver of the site, not this node",
+      tried: `forward ${zone === "" ? "external names" : `zone ${zone}`} to ${endpointText(looping)}`,
+      said: "this server itself listens on that address, which would create a forwarding loop",
+      remedy: "use your network's resolver as the upstream",
     });
   }
 }

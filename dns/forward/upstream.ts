@@ -1,44 +1,46 @@
 import { type Endpoint, endpointText } from "../endpoint.ts";
 import type { Manner } from "./question.ts";
 
-/** Failures in a row after which an upstream counts as down. */
+/** Number of consecutive failures after which an upstream is marked down. */
 const DOWN_AFTER = 3;
-/** First and longest time between two looks at an upstream that is down, milliseconds. */
+/** Initial and maximum interval between probes of a failed upstream. */
 const PROBE_MS = { first: 1000, longest: 30_000 } as const;
-/** Time in which what failures weigh halves, milliseconds. */
+/** Half-life of the failure penalty. */
 const HALF_LIFE_MS = 10_000;
-/** What one failure adds to the time that an answer is expected to take, milliseconds. */
+/** Penalty added to the expected latency for each failure. */
 const FAILURE_MS = 200;
-/** How long an upstream that can't read EDNS, or mixed letters, is asked without, milliseconds. */
+/** How long EDNS or case randomization stays disabled for an upstream that does not support it. */
 const PLAIN_MS = 900_000;
-/** Taken for the latency of an upstream that never answered, milliseconds. */
+/** Assumed latency before the first response. */
 const UNKNOWN_MS = 50;
-/** Shortest and longest wait before another upstream is asked too, milliseconds. */
+/** Bounds on the delay before a hedged request goes to the next upstream. */
 const PATIENCE_MS = { least: 15, most: 400 } as const;
 
-/** How an upstream is doing, for operators and metrics. */
+/** Upstream statistics for status output and metrics. */
 export interface UpstreamStatus {
-  /** As `endpointText` writes it. */
+  /** The upstream's address and port. */
   readonly upstream: string;
-  /** `loop`: it asks us what we ask it. */
+  /** `loop` means that the upstream forwards queries back to this server. */
   readonly health: "good" | "down" | "loop" | "unknown";
-  /** Smoothed time of an answer, milliseconds; undefined before the first. */
+  /** Smoothed latency, or undefined before the first response. */
   readonly latencyMs: number | undefined;
   readonly asked: number;
   readonly answered: number;
-  /** By reason: `timeout`, `refused` and so on. */
+  /** Failure counts by {@link UpstreamFailure}. */
   readonly failures: Readonly<Record<string, number>>;
-  /** What it failed with last. */
+  /** The most recent error message. */
   readonly lastFailure: string | undefined;
-  /** It gives addresses for names that nobody has. */
+  /** True if the upstream returns addresses for nonexistent names (NXDOMAIN hijacking). */
   readonly invents: boolean;
 }
 
-/** Why an upstream was of no use. The list is closed, since metrics have it as a label. */
+/** Failure reasons. The set is fixed because the values are metric labels. */
 export type UpstreamFailure = "timeout" | "unreachable" | "garbage" | "servfail" | "refused" | "loop";
 
-/** What is known of one upstream: whether it answers, and how soon. What it did wrong weighs less with time, and one
- *  good answer makes it whole. Pure: every method is given the monotonic time in milliseconds. */
+/**
+ * Tracks an upstream's health and latency. The failure penalty decays over time, and one successful response clears it.
+ * Callers pass the monotonic time in milliseconds.
+ */
 export class Upstream {
   readonly endpoint: Endpoint;
   #smoothed: number | undefined;
@@ -65,7 +67,7 @@ export class Upstream {
     this.#asked++;
   }
 
-  /** It answered after so long. True when it was down until now. Smoothing as TCP's (RFC 6298 section 2). */
+  /** Records a response, smoothing latency as in RFC 6298 section 2. Returns true if the upstream just recovered. */
   answered(latencyMs: number): boolean {
     this.#answered++;
     if (this.#smoothed === undefined) {
@@ -83,8 +85,10 @@ export class Upstream {
     return recovered;
   }
 
-  /** It was of no use. True when it counts as down from now on. An upstream that refuses a name, or fails to resolve
-   *  it, is alive: it only becomes less wanted. */
+  /**
+   * Records a failure. Returns true if the upstream just went down. SERVFAIL and REFUSED only lower its priority, since
+   * they prove that it is reachable.
+   */
   failed(now: number, reason: UpstreamFailure, said: string): boolean {
     const before = this.isDown;
     this.#failures.set(reason, (this.#failures.get(reason) ?? 0) + 1);
@@ -96,29 +100,27 @@ export class Upstream {
     return !before && this.isDown;
   }
 
-  /** How it is asked: with EDNS, and with letters of either case, which an answer must repeat, unless it has shown that
-   *  it can't. */
+  /** Returns the query features currently enabled for this upstream. */
   mannerAt(now: number): Manner {
     return { edns: now >= this.#plainUntil, mixedCase: now >= this.#lowerUntil };
   }
 
-  /** It has shown that it can't read EDNS (RFC 6891 section 7); it may be replaced some day. */
+  /** Disables EDNS (RFC 6891 section 7). This is temporary because the server may be upgraded. */
   noEdns(now: number): void {
     this.#plainUntil = now + PLAIN_MS;
   }
 
-  /** Whether it has found a name in mixed letters. Before that, its "no such name" may mean the letters. */
+  /** True once a mixed-case query has succeeded. Until then, NXDOMAIN may be caused by case-sensitive matching. */
   get hasReadMixedCase(): boolean {
     return this.#readsMixedCase;
   }
 
-  /** It has found a name in mixed letters, and so will find others. */
+  /** Records that a mixed-case query succeeded. */
   readMixedCase(): void {
     this.#readsMixedCase = true;
   }
 
-  /** It takes letters of either case for different ones, or repeats a question in others; it may be replaced
-   *  some day. */
+  /** Temporarily disables case randomization for an upstream that is case-sensitive or does not preserve case. */
   noMixedCase(now: number): void {
     this.#lowerUntil = now + PLAIN_MS;
     this.#readsMixedCase = false;
@@ -128,29 +130,29 @@ export class Upstream {
     return this.#looping || this.#failedInRow >= DOWN_AFTER;
   }
 
-  /** What it said of a name that nobody has. */
+  /** Records whether the upstream returned records for a nonexistent name. */
   noteInvention(invents: boolean): void {
     this.#invents = invents;
   }
 
-  /** True while it asks us what we ask it: asking it is worse than useless. */
+  /** True while the upstream forwards queries back to this server. */
   get isLooping(): boolean {
     return this.#looping;
   }
 
-  /** Milliseconds until it should be looked at again; each time twice as long. */
+  /** Returns the delay before the next probe and doubles the backoff. */
   nextProbeMs(): number {
     const wait = this.#backoff;
     this.#backoff = Math.min(this.#backoff * 2, PROBE_MS.longest);
     return wait;
   }
 
-  /** Order of asking: expected milliseconds to an answer, failures counted in. */
+  /** Returns the ranking cost: expected latency plus the failure penalty, in milliseconds. */
   costAt(now: number): number {
     return (this.#smoothed ?? UNKNOWN_MS) + this.#penaltyOf(now) * FAILURE_MS;
   }
 
-  /** How long to wait for it before asking another one too, milliseconds: later than almost all its answers came. */
+  /** Returns the hedge delay, within which nearly all of this upstream's responses arrive. */
   patienceMs(): number {
     const usual = (this.#smoothed ?? UNKNOWN_MS) + 4 * this.#deviation;
     return Math.min(PATIENCE_MS.most, Math.max(PATIENCE_MS.least, usual));
@@ -175,9 +177,10 @@ export class Upstream {
   }
 }
 
-/** Upstreams in the order in which to ask them: those that are up by expected time, then those that are down; ones that
- *  loop not at all. Now and then another one goes first, so that what is known of it doesn't grow old; `random` gives
- *  numbers from 0 to 1. */
+/**
+ * Sorts upstreams by cost, with failed ones last and looping ones excluded. Occasionally promotes another healthy
+ * upstream to keep its latency estimate current. `random` returns a number in [0, 1).
+ */
 export function orderOf(upstreams: readonly Upstream[], now: number, random: () => number): readonly Upstream[] {
   const costs = new Map(upstreams.map((each) => [each, each.costAt(now) + random()]));
   const order = upstreams
@@ -191,5 +194,5 @@ export function orderOf(upstreams: readonly Upstream[], now: number, random: () 
   return order;
 }
 
-/** Share of the queries that begin with an upstream that isn't the best. */
+/** Fraction of queries that start with an upstream other than the best. */
 const EXPLORED = 0.02;

@@ -5,9 +5,14 @@ import type { ExtendedError } from "../reply.ts";
 import { type Answer, type AnswerRecord, lifetimeOf } from "./answer.ts";
 import type { SentQuestion } from "./question.ts";
 
-/** What a message from an upstream is: the answer; `truncated`, when the whole is available over TCP; `case`, when it
- *  repeats the question in other letters; `not-ours`, when it doesn't repeat what was asked and the true one may still
- *  come; `garbage`, when it does and can't be read. */
+/**
+ * Classification of an upstream message:
+ * - `answer`: a valid response.
+ * - `truncated`: the full response requires TCP.
+ * - `case`: the question's letter case differs.
+ * - `not-ours`: the message does not match the query, and the real response may still arrive.
+ * - `garbage`: the message matches the query but is malformed.
+ */
 export type Judged =
   | { readonly verdict: "answer"; readonly answer: Answer }
   | { readonly verdict: "truncated" }
@@ -15,11 +20,13 @@ export type Judged =
   | { readonly verdict: "not-ours" }
   | { readonly verdict: "garbage" };
 
-/** Records of a message at most: no honest answer has more, and each takes time. */
+/** Bounds parsing time. No legitimate response has more records. */
 const MAX_RECORDS = 6000;
 
-/** Judges a message that came from the address and port that were asked (RFC 5452 section 9). It must repeat id and
- *  question; over UDP in the same letters, or the answer is fetched over TCP, where nobody else can slip one in. */
+/**
+ * Validates a message received from the upstream's address and port (RFC 5452 section 9). The ID and question must
+ * match the query. Over UDP, the letter case must match too.
+ */
 export function judge(message: Uint8Array, sent: SentQuestion, overUdp: boolean): Judged {
   if (message.length < HEADER_BYTES || u16(message, 0) !== sent.id) return NOT_OURS;
   const flags = u16(message, 2);
@@ -37,8 +44,10 @@ const OPCODE = 0x7800;
 const NOT_OURS: Judged = { verdict: "not-ours" };
 const GARBAGE: Judged = { verdict: "garbage" };
 
-/** Some servers leave out the question of a message that they don't understand; the port and id must do then, and all
- *  that it can say is "no". */
+/**
+ * Some servers omit the question when they reject a query. Only the port and ID can be checked then, so only error
+ * codes are accepted.
+ */
 function withoutQuestion(message: Uint8Array, flags: number): Judged {
   const rcode = flags & 0xf;
   if (u16(message, 4) !== 0 || (rcode !== RCODE.FORMERR && rcode !== RCODE.NOTIMP && rcode !== RCODE.REFUSED))
@@ -49,7 +58,7 @@ function withoutQuestion(message: Uint8Array, flags: number): Judged {
 
 const EMPTY = new Uint8Array(0);
 
-/** Letters of either case are equal for DNS; whether they are the same tells who saw the question. */
+/** Names are case-insensitive, but an exact match proves that the sender saw the query. */
 function compareQuestion(message: Uint8Array, question: Uint8Array): "same" | "case" | "other" {
   let same: "same" | "case" = "same";
   const nameEnd = question.length - 4;
@@ -62,8 +71,10 @@ function compareQuestion(message: Uint8Array, question: Uint8Array): "same" | "c
   return same;
 }
 
-/** Every record must be whole, of class IN, with names that can be read. The OPT record is taken out, and what stands
- *  behind it, which offsets would no longer be right for. */
+/**
+ * Requires complete class IN records with valid names. Drops the OPT record and all records after it, whose offsets
+ * would otherwise shift.
+ */
 function readAnswer(source: Uint8Array, start: number): Answer | undefined {
   const message = source.slice();
   const answers = u16(message, 6);
@@ -71,7 +82,7 @@ function readAnswer(source: Uint8Array, start: number): Answer | undefined {
   const total = answers + authority + u16(message, 10);
   if (total > MAX_RECORDS) return undefined;
   const records: (AnswerRecord & { readonly wire: WireRecord })[] = [];
-  // What a client gets otherwise than it came here: the header, and what is between a record's owner and its data.
+  // Marks bytes that may be rewritten when relaying: the header and each record's fixed fields.
   const changing = new Uint8Array(message.length).fill(1, 0, HEADER_BYTES);
   let offset = start;
   let opt: WireRecord | undefined;
@@ -111,7 +122,7 @@ function readAnswer(source: Uint8Array, start: number): Answer | undefined {
   };
 }
 
-/** Names within data that may be compressed (RFC 3597 section 4), by the number of bytes before them. */
+/** Types whose data may contain compressed names (RFC 3597 section 4), with the byte counts around the names. */
 const NAMES_IN: ReadonlyMap<number, { readonly before: number; readonly names: number; readonly after: number }> =
   new Map([
     [TYPE.NS, { before: 0, names: 1, after: 0 }],
@@ -141,8 +152,7 @@ function hasGoodNames(message: Uint8Array, { type, dataAt, end }: WireRecord, ch
   return offset + form.after === end;
 }
 
-/** Whether a name, which has been read, is still the same when what changes has changed: a pointer may lead
- *  anywhere. */
+/** Checks that a parsed name does not use any rewritten byte. A compression pointer can target any offset. */
 function isLasting(message: Uint8Array, start: number, changing: Uint8Array): boolean {
   for (let offset = start; ; ) {
     const size = message[offset] ?? 0;
@@ -153,7 +163,7 @@ function isLasting(message: Uint8Array, start: number, changing: Uint8Array): bo
   }
 }
 
-/** Owners written out may have our random letters, which are nobody's business. */
+/** Lowercases an uncompressed owner name so that the randomized case does not reach clients. */
 function lowerOwner(message: Uint8Array, start: number): void {
   for (let offset = start; ; ) {
     const size = message[offset] ?? 0;

@@ -2,10 +2,9 @@ import { withoutPasswords } from "../../lib/zookeeper-url.ts";
 import { type MesosDnsConfig, shownConfig } from "./config.ts";
 import type { MesosRecord, MesosRecords, TaskRecords } from "./records.ts";
 
-/** What the API shows. */
 export interface ApiState {
   readonly config: MesosDnsConfig;
-  /** Undefined until the first state was read. */
+  /** Undefined until the first successful refresh. */
   readonly made: MesosRecords | undefined;
   /** Serial of the SOA record. */
   readonly serial: number;
@@ -14,9 +13,9 @@ export interface ApiState {
 
 export interface ApiRequest {
   readonly method: string;
-  /** Path of the URL as it was sent, still percent-encoded. */
+  /** The URL path, still percent-encoded. */
   readonly path: string;
-  /** Accept header; empty without. */
+  /** The Accept header, or empty if absent. */
   readonly accept: string;
 }
 
@@ -26,13 +25,13 @@ export interface ApiReply {
   readonly body: string;
 }
 
-/** Clients may look at it to tell whom they talk to. */
+/** Clients may use this URL to identify the service. */
 const UPSTREAM = "https://github.com/mesosphere/mesos-dns";
 
-/** The HTTP API of Mesos-DNS (docs/http.md): same paths, same JSON, an unknown name is one blank element. Pure. */
+/** Implements the Mesos-DNS HTTP API (its docs/http.md) without I/O. An unknown name returns one blank element. */
 export class MesosDnsApi {
   readonly #state: () => ApiState;
-  /** Records by type and name in lower case, made again when the records are others. */
+  /** Records by type and lowercase name. Rebuilt when the records change. */
   #index: { readonly of: MesosRecords | undefined; readonly records: Map<string, MesosRecord[]> } | undefined;
 
   constructor(state: () => ApiState) {
@@ -98,12 +97,12 @@ export class MesosDnsApi {
   }
 }
 
-/** Absolute, in lower case, without `.*`. */
+/** Returns the lowercase, fully qualified name with `.*` removed. */
 function canonical(asked: string): string {
   return `${asked.toLowerCase().replaceAll(".*", "").replace(/\.$/, "")}.`;
 }
 
-/** Text of a path; as it is when it isn't percent-encoded well. */
+/** Percent-decodes a path segment. Returns malformed input unchanged. */
 function decoded(text: string): string {
   try {
     return decodeURIComponent(text);

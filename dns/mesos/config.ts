@@ -9,7 +9,7 @@ import { parseName } from "../name.ts";
 
 export type IpSource = "host" | "docker" | "mesos" | "netinfo";
 
-/** Mesos-DNS's configuration with its own names of keys, in the order in which /v1/config shows them. */
+/** The Mesos-DNS configuration. Key names and order match its /v1/config output. */
 export interface MesosDnsConfig {
   readonly RefreshSeconds: number;
   readonly Port: number;
@@ -51,7 +51,7 @@ export interface MesosDnsConfig {
   readonly MesosAuthentication: string;
 }
 
-/** Defaults of records/config.go. */
+/** Defaults from records/config.go in Mesos-DNS. */
 const DEFAULTS: MesosDnsConfig = {
   RefreshSeconds: 60,
   Port: 53,
@@ -93,7 +93,7 @@ const DEFAULTS: MesosDnsConfig = {
   MesosAuthentication: "",
 };
 
-/** Values that a number may have; one that isn't here may have any of 32 bits. */
+/** Allowed ranges. Other numeric keys accept any unsigned 32-bit value. */
 const BOUNDS: Readonly<Record<string, readonly [number, number]>> = {
   RefreshSeconds: [1, 86_400],
   Port: [1, 65_535],
@@ -106,8 +106,10 @@ const BOUNDS: Readonly<Record<string, readonly [number, number]>> = {
 
 const SOURCES: readonly string[] = ["host", "docker", "mesos", "netinfo"];
 
-/** Reads the content of Mesos-DNS's configuration file as Mesos-DNS does: keys in any case, unknown ones ignored.
- *  Throws a NetError `invalid` that lists every problem. `start` is the serial of the SOA record, seconds since 1970. */
+/**
+ * Parses a configuration file. As in Mesos-DNS, keys are case-insensitive and unknown keys are ignored. `start` is the
+ * default SOA serial, as Unix time in seconds. Throws a NetError `invalid` that lists every problem.
+ */
 export function readMesosDnsConfig(content: Uint8Array | string, file: string, start: number): MesosDnsConfig {
   const problems: string[] = [];
   const given = openFile(content, file, problems);
@@ -122,7 +124,7 @@ export function readMesosDnsConfig(content: Uint8Array | string, file: string, s
   ) as unknown as MesosDnsConfig;
   if (problems.length === 0) problems.push(...faultsOf(config));
   if (problems.length > 0) {
-    const remedy = "see Mesos-DNS's description of its configuration parameters";
+    const remedy = "see the Mesos-DNS configuration reference";
     throw new NetError("invalid", { tried: `use ${file}`, said: problems.join("; "), remedy });
   }
   return {
@@ -135,7 +137,7 @@ export function readMesosDnsConfig(content: Uint8Array | string, file: string, s
   };
 }
 
-/** What /v1/config shows: everything but the secret. */
+/** Returns the configuration with the secret redacted, for /v1/config. */
 export function shownConfig(config: MesosDnsConfig): MesosDnsConfig {
   return { ...config, MesosCredentials: { Principal: config.MesosCredentials.Principal, Secret: "" } };
 }
@@ -144,20 +146,19 @@ export function labelModeOf({ EnforceRFC952 }: MesosDnsConfig): LabelMode {
   return EnforceRFC952 ? "rfc952" : "rfc1123";
 }
 
-/** True when the configuration names no address of its own, but all that the host has. Both ways of IPv6 mean those of
- *  IPv4, too, as in Go. */
+/** Returns true for a wildcard listener. As in Go, both an empty string and `::` include IPv4. */
 export function listensEverywhere({ Listener }: MesosDnsConfig): boolean {
   return ["", "::", "0.0.0.0"].includes(Listener);
 }
 
-/** Where DNS is to be served. */
+/** Returns the DNS listen endpoints. */
 export function listenOf(config: MesosDnsConfig): readonly Endpoint[] {
   const { Listener, Port: port } = config;
   const addresses = Listener === "" || Listener === "::" ? ["0.0.0.0", "::"] : [Listener];
   return addresses.map((address) => ({ ip: parseIp(address), port }));
 }
 
-/** `10.0.0.1:5050`, `[fd01::1]:5050` or `master-1:5050`, taken apart; undefined when it isn't one. */
+/** Parses `10.0.0.1:5050`, `[fd01::1]:5050` or `master-1:5050`. Returns undefined for invalid input. */
 export function parseHostPort(text: string): { readonly host: string; readonly port: number } | undefined {
   const [, six, other, digits] = /^(?:\[([^\]]+)\]|([^:[\]]+)):(\d{1,5})$/.exec(text) ?? [];
   const host = six ?? other;
@@ -170,11 +171,11 @@ interface Given {
   readonly placeOf: () => string;
 }
 
-/** What the file has under each key, in small letters. */
+/** Returns the file's values by lowercase key. */
 function openFile(content: Uint8Array | string, file: string, problems: string[]): Map<string, Given> {
   try {
     const { value, placeOf } = readDocument(content, syntaxOf(file));
-    if (!isObject(value)) throw new Mistake("it is not a JSON object", placeOf(""));
+    if (!isObject(value)) throw new Mistake("the configuration is not a JSON object", placeOf(""));
     const entries = Object.entries(value).map(([key, each]): [string, Given] => [
       key.toLowerCase(),
       { value: each, placeOf: () => placeText(placeOf(key)) },
@@ -211,7 +212,7 @@ function isTexts(value: unknown): value is string[] {
   return Array.isArray(value) && value.every((each) => typeof each === "string");
 }
 
-/** What fits each by itself and still can't be. */
+/** Checks constraints beyond the type and range of each value. */
 function faultsOf(config: MesosDnsConfig): string[] {
   const { Masters, Zk, Domain, Resolvers, IPSources, DnsOn, HttpOn, ExternalOn, ZoneResolvers } = config;
   const faults: string[] = [];
@@ -220,22 +221,25 @@ function faultsOf(config: MesosDnsConfig): string[] {
   };
   check(Zk !== "" || (Masters ?? []).length > 0, "neither Zk nor Masters is given");
   for (const master of Masters ?? []) check(parseHostPort(master) !== undefined, `${master} is not <host>:<port>`);
-  check(isUnique((Masters ?? []).map(normal)), "Masters has one twice");
-  check(/^[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)*$/.test(Domain) && parseName(Domain) !== undefined, `Domain is ${Domain}`);
-  // Without other names to ask about, Mesos-DNS looks at no resolver, and files have anything there.
+  check(isUnique((Masters ?? []).map(normal)), "Masters contains a duplicate");
+  check(
+    /^[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)*$/.test(Domain) && parseName(Domain) !== undefined,
+    `Domain ${Domain} is invalid`,
+  );
+  // Mesos-DNS ignores resolvers when ExternalOn is false, so existing files may contain invalid ones.
   const resolvers = ExternalOn ? [...Resolvers, ...Object.values(ZoneResolvers).flat()] : [];
   for (const resolver of resolvers)
-    check(tryParseUpstream(resolver) !== undefined, `resolver ${JSON.stringify(resolver)} is no IP address`);
-  check(!ExternalOn || isUnique(Resolvers), "Resolvers has one twice");
-  check(IPSources.length > 0 && isUnique(IPSources), "IPSources is empty or has one twice");
-  for (const source of IPSources) check(SOURCES.includes(source), `IPSources has ${source}`);
+    check(tryParseUpstream(resolver) !== undefined, `resolver ${JSON.stringify(resolver)} is not an IP address`);
+  check(!ExternalOn || isUnique(Resolvers), "Resolvers contains a duplicate");
+  check(IPSources.length > 0 && isUnique(IPSources), "IPSources is empty or contains a duplicate");
+  for (const source of IPSources) check(SOURCES.includes(source), `IPSources contains the unknown source ${source}`);
   check(DnsOn || HttpOn, "both DnsOn and HttpOn are false");
   for (const [zone, list] of Object.entries(ExternalOn ? ZoneResolvers : {})) {
     check(parseName(zone) !== undefined && list.length > 0, `ZoneResolvers has no resolver for ${zone}`);
-    check(zone.toLowerCase() !== Domain.toLowerCase(), `ZoneResolvers has the domain ${zone} itself`);
+    check(zone.toLowerCase() !== Domain.toLowerCase(), `ZoneResolvers must not contain the Mesos domain ${zone}`);
   }
   for (const address of [config.Listener, config.HTTPListener])
-    check(address === "" || tryParseIp(address) !== undefined, `${address} is no address to listen on`);
+    check(address === "" || tryParseIp(address) !== undefined, `${address} is not a valid listen address`);
   check(
     ["", "basic"].includes(config.MesosAuthentication),
     `MesosAuthentication ${config.MesosAuthentication} is unknown`,

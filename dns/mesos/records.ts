@@ -4,8 +4,10 @@ import { agentSuffix, taskHash } from "../zbase32.ts";
 import type { IpSource } from "./config.ts";
 import type { HostPort, MesosState, StateTask } from "./state.ts";
 
-/** Which addresses of a task count: those of the first source that has any (Mesos-DNS since 2020), or the first IPv4
- *  and the first IPv6 of all sources together (before, as DC/OS has it). */
+/**
+ * Selects a task's addresses. `first` uses the first source that has any, as Mesos-DNS has since 2020. `together` uses
+ * the first IPv4 and first IPv6 address across all sources, as the older version in DC/OS does.
+ */
 export type SourceRule = "first" | "together";
 
 export interface RecordOptions {
@@ -13,17 +15,16 @@ export interface RecordOptions {
   readonly labels: LabelMode;
   readonly sources: readonly IpSource[];
   readonly sourceRule: SourceRule;
-  /** Masters in their order, the first one taken for the leader before it is known. */
+  /** Masters in order. The first is presumed to be the leader until the leader is known. */
   readonly masters: readonly HostPort[];
-  /** Absolute name of the name server, with closing dot, and its addresses. */
+  /** The name server's fully qualified name, with a trailing dot. */
   readonly server: string;
   readonly serverAddresses: readonly string[];
-  /** Addresses in canonical text of every host in the state and among the masters; none for those that can't be
-   *  resolved. An address resolves to itself. */
+  /** Returns a host's canonical addresses, or none if resolution failed. An IP address resolves to itself. */
   readonly resolve: (host: string) => readonly string[];
 }
 
-/** A record as /v1/axfr shows it: absolute name, and an address or `host.:port`. */
+/** A record in /v1/axfr format: a fully qualified name and either an address or `host.:port`. */
 export interface MesosRecord {
   readonly name: string;
   readonly rtype: "A" | "AAAA" | "SRV";
@@ -39,19 +40,19 @@ export interface TaskRecords {
 }
 
 export interface MesosRecords {
-  /** Each once. */
+  /** Contains no duplicates. */
   readonly records: readonly MesosRecord[];
   readonly tasks: readonly TaskRecords[];
 }
 
-/** All that Mesos-DNS has for a state, in the order in which it makes them. Pure, and done in turns. */
+/** Generates the records for a state in the same order as Mesos-DNS. Yields to the event loop periodically. */
 export async function mesosRecords(state: MesosState, options: RecordOptions): Promise<MesosRecords> {
   const turn = await Turn.begin();
   const made = new Made();
   const { domain, resolve } = options;
   for (const { name, scheduler } of state.frameworks) {
     const fragment = mesosFragment(name, options.labels);
-    // One without letters or digits would have the zone's own name.
+    // A framework name without letters or digits would collide with the zone apex.
     if (scheduler === undefined || fragment === "") continue;
     const host = `${under(fragment, domain)}.`;
     made.addresses(host, resolve(scheduler.host));
@@ -90,7 +91,7 @@ class Made implements MesosRecords {
     this.#add({ name, rtype: "SRV", host: `${target}:${port}` });
   }
 
-  /** A record that several tasks have is shown with the first. */
+  /** A record shared by several tasks is listed under the first. */
   task(framework: string, { name, id }: StateTask, add: () => void): void {
     const before = this.records.length;
     add();
@@ -105,7 +106,7 @@ class Made implements MesosRecords {
   }
 }
 
-/** `masterN` follows the order of the list; a leader that isn't in it comes last. */
+/** Numbers `masterN` in list order. An unlisted leader comes last. */
 function addMasters(made: Made, leader: HostPort, { domain, masters, resolve }: RecordOptions): void {
   const leaders = resolve(leader.host);
   made.addresses(`leader.${domain}.`, leaders);
@@ -122,8 +123,7 @@ function addMasters(made: Made, leader: HostPort, { domain, masters, resolve }: 
   }
 }
 
-/** With discovery information everything is there twice: under its name as it is, which older clients know, and under
- *  the label made of it. */
+/** Publishes a discovery name both verbatim, for older clients, and as a sanitized label. */
 function addTask(
   made: Made,
   framework: string,

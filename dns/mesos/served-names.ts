@@ -5,7 +5,7 @@ import type { MesosDnsConfig } from "./config.ts";
 import type { MesosRecord } from "./records.ts";
 import { servedRecord } from "./zone.ts";
 
-/** What the names of Mesos-DNS have, to tell which of them a new state changes. */
+/** Remembers the served Mesos-DNS records to detect which names change on a refresh. */
 export class ServedNames {
   readonly #config: MesosDnsConfig;
   #names: ReadonlyMap<Name, readonly DnsRecord[]> = new Map();
@@ -14,8 +14,7 @@ export class ServedNames {
     this.#config = config;
   }
 
-  /** Takes the records of a new state, in turns. `onName` is called for each name that has other records now, none when
-   *  it is gone. */
+  /** Calls `onName` for each changed name, with no records if it was removed. Yields to the event loop periodically. */
   async take(
     records: readonly MesosRecord[],
     onName: (name: Name, records: readonly DnsRecord[]) => void,

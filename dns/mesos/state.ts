@@ -4,11 +4,11 @@ import { objectOf } from "../../lib/object.ts";
 import { Turn } from "../../lib/turns.ts";
 import type { IpSource } from "./config.ts";
 
-/** Ports of one task at most; a range may name 65,535 in ten characters. */
+/** Maximum ports per task. A short range expression could otherwise expand to 65,535 ports. */
 const MAX_PORTS = 4096;
 
 export interface HostPort {
-  /** Address in canonical text, or a name to resolve. */
+  /** A canonical IP address or a hostname. */
   readonly host: string;
   readonly port: number;
 }
@@ -17,24 +17,24 @@ export interface StateTask {
   readonly id: string;
   readonly name: string;
   readonly agentId: string;
-  /** Ports of the agent that it was given. */
+  /** Host ports allocated to the task. */
   readonly ports: readonly number[];
   readonly discovery: { readonly name: string; readonly ports: readonly StatePort[] } | undefined;
-  /** Addresses that its newest running status has, by source. */
+  /** Addresses from the latest running status, by source. */
   readonly addresses: Readonly<Record<Exclude<IpSource, "host">, readonly string[]>>;
 }
 
 export interface StatePort {
   readonly number: number;
-  /** Empty: both tcp and udp. */
+  /** Empty means both TCP and UDP. */
   readonly protocol: string;
-  /** Empty when it has none. */
+  /** Empty for an unnamed port. */
   readonly name: string;
 }
 
 export interface StateFramework {
   readonly name: string;
-  /** Where its scheduler listens: from its pid, or its host name without a port. */
+  /** The scheduler endpoint from the framework's `pid`, or else its hostname without a port. */
   readonly scheduler: { readonly host: string; readonly port: number | undefined } | undefined;
   readonly tasks: readonly StateTask[];
 }
@@ -44,7 +44,7 @@ export interface StateAgent {
   readonly endpoint: HostPort | undefined;
 }
 
-/** What names are made from of a Mesos master's /state. */
+/** The parts of a Mesos master's /state that are needed to generate records. */
 export interface MesosState {
   readonly leader: HostPort;
   readonly agents: readonly StateAgent[];
@@ -53,14 +53,15 @@ export interface MesosState {
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** Reads the answer of /master/state, in turns. An entry that can't be read is left out, and the rest is used;
- *  `onSkipped` is called for each. Rejects with a NetError `invalid` when there is no leader, or nothing of it is a
- *  state. */
+/**
+ * Parses a /master/state response, yielding to the event loop periodically. Invalid entries are skipped and reported to
+ * `onSkipped`. Rejects with a NetError `invalid` if the response has no valid leader.
+ */
 export async function readState(value: unknown, onSkipped: (what: string) => void): Promise<MesosState> {
   const state = objectOf(value);
   const leader = parsePid(text(state["leader"]));
   if (leader === undefined) {
-    const said = `its leader is ${JSON.stringify(state["leader"])?.slice(0, 100)}`;
+    const said = `the response has an invalid leader: ${JSON.stringify(state["leader"])?.slice(0, 100)}`;
     throw new NetError("invalid", { tried: "read the state of a Mesos master", said });
   }
   const turn = await Turn.begin();
@@ -76,7 +77,7 @@ export async function readState(value: unknown, onSkipped: (what: string) => voi
   return { leader, agents, frameworks };
 }
 
-/** `slave(1)@10.0.0.1:5051` or `scheduler@[fd01::1]:2000`; undefined when it isn't one. */
+/** Parses `slave(1)@10.0.0.1:5051` or `scheduler@[fd01::1]:2000`. Returns undefined for invalid input. */
 function parsePid(pid: string): HostPort | undefined {
   const [, six, other, digits] = /@(?:\[([^\]]+)\]|([^:[\]@]+)):(\d{1,5})$/.exec(pid) ?? [];
   const host = six ?? other;
@@ -87,7 +88,7 @@ function parsePid(pid: string): HostPort | undefined {
 function readAgent(agent: Json, onSkipped: (what: string) => void): StateAgent[] {
   const id = text(agent["id"]);
   if (id === "") {
-    onSkipped("an agent without id");
+    onSkipped("a Mesos agent without an ID");
     return [];
   }
   return [{ id, endpoint: parsePid(text(agent["pid"])) }];
@@ -100,7 +101,7 @@ function readFramework(
 ): StateFramework[] {
   const name = text(framework["name"]);
   if (name === "") {
-    onSkipped("a framework without name");
+    onSkipped("a framework without a name");
     return [];
   }
   const pid = parsePid(text(framework["pid"]));
@@ -109,7 +110,7 @@ function readFramework(
   return [{ name, scheduler: pid ?? byName, tasks }];
 }
 
-/** Only tasks that run have names. */
+/** Only running tasks get records. */
 function readTask(task: Json): StateTask[] {
   if (task["state"] !== "TASK_RUNNING") return [];
   const discovery = objectOf(task["discovery"]);
@@ -134,7 +135,7 @@ function readPort(value: unknown): StatePort[] {
   return [{ number, protocol: text(port["protocol"]), name: text(port["name"]) }];
 }
 
-/** `[31000-31001, 31005-31005]`, or with single numbers. */
+/** Expands ranges such as `[31000-31001, 31005]`. */
 function readPorts(ranges: string): number[] {
   const ports: number[] = [];
   for (const [, first, last] of ranges.matchAll(/(\d{1,5})(?:\s*-\s*(\d{1,5}))?/g)) {

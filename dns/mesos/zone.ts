@@ -5,11 +5,10 @@ import type { Zone } from "../zone.ts";
 import type { MesosDnsConfig } from "./config.ts";
 import type { MesosRecord } from "./records.ts";
 
-/** Longest time that others may keep where the leader is, seconds. */
+/** TTL cap for the leader's address records, in seconds. */
 const LEADER_TTL = 5;
 
-/** The zone of Mesos-DNS. Its negative answers may be kept as long as its records: SOAMinttl is not heeded, as in
- *  Mesos-DNS. */
+/** Builds the Mesos-DNS zone. As in Mesos-DNS, negative responses use the record TTL and SOAMinttl is ignored. */
 export function mesosZone(config: MesosDnsConfig, serial: number): Zone {
   const mname = config.SOAMname.slice(0, -1);
   return {
@@ -30,7 +29,7 @@ export function mesosZone(config: MesosDnsConfig, serial: number): Zone {
   };
 }
 
-/** A record as it is served: in lower case. Undefined when its name can't go on the wire. */
+/** Converts a record to its served, lowercase form. Returns undefined if a name is invalid. */
 export function servedRecord({ name, rtype, host }: MesosRecord, config: MesosDnsConfig): DnsRecord | undefined {
   const owner = servedName(name);
   if (owner === undefined) return undefined;
@@ -43,12 +42,12 @@ export function servedRecord({ name, rtype, host }: MesosRecord, config: MesosDn
   return { name: owner, ttl: config.TTL, data: { type: "SRV", priority: 0, weight, port, target } };
 }
 
-/** Names with spaces, backslashes or letters beyond ASCII can't be asked for as they are written. */
+/** Rejects names with spaces, backslashes or non-ASCII characters, which cannot be queried as written. */
 function servedName(name: string): string | undefined {
   return /^[\x21-\x5b\x5d-\x7e]+$/.test(name) ? parseName(name) : undefined;
 }
 
-/** `nginx.*.marathon.mesos` is asked for `nginx.marathon.mesos`. */
+/** Rewrites `nginx.*.marathon.mesos` to `nginx.marathon.mesos`. */
 export function withoutWildcards(query: Query): Query {
   return query.name.includes(".*") ? { ...query, name: query.name.replaceAll(".*", "") } : query;
 }

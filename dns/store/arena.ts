@@ -3,10 +3,10 @@ import { SIZE_CLASSES, sizeClass, wordsOfClass } from "./size-class.ts";
 const PAGE_BITS = 12;
 const PAGE_WORDS = 2 ** PAGE_BITS;
 
-/** The address of no block. */
+/** The null block address. */
 export const NULL = 0;
 
-/** An array of 32-bit integers, 0 until they are set, that grows without being copied. */
+/** A paged, zero-initialized array of 32-bit integers that grows without copying. */
 export class Words {
   readonly #pages: Int32Array[] = [];
 
@@ -31,20 +31,19 @@ export class Words {
   }
 }
 
-/** Blocks of words, allocated and freed by hand. A million of them are nothing to the garbage collector, and take a
- *  fifth of the memory of as many objects. */
+/** Manually allocated blocks of words. They add no garbage collection work and are much smaller than objects. */
 export class Arena extends Words {
-  /** The first free block of each size class; each names the next. */
+  /** Head of the free list for each size class. */
   readonly #free = new Int32Array(SIZE_CLASSES);
   #end = NULL + 1;
   #used = 0;
 
-  /** Words in blocks that aren't free. */
+  /** Number of allocated words. */
   get used(): number {
     return this.#used;
   }
 
-  /** The address of a block, whose content is arbitrary. */
+  /** Returns the address of an uninitialized block. */
   allocate(words: number): number {
     const size = sizeClass(words);
     const free = this.#free[size] ?? NULL;
@@ -65,7 +64,7 @@ export class Arena extends Words {
     this.#free[size] = block;
   }
 
-  /** The address of a block with the same beginning and another size. One of no words is {@link NULL}. */
+  /** Resizes a block like realloc and returns its address. A zero-length block is {@link NULL}. */
   resize(block: number, before: number, after: number): number {
     if (sizeClass(before) === sizeClass(after)) return block;
     const moved = after === 0 ? NULL : this.allocate(after);

@@ -1,7 +1,9 @@
 import { type Arena, NULL } from "./arena.ts";
 
-/** Lists of addresses in an arena. A list is named by the word that holds it: {@link NULL} when it is empty, its only
- *  item, or the negated address of a block with the length and the items. */
+/**
+ * Lists of arena addresses. A list is identified by the address of one word. That word holds {@link NULL} for an empty
+ * list, the item for a single-item list, or the negated address of a block with the length and items.
+ */
 export class Lists {
   readonly #arena: Arena;
 
@@ -46,7 +48,7 @@ export class Lists {
     this.#resize(list, length - 1);
   }
 
-  /** Keeps the items that fit. Returns where the first one is. */
+  /** Preserves the items that fit and returns the address of the first. */
   #resize(list: number, length: number): number {
     const arena = this.#arena;
     const head = length === 0 ? NULL : this.at(list, 0);

@@ -3,11 +3,13 @@ import { type Arena, NULL } from "./arena.ts";
 import { TextIndex } from "./text-index.ts";
 
 const DOT = 0x2e;
-/** Room for the longest name, every byte escaped. */
+/** Large enough for the longest name with every byte escaped. */
 const TEXT = Buffer.alloc(1024);
 
-/** Names as a tree of labels, so that what they end in is stored once. A node is the address of its user's fields, and
- *  stays while it, or a node below it, is held. */
+/**
+ * A reference-counted tree of labels that stores common suffixes once. A node is identified by the address of its
+ * caller-defined fields, and exists while it or a descendant is referenced.
+ */
 export class NameTree {
   readonly #arena: Arena;
   readonly #index: TextIndex;
@@ -15,7 +17,7 @@ export class NameTree {
   readonly #holders: number;
   readonly #root: number;
 
-  /** `fields`: words at the start of each node that are the user's. They begin as 0. */
+  /** `fields` is the number of zero-initialized words reserved for the caller in each node. */
   constructor(arena: Arena, fields: number) {
     this.#arena = arena;
     this.#holders = fields;
@@ -23,12 +25,12 @@ export class NameTree {
     this.#root = this.hold(this.#index.add(NULL, TEXT, 0, 0));
   }
 
-  /** {@link NULL} when the name has no node. */
+  /** Returns the name's node, or {@link NULL}. */
   find(name: Name): number {
     return this.#descend(name, false);
   }
 
-  /** The node of a name that can go on the wire, held once more. */
+  /** Finds or creates the node for a valid name and increments its reference count. */
   intern(name: Name): number {
     return this.hold(this.#descend(name, true));
   }
@@ -45,7 +47,7 @@ export class NameTree {
     this.release(parent);
   }
 
-  /** {@link NULL} above the root. */
+  /** Returns {@link NULL} for the root. */
   parentOf(node: number): number {
     return this.#index.scopeOf(node);
   }
@@ -59,7 +61,7 @@ export class NameTree {
     return TEXT.toString("latin1", 0, end);
   }
 
-  /** Of all nodes; see {@link TextIndex.map}. */
+  /** Yields the name of every node; see {@link TextIndex.map}. */
   names(): Generator<Name> {
     return this.#index.map((node) => this.nameOf(node));
   }

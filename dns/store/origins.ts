@@ -2,12 +2,12 @@ import { type Arena, NULL } from "./arena.ts";
 import { Lists } from "./lists.ts";
 import { TextIndex } from "./text-index.ts";
 
-/** The records that each origin has. */
+/** Maps each origin to its records. */
 export class Origins {
-  /** The one field of an entry is its list. */
+  /** Each entry has one field, the record list. */
   readonly #index: TextIndex;
   readonly #lists: Lists;
-  /** As long as the longest origin so far. */
+  /** Scratch buffer that grows to fit the longest origin. */
   #text = Buffer.alloc(0);
 
   constructor(arena: Arena) {
@@ -15,7 +15,7 @@ export class Origins {
     this.#lists = new Lists(arena);
   }
 
-  /** Gives an origin other records, and returns those that it had. With none it is forgotten. */
+  /** Replaces an origin's records and returns the previous ones. An empty list removes the origin. */
   swap(origin: string, records: readonly number[]): readonly number[] {
     const bytes = Buffer.byteLength(origin);
     if (bytes > this.#text.length) this.#text = Buffer.alloc(bytes);

@@ -5,11 +5,11 @@ import { type DnsRecord, type RecordData, typeOf, writeAddress } from "../record
 import type { Arena } from "./arena.ts";
 import type { NameTree } from "./name-tree.ts";
 
-/** Words of a record: the node of its name, its TTL, its reference count above its type, and its data. */
+/** Word offsets in a record. `counted` holds the type in its low byte and the reference count in the rest. */
 const FIELD = { owner: 0, ttl: 1, counted: 2, data: 3 } as const;
 const ONE_HOLDER = 0x100;
 
-/** The data of a type: so many numbers, then so many nodes of names. */
+/** Data layout of a record type: `numbers` integers followed by `names` name tree nodes. */
 interface Layout {
   readonly type: RecordData["type"];
   readonly numbers: number;
@@ -32,7 +32,7 @@ const LAYOUTS: ReadonlyMap<number, Layout> = new Map(
 
 const ADDRESS = Buffer.alloc(16);
 
-/** Records in an arena, each named by its address. A record holds the nodes of the names in it. */
+/** Records identified by arena address. Each record holds references to the name tree nodes that it uses. */
 export class Records {
   readonly #arena: Arena;
   readonly #tree: NameTree;
@@ -42,7 +42,7 @@ export class Records {
     this.#tree = tree;
   }
 
-  /** Stores a record that can go on the wire, with one holder. */
+  /** Stores a valid record with a reference count of 1. */
   store({ name, ttl, data }: DnsRecord): number {
     const arena = this.#arena;
     const words = this.#wordsOf(data);
@@ -54,7 +54,7 @@ export class Records {
     return record;
   }
 
-  /** Counts holders that come or go; returns how many there are then. */
+  /** Adjusts the reference count and returns the new value. */
   addHolders(record: number, count: number): number {
     return Math.floor(this.#arena.add(record + FIELD.counted, count * ONE_HOLDER) / ONE_HOLDER);
   }
@@ -66,18 +66,20 @@ export class Records {
     this.#arena.free(record, FIELD.data + numbers + names);
   }
 
-  /** The node of its name. */
+  /** Returns the node of the owner name. */
   ownerOf(record: number): number {
     return this.#arena.get(record + FIELD.owner);
   }
 
-  /** `name`: its own, which the caller has at hand. */
+  /** Decodes a record. The caller passes the owner name to avoid decoding it again. */
   read(record: number, name: Name): DnsRecord {
     return { name, ttl: this.#arena.get(record + FIELD.ttl) >>> 0, data: this.#dataOf(record) };
   }
 
-  /** The order before rotation: by type; addresses by their octets, services by priority, weight, port and target, the
-   *  rest by their names. 0 for equal content, whatever the TTL. */
+  /**
+   * Orders records by type, then by data: addresses by octet, SRV records by priority, weight, port and target, and
+   * others by name. The TTL is ignored.
+   */
   compare(a: number, b: number): number {
     const byType = this.typeOf(a) - this.typeOf(b);
     if (byType !== 0) return byType;
@@ -146,7 +148,7 @@ export class Records {
 
   #layoutOf(record: number): Layout {
     const layout = LAYOUTS.get(this.typeOf(record));
-    if (layout === undefined) throw new Error(`there is no record at ${record}`);
+    if (layout === undefined) throw new Error(`no DNS record at arena address ${record}`);
     return layout;
   }
 }

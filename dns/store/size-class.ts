@@ -1,4 +1,4 @@
-/** Sizes of blocks: 1, 2 … 8, 10, 12, 14, 16, 20 … words, so that no more than a fifth is wasted. */
+/** Rounds up to a size class (1, 2 … 8, 10, 12, 14, 16, 20 … words), wasting at most 20% of a block. */
 export function sizeClass(words: number): number {
   if (words <= 8) return words;
   const log2 = 31 - Math.clz32(words);
@@ -9,5 +9,5 @@ export function wordsOfClass(size: number): number {
   return size <= 8 ? size : (4 + (size % 4)) * 2 ** (Math.floor(size / 4) - 1);
 }
 
-/** Classes that blocks of up to 2^31 words have. */
+/** Enough classes for blocks of up to 2^31 words. */
 export const SIZE_CLASSES = 128;

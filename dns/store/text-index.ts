@@ -1,26 +1,29 @@
 import { type Arena, NULL, Words } from "./arena.ts";
 
-/** Words of an entry behind its user's fields. The text has four bytes in each word. */
+/** Word offsets after the caller-defined fields. Text is packed four bytes per word. */
 const HEAD = { next: 0, scope: 1, bytes: 2, text: 3 } as const;
 
-/** A hash table in an arena, keyed by a number (the scope) and a text. An entry is the address of its user's fields.
- *  It grows one bucket at a time (Litwin's linear hashing): doubling a million entries would stall the event loop. */
+/**
+ * An arena hash table keyed by a numeric scope and a string. An entry is identified by the address of its
+ * caller-defined fields. The table grows one bucket at a time (Litwin's linear hashing), because rehashing a million
+ * entries would stall the event loop.
+ */
 export class TextIndex {
   readonly #arena: Arena;
   readonly #fields: number;
   readonly #buckets = new Words();
-  /** There are `#round + #split` buckets. `#round` is a power of two; those below `#split` use one more bit. */
+  /** The bucket count is `#round` (a power of two) plus `#split`. Buckets below `#split` use one more hash bit. */
   #round = 1;
   #split = 0;
   #size = 0;
 
-  /** `fields`: words at the start of each entry that are the user's. They begin as 0. */
+  /** `fields` is the number of zero-initialized words reserved for the caller in each entry. */
   constructor(arena: Arena, fields: number) {
     this.#arena = arena;
     this.#fields = fields;
   }
 
-  /** The entry of the bytes from `start` to `end`, or {@link NULL}. */
+  /** Looks up the bytes from `start` to `end`. Returns the entry or {@link NULL}. */
   find(scope: number, text: Uint8Array, start: number, end: number): number {
     let hash = scope;
     for (let at = start; at < end; at += 4) hash = mix(hash, wordAt(text, at, end));
@@ -29,7 +32,7 @@ export class TextIndex {
     return entry;
   }
 
-  /** Makes an entry that isn't there yet. */
+  /** Adds an entry. The key must not already exist. */
   add(scope: number, text: Uint8Array, start: number, end: number): number {
     const arena = this.#arena;
     const entry = arena.allocate(this.#wordsFor(end - start));
@@ -64,7 +67,7 @@ export class TextIndex {
     return this.#arena.get(entry + this.#fields + HEAD.bytes);
   }
 
-  /** Copies an entry's text to an offset; returns where it ends. */
+  /** Copies an entry's text to offset `at` and returns the end offset. */
   copyText(entry: number, to: Uint8Array, at: number): number {
     const bytes = this.bytesOf(entry);
     const text = entry + this.#fields + HEAD.text;
@@ -75,13 +78,15 @@ export class TextIndex {
     return at + bytes;
   }
 
-  /** What `read` makes of each entry, in no order. The table may change between two of them: entries that stay
-   *  throughout come exactly once. */
+  /**
+   * Yields `read(entry)` for each entry in arbitrary order. The table may change during iteration; entries that exist
+   * throughout are visited exactly once.
+   */
   *map<T>(read: (entry: number) => T): Generator<T> {
     const stride = this.#round;
     for (let first = 0; first < stride; first++) {
       const found: T[] = [];
-      // All buckets that this one has been split into since.
+      // Include the buckets split from this one since iteration began.
       for (let bucket = first; bucket < this.#round + this.#split; bucket += stride) {
         for (let entry = this.#buckets.get(bucket); entry !== NULL; entry = this.#next(entry)) found.push(read(entry));
       }
@@ -139,7 +144,7 @@ export class TextIndex {
   }
 }
 
-/** Up to four bytes, the first lowest. */
+/** Reads up to four bytes, little-endian. */
 function wordAt(text: Uint8Array, at: number, end: number): number {
   let word = 0;
   for (let index = Math.min(at + 4, end) - 1; index >= at; index--) word = (word << 8) | (text[index] ?? 0);

@@ -195,7 +195,7 @@ const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} mis
     await Bun.sleep(1100);
     const stale = await served.dig("short.example.org");
     expect(stale).to.match(/short.example.org.\s+30\s+IN\s+A\s+192.0.2.8/);
-    expect(stale).to.match(/EDE: 3 .*said this \d+ s ago/);
+    expect(stale).to.match(/EDE: 3 .*cached from \S+ \d+ s ago/);
     expect(await served.dig("unknown.example.org")).to.match(/SERVFAIL/);
     unbound.signal("SIGCONT");
     await served.until(async () => !(await served.dig("short.example.org")).includes("EDE: 3"));
@@ -208,7 +208,7 @@ const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} mis
     const second = await serve("--listen", `127.0.0.1:${port}`, "--upstream", `127.0.0.1:${first.port}`);
     await first.until(async () => {
       await first.dig("www.example.org");
-      return first.log.includes("asks us what we ask it") || second.log.includes("asks us what we ask it");
+      return first.log.includes("has a forwarding loop") || second.log.includes("has a forwarding loop");
     });
     const answer = await first.dig("www.example.org");
     expect(answer).to.match(/SERVFAIL|REFUSED/);
@@ -233,6 +233,6 @@ const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} mis
       { timeout: HANG_MS },
     );
     expect(started.exitCode).not.to.equal(0);
-    expect(started.stderr.toString()).to.match(/would ask itself for ever/);
+    expect(started.stderr.toString()).to.match(/would create a forwarding loop/);
   });
 });

@@ -29,17 +29,17 @@ function withTasks(count: number): Zones {
 const dataOf = (answers: readonly object[] | undefined) =>
   answers?.map((answer) => ("data" in answer ? answer.data : undefined));
 
-describe("an answer", () => {
+describe("a local DNS response", () => {
   const NAME = `myapp-mygroup.marathon.containerip.${DCOS}`;
 
-  it("has the records of a name, in an order that the query's id turns", () => {
+  it("rotates records by query ID", () => {
     const zones = withTasks(3);
     expect(dataOf(ask(zones, NAME, "A", { id: 3 }).answers)).to.deep.equal(["9.0.0.0", "9.0.0.1", "9.0.0.2"]);
     expect(dataOf(ask(zones, NAME, "A", { id: 4 }).answers)).to.deep.equal(["9.0.0.1", "9.0.0.2", "9.0.0.0"]);
     expect(ask(zones, NAME, "A").flag_aa).to.equal(true);
   });
 
-  it("never is NXDOMAIN for a name that has any record, nor for one above it", () => {
+  it("is never NXDOMAIN for a name with records or for its ancestors", () => {
     const zones = withTasks(2);
     const names = [...zones].map(({ name }) => name);
     expect(names.length).to.be.greaterThan(10);
@@ -51,7 +51,7 @@ describe("an answer", () => {
     }
   });
 
-  it("says with the zone's SOA that a name or a type isn't there", () => {
+  it("includes the zone's SOA for NXDOMAIN and NODATA", () => {
     const none = ask(withTasks(1), NAME, "AAAA");
     expect([none.rcode, none.answers?.length, none.authorities?.[0]?.name]).to.deep.equal(["NOERROR", 0, DCOS]);
     const missing = ask(withTasks(1), `no.such.${DCOS}`, "A");
@@ -59,13 +59,13 @@ describe("an answer", () => {
     expect(missing.authorities?.[0]).to.have.property("ttl", 1);
   });
 
-  it("sends the addresses of services along", () => {
+  it("includes the addresses of SRV targets", () => {
     const { answers, additionals } = ask(withTasks(2), `_myapp-mygroup._tcp.marathon.containerip.${DCOS}`, "SRV");
     expect(answers?.length).to.equal(2);
     expect(additionals?.map(({ type }) => type)).to.deep.equal(["A", "A"]);
   });
 
-  it("comes under the alias that was asked for", () => {
+  it("uses the domain alias from the query", () => {
     const zones = withTasks(1);
     const vip = { label: "/shop", framework: "marathon", addresses: ["11.0.0.1"] };
     zones.put("vip", recordsOf({ kind: "vip", vip }));
@@ -76,7 +76,7 @@ describe("an answer", () => {
     expect(ask(zones, "no.thisdcos.global", "A").authorities?.[0]?.name).to.equal("thisdcos.global");
   });
 
-  it("follows aliases through local zones, and names a circle", () => {
+  it("follows CNAMEs across local zones and reports loops", () => {
     const zones = withTasks(1);
     const custom = (name: string, target: string) =>
       zones.put(`custom/${name}`, recordsOf({ kind: "custom", alias: { name, target } }));
@@ -89,10 +89,10 @@ describe("an answer", () => {
     expect(ask(zones, "out.x.thisdcos.directory", "A").answers?.length).to.equal(1);
   });
 
-  it("of 5,000 instances is whole over TCP, and cut with TC over UDP, within what the asker takes", () => {
+  it("for 5,000 instances fills a TCP message and is truncated to the client's UDP size", () => {
     const zones = withTasks(5000);
     const whole = ask(zones, NAME, "A", { tcp: true });
-    // What header and question leave of 65,535 bytes has room for so many records of 16 bytes.
+    // The number of 16-byte records that fit in 65,535 bytes after the header and question.
     expect([whole.flag_tc, whole.answers?.length]).to.deep.equal([true, 4091]);
     const plain = ask(zones, NAME, "A");
     expect([plain.flag_tc, plain.bytes <= 512, plain.answers?.length]).to.deep.equal([true, true, 27]);

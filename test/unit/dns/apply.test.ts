@@ -7,18 +7,18 @@ import { dnsKeeperSuite } from "../../support/dns-keeper-suite.ts";
 
 const ADDRESSES = ["198.51.100.1", "fd01:d::c633:6401"].map(parseIp);
 
-describe("the DNS server's keeper on a kernel in memory", () => {
+describe("DNS reconciliation on the fake kernel", () => {
   dnsKeeperSuite(() => ({ kernel: openFake(), close: () => {} }));
 });
 
-describe("the DNS server's keeper on other kernels", () => {
+describe("DNS reconciliation with kernel limitations and failures", () => {
   const parts = { device: "spartan", addresses: ADDRESSES, untracked: ADDRESSES, port: 53 };
 
   for (const [dummy, kind] of [
     [true, "dummy"],
     [false, "bridge"],
   ] as const) {
-    it(`makes a ${kind} where the kernel ${dummy ? "has" : "lacks"} dummy devices`, () => {
+    it(`creates a ${kind} link if the kernel ${dummy ? "has" : "lacks"} dummy devices`, () => {
       const kernel = openFake({ dummy });
       const keeper = new DnsKeeper({ kernel, ...parts });
       keeper.pass();
@@ -27,7 +27,7 @@ describe("the DNS server's keeper on other kernels", () => {
   }
 
   for (const point of ["link.add", "address.add", "nftables"] as const) {
-    it(`does the rest, throws, and makes up for a refused ${point} in the next pass`, () => {
+    it(`completes the other steps if ${point} fails, then throws and retries in the next pass`, () => {
       const kernel = openFake();
       const keeper = new DnsKeeper({ kernel, ...parts });
       kernel.failNext("EPERM", point);

@@ -8,7 +8,7 @@ const NOW = 1_559_731_985;
 const source = ipBytes(parseIp("198.51.100.100"));
 
 describe("cookies", () => {
-  it("are those of RFC 9018 appendix A", () => {
+  it("match the vectors in RFC 9018 appendix A", () => {
     const first = new ServerCookies(SECRET).option(fromHex("2464c4abcf10c957"), source, NOW);
     expect(toHex(first)).to.equal("000a00182464c4abcf10c957010000005cf79f111f8130c3eee29480");
     const six = ipBytes(parseIp("2001:db8:220:1:59de:d0f4:8769:82b8"));
@@ -20,7 +20,7 @@ describe("cookies", () => {
     expect(rolled).to.equal("22681ab97d52c298010000005cf7c609a6bb79d16625507a");
   });
 
-  it("are good for an hour at the address that they were given to", () => {
+  it("are valid for one hour, and only from the original address", () => {
     const cookies = new ServerCookies(SECRET);
     const cookie = cookies.option(fromHex("2464c4abcf10c957"), source, NOW).subarray(4);
     const good = (now: number, at = source, given = cookie): boolean => cookies.isGood(given, at, now);
@@ -29,7 +29,7 @@ describe("cookies", () => {
     expect(good(NOW, ipBytes(parseIp("198.51.100.101")))).to.equal(false);
     expect(good(NOW, source, cookie.subarray(0, 8))).to.equal(false);
     for (let index = 0; index < cookie.length; index++) {
-      // The reserved bytes are made anew, so that a change in them shows as well.
+      // Validation regenerates the reserved bytes, so changing them also invalidates the cookie.
       const changed = cookie.map((byte, at) => (at === index ? byte ^ 1 : byte));
       expect(good(NOW, source, changed), `byte ${index}`).to.equal(false);
     }

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { mesosFragment, mesosLabel } from "../../../dns/label.ts";
 import { taskHash, zbase32 } from "../../../dns/zbase32.ts";
 
-describe("the label of Mesos-DNS", () => {
+describe("a Mesos-DNS label", () => {
   const SPACES = "chronos with a space AND MIXED CASE-2.0.1";
   const EXAMPLES: readonly [string, string, string][] = [
     ["4abc123", "abc123", "4abc123"],
@@ -15,17 +15,17 @@ describe("the label of Mesos-DNS", () => {
     ["日本", "", ""],
   ];
   for (const [text, rfc952, rfc1123] of EXAMPLES) {
-    it(`of ${JSON.stringify(text.slice(0, 30))} is as the real one makes it in both modes`, () => {
+    it(`for ${JSON.stringify(text.slice(0, 30))} matches the original implementation in both modes`, () => {
       expect([mesosLabel(text, "rfc952"), mesosLabel(text, "rfc1123")]).to.deep.equal([rfc952, rfc1123]);
     });
   }
 
-  it("is made of each part of a framework's name", () => {
+  it("is generated for each part of a framework name", () => {
     expect(mesosFragment(SPACES, "rfc952")).to.equal("chronoswithaspaceandmixe");
     expect(mesosFragment(SPACES, "rfc1123")).to.equal("chronoswithaspaceandmixedcase-2.0.1");
   });
 
-  it("is told apart by the hash of the task's id", () => {
+  it("distinguishes instances by task ID hash", () => {
     expect(taskHash("test")).to.equal("iffe9");
     expect(taskHash("")).to.equal("5eh48");
     expect(taskHash("nginx.48dccce7-90bc-11e6-ae70-70b3d5800001")).to.equal("jhy6r");

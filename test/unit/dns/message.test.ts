@@ -18,26 +18,26 @@ describe("a query", () => {
   const plain = queryBytes("a.mesos", "A");
   const edns = queryBytes("a.mesos", "A", 7, 100);
 
-  it("is read with its EDNS, whose size is 512 at least", () => {
+  it("is parsed with an EDNS payload size of at least 512", () => {
     const decoded = decodeQuery(edns);
     if (decoded.outcome !== "query") throw new Error(decoded.outcome);
     expect(decoded.query).to.deep.include({ id: 7, name: "a.mesos", type: 1 });
     expect(decoded.query.edns?.size).to.equal(512);
   });
 
-  it("that is an answer, or shorter than a header, gets no answer", () => {
+  it("is dropped if it has QR set or is shorter than a header", () => {
     expect(verdict(altered(plain, 2, 0x81))).to.equal("dropped");
     expect(verdict(plain.subarray(0, 11))).to.equal("dropped");
   });
 
-  it("is FORMERR when it is cut, too long, or has not one question", () => {
+  it("gets FORMERR if it is truncated, has trailing data or does not have exactly one question", () => {
     expect(verdict(plain.subarray(0, plain.length - 1))).to.equal("refused 1");
     expect(verdict(Uint8Array.from([...plain, 0]))).to.equal("refused 1");
     expect(verdict(altered(plain, 4, 0, 2))).to.equal("refused 1");
     expect(verdict(altered(plain, 4, 0, 0))).to.equal("refused 1");
   });
 
-  it("of another opcode is NOTIMP, of another class REFUSED, of another EDNS version BADVERS", () => {
+  it("gets NOTIMP, REFUSED or BADVERS for an unsupported opcode, class or EDNS version", () => {
     expect(verdict(altered(plain, 2, 0x28))).to.equal("refused 4");
     expect(verdict(altered(plain, plain.length - 1, 3))).to.equal("refused 5");
     expect(verdict(altered(edns, edns.length - 5, 1))).to.equal("refused 16");

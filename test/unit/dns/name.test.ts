@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { isUnder, nameBytes, parentOf, parseName, readName } from "../../../dns/name.ts";
 
 describe("a name", () => {
-  it("is the same after it was written and read, whatever bytes its labels have", () => {
+  it("round-trips with arbitrary label bytes", () => {
     const label = fc.uint8Array({ minLength: 1, maxLength: 63 });
     fc.assert(
       fc.property(fc.array(label, { maxLength: 3 }), (labels) => {
@@ -27,7 +27,7 @@ describe("a name", () => {
     expect(readName(Uint8Array.from([1, 0x61, 0xc0, 0]), 2)).to.equal(undefined);
   });
 
-  it("has labels of 63 and 255 bytes at most", () => {
+  it("is limited to 63 bytes per label and 255 in total", () => {
     const label = "a".repeat(63);
     expect(nameBytes(label)?.length).to.equal(65);
     expect(nameBytes(`${label}a`)).to.equal(undefined);
@@ -36,7 +36,7 @@ describe("a name", () => {
     expect(nameBytes("a..b")).to.equal(undefined);
   });
 
-  it("is under a zone only at a dot", () => {
+  it("matches a zone only at a label boundary", () => {
     expect(isUnder("a.mesos", "mesos")).to.equal(true);
     expect(isUnder("mesos", "mesos")).to.equal(true);
     expect(isUnder("amesos", "mesos")).to.equal(false);

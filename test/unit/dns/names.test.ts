@@ -10,7 +10,7 @@ import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
 
 const NODE_ZONE = "node.dcos.thisdcos.directory";
 
-/** The names of a node that is told of nodes, tasks, virtual IPs and ranges one after another. */
+/** A fixture that applies node, task, virtual IP and range updates to one node's zones. */
 class Told {
   readonly view = new FactView();
   readonly names: Names;
@@ -47,7 +47,7 @@ class Told {
     this.names.ranges(list.map(parsePrefix), this.view.snapshot());
   }
 
-  /** What an address is called, and undefined when that is asked of others. */
+  /** Looks up an address's PTR records. Returns undefined if the query would be forwarded. */
   nameOf(address: string): readonly string[] | undefined {
     const { zones } = this.names;
     const name = reverseName(address);
@@ -73,8 +73,8 @@ class Told {
 
 const containerName = (number: number) => `app-${number}.marathon.containerip.dcos.thisdcos.directory.`;
 
-describe("the names of addresses", () => {
-  it("are known for overlays and virtual IPs as far as these go, and no further", () => {
+describe("reverse lookups", () => {
+  it("are answered only within the overlay and virtual IP ranges", () => {
     const told = new Told();
     told.task(1, "10.128.3.4");
     told.vip(1, "10.64.0.9");
@@ -91,7 +91,7 @@ describe("the names of addresses", () => {
     expect([told.nameOf("10.128.3.4"), told.nameOf("10.64.0.9")]).to.deep.equal([undefined, undefined]);
   });
 
-  it("are known for nodes, both families, each leading to a name that leads back", () => {
+  it("return forward-confirmed node names for IPv4 and IPv6", () => {
     const told = new Told();
     told.node("n1", ["172.16.5.1", "fd00::51"]);
     for (const address of ["172.16.5.1", "fd00::51"]) {
@@ -104,7 +104,7 @@ describe("the names of addresses", () => {
     expect(told.nameOf("172.16.5.2")).to.deep.equal([`n1-example.${NODE_ZONE}.`]);
   });
 
-  it("of a node's neighbours, and of nodes whose network the operator has others answer for, are asked of others", () => {
+  it("are forwarded for a node's neighbors and for nodes in a forward zone", () => {
     const told = new Told([], ["16.172.in-addr.arpa", ""]);
     told.node("n1", ["172.16.5.1"]);
     told.node("n2", ["172.17.5.1"]);
@@ -116,14 +116,14 @@ describe("the names of addresses", () => {
     expect(told.nameOf("172.17.5.1")).to.deep.equal([`n2-example.${NODE_ZONE}.`]);
   });
 
-  it("of a node inside a range are in the range's zone", () => {
+  it("use the range's zone for a node inside a range", () => {
     const told = new Told(["172.16.0.0/16"]);
     told.node("n1", ["172.16.5.1"]);
     expect(told.nameOf("172.16.5.1")).to.deep.equal([`n1-example.${NODE_ZONE}.`]);
     expect(told.nameOf("172.16.5.2")).to.deep.equal([]);
   });
 
-  it("are in the end the same, whatever came before", () => {
+  it("depend only on the final state, not on earlier updates", () => {
     const address = fc.constantFrom("10.1.2.3", "10.1.2.4", "10.9.0.1", "fd00::1", "fd00::1:1", "192.168.0.1");
     const number = fc.integer({ min: 0, max: 2 });
     const range = fc.constantFrom("10.0.0.0/8", "10.1.0.0/16", "10.1.2.0/23", "10.1.2.3/32", "fd00::/64", "fd00::/126");

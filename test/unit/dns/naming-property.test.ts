@@ -51,7 +51,7 @@ const subject: fc.Arbitrary<Subject> = fc.oneof(
   fc.record({ label: word, framework: word, addresses }).map((vip) => ({ kind: "vip", vip }) as const),
   fc.tuple(custom, custom).map(([name, target]) => ({ kind: "custom", alias: { name, target } }) as const),
 );
-/** Those that we know, one that we don't, and the greatest that is no question about several types. */
+/** The known types, one unknown type and the highest non-meta type. */
 const TYPES = [...Object.values(TYPE).filter((type) => type < TYPE.OPT || type === TYPE.ANY), 65, 257, 0xfeff];
 
 function namesAndThoseAbove(zones: Zones): Set<string> {
@@ -73,12 +73,12 @@ function ask(zones: Zones, name: string, type: number, overUdp: boolean): Reply 
   return reply;
 }
 
-/** Either records of the type and nothing else, or none and the SOA record of the zone. */
+/** A response must contain either only records of the requested type or only the zone's SOA. */
 function checkExists(zones: Zones, name: string, type: number, overUdp: boolean): void {
   const said = `${name} ${type}`;
   const { rcode, authoritative, answers, authority } = ask(zones, name, type, overUdp);
   const [first] = answers;
-  // The operator's aliases may lead round in a circle, or to where nothing is.
+  // Custom aliases may loop or point to nonexistent names.
   if (isUnder(name, ALIASES) && (first?.data.type === "CNAME" || rcode === RCODE.SERVFAIL)) return;
   expect([rcode, authoritative], said).to.deep.equal([RCODE.NOERROR, true]);
   for (const { data } of answers) expect([typeOf(data), TYPE.ANY], said).to.include(type);
@@ -86,8 +86,8 @@ function checkExists(zones: Zones, name: string, type: number, overUdp: boolean)
   expect(soas, said).to.deep.equal(first === undefined ? [`${zones.zoneOf(name)?.name} 1 SOA`] : []);
 }
 
-describe("a name that the naming rules make, and each above it,", () => {
-  it("exists for every type: either it has records of it, or the zone's SOA says that it has none", () => {
+describe("generated names and their ancestors", () => {
+  it("return either records or NODATA with an SOA for every type", () => {
     fc.assert(
       fc.property(fc.array(subject, { minLength: 1, maxLength: 8 }), fc.boolean(), (subjects, overUdp) => {
         const zones = new Zones([...LOCAL_ZONES, "9.in-addr.arpa", "ip6.arpa"].map(dcosZone));

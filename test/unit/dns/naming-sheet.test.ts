@@ -33,8 +33,8 @@ function ask(zones: Zones, name: string, type: string) {
 
 const APP = `myapp-mygroup.marathon`;
 
-describe("the names of DC/OS", () => {
-  it("have its TTLs, name server and start of authority", () => {
+describe("DC/OS-compatible names", () => {
+  it("use the DC/OS TTLs, NS and SOA records", () => {
     const zones = zonesOf({ kind: "fixed" }, { kind: "task", task: taskWith() });
     expect(ask(zones, `${APP}.agentip.${DCOS}`, "A").answers?.[0]).to.have.property("ttl", 5);
     const [soa] = ask(zones, DCOS, "SOA").answers ?? [];
@@ -56,7 +56,7 @@ describe("the names of DC/OS", () => {
     ]);
   });
 
-  it("zk-1 … zk-5 are the first five masters, and nobody while there is none", () => {
+  it("map zk-1 to zk-5 to the first five masters, if there are any", () => {
     const cluster = (masters: readonly string[]): Subject => {
       return { kind: "cluster", cluster: { masters, leader: [], node: [], publicNode: [] } };
     };
@@ -67,7 +67,7 @@ describe("the names of DC/OS", () => {
     expect(ask(zonesOf(cluster([])), "zk-1.zk", "A").rcode).to.equal("NXDOMAIN");
   });
 
-  it("of a task have its node, its own addresses of both families, and of these the one to be reached at", () => {
+  it("resolve a task to its node, container and preferred addresses", () => {
     const both = { addresses: [{ address: "9.0.2.5" }, { address: "fd01:b::5" }] };
     const zones = zonesOfTasks(both);
     expect(at(zones, `${APP}.agentip.${DCOS}`)).to.deep.equal(["A 172.17.0.4"]);
@@ -79,13 +79,13 @@ describe("the names of DC/OS", () => {
     expect(at(mapped, `${APP}.containerip.${DCOS}`)).to.deep.equal(["A 9.0.2.5", "AAAA fd01:b::5"]);
   });
 
-  it("of a task without addresses lead to its node, and the container's doesn't exist", () => {
+  it("resolve a task without addresses to its node and omit containerip", () => {
     const zones = zonesOfTasks({ addresses: [] });
     expect(at(zones, `${APP}.autoip.${DCOS}`)).to.deep.equal(["A 172.17.0.4"]);
     expect(ask(zones, `${APP}.containerip.${DCOS}`, "A").rcode).to.equal("NXDOMAIN");
   });
 
-  it("of a task in the node's own network have the node's address as the container's too, and no name of that address", () => {
+  it("use the node address as containerip for a host-mode task and add no PTR record", () => {
     const zones = zonesOfTasks({ mode: "host", addresses: [{ address: "172.17.0.4" }] });
     expect(at(zones, `${APP}.containerip.${DCOS}`)).to.deep.equal(["A 172.17.0.4"]);
     expect(recordsOf({ kind: "task", task: taskWith({ mode: "host" }) }).map(({ data }) => data.type)).to.not.include(
@@ -93,7 +93,7 @@ describe("the names of DC/OS", () => {
     );
   });
 
-  it("are one for all instances, also of frameworks of the same name, with each address once", () => {
+  it("merge instances and same-named frameworks without duplicate addresses", () => {
     const zones = zonesOfTasks({}, { id: "app.2" }, { id: "app.3", framework: { id: "F2", name: "Marathon" } });
     expect(at(zones, `${APP}.containerip.${DCOS}`)).to.deep.equal(["A 9.0.2.5"]);
     zones.put("0", []);
@@ -103,7 +103,7 @@ describe("the names of DC/OS", () => {
     expect(zones.exists(`${APP}.containerip.${DCOS}`)).to.equal(false);
   });
 
-  it("of virtual IPs lose slashes and keep dots", () => {
+  it("drop slashes and keep dots for virtual IPs", () => {
     const vip = (label: string): Subject => {
       return { kind: "vip", vip: { label, framework: "marathon", addresses: ["11.0.0.1"] } };
     };
@@ -112,7 +112,7 @@ describe("the names of DC/OS", () => {
       expect(at(zones, `${name}.marathon.l4lb.${DIRECTORY}`)).to.deep.equal(["A 11.0.0.1"]);
   });
 
-  it("are known under every alias, in any case, and come back under the alias", () => {
+  it("resolve case-insensitively under every alias and keep the alias in the response", () => {
     const port = { protocol: "tcp", container: 80, name: "http", vips: [] } as const;
     const zones = zonesOfTasks({ ports: [port] });
     for (const to of [`dcos.thisdcos.global`, `dcos.${CLUSTER_ID}.dcos.directory`]) {
@@ -126,7 +126,7 @@ describe("the names of DC/OS", () => {
     expect(ask(zones, `${APP}.autoip.dcos.ybndrfg8ej.dcos.directory`, "A").rcode).to.equal("REFUSED");
   });
 
-  it("below the directory that nobody has are answered here, and never asked of others", () => {
+  it("are never forwarded under thisdcos.directory, even if they do not exist", () => {
     const zones = zonesOf({ kind: "fixed" });
     for (const name of [`foo.bar.${DIRECTORY}`, `x.${DIRECTORY}`, "foo.bar.thisdcos.global"]) {
       const { rcode, authorities } = ask(zones, name, "A");

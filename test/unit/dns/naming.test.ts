@@ -22,7 +22,7 @@ const node: Subject = { kind: "node", node: { name: "Worker_1.example.org", addr
 const INSTANCE = "myapp-mygroup-wn5mc-s1.marathon";
 const DCOS = "dcos.thisdcos.directory";
 
-/** Rule, subject, and the first records that come of it. */
+/** Each example has a rule ID, a subject and the first expected records. */
 const EXAMPLES: readonly [string, Subject, readonly string[]][] = [
   ["ready", { kind: "fixed" }, ["ready.spartan A 127.0.0.1"]],
   ["name-server", { kind: "fixed" }, ["ns.spartan A 198.51.100.1", "ns.spartan AAAA fd01:d::c633:6401"]],
@@ -84,7 +84,7 @@ const EXAMPLES: readonly [string, Subject, readonly string[]][] = [
 
 describe("naming", () => {
   for (const [id, subject, expected] of EXAMPLES) {
-    it(`makes of rule ${id}: ${expected[0] ?? "nothing"}`, () => {
+    it(`applies rule ${id}: ${expected[0] ?? "nothing"}`, () => {
       const rule = NAMING_RULES.find((each) => each.id === id);
       const made = rule?.records(subject).map(({ name, data }) => `${name} ${data.type} ${dataText(data)}`) ?? [];
       expect(made.slice(0, expected.length || 1)).to.deep.equal(expected);
@@ -96,19 +96,19 @@ describe("naming", () => {
     expect(NAMING_RULES.map(({ id }) => id).filter((id) => !shown.has(id))).to.deep.equal([]);
   });
 
-  it("gives no names to tasks that don't run", () => {
+  it("generates records only for running tasks", () => {
     const states = ["preparing", "killing", "terminal"] as const;
     for (const state of states) expect(recordsOf({ kind: "task", task: taskWith({ state }) })).to.deep.equal([]);
   });
 
-  it("prefers the name of discovery information, but not an empty one", () => {
+  it("prefers the discovery name unless it is empty", () => {
     const named = (name: string) =>
       recordsOf({ kind: "task", task: taskWith({ discovery: { name, visibility: "cluster", ports: [] } }) })[0]?.name;
     expect(named("shop")).to.equal(`shop.marathon.agentip.${DCOS}`);
     expect(named("")).to.equal(`myapp-mygroup.marathon.agentip.${DCOS}`);
   });
 
-  it("knows the cluster by its id too", () => {
+  it("adds aliases for the cluster ID", () => {
     expect(aliases("c3zs6aubqe")).to.deep.include({ from: "c3zs6aubqe.dcos.directory", to: "thisdcos.directory" });
   });
 });

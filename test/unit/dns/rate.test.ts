@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { RateLimit } from "../../../dns/rate.ts";
 import { ipBytes, parseIp } from "../../../lib/address.ts";
 
-/** A struct sockaddr, behind some bytes of others. */
+/** Builds a struct sockaddr at a nonzero buffer offset. */
 function sockaddr(text: string): Uint8Array {
   const ip = parseIp(text);
   const bytes = new Uint8Array(5 + 28);
@@ -11,15 +11,15 @@ function sockaddr(text: string): Uint8Array {
   return bytes;
 }
 
-/** How many of so many large answers at one moment are allowed. */
+/** Returns how many responses in a burst are allowed. */
 function allowed(limit: RateLimit, text: string, asked: number, now: number): number {
   let count = 0;
   for (let index = 0; index < asked; index++) if (limit.allows(sockaddr(text), 5, now)) count++;
   return count;
 }
 
-describe("the limit of large answers", () => {
-  it("is a burst and a rate for each network", () => {
+describe("the rate limit for large responses", () => {
+  it("enforces a burst size and a rate per network", () => {
     const limit = new RateLimit(1);
     expect(allowed(limit, "192.0.2.1", 1000, 5000)).to.equal(400);
     expect(allowed(limit, "192.0.2.200", 10, 5000), "the same /24").to.equal(0);
@@ -30,7 +30,7 @@ describe("the limit of large answers", () => {
     expect(allowed(limit, "2001:db8:0:100::1", 10, 6000)).to.equal(10);
   });
 
-  it("is not for this machine", () => {
+  it("exempts loopback clients", () => {
     const limit = new RateLimit(1);
     for (const loopback of ["127.0.0.1", "127.8.8.8", "::1"]) expect(allowed(limit, loopback, 1000, 0)).to.equal(1000);
     expect(allowed(limit, "::2", 1000, 0)).to.equal(400);

@@ -37,7 +37,7 @@ describe("the host's resolv.conf", () => {
   const ours = () => renderResolvConf({ servers: [parseIp("198.51.100.1")], search: [], before: file.before() });
   const content = () => readFileSync(path, "utf8");
 
-  it("is ours after apply, with what was there before still known, and as before after restore", () => {
+  it("is backed up by apply and reverted by restore", () => {
     writeFileSync(path, FOREIGN, { mode: 0o640 });
     chmodSync(path, 0o640);
     expect(file.apply(ours())).to.equal(true);
@@ -51,7 +51,7 @@ describe("the host's resolv.conf", () => {
     expect(readdirSync(join(directory, "state"))).to.deep.equal([]);
   });
 
-  it("is refused when it has no end, or nothing ever comes out of it", () => {
+  it("is rejected if reading it would never end or would block", () => {
     symlinkSync("/dev/zero", path);
     expect(() => file.before()).to.throw("it is a device");
     rmSync(path);
@@ -62,7 +62,7 @@ describe("the host's resolv.conf", () => {
     expect(() => file.text()).to.throw("larger than");
   });
 
-  it("takes what another program has written since as the new word of who is asked", () => {
+  it("supplies new upstreams after another program rewrites it", () => {
     writeFileSync(path, FOREIGN);
     file.apply(ours());
     writeFileSync(path, "nameserver 10.0.0.99\n");
@@ -73,7 +73,7 @@ describe("the host's resolv.conf", () => {
     expect(content()).to.equal("nameserver 10.0.0.99\n");
   });
 
-  it("leaves another program's file alone when it is told to restore", () => {
+  it("is not restored if another program has replaced it", () => {
     writeFileSync(path, FOREIGN);
     file.apply(ours());
     writeFileSync(path, "nameserver 10.0.0.99\n");
@@ -81,7 +81,7 @@ describe("the host's resolv.conf", () => {
     expect(content()).to.equal("nameserver 10.0.0.99\n");
   });
 
-  it("keeps a link of the operator's own, and writes the file that it leads to", () => {
+  it("is written through a symlink that the operator created", () => {
     const target = join(directory, "resolv.real");
     writeFileSync(target, FOREIGN);
     symlinkSync("../resolv.real", path);
@@ -93,7 +93,7 @@ describe("the host's resolv.conf", () => {
     expect(readFileSync(target, "utf8")).to.equal(FOREIGN);
   });
 
-  it("takes the place of a link to another program's file below /run, which stays as it is, and brings it back", function () {
+  it("replaces and restores a symlink into /run without changing its target", function () {
     needsRoot.call(this);
     const runtime = mkdtempSync("/run/dcos-net-resolv-");
     try {
@@ -103,7 +103,7 @@ describe("the host's resolv.conf", () => {
       file.apply(ours());
       expect(lstatSync(path).isSymbolicLink()).to.equal(false);
       expect(readFileSync(stub, "utf8")).to.equal(FOREIGN);
-      // The program behind the link goes on writing its file, and is still the one to say who is asked.
+      // The other program keeps updating the target, which still determines the upstreams.
       writeFileSync(stub, "nameserver 10.0.0.77\n");
       expect(file.before().servers).to.deep.equal(["10.0.0.77"]);
       file.restore();
@@ -113,7 +113,7 @@ describe("the host's resolv.conf", () => {
     }
   });
 
-  it("takes the place of a link that leads nowhere, and brings it back", () => {
+  it("replaces and restores a dangling symlink", () => {
     symlinkSync("nowhere", path);
     file.apply(ours());
     expect(content()).to.include("198.51.100.1");
@@ -133,7 +133,7 @@ describe("the host's resolv.conf", () => {
     expect(content()).to.equal(FOREIGN);
   });
 
-  it("is made where there was none, and goes again", () => {
+  it("is created if missing and then removed by restore", () => {
     expect(file.before().servers).to.deep.equal([]);
     file.apply(ours());
     expect(content()).to.include("198.51.100.1");
@@ -141,7 +141,7 @@ describe("the host's resolv.conf", () => {
     expect(existsSync(path)).to.equal(false);
   });
 
-  it("isn't restored without its copy, and says what to do", () => {
+  it("cannot be restored without a backup, and the error suggests a fix", () => {
     writeFileSync(path, FOREIGN);
     file.apply(ours());
     rmSync(join(directory, "state"), { recursive: true });
@@ -151,7 +151,7 @@ describe("the host's resolv.conf", () => {
     expect(content()).to.include("198.51.100.1");
   });
 
-  it("leaves everything as it was when it can't be written", () => {
+  it("is unchanged after a failed write", () => {
     rmSync(join(directory, "etc"), { recursive: true });
     expect(() => file.apply(ours()))
       .to.throw("cannot write")

@@ -20,7 +20,7 @@ const WORDS = [
 ];
 
 describe("resolv.conf", () => {
-  it("is read as glibc reads it: the last search or domain counts, comments and unknown words don't", () => {
+  it("is parsed like glibc: the last search or domain wins, and comments and unknown keywords are ignored", () => {
     const text = `# nameserver 1.1.1.1
 ; nameserver 2.2.2.2
 nameserver 10.0.0.53 second word
@@ -41,7 +41,7 @@ lookup file bind
     });
   });
 
-  it("leads to three of our addresses and to nobody else, with the search list and options from before", () => {
+  it("lists only three local addresses and preserves the search list and options", () => {
     const before = parseResolvConf("nameserver 10.0.0.53\nsearch corp.example\noptions timeout:5 ndots:2\n");
     const text = renderResolvConf({ servers: OWN, search: ["dcos.example", "corp.example"], before });
     expect(text.split("\n").slice(1)).to.deep.equal([
@@ -56,13 +56,13 @@ lookup file bind
     expect(isOwnResolvConf("nameserver 198.51.100.1\n")).to.equal(false);
   });
 
-  it("names upstreams, but never ourselves, in whatever form, nor what is no address", () => {
+  it("yields upstreams without invalid addresses or any spelling of the server's own", () => {
     const servers = ["198.51.100.1", "10.0.0.53", "FD01:D:0::C633:6401", "fe80::1%eth0", "10.0.0.53", "2001:DB8::1"];
     const conf = { servers, search: [], options: [], sortlist: [] };
     expect(upstreamsOf(conf, OWN).map(formatIp)).to.deep.equal(["10.0.0.53", "2001:db8::1"]);
   });
 
-  it("says after a round trip what it was to say, however the file before it looks", () => {
+  it("round-trips for any original file", () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom(...WORDS), { maxLength: 40 }), (words) => {
         const before = parseResolvConf(words.join(""));

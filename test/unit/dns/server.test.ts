@@ -17,7 +17,7 @@ describe("the server", () => {
   before(() => {
     zones.put("task", recordsOf({ kind: "task", task: taskWith() }));
     server = new DnsServer({
-      // The last address is no machine's own (RFC 5737).
+      // The last address is reserved for documentation (RFC 5737), so it cannot be bound.
       listen: ["127.0.0.1", "127.0.0.2", "192.0.2.1"].map((text) => ({ ip: parseIp(text), port: 0 })),
       zones,
       authority: { aliases: [] },
@@ -32,7 +32,7 @@ describe("the server", () => {
 
   after(() => server.stop());
 
-  /** What comes back for so many datagrams, in order of arrival. */
+  /** Sends datagrams and returns the responses in order of arrival. */
   async function overUdp(messages: readonly Uint8Array[], answers: number): Promise<Uint8Array[]> {
     const received: Uint8Array[] = [];
     const all = Promise.withResolvers<void>();
@@ -51,7 +51,7 @@ describe("the server", () => {
     return received;
   }
 
-  /** What comes back for bytes on a connection, until so many messages are there or the server closes it. */
+  /** Sends data over TCP and collects responses until enough arrive or the server closes the connection. */
   async function overTcp(bytes: readonly Uint8Array[], answers: number): Promise<Uint8Array[]> {
     const received: Uint8Array[] = [];
     let rest = Buffer.alloc(0);
@@ -83,7 +83,7 @@ describe("the server", () => {
   const framed = (message: Uint8Array): Uint8Array => Uint8Array.of(0, message.length, ...message);
   const addressOf = (message: Uint8Array | undefined) => message && decoded(message).answers?.[0];
 
-  it("answers by workers and by the main thread, after garbage too", async () => {
+  it("answers from workers and the main thread, even after malformed input", async () => {
     const garbage = [new Uint8Array(0), Uint8Array.of(1, 2, 3), new Uint8Array(4000), new Uint8Array(1200).fill(0xff)];
     const answers = await overUdp([...garbage, queryBytes(NAME, "A", 5), queryBytes(NAME, "ANY", 6)], 2);
     expect(answers.map((message) => decoded(message).id).sort()).to.deep.equal([5, 6]);
@@ -91,24 +91,24 @@ describe("the server", () => {
     expect(server.fastPath().answered).to.equal(1);
   });
 
-  it("answers pipelined queries that come in pieces", async () => {
+  it("answers fragmented, pipelined queries", async () => {
     const stream = Uint8Array.from([1, 2, 3].flatMap((id) => [...framed(queryBytes(NAME, "A", id))]));
     const answers = await overTcp([stream.subarray(0, 1), stream.subarray(1, 50), stream.subarray(50)], 3);
     expect(answers.map((message) => decoded(message).id)).to.deep.equal([1, 2, 3]);
   });
 
-  it("closes a connection on which something else is spoken", async () => {
+  it("closes a connection that does not carry DNS", async () => {
     expect(await overTcp([new TextEncoder().encode("\0\x04GET / HTTP/1.1\r\n\r\n")], 1)).to.deep.equal([]);
   });
 
-  it("serves what changed at once", async () => {
+  it("serves changes immediately", async () => {
     zones.put("task", recordsOf({ kind: "task", task: taskWith({ addresses: [{ address: "9.0.2.6" }] }) }));
     server.publish();
     const [answer] = await overUdp([queryBytes(NAME, "A", 7)], 1);
     expect(addressOf(answer)).to.deep.include({ data: "9.0.2.6" });
   });
 
-  it("goes on without an address that it can't have", () => {
+  it("keeps running if one address cannot be bound", () => {
     expect(warnings).to.deep.equal(["cannot listen yet"]);
     expect(server.bound().length).to.equal(2);
   });

@@ -8,8 +8,8 @@ function configWith(env: Readonly<Record<string, string>>): Config {
   return readConfig({ text: undefined, file: "none", env }).config;
 }
 
-describe("the settings of the DNS server", () => {
-  it("are those of DC/OS when nothing is set", () => {
+describe("DNS settings", () => {
+  it("default to the DC/OS values", () => {
     const { addresses, listen, untracked, workers } = dnsSettings(configWith({}));
     const own = ["198.51.100.1", "198.51.100.2", "198.51.100.3", "fd01:d::c633:6401"];
     expect(addresses.map(formatIp)).to.deep.equal(own);
@@ -18,7 +18,7 @@ describe("the settings of the DNS server", () => {
     expect(workers).to.be.within(1, 8);
   });
 
-  it("serve further addresses of the node, each once, without touching how those are tracked", () => {
+  it("add distinct listen addresses without exempting them from connection tracking", () => {
     const config = configWith({
       DCOS_NET_DNS_ADDRESSES: "198.51.100.1",
       DCOS_NET_DNS_LISTEN: "127.0.0.1, ::1 198.51.100.1",
@@ -35,26 +35,26 @@ describe("the settings of the DNS server", () => {
     expect(workers).to.equal(3);
   });
 
-  it("know under which addresses this node is reached from outside", () => {
+  it("include the node's public addresses", () => {
     expect(dnsSettings(configWith({})).publicAddresses).to.deep.equal([]);
     const other = dnsSettings(configWith({ DCOS_NET_DNS_PUBLIC_ADDRESSES: "203.0.113.9, 2001:DB8::9" }));
     expect(other.publicAddresses).to.deep.equal(["203.0.113.9", "2001:db8::9"]);
   });
 
-  it("track queries where that is wanted", () => {
+  it("allow connection tracking to stay enabled", () => {
     expect(dnsSettings(configWith({ DCOS_NET_DNS_NOTRACK: "off" })).untracked).to.deep.equal([]);
   });
 
-  it("are refused by name when an address is none, and when there is none, or too many", () => {
+  it("reject invalid, missing or too many addresses", () => {
     expect(() => dnsSettings(configWith({ DCOS_NET_DNS_LISTEN: "10.0.0" })))
       .to.throw("dns_listen")
       .with.property("code", "invalid");
-    expect(() => dnsSettings(configWith({ DCOS_NET_DNS_ADDRESSES: "" }))).to.throw("name 0 addresses");
+    expect(() => dnsSettings(configWith({ DCOS_NET_DNS_ADDRESSES: "" }))).to.throw("contain 0 addresses");
     const many = Array.from({ length: 20 }, (_, index) => `10.0.0.${index}`).join();
-    expect(() => dnsSettings(configWith({ DCOS_NET_DNS_ADDRESSES: many }))).to.throw("name 20 addresses");
+    expect(() => dnsSettings(configWith({ DCOS_NET_DNS_ADDRESSES: many }))).to.throw("contain 20 addresses");
   });
 
-  it("say who is asked about what, and which names are the operator's own", () => {
+  it("define upstreams, forward zones and custom aliases", () => {
     const { upstreams, forwardZones, custom, clusterId, search } = dnsSettings(
       configWith({
         DCOS_NET_DNS_UPSTREAMS: "10.0.0.53,[fd00::53]:5353",
@@ -85,7 +85,7 @@ describe("the settings of the DNS server", () => {
     ["DCOS_NET_DNS_ALIASES", "thisdcos.directory=a.example"],
     ["DCOS_NET_DNS_SEARCH", "a..b"],
   ] as const) {
-    it(`are refused by name for ${variable}=${value}`, () => {
+    it(`reject ${variable}=${value} and name the setting`, () => {
       const key = variable.replace("DCOS_NET_", "").toLowerCase();
       expect(() => dnsSettings(configWith({ [variable]: value })))
         .to.throw(key)

@@ -43,8 +43,8 @@ const instance = (number: number, changes: Partial<Task> = {}) =>
     sampleTask({ id: `app.${number}`, agent: { id: `S${number}`, addresses: [`10.0.0.${number}`] }, ...changes }),
   );
 
-describe("the trace of a name", () => {
-  it("leads from a record to its rule, its fact and the fact's owner", () => {
+describe("DNS tracing", () => {
+  it("links a record to its rule, fact and owner", () => {
     const { trace } = known(instance(1), instance(2, { name: "other" }));
     const { zone, records, reply } = trace(`app.marathon.containerip.dcos.${DIRECTORY}`);
     expect([zone, reply?.rcode, records.length]).to.deep.equal([`dcos.${DIRECTORY}`, 0, 1]);
@@ -54,14 +54,14 @@ describe("the trace of a name", () => {
     expect(origins.map(({ rule, source: { fact } }) => [rule, fact?.owner])).to.deep.equal([["containerip", "n1"]]);
   });
 
-  it("names every instance that shares a record, but keeps the first ones only", () => {
+  it("counts all instances that share a record but lists only the first few", () => {
     const { trace } = known(...Array.from({ length: 30 }, (_, index) => instance(index + 1)));
     const [shared] = trace(`app.marathon.containerip.dcos.${DIRECTORY}`).records;
     expect([shared?.originCount, shared?.origins.length]).to.deep.equal([30, 10]);
     expect(trace(`app.marathon.agentip.dcos.${DIRECTORY}`).records).to.have.length(30);
   });
 
-  it("leads from services and addresses to the task, too", () => {
+  it("links SRV and PTR records to the task", () => {
     const { trace } = known(instance(1));
     const [service] = trace(`_http._app._tcp.marathon.containerip.dcos.${DIRECTORY}`, TYPE.SRV).records;
     expect(service?.origins[0]?.rule).to.equal("containerip-service");
@@ -69,7 +69,7 @@ describe("the trace of a name", () => {
     expect(pointer?.origins[0]?.rule).to.equal("container-reverse");
   });
 
-  it("follows aliases of zones and names, and says what each record comes from", () => {
+  it("follows domain aliases and CNAMEs and reports each record's origin", () => {
     const { trace } = known(master("m1", "10.0.0.8"), master("m2", "10.0.0.9"));
     const { alias, name, records } = trace("registry.component.thisdcos.global");
     expect([alias?.from, name]).to.deep.equal(["thisdcos.global", CUSTOM.name]);
@@ -84,7 +84,7 @@ describe("the trace of a name", () => {
     ]);
   });
 
-  it("knows virtual IPs, copies of Mesos-DNS, fixed names, and what belongs to the zone itself", () => {
+  it("covers virtual IPs, Mesos-DNS copies, fixed names and apex records", () => {
     const { trace } = known();
     const rules = (name: string, type?: number) =>
       trace(name, type).records.flatMap(({ origins }) => origins.map(({ rule }) => rule));
@@ -95,15 +95,15 @@ describe("the trace of a name", () => {
     expect(trace("spartan", TYPE.SOA).records.map(({ originCount }) => originCount)).to.deep.equal([0]);
   });
 
-  it("says nothing of names that are none of ours, and no records of those that aren't there", () => {
+  it("returns no reply for external names and no records for nonexistent names", () => {
     const { trace } = known();
     expect(trace("www.example.org")).to.deep.include({ zone: undefined, reply: undefined, records: [] });
     expect(trace(`nothing.${DIRECTORY}`).reply?.rcode).to.equal(3);
   });
 });
 
-describe("names that begin anew", () => {
-  it("are those of the new snapshot alone", () => {
+describe("loading a new snapshot", () => {
+  it("replaces all previous names", () => {
     const { names } = known(instance(1));
     const other = new FactView();
     other.apply([{ type: "put", fact: instance(2, { name: "other" }) }]);

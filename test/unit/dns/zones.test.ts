@@ -21,7 +21,7 @@ describe("the zones", () => {
   const records = fc.array(fc.tuple(name, fc.integer({ min: 0, max: 12 })), { maxLength: 12 });
   const step = fc.tuple(fc.constantFrom("one", "two", "three"), records);
 
-  it("hold what their origins say last, whatever came before", () => {
+  it("contain exactly the latest records of each origin", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
         const zones = new Zones(ZONE);
@@ -41,7 +41,7 @@ describe("the zones", () => {
     );
   });
 
-  it("give back records of every type as they came, and all memory when they have gone", () => {
+  it("round-trip every record type and free all memory on removal", () => {
     const [u16, u32] = [fc.nat(0xffff), fc.integer({ min: 0, max: 2 ** 32 - 1 })];
     const target = fc.oneof(fc.constantFrom("", "a.zk", "\\046.example"), fc.domain());
     const data = fc.oneof(
@@ -82,7 +82,7 @@ describe("the zones", () => {
     );
   });
 
-  it("list each record that stays once, while others come and go", () => {
+  it("list each unchanged record once during concurrent updates", () => {
     const zones = new Zones(ZONE);
     for (let index = 0; index < 300; index++) zones.put(`old${index}`, [record(`old${index}`, 1)]);
     const seen = [];
@@ -96,7 +96,7 @@ describe("the zones", () => {
     expect([seen.length, new Set(seen).size]).to.deep.equal([300, 300]);
   });
 
-  it("count names and records by zone, small zones together, and take under 100 bytes for each", () => {
+  it("count names and records by zone, aggregate small zones and use under 100 bytes per record", () => {
     const zones = new Zones(ZONE);
     for (let index = 0; index < 5000; index++) zones.put(`task/${index}`, [record(`app-${index}`, 1)]);
     for (const last of [1, 2, 3]) zones.open({ ...dcosZone(`${last}.0.0.10.in-addr.arpa`), countedAs: "in-addr.arpa" });
@@ -107,7 +107,7 @@ describe("the zones", () => {
     expect(zones.bytes / 5000).to.be.below(100);
   });
 
-  it("name what became different, and nothing else", () => {
+  it("report only changed names", () => {
     const zones = new Zones(ZONE);
     zones.put("one", [record("a", 1), record("d", 1)]);
     zones.settle();
@@ -129,14 +129,14 @@ describe("the zones", () => {
     expect(zones.zoneOf("b.mesos")).to.equal(mesos);
   });
 
-  it("refuse records that are outside, or can't go on the wire", () => {
+  it("skip records that are invalid or outside all zones", () => {
     const zones = new Zones(ZONE);
     const bad = [record("a", 1), { ...record("a", 1), name: "a.example" }, record("x".repeat(64), 1)];
     expect(zones.put("one", bad)).to.equal(2);
     expect(zones.get("a.zk")?.sets.length).to.equal(1);
   });
 
-  it("don't change what was read of them", () => {
+  it("never mutate data returned by an earlier lookup", () => {
     const zones = new Zones(ZONE);
     zones.put("one", [record("a", 1)]);
     const before = zones.get("a.zk");

@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { unitIn } from "../../../../agent/diagnosis/port-holder.ts";
 
-describe("the service that a process belongs to", () => {
-  it("is one that systemd has named, no group that a container has made", () => {
+describe("systemd service lookup", () => {
+  it("finds the service and ignores cgroups created by a container", () => {
     expect(unitIn("0::/system.slice/dnsmasq.service")).to.equal("dnsmasq.service");
     expect(unitIn("0::/system.slice/system-getty.slice/getty@tty1.service/x")).to.equal("getty@tty1.service");
     expect(unitIn("12:pids:/\n1:name=systemd:/system.slice/named.service\n")).to.equal("named.service");

@@ -8,8 +8,8 @@ import { readConfig } from "../../../../host/config.ts";
 const made = (env: Readonly<Record<string, string>>) =>
   agentMesosDns(readConfig({ text: undefined, file: "none", env }).config, 1_700_000_000);
 
-describe("the Mesos-DNS that an agent is", () => {
-  it("is that of DC/OS, with the masters of the agent's own setting", () => {
+describe("embedded Mesos-DNS configuration", () => {
+  it("uses the DC/OS defaults and the masters from mesos_master", () => {
     const listed = made({ DCOS_NET_MESOS_MASTER: "http://10.0.0.5:5050, http://10.0.0.6:5050" });
     expect(listed).to.deep.include({
       Port: 61_053,
@@ -27,19 +27,19 @@ describe("the Mesos-DNS that an agent is", () => {
     expect(elected).to.deep.include({ Masters: null, Zk: "zk://10.0.0.5:2181/mesos", MesosHTTPSOn: true });
   });
 
-  it("is what its own file says, where one is named", () => {
+  it("uses mesos_dns_file if set", () => {
     const directory = mkdtempSync(join(tmpdir(), "dcos-net-mesos-dns-"));
     try {
       const file = join(directory, "config.json");
       writeFileSync(file, '{"masters": ["10.0.0.9:5050"], "domain": "cluster", "port": 5353}');
       expect(made({ DCOS_NET_MESOS_DNS_FILE: file })).to.deep.include({ Domain: "cluster", Port: 5353 });
-      expect(() => made({ DCOS_NET_MESOS_DNS_FILE: `${file}.not` })).to.throw("no such file");
+      expect(() => made({ DCOS_NET_MESOS_DNS_FILE: `${file}.not` })).to.throw("the file does not exist");
     } finally {
       rmSync(directory, { recursive: true });
     }
   });
 
-  it("isn't without masters, and says which setting names them", () => {
+  it("fails without masters and names the required setting", () => {
     expect(() => made({}))
       .to.throw("set mesos_master")
       .with.property("code", "invalid");

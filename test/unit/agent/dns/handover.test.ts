@@ -8,7 +8,7 @@ import { localZones, taskWith } from "../../../support/dns.ts";
 
 const upstream = { ip: parseIp("fd00::53"), port: 5353 };
 
-/** All records by name, those of one name in their order. */
+/** Returns all records sorted by name, preserving their order within a name. */
 function contentOf(zones: Zones) {
   return [...zones]
     .sort((a, b) => a.name.localeCompare(b.name))
@@ -17,8 +17,8 @@ function contentOf(zones: Zones) {
     );
 }
 
-describe("the handover of names", () => {
-  it("gives the same records and the same of everything else, in whatever pieces it comes", async () => {
+describe("DNS handover", () => {
+  it("preserves records and configuration regardless of chunk boundaries", async () => {
     const zones = localZones();
     for (let index = 0; index < 300; index++) {
       zones.put(`task/${index}`, recordsOf({ kind: "task", task: taskWith({ id: `t.${index}`, name: `t-${index}` }) }));
@@ -46,8 +46,8 @@ describe("the handover of names", () => {
     expect(contentOf(copy)).to.deep.equal(contentOf(zones));
   });
 
-  it("is refused when nothing comes", async () => {
+  it("rejects empty input", async () => {
     const failed = await readHandover((async function* () {})()).catch(String);
-    expect(failed).to.include("nothing was handed over");
+    expect(failed).to.include("the DNS handover is empty");
   });
 });

@@ -5,8 +5,8 @@ import { linuxFiles } from "../../../../kernel/file.ts";
 import { jsonLog } from "../../../../lib/log.ts";
 import { sampleMesosState } from "../../../support/mesos-state.ts";
 
-describe("Mesos-DNS that hears of a change", () => {
-  it("asks the masters soon, and not only when their time has come", async () => {
+describe("Mesos-DNS change notification", () => {
+  it("triggers a refresh ahead of the polling interval", async () => {
     let task = "before";
     const master: Bun.Server<undefined> = Bun.serve({
       hostname: "127.0.0.1",

@@ -45,8 +45,8 @@ const answers = fc.oneof(
   fc.constantFrom("NXDOMAIN", "NOERROR").map((rcode) => ({ rcode, authorities: [soa("example.org", 600, 60)] })),
 );
 
-describe("a kept answer", () => {
-  it("is given by workers byte for byte as by the main thread, or left to it", () => {
+describe("a cached response in the shared table", () => {
+  it("is byte-identical to the main thread's response or is deferred", () => {
     let given = 0;
     const property = fc.property(
       name,
@@ -80,7 +80,7 @@ describe("a kept answer", () => {
     expect(given).to.be.greaterThan(50);
   });
 
-  it("is for its own question alone, and for those who desire recursion", () => {
+  it("matches only the same question with RD set", () => {
     const table = new SharedTable(1 << 16);
     const question = { name: "www.example.org", type: 1, dnssecOk: false, checkingDisabled: false };
     table.putAnswer(question, answerFor(question, { answers: [a("www.example.org", "192.0.2.1")] }), 0);
@@ -99,7 +99,7 @@ describe("a kept answer", () => {
     expect(given(good)).to.equal(false);
   });
 
-  it("takes no memory when it is gone", () => {
+  it("frees its memory when removed", () => {
     const table = new SharedTable(1 << 20);
     const question = (index: number) => ({
       name: `${index}.example.org`,

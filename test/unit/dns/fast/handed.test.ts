@@ -2,7 +2,7 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { type Handed, HandedQueries } from "../../../../dns/fast/handed.ts";
 
-/** Bytes of the longest query that a worker takes. */
+/** The maximum query size that a worker accepts. */
 const MAX_LENGTH = 2048;
 
 function queryOf(number: number, length: number): Handed {
@@ -10,7 +10,7 @@ function queryOf(number: number, length: number): Handed {
   return { fd: number % 1000, message, source: Uint8Array.from({ length: 28 }, (_, index) => number * 3 + index) };
 }
 
-/** Puts a query as a worker does, out of the middle of its buffers. */
+/** Enqueues a query from a nonzero buffer offset, as a worker does. */
 function put(queries: HandedQueries, { fd, message, source }: Handed): boolean {
   const input = new Uint8Array(message.length + 64);
   input.set(message, 32);
@@ -19,8 +19,8 @@ function put(queries: HandedQueries, { fd, message, source }: Handed): boolean {
   return queries.put(fd, input, 32, message.length, sources, 32);
 }
 
-describe("queries that are handed over", () => {
-  it("come out whole and in order, wherever in the ring they are", () => {
+describe("the query ring", () => {
+  it("delivers queries intact and in order across wraparound", () => {
     const writer = new HandedQueries();
     const reader = new HandedQueries(writer.memory);
     const waiting: Handed[] = [];
@@ -45,7 +45,7 @@ describe("queries that are handed over", () => {
     expect(Bun.deepEquals([...reader.take()], waiting)).to.equal(true);
   });
 
-  it("are refused when there is no room, and taken again when there is", () => {
+  it("rejects queries when full and accepts them after draining", () => {
     const queries = new HandedQueries();
     let held = 0;
     while (put(queries, queryOf(held, MAX_LENGTH))) held++;
@@ -54,7 +54,7 @@ describe("queries that are handed over", () => {
     expect(put(queries, queryOf(0, MAX_LENGTH))).to.equal(true);
   });
 
-  it("are told of once, until the other side looks", () => {
+  it("requests only one wakeup until it is drained", () => {
     const queries = new HandedQueries();
     put(queries, queryOf(1, 40));
     expect([queries.mustTell(), queries.mustTell()]).to.deep.equal([true, false]);
@@ -62,7 +62,7 @@ describe("queries that are handed over", () => {
     expect(queries.mustTell()).to.equal(true);
   });
 
-  it("that come while others are taken wait for the next time", () => {
+  it("defers queries that arrive during a drain to the next drain", () => {
     const queries = new HandedQueries();
     put(queries, queryOf(1, 40));
     const taken: number[] = [];

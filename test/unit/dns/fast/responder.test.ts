@@ -20,7 +20,7 @@ class Both {
     for (const name of this.zones.settle()) this.table.put(name, this.zones.outline(name));
   }
 
-  /** What is given when there were too many large answers. */
+  /** The truncated response that a rate-limited client receives. */
   cut(message: Uint8Array): Uint8Array {
     const output = new Uint8Array(2048);
     this.#responder.respond(message, 0, message.length, output, 0);
@@ -42,8 +42,8 @@ class Both {
 const records = (name: string, addresses: readonly string[]): DnsRecord[] =>
   addresses.map((address) => ({ name: `${name}.${ZONE}`, ttl: 5, data: addressData(address) }));
 
-describe("the workers' answer", () => {
-  it("is cut to none when it may not be large", () => {
+describe("the fast path responder", () => {
+  it("removes all records from a rate-limited response", () => {
     const both = new Both();
     both.put(
       "one",
@@ -60,7 +60,7 @@ describe("the workers' answer", () => {
     }
   });
 
-  it("is byte for byte that of the main thread, wherever there is one", () => {
+  it("produces the same bytes as the main thread", () => {
     const number = fc.integer({ min: 0, max: 254 });
     const v4 = fc.array(number, { maxLength: 90 }).map((all) => all.map((each) => `9.0.0.${each}`));
     const v6 = fc.array(number, { maxLength: 60 }).map((all) => all.map((each) => `fd01::${each.toString(16)}`));
@@ -86,7 +86,7 @@ describe("the workers' answer", () => {
     expect(answered).to.be.greaterThan(50);
   });
 
-  it("follows every change of many names, through growth of the table", () => {
+  it("reflects every update while the table grows", () => {
     const both = new Both();
     const name = (index: number): string => `app-${index}`;
     for (let index = 0; index < 5000; index++) both.put(`${index}`, records(name(index), ["9.0.0.1"]));
@@ -100,7 +100,7 @@ describe("the workers' answer", () => {
     }
   });
 
-  it("uses the memory of what was taken out again", () => {
+  it("reuses the memory of removed entries", () => {
     const both = new Both();
     for (let round = 0; round < 200; round++) both.put("one", records("app", [`9.0.0.${round % 200}`]));
     const used = both.table.bytesUsed;
@@ -108,7 +108,7 @@ describe("the workers' answer", () => {
     expect(both.table.bytesUsed).to.equal(used);
   });
 
-  it("is left to the main thread for all that isn't simple", () => {
+  it("defers unsupported queries to the main thread", () => {
     const both = new Both();
     both.put("one", records("app", ["9.0.0.1"]));
     both.put("alias", [{ name: `www.${ZONE}`, ttl: 5, data: { type: "CNAME", target: `app.${ZONE}` } }]);

@@ -13,7 +13,7 @@ function put(zones: Zones, table: SharedTable, index: number, address: string | 
   for (const name of zones.settle()) table.put(name, zones.outline(name));
 }
 
-/** The address that a worker answers, as four numbers; undefined when it leaves the question to the main thread. */
+/** Returns the four octets of a worker's answer, or undefined if it defers to the main thread. */
 function addressOf(responder: Responder, index: number): string | undefined {
   const output = new Uint8Array(512);
   const message = queryBytes(nameOf(index), "A");
@@ -21,8 +21,8 @@ function addressOf(responder: Responder, index: number): string | undefined {
   return length === 0 ? undefined : output.subarray(length - 4, length).join(".");
 }
 
-describe("a table that is full", () => {
-  it("goes on with what it has, and leaves the rest to the main thread", () => {
+describe("a full shared table", () => {
+  it("keeps serving its entries and defers other names to the main thread", () => {
     const zones = new Zones([dcosZone("zk")]);
     const table = new SharedTable(1 << 17);
     const responder = new Responder(table.memory, false);

@@ -7,7 +7,7 @@ import { localZones, queryBytes, taskWith } from "../../../support/dns.ts";
 
 const NAME = "myapp-mygroup.marathon.containerip.dcos.thisdcos.directory";
 
-describe("the threads that answer over UDP", () => {
+describe("UDP workers", () => {
   const RealWorker = globalThis.Worker;
   const threads: Worker[] = [];
   const failures: string[] = [];
@@ -38,7 +38,7 @@ describe("the threads that answer over UDP", () => {
     globalThis.Worker = RealWorker;
   });
 
-  it("are replaced when they end before their time, and their clients get answers again", async () => {
+  it("restart after an unexpected exit and resume answering", async () => {
     threads[0]?.terminate();
     while (threads.length < 2) await Bun.sleep(5);
     expect(failures).to.deep.equal(["worker failed, another takes its place"]);

@@ -45,14 +45,14 @@ describe("the forwarder", () => {
     return read.query;
   }
 
-  /** The answer to a query, as its asker reads it. */
+  /** Sends a query and returns the decoded response. */
   async function ask(asked = query(), transport: "udp" | "tcp" = "udp") {
     const reply = await forwarder.forward(asked, transport);
     const authority = { zones: undefined as unknown as Zones, aliases: [], recursion: true };
     return decoded(reply instanceof Uint8Array ? reply : encode(asked, reply, transport, authority));
   }
 
-  /** All upstreams have found a name in mixed letters, so that none is asked again in small ones. */
+  /** Completes a mixed-case query on every upstream to prevent lowercase retries. */
   async function whereCaseIsKnown(): Promise<void> {
     network.onMessage = good;
     for (let index = 0; forwarder.status().zones[0]?.upstreams.some(({ asked }) => asked === 0); index++) {
@@ -61,7 +61,7 @@ describe("the forwarder", () => {
     network.received.length = 0;
   }
 
-  /** Lets time pass until the answer is there. */
+  /** Advances the clock until the response arrives. */
   async function within<T>(ms: number, promise: Promise<T>): Promise<{ value: T; afterMs: number }> {
     const began = clock.monotonic();
     let done: { value: T; afterMs: number } | undefined;
@@ -82,7 +82,7 @@ describe("the forwarder", () => {
     return data && { code: data.readUInt16BE(0), text: data.subarray(2).toString() };
   };
 
-  it("keeps answers of a zone no longer than that allows, nor does who asks, those included that nothing is there", async () => {
+  it("caps cache lifetimes and client TTLs at the zone's limit, including for negative responses", async () => {
     network.onMessage = ({ name, message, answer }) =>
       answer(
         name.startsWith("leader")
@@ -103,7 +103,7 @@ describe("the forwarder", () => {
     expect(network.received.length).to.equal(asked + 2);
   });
 
-  it("gives the answer of an upstream in the asker's letters, and keeps it", async () => {
+  it("relays a response in the client's letter case and caches it", async () => {
     network.onMessage = good;
     const first = await ask(query("wWw.eXample.org"));
     expect(first).to.deep.include({ id: 7, flag_ra: true, flag_aa: false, rcode: "NOERROR" });
@@ -116,7 +116,7 @@ describe("the forwarder", () => {
     expect(forwarder.explain(NAME, 1)?.kept).to.deep.include({ ageSeconds: 100, lifetimeSeconds: 300, expired: false });
   });
 
-  it("asks once for all who ask the same at the same time", async () => {
+  it("merges identical concurrent queries", async () => {
     const all = [ask(), ask(), ask(query(NAME.toUpperCase()))];
     await clock.advance(1);
     network.received.forEach(good);
@@ -125,7 +125,7 @@ describe("the forwarder", () => {
     expect(forwarder.status().counters.joined).to.equal(2);
   });
 
-  it("asks another while the first is silent, and takes the first good answer", async () => {
+  it("queries a second upstream if the first is slow and uses the first valid response", async () => {
     network.onMessage = (received) => {
       if (received.to === network.received[1]?.to) good(received);
     };
@@ -135,7 +135,7 @@ describe("the forwarder", () => {
     expect(new Set(network.received.map(({ to }) => to)).size).to.equal(2);
   });
 
-  it("prefers a good answer to an error that came sooner", async () => {
+  it("prefers a valid response to an earlier error", async () => {
     network.onMessage = (received) => {
       if (network.received.length < 3) received.answer(answerTo(received.message, { rcode: "SERVFAIL" }));
       else good(received);
@@ -144,12 +144,12 @@ describe("the forwarder", () => {
     expect(network.received.map(({ to }) => to).sort()).to.deep.equal([FIRST, SECOND, THIRD]);
   });
 
-  it("passes on the error when all have none but that", async () => {
+  it("relays the error if all upstreams return one", async () => {
     network.onMessage = (received) => received.answer(answerTo(received.message, { rcode: "REFUSED" }));
     expect((await within(100, ask())).value.rcode).to.equal("REFUSED");
   });
 
-  it("says in time that nobody answered, and what each of them did", async () => {
+  it("fails by the deadline and reports each upstream's error", async () => {
     network.onMessage = (received) => {
       if (received.to === FIRST) received.fail("ECONNREFUSED");
     };
@@ -160,7 +160,7 @@ describe("the forwarder", () => {
     expect(extendedError(value)?.text).to.match(/192.0.2.1:53 ECONNREFUSED; 192.0.2.2:53 .*; 192.0.2.3:53/);
   });
 
-  it("doesn't take what it didn't ask for", async () => {
+  it("ignores responses that do not match the query", async () => {
     network.onMessage = (received) => {
       received.answer(answerTo(received.message, { id: 1, answers: [a(NAME, "203.0.113.1")] }));
       received.answer(answerTo(received.message, { question: "example.com", answers: [a(NAME, "203.0.113.2")] }));
@@ -170,7 +170,7 @@ describe("the forwarder", () => {
     expect((await ask()).answers?.[0]).to.deep.include({ data: "192.0.2.80" });
   });
 
-  it("gives up one that only floods", async () => {
+  it("abandons an upstream that floods it with mismatched responses", async () => {
     network.onMessage = (received) => {
       if (received.to === network.received[0]?.to)
         for (let index = 0; index < 100; index++) received.answer(new Uint8Array(40));
@@ -179,7 +179,7 @@ describe("the forwarder", () => {
     expect((await within(5, ask())).value.rcode).to.equal("NOERROR");
   });
 
-  it("fetches the whole over TCP when it was cut", async () => {
+  it("retries over TCP after a truncated response", async () => {
     network.onMessage = (received) => {
       if (received.over === "tcp") good(received);
       else received.answer(answerTo(received.message, { flags: packet.TRUNCATED_RESPONSE }));
@@ -188,7 +188,7 @@ describe("the forwarder", () => {
     expect(network.received.map(({ over }) => over)).to.deep.equal(["udp", "tcp"]);
   });
 
-  it("asks those who don't know EDNS without it", async () => {
+  it("retries without EDNS if the upstream does not support it", async () => {
     network.onMessage = (received) => {
       const edns = (packet.decode(Buffer.from(received.message)).additionals ?? []).length > 0;
       if (edns) received.answer(answerTo(received.message, { rcode: "FORMERR" }));
@@ -198,7 +198,7 @@ describe("the forwarder", () => {
     expect(network.received.length).to.equal(2);
   });
 
-  it("keeps that there is nothing, as long as the SOA record says", async () => {
+  it("caches negative responses according to the SOA record", async () => {
     await whereCaseIsKnown();
     network.onMessage = (received) =>
       received.answer(answerTo(received.message, { rcode: "NXDOMAIN", authorities: [soa("example.org", 600, 60)] }));
@@ -211,7 +211,7 @@ describe("the forwarder", () => {
     expect(network.received.length).to.equal(2);
   });
 
-  it("finds names at servers to which the letters matter, and asks them in small ones from then on", async () => {
+  it("switches to lowercase queries for a case-sensitive upstream", async () => {
     network.onMessage = (received) => {
       const [question] = packet.decode(Buffer.from(received.message)).questions ?? [];
       if (question?.name === question?.name.toLowerCase()) good(received);
@@ -228,7 +228,7 @@ describe("the forwarder", () => {
     expect(again?.name).to.equal(`other.${NAME}`);
   });
 
-  it("asks in small letters whom repeats the question in them and has no TCP", async () => {
+  it("switches to lowercase queries if the upstream does not preserve case and has no TCP", async () => {
     network.onMessage = (received) => {
       if (received.over === "tcp") received.fail("ECONNREFUSED");
       else received.answer(answerTo(received.message, { question: NAME, answers: [a(NAME, "192.0.2.80")] }));
@@ -237,7 +237,7 @@ describe("the forwarder", () => {
     expect(network.received.map(({ over }) => over)).to.deep.equal(["udp", "tcp", "udp"]);
   });
 
-  it("doesn't repeat a question that nobody could answer a moment ago, and soon finds what is well again", async () => {
+  it("caches failures briefly and detects recovery", async () => {
     network.onMessage = (received) => received.answer(answerTo(received.message, { rcode: "SERVFAIL" }));
     expect((await ask()).rcode).to.equal("SERVFAIL");
     const asked = network.received.length;
@@ -249,7 +249,7 @@ describe("the forwarder", () => {
     expect((await ask()).answers?.length).to.equal(1);
   });
 
-  it("gives a stale answer for seconds only after one failure", async () => {
+  it("retries within seconds after a single failure causes a stale response", async () => {
     network.onMessage = good;
     await ask();
     await clock.advance(400_000);
@@ -263,7 +263,7 @@ describe("the forwarder", () => {
     expect((await ask()).answers?.[0]).to.deep.include({ data: "192.0.2.99" });
   });
 
-  it("gives an answer that is too old when nobody answers, and says how old", async () => {
+  it("serves a stale response with its age if no upstream responds", async () => {
     network.onMessage = good;
     await ask();
     network.onMessage = () => {};
@@ -272,15 +272,15 @@ describe("the forwarder", () => {
     const stale = await within(1000, ask(query(NAME, "A", 1232)));
     expect(stale.value.answers?.[0]).to.deep.include({ data: "192.0.2.80", ttl: 30 });
     expect(extendedError(stale.value)).to.deep.include({ code: 3 });
-    expect(extendedError(stale.value)?.text).to.match(/said this 400 s ago, for 300 s/);
+    expect(extendedError(stale.value)?.text).to.match(/cached from \S+ 400 s ago with TTL 300 s/);
     await clock.advance(2000);
     const asked = network.received.length;
-    expect((await within(2, ask())).value.answers?.length, "at once, since nobody answered just now").to.equal(1);
+    expect((await within(2, ask())).value.answers?.length, "immediate response after a recent failure").to.equal(1);
     expect(network.received.length).to.equal(asked);
     expect(forwarder.status().counters.stale).to.equal(2);
   });
 
-  it("asks again as soon as an upstream is back", async () => {
+  it("retries as soon as an upstream recovers", async () => {
     network.onMessage = good;
     await ask();
     network.onMessage = () => {};
@@ -293,12 +293,12 @@ describe("the forwarder", () => {
     network.onMessage = good;
     await clock.advance(31_000);
     expect(events).to.include("upstream answers again");
-    // A too old answer would have 30.
+    // A stale response would have a TTL of 30.
     const [answer] = (await within(10, ask())).value.answers ?? [];
     expect(answer?.type === "A" ? answer.ttl : 0).to.be.within(260, 300);
   });
 
-  it("fetches what is often asked before it is too old", async () => {
+  it("prefetches popular names before they expire", async () => {
     network.onMessage = good;
     for (let index = 0; index < 5; index++) await ask();
     await ask(query(`seldom.${NAME}`));
@@ -307,14 +307,14 @@ describe("the forwarder", () => {
     expect(forwarder.status().counters.prefetched).to.equal(1);
   });
 
-  it("asks nobody for what is no name's business", async () => {
+  it("does not forward unsupported queries", async () => {
     expect((await ask(query(NAME, "AXFR"), "tcp")).rcode).to.equal("REFUSED");
     expect(await ask(query(NAME, "ANY"))).to.deep.include({ flag_tc: true, rcode: "NOERROR" });
     expect((await ask({ ...query(), flags: 0 })).rcode).to.equal("REFUSED");
     expect(network.received).to.deep.equal([]);
   });
 
-  it("cuts what is too long for the asker after whole records", async () => {
+  it("truncates oversized responses at a record boundary", async () => {
     const many = Array.from({ length: 60 }, (_, index) => a(NAME, `192.0.2.${index}`));
     network.onMessage = (received) => received.answer(answerTo(received.message, { answers: many }));
     const cut = await ask();
@@ -323,7 +323,7 @@ describe("the forwarder", () => {
     expect((await ask(query(), "tcp")).answers?.length).to.equal(60);
   });
 
-  it("notices at run time that an upstream asks this server, and asks it no more", async () => {
+  it("detects a forwarding loop and stops using the upstream", async () => {
     forwarder.stop();
     network.probes = false;
     const probes: string[] = [];
@@ -347,13 +347,13 @@ describe("the forwarder", () => {
     expect(network.received.map(({ to }) => to)).to.deep.equal(["192.0.2.2:54"]);
   });
 
-  it("refuses at start, and later, an upstream that is the server itself", () => {
+  it("rejects its own address as an upstream at startup and on reconfiguration", () => {
     const loop = [{ zone: "", upstreams: [endpoint("198.51.100.1")] }];
-    expect(() => forwarder.setZones(loop)).to.throw(/ask itself for ever/);
+    expect(() => forwarder.setZones(loop)).to.throw(/create a forwarding loop/);
     expect(forwarder.status().zones[0]?.upstreams.length).to.equal(3);
   });
 
-  it("asks others when its zones change, and gives nothing of those before", async () => {
+  it("switches upstreams and clears the cache when the zones change", async () => {
     network.onMessage = good;
     await ask();
     forwarder.setZones([{ zone: "org", upstreams: [endpoint("192.0.2.9")] }]);
@@ -362,7 +362,7 @@ describe("the forwarder", () => {
     expect((await ask(query("example.com"))).rcode).to.equal("REFUSED");
   });
 
-  it("tells how long clients waited, by the longest zone, and how often for nothing", async () => {
+  it("reports response times and failures by longest matching zone", async () => {
     const upstreams = [endpoint("192.0.2.9")];
     forwarder.setZones([
       { zone: "", upstreams },
@@ -392,7 +392,7 @@ describe("the forwarder", () => {
     ]);
   });
 
-  it("keeps no more than it may", async () => {
+  it("keeps the cache within its size limit", async () => {
     forwarder.stop();
     await start(50_000);
     network.onMessage = good;
@@ -404,7 +404,7 @@ describe("the forwarder", () => {
   });
 });
 
-/** Numbers that are the same in each run. */
+/** A deterministic random number generator. */
 function seeded(): () => number {
   let state = 1;
   return () => {

@@ -4,7 +4,7 @@ import { Hedge } from "../../../../dns/forward/hedge.ts";
 
 const DEADLINE = 1800;
 
-/** Who is asked at which millisecond, when each fails after so long, or never does anything. */
+/** Returns the request schedule when each upstream fails after a given delay or never responds. */
 function schedule(candidates: readonly { patienceMs: number; failsAfter?: number }[]): { at: number; who: number }[] {
   const hedge = new Hedge(
     candidates.map(({ patienceMs }, upstream) => ({ upstream, patienceMs })),
@@ -23,8 +23,8 @@ function schedule(candidates: readonly { patienceMs: number; failsAfter?: number
   return asked;
 }
 
-describe("hedged questions", () => {
-  it("go to the second and third when those before are later than usual, and then to all again", () => {
+describe("hedged requests", () => {
+  it("go to the next upstream after each delay, then retry all upstreams", () => {
     const asked = schedule([{ patienceMs: 20 }, { patienceMs: 30 }, { patienceMs: 40 }]);
     expect(asked.slice(0, 3)).to.deep.equal([
       { at: 0, who: 0 },
@@ -35,7 +35,7 @@ describe("hedged questions", () => {
     expect((asked[3]?.at ?? 0) - 50).to.be.at.least(200);
   });
 
-  it("go on at once when somebody is of no use", () => {
+  it("advance immediately when an upstream fails", () => {
     const asked = schedule([
       { patienceMs: 300, failsAfter: 3 },
       { patienceMs: 300, failsAfter: 2 },
@@ -44,12 +44,12 @@ describe("hedged questions", () => {
     expect(asked.slice(0, 3).map(({ at }) => at)).to.deep.equal([0, 3, 5]);
   });
 
-  it("end at once when nobody is left, and with nobody to begin with", () => {
+  it("end immediately if all upstreams have failed or none exist", () => {
     expect(schedule([{ patienceMs: 300, failsAfter: 3 }])).to.deep.equal([{ at: 0, who: 0 }]);
     expect(schedule([])).to.deep.equal([]);
   });
 
-  it("are bounded, never sent to those who failed, and wake when something is due", () => {
+  it("limit attempts, skip failed upstreams and wake when an attempt is due", () => {
     const candidate = fc.record({
       patienceMs: fc.integer({ min: 15, max: 400 }),
       failsAfter: fc.option(fc.integer({ min: 1, max: 300 }), { nil: undefined }),

@@ -6,8 +6,8 @@ import { endpoint } from "../../../support/dns-upstream.ts";
 
 const name = fc.array(fc.constantFrom("a", "b", "corp"), { maxLength: 4 }).map((labels) => labels.join("."));
 
-describe("the route of a name", () => {
-  it("is the longest zone that it is under, in whatever order they were given", () => {
+describe("forward zone routing", () => {
+  it("selects the longest matching zone regardless of order", () => {
     const property = fc.property(fc.uniqueArray(name, { maxLength: 40 }), name, (zones, asked) => {
       const routes = new Routes(zones.map((zone) => ({ zone, upstreams: [endpoint("192.0.2.1")] })));
       const over = zones.filter((zone) => isUnder(asked, zone));
@@ -20,7 +20,7 @@ describe("the route of a name", () => {
     fc.assert(property);
   });
 
-  it("ends at a zone that nobody is asked about", () => {
+  it("does not forward names in a zone without upstreams", () => {
     const routes = new Routes([
       { zone: "", upstreams: [endpoint("192.0.2.1")] },
       { zone: "internal", upstreams: [] },
@@ -29,14 +29,14 @@ describe("the route of a name", () => {
     expect(routes.routeOf("x.example")?.zone).to.equal("");
   });
 
-  it("may not lead to where the server itself listens", () => {
+  it("rejects the server's own endpoints as upstreams", () => {
     const own = [endpoint("198.51.100.1"), endpoint("fd01::1")];
     expect(() => refuseOwn([{ zone: "", upstreams: [endpoint("198.51.100.1")] }], own)).to.throw(/198.51.100.1:53/);
     expect(() => refuseOwn([{ zone: "a", upstreams: [endpoint("fd01::1")] }], own)).to.throw(/\[fd01::1\]:53/);
     refuseOwn([{ zone: "", upstreams: [endpoint("198.51.100.1", 5353)] }], own);
   });
 
-  it("leads to a bounded number of upstreams", () => {
+  it("limits the number of upstreams per zone", () => {
     const upstreams = Array.from({ length: 17 }, (_, index) => endpoint(`192.0.2.${index}`));
     expect(() => new Routes([{ zone: "a", upstreams }])).to.throw(/17 upstreams/);
   });

@@ -7,7 +7,7 @@ const fresh = (last = 1) => new Upstream(endpoint(`192.0.2.${last}`));
 const half = () => 0.5;
 
 describe("an upstream", () => {
-  it("is down after three silences in a row, and whole after one answer", () => {
+  it("goes down after three consecutive timeouts and recovers after one response", () => {
     const upstream = fresh();
     expect([1, 2, 3].map((now) => upstream.failed(now, "timeout", "nothing"))).to.deep.equal([false, false, true]);
     expect(upstream.status()).to.deep.include({ health: "down", failures: { timeout: 3 }, lastFailure: "nothing" });
@@ -16,7 +16,7 @@ describe("an upstream", () => {
     expect(upstream.costAt(4)).to.equal(10);
   });
 
-  it("is not down because it can't resolve a name, but others are asked first", () => {
+  it("loses priority but stays up if it cannot resolve a name", () => {
     const upstream = fresh();
     upstream.answered(1);
     for (let now = 0; now < 10; now++) upstream.failed(now, "servfail", "SERVFAIL");
@@ -26,7 +26,7 @@ describe("an upstream", () => {
     expect(orderOf([upstream, other], 10, half)[0]).to.equal(other);
   });
 
-  it("is forgiven with time, down to its latency", () => {
+  it("has a cost that decays to its latency after a failure", () => {
     const property = fc.property(
       fc.integer({ min: 1, max: 20 }),
       fc.integer({ min: 1, max: 1000 }),
@@ -42,7 +42,7 @@ describe("an upstream", () => {
     fc.assert(property);
   });
 
-  it("is waited for a little longer than it usually takes, within bounds", () => {
+  it("has a bounded hedge delay slightly above its usual latency", () => {
     const upstream = fresh();
     for (let index = 0; index < 50; index++) upstream.answered(100);
     expect(upstream.patienceMs()).to.be.within(100, 110);
@@ -52,7 +52,7 @@ describe("an upstream", () => {
     expect(upstream.patienceMs()).to.equal(15);
   });
 
-  it("that asks us in turn is asked nothing, however many others are down", () => {
+  it("with a forwarding loop is skipped even if the others are down", () => {
     const [looping, down] = [fresh(1), fresh(2)];
     looping.failed(0, "loop", "loops");
     for (let now = 0; now < 9; now++) down.failed(now, "timeout", "nothing");
@@ -60,7 +60,7 @@ describe("an upstream", () => {
     expect(looping.status().health).to.equal("loop");
   });
 
-  it("is looked at twice as late each time that it stays down", () => {
+  it("is probed with exponential backoff while down", () => {
     const upstream = fresh();
     expect(Array.from({ length: 7 }, () => upstream.nextProbeMs())).to.deep.equal(
       [1, 2, 4, 8, 16, 30, 30].map((s) => s * 1000),

@@ -15,20 +15,20 @@ const verdict = (bytes: Uint8Array, overUdp = true) => judge(bytes, sent, overUd
 const good = answerTo(sent.message, { answers: [a("www.example.org", "192.0.2.7")] });
 
 describe("a message from an upstream", () => {
-  it("is the answer when it repeats id and question", () => {
+  it("is accepted if its ID and question match", () => {
     const judged = judge(good, sent, true);
     if (judged.verdict !== "answer") throw new Error(judged.verdict);
     expect(judged.answer).to.deep.include({ rcode: 0, answers: 1, authority: 0, additional: 0, lifetime: 300 });
   });
 
-  it("is not ours with another id, another question, or none of both", () => {
+  it("is ignored if its ID or question is different or missing", () => {
     expect(verdict(answerTo(sent.message, { id: (sent.id + 1) & 0xffff }))).to.equal("not-ours");
     expect(verdict(answerTo(sent.message, { question: "www.example.com" }))).to.equal("not-ours");
     expect(verdict(sent.message)).to.equal("not-ours");
     expect(verdict(new Uint8Array(11))).to.equal("not-ours");
   });
 
-  it("is fetched over TCP when it is cut, or its letters aren't those that were sent", () => {
+  it("requires a TCP retry if it is truncated or its letter case differs", () => {
     expect(verdict(answerTo(sent.message, { flags: packet.TRUNCATED_RESPONSE }))).to.equal("truncated");
     const lower = Uint8Array.from(good);
     const at = 12 + 1;
@@ -37,7 +37,7 @@ describe("a message from an upstream", () => {
     expect(verdict(lower, false)).to.equal("answer");
   });
 
-  it("may leave out the question when it says no", () => {
+  it("may omit the question if it rejects the query", () => {
     const no = Uint8Array.of(sent.id >> 8, sent.id & 0xff, 0x80, 0x81, 0, 0, 0, 0, 0, 0, 0, 0);
     expect(verdict(no)).to.equal("answer");
     const yes = Uint8Array.from(no);
@@ -45,7 +45,7 @@ describe("a message from an upstream", () => {
     expect(verdict(yes)).to.equal("not-ours");
   });
 
-  it("is garbage when its records can't be read", () => {
+  it("is rejected if its records are malformed", () => {
     expect(verdict(good.subarray(0, good.length - 1))).to.equal("garbage");
     expect(verdict(Uint8Array.from([...good, 0]))).to.equal("garbage");
     const short = Uint8Array.from(good);
@@ -53,7 +53,7 @@ describe("a message from an upstream", () => {
     expect(verdict(short.subarray(0, good.length - 1)), "an address of three bytes").to.equal("garbage");
   });
 
-  it("is garbage when a name in it leads to what askers get otherwise", () => {
+  it("is rejected if a name points to bytes that are rewritten for clients", () => {
     const pointing = (to: number): Uint8Array => {
       const bytes = Uint8Array.from([...good.subarray(0, 12 + sent.question.length), 0xc0, to, ...good.subarray(-14)]);
       return bytes;
@@ -63,7 +63,7 @@ describe("a message from an upstream", () => {
     expect(verdict(pointing(4)), "the header").to.equal("garbage");
   });
 
-  it("is kept as long as its records, and as a negative answer as the SOA record says", () => {
+  it("is cached for its record TTL, or according to the SOA if negative", () => {
     const lifetime = (options: Parameters<typeof answerTo>[1]) => {
       const judged = judge(answerTo(sent.message, options), sent, true);
       return judged.verdict === "answer" ? judged.answer.lifetime : undefined;
@@ -80,7 +80,7 @@ describe("a message from an upstream", () => {
     expect(lifetime({ rcode: "SERVFAIL", answers: [a("a.b", "192.0.2.1")] })).to.equal(0);
   });
 
-  it("never makes the judge throw, whatever was changed in it", () => {
+  it("never makes validation throw, however it is corrupted", () => {
     const changes = fc.array(fc.tuple(fc.nat(good.length - 1), fc.nat(255)), { maxLength: 5 });
     const property = fc.property(changes, fc.nat(good.length), (changed, length) => {
       const bytes = Uint8Array.from(good);
@@ -91,8 +91,8 @@ describe("a message from an upstream", () => {
   });
 });
 
-describe("a question to an upstream", () => {
-  it("has letters of either case at random, and nothing else changed", () => {
+describe("an upstream query", () => {
+  it("randomizes only the letter case of the name", () => {
     const seen = new Set<string>();
     for (let index = 0; index < 50; index++) {
       const message = packet.decode(
@@ -105,7 +105,7 @@ describe("a question to an upstream", () => {
     expect(seen.size).to.be.greaterThan(40);
   });
 
-  it("says what its asker can do, to those who understand", () => {
+  it("passes on the client's capabilities if the upstream supports them", () => {
     const of = (dnssecOk: boolean, checkingDisabled: boolean, edns: boolean) =>
       packet.decode(
         Buffer.from(

@@ -18,21 +18,21 @@ function ask(path: string, { method = "GET", accept = "", config = "" } = {}) {
   return { status, value: status === 200 ? (JSON.parse(body) as unknown) : body };
 }
 
-describe("the HTTP API of Mesos-DNS", () => {
-  it("tells the addresses of a host, whatever its case, closing dot or wildcard", () => {
+describe("the Mesos-DNS HTTP API", () => {
+  it("returns host addresses, ignoring case, trailing dots and wildcards", () => {
     const expected = ["10.3.0.3", "fd01::3"].map((ip) => ({ host: "nginx.marathon.mesos.", ip }));
     for (const name of ["nginx.marathon.mesos", "NGINX.marathon.mesos.", "nginx.*.marathon.mesos"])
       expect(ask(`/v1/hosts/${name}`).value).to.deep.equal(expected);
   });
 
-  it("tells the endpoints of a service, with ports as text and the name as it was asked", () => {
+  it("returns service endpoints with string ports and the name as requested", () => {
     const service = "_Nginx._tcp.marathon.mesos.";
     expect(ask(`/v1/services/${service}`).value).to.deep.equal(
       ["10.3.0.3", "fd01::3"].map((ip) => ({ service, host: "nginx.marathon.mesos.", ip, port: "31364" })),
     );
   });
 
-  it("answers for unknown names with one blank element", () => {
+  it("returns one blank element for an unknown name", () => {
     expect(ask("/v1/hosts/no.mesos")).to.deep.equal({ status: 200, value: [{ host: "", ip: "" }] });
     expect(ask("/v1/services/no.mesos").value).to.deep.equal([{ service: "", host: "", ip: "", port: "" }]);
   });
@@ -50,7 +50,7 @@ describe("the HTTP API of Mesos-DNS", () => {
     expect(ask("/v1/enumerate", { config: ',"EnumerationOn":false' }).status).to.equal(404);
   });
 
-  it("refuses what the real one refuses", () => {
+  it("rejects the same requests as the original implementation", () => {
     expect(ask("/v1/nothing").status).to.equal(404);
     expect(ask("/v1/version", { method: "POST" }).status).to.equal(405);
     expect(ask("/v1/version", { accept: "text/html" }).status).to.equal(406);
@@ -58,7 +58,7 @@ describe("the HTTP API of Mesos-DNS", () => {
   });
 });
 
-describe("the configuration of Mesos-DNS", () => {
+describe("Mesos-DNS configuration parsing", () => {
   const problemsOf = (text: string): string => {
     try {
       readMesosDnsConfig(text, "config.json", 1);
@@ -68,7 +68,7 @@ describe("the configuration of Mesos-DNS", () => {
     }
   };
 
-  it("is read with keys in any case, unknown ones ignored", () => {
+  it("ignores key case and unknown keys", () => {
     const config = readMesosDnsConfig('{"MASTERS":["a:1"],"ttl":9,"email":"x","soarname":"root@x"}', "c", 5);
     expect(config).to.deep.include({ TTL: 9, SOARname: "root.x.", SOASerial: 5, Domain: "mesos" });
   });
@@ -76,13 +76,13 @@ describe("the configuration of Mesos-DNS", () => {
   for (const [text, problem] of [
     ["{}", "neither Zk nor Masters"],
     ['{"masters":["a:0"]}', "a:0 is not"],
-    ['{"masters":["10.0.0.1:1","10.0.0.1:1"]}', "twice"],
+    ['{"masters":["10.0.0.1:1","10.0.0.1:1"]}', "Masters contains a duplicate"],
     ['{"masters":["a:1"],"refreshSeconds":0}', "RefreshSeconds can't be 0"],
-    ['{"masters":["a:1"],"IPSources":["x"]}', "IPSources has x"],
-    ['{"masters":["a:1"],"domain":"a..b"}', "Domain is a..b"],
+    ['{"masters":["a:1"],"IPSources":["x"]}', "IPSources contains the unknown source x"],
+    ['{"masters":["a:1"],"domain":"a..b"}', "Domain a..b is invalid"],
     ["[]", "not a JSON object"],
   ] as const) {
-    it(`is refused when ${problem}`, () => {
+    it(`reports the error: ${problem}`, () => {
       expect(problemsOf(text)).to.include(problem);
     });
   }

@@ -13,15 +13,15 @@ const refused = (content: string | Uint8Array) => {
   throw new Error("it was accepted");
 };
 
-describe("a configuration file of Mesos-DNS", () => {
-  it("may have anything as resolvers where none is asked", () => {
+describe("a Mesos-DNS configuration file", () => {
+  it("may contain invalid resolvers if forwarding is disabled", () => {
     const unused = {
       externalOn: false,
       resolvers: ["", "dns.example", ""],
       zoneResolvers: { "a.b": [], mesos: ["x"] },
     };
     expect(read(unused).ExternalOn).to.equal(false);
-    expect(() => read({ ...unused, externalOn: true })).to.throw('resolver "dns.example" is no IP address');
+    expect(() => read({ ...unused, externalOn: true })).to.throw('resolver "dns.example" is not an IP address');
   });
 
   for (const [listener, wanted] of [
@@ -30,13 +30,13 @@ describe("a configuration file of Mesos-DNS", () => {
     ["0.0.0.0", ["0.0.0.0"]],
     ["fd00::1", ["fd00::1"]],
   ] as const) {
-    it(`leads to ${wanted.join(" and ")} by listener ${JSON.stringify(listener)}`, () => {
+    it(`binds ${wanted.join(" and ")} for listener ${JSON.stringify(listener)}`, () => {
       const endpoints = listenOf(read({ listener, port: 5353 }));
       expect(endpoints.map(({ ip, port }) => [formatIp(ip), port])).to.deep.equal(wanted.map((ip) => [ip, 5353]));
     });
   }
 
-  it("is refused with the place of each mistake, whatever the letters of its keys", () => {
+  it("is rejected with the location of each error, regardless of key case", () => {
     const said = refused('{\n "MASTERS": ["10.0.0.5:5050"],\n "Port": "53",\n "ttl": -1\n}');
     expect(said).to.include('line 3, column 2: Port can\'t be "53"').and.include("line 4, column 2: TTL can't be -1");
     expect(refused('{\n "masters": ["10.0.0.5:5050"], // ours\n}')).to.include(
@@ -44,7 +44,7 @@ describe("a configuration file of Mesos-DNS", () => {
     );
   });
 
-  it("is read as Windows saves it", () => {
+  it("may use Windows text encoding", () => {
     const text = `\uFEFF${JSON.stringify(MASTERS)}`;
     const bytes = new Uint8Array(Uint16Array.from([...text].map((unit) => unit.charCodeAt(0))).buffer);
     expect(readMesosDnsConfig(bytes, "config.json", 1).Masters).to.deep.equal(MASTERS.masters);

@@ -10,7 +10,7 @@ import { type ModelState, modelRecords, stateJson } from "../../../support/mesos
 const LEADER = "10.0.0.9";
 const config = readMesosDnsConfig(`{"masters": ["${LEADER}:5050"], "listener": "127.0.0.1"}`, "config.json", 1);
 
-/** Names as people and frameworks write them: spaces, letters beyond ASCII, dots, slashes, dashes, long ones. */
+/** Realistic names, including long ones and ones with spaces, non-ASCII letters, dots, slashes and dashes. */
 const name = fc.oneof(
   fc
     .array(fc.constantFrom("a", "b", "Web", "7", "-", "--", ".", "_", "/", " ", "é", "日本", "$", "%"), {
@@ -52,8 +52,8 @@ const state: fc.Arbitrary<ModelState> = fc.record({
   ),
 });
 
-describe("the records of Mesos-DNS for generated states", () => {
-  it("are those that a table of its names gives, record for record, and what is served can go on the wire", async () => {
+describe("Mesos-DNS records for generated states", () => {
+  it("match the reference model, and all served records are encodable", async () => {
     await fc.assert(
       fc.asyncProperty(state, async (value) => {
         const read = await readState(stateJson(value), (what) => expect.fail(what));

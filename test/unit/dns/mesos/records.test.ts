@@ -46,9 +46,9 @@ function lines({ Records }: Transfer): string[] {
     .sort();
 }
 
-describe("the records of Mesos-DNS", () => {
-  it("are those of the real one for its own example", async function () {
-    // Set to a folder of data that was recorded from the real program.
+describe("Mesos-DNS records", () => {
+  it("match the original implementation for its example state", async function () {
+    // Set this to a directory of data recorded from Mesos-DNS.
     if (FIXTURES === undefined) skipBecause(this, "DCOS_NET_FIXTURES is not set");
     const read = (name: string): string => readFileSync(join(FIXTURES, "mesos-dns", name), "utf8");
     // The answer was recorded with this leader in the state.
@@ -100,7 +100,7 @@ describe("the records of Mesos-DNS", () => {
     frameworks: fc.array(fc.record({ name: junk, pid, tasks: fc.array(task, { maxLength: 4 }) }), { maxLength: 3 }),
   });
 
-  it("never break on a state, and what is served of them can go on the wire", async () => {
+  it("can be generated for any state, and all served records are encodable", async () => {
     await fc.assert(
       fc.asyncProperty(state, async (value) => {
         const { config, made } = await recordsFor(value);
@@ -113,7 +113,7 @@ describe("the records of Mesos-DNS", () => {
     );
   });
 
-  it("take addresses by either rule", async () => {
+  it("follow the configured address source rule", async () => {
     const statuses = [
       {
         state: "TASK_RUNNING",
@@ -137,7 +137,7 @@ describe("the records of Mesos-DNS", () => {
     expect(await of("together")).to.deep.equal(["10.0.0.1", "fd01::1"]);
   });
 
-  it("number the masters in their order, and a leader that isn't listed last", async () => {
+  it("number the masters in order, with an unlisted leader last", async () => {
     const { made } = await recordsFor(
       { leader: "master@10.0.0.9:5050" },
       '{"masters":["10.0.0.1:5050","10.0.0.2:5050"]}',

@@ -6,8 +6,8 @@ import { ServedNames } from "../../../../dns/mesos/served-names.ts";
 const CONFIG = readMesosDnsConfig('{"masters":["127.0.0.1:5050"]}', "config.json", 1);
 const address = (name: string, host: string): MesosRecord => ({ name: `${name}.mesos.`, rtype: "A", host });
 
-describe("the names of Mesos-DNS", () => {
-  it("are told apart by what changed of them, one that is gone included", async () => {
+describe("served Mesos-DNS names", () => {
+  it("are reported only when changed or removed", async () => {
     const names = new ServedNames(CONFIG);
     const taken = async (...records: readonly MesosRecord[]): Promise<string[]> => {
       const changes: string[] = [];
