@@ -6,7 +6,7 @@ import { METRICS, ROWS } from "../support/features.ts";
 const TREE = join(import.meta.dir, "../..");
 /** The first argument of a logging call: a string literal, or a conditional between two. */
 const LOG_CALL =
-  /(?:(?<!console)\.(?:debug|info|warn|error)|(?<!\.)\blog)\(\s*(?:[^"(),]+\?\s*"([^"]+)"\s*:\s*)?"([^"]+)"/g;
+  /(?:(?<!console|self)\.(?:debug|info|warn|error)|(?<!\.)\blog)\(\s*(?:[^"(),]+\?\s*"([^"]+)"\s*:\s*)?"([^"]+)"/g;
 
 /** The names that other programs depend on. The recording of eb7dac5 lacks the optional lists. */
 export interface Surface extends Offered {
