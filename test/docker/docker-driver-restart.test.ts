@@ -161,7 +161,7 @@ describeDockers("Docker containers that end with their engine", PROGRAMS, (engin
       "--ipam-driver",
       "dcos",
       "--subnet",
-      "10.65.0.128/25",
+      "9.0.0.128/25",
       "own",
     );
     await node.run("web", "--network", "dcos");

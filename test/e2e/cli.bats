@@ -27,7 +27,7 @@ as_root() {
 @test "help goes to standard output with status 0, a mistake to standard error with status 2" {
   run --separate-stderr "$PROGRAM" --help
   [ "$status" -eq 0 ]
-  [[ "$output" == *"Exit status: 0 good; 1 failed"* ]]
+  [[ "$output" == *"Exit status: 0 success; 1 failure"* ]]
   [ -z "$stderr" ]
   run --separate-stderr "$PROGRAM" stauts
   [ "$status" -eq 2 ]
