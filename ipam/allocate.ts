@@ -7,41 +7,43 @@ import { leasesMeant, type Owner } from "./lease.ts";
 import { formatSet, isGateway, type RangeSet, rangeFor, type Span, spansAfter } from "./range.ts";
 import type { LeaseStore, Leases } from "./store.ts";
 
-/** An address given to an attachment. */
+/** An address allocated to an attachment. */
 export interface Lease {
   /** The address with its subnet's prefix length. */
   readonly address: Prefix;
   readonly gateway: Ip | undefined;
-  /** Place of its range set in the configuration. */
+  /** Index of the range set in the configuration. */
   readonly set: number;
 }
 
-/** One range set to take an address from. */
+/** A request for one address from a range set. */
 interface Draw {
   readonly set: RangeSet;
-  /** Place in the configuration. */
+  /** Index of the range set in the configuration. */
   readonly index: number;
-  /** The address asked for, if any. */
+  /** The requested address, if any. */
   readonly wish: Ip | undefined;
 }
 
-/** Makes the error of one allocation from its code, the reference's wording and a remedy. */
+/** Creates an allocation error. `said` uses the wording of the reference host-local plugin. */
 type Refuse = (code: ErrorCode, said: string, remedy?: string) => NetError;
 
-/** Gives `owner` one address of each range set, or none at all. A set takes the first of the `requested` addresses that
- *  lies in its ranges, else the next free one in round-robin order.
- *
- *  Throws NetErrors with the reference's wording in `said`: `conflict` when the owner already holds an address of a
- *  set, or a requested one is taken; `invalid` when a requested one is a gateway or in no set; `exhausted`. The
- *  reference lets an attachment gather addresses by requesting one after the other; here one address of a set is the
- *  most. */
+/**
+ * Allocates one address from each range set to `owner`, or none if any set fails. Each set uses the first `requested`
+ * address within its ranges, or else the next free address in round-robin order. Unlike the reference plugin, this
+ * limits an attachment to one address per set, even if it requests specific addresses.
+ * Throws a NetError with the reference plugin's wording in `said`:
+ * - `conflict` if the owner already has an address in a set, or a requested address is in use.
+ * - `invalid` if a requested address is a gateway or outside all sets.
+ * - `exhausted` if a set has no free address.
+ */
 export function allocate(
   store: LeaseStore,
   sets: readonly RangeSet[],
   owner: Owner,
   requested: readonly Ip[] = [],
 ): readonly Lease[] {
-  const tried = `give container ${owner.id} interface ${owner.ifname} an address of network ${store.network}`;
+  const tried = `allocate an address in network ${store.network} for container ${owner.id} interface ${owner.ifname}`;
   const refuse: Refuse = (code, said, remedy) =>
     new NetError(code, { tried, said, ...(remedy === undefined ? {} : { remedy }) });
   const draws = planDraws(sets, requested, refuse);
@@ -55,8 +57,8 @@ export function allocate(
     return draw();
   } catch (error) {
     if (!(error instanceof Exhausted)) throw error;
-    // Without the lock, which others need to give addresses back: a large pool takes long to look through. The index
-    // may count an address as used whose file another program removed; then it is made again.
+    // Confirm exhaustion without the lock, because listing a large pool is slow and would block releases. If another
+    // program has removed a lease file, the index is stale: rebuild it and retry.
     if (store.hasAll(error.draw.set)) throw exhaustedError(store, error.draw, refuse);
   }
   try {
@@ -76,8 +78,10 @@ class Exhausted extends Error {
   }
 }
 
-/** Gives back what `owner` holds, or with `ifname` undefined what all interfaces of the container hold, and returns it.
- *  Holding nothing is no error. */
+/**
+ * Releases the owner's addresses and returns them, if any. If `ifname` is undefined, releases the addresses of all of
+ * the container's interfaces.
+ */
 export function release(
   store: LeaseStore,
   owner: { readonly id: string; readonly ifname: string | undefined },
@@ -90,14 +94,16 @@ export function release(
   return freed ?? [];
 }
 
-/** The addresses that `owner` holds: what CHECK compares. A lease of the old format, without interface, counts for
- *  every interface of its container that has none of its own. */
+/**
+ * Returns the owner's addresses, for CNI CHECK. A legacy lease has no interface name and applies to every interface of
+ * its container that has no other lease.
+ */
 export function held(store: LeaseStore, owner: Owner): readonly Ip[] {
   const leases = store.lockedIfPresent((all) => leasesMeant(all.of(owner.id), owner.ifname));
   return leases?.map(({ ip }) => ip) ?? [];
 }
 
-/** Deals the requested addresses out to the sets; checked before anything is written. */
+/** Validates the requested addresses and assigns them to range sets, before anything is written. */
 function planDraws(sets: readonly RangeSet[], requested: readonly Ip[], refuse: Refuse): readonly Draw[] {
   const open = requested.filter((ip, at) => requested.findIndex((other) => equalIp(other, ip)) === at);
   const draws = sets.map((set, index) => {
@@ -108,7 +114,7 @@ function planDraws(sets: readonly RangeSet[], requested: readonly Ip[], refuse: 
   });
   if (open.length === 0) return draws;
   const said = `failed to allocate all requested IPs: ${open.map(formatIp).join(" ")}`;
-  throw refuse("invalid", said, "ask for addresses inside the configured ranges, one for each range set");
+  throw refuse("invalid", said, "request addresses within the configured ranges, at most one per range set");
 }
 
 function refuseSecond(leases: Leases, draws: readonly Draw[], owner: Owner, refuse: Refuse): void {
@@ -126,8 +132,7 @@ function refuseSecond(leases: Leases, draws: readonly Draw[], owner: Owner, refu
   }
 }
 
-/** The round-robin markers move only when all sets have given an address, so that a refused attachment leaves no
- *  trace. */
+/** Advances the round-robin markers only after all sets succeed, so that a failed allocation has no effect. */
 function drawAll(leases: Leases, draws: readonly Draw[], owner: Owner, refuse: Refuse): readonly Lease[] {
   const reserved: HeldLease[] = [];
   try {
@@ -147,7 +152,7 @@ function drawAll(leases: Leases, draws: readonly Draw[], owner: Owner, refuse: R
   }
 }
 
-/** What can't be given back now, the runtime's DEL will give back; the error that led here says more. */
+/** Ignores failures in order to preserve the original error. The runtime's DEL releases any remaining leases. */
 function undo(leases: Leases, reserved: readonly HeldLease[]): void {
   for (const lease of reserved) {
     try {
@@ -160,7 +165,7 @@ function takeWish(leases: Leases, wish: Ip, owner: Owner): Ip | undefined {
   return leases.reserve(wish, owner) ? wish : undefined;
 }
 
-/** The next free address, else undefined. */
+/** Reserves the next free address. Returns undefined if the set is exhausted. */
 function takeNext(leases: Leases, { set, index }: Draw, owner: Owner): Ip | undefined {
   const spans = spansAfter(set, leases.lastReserved(index));
   for (;;) {

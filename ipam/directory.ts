@@ -9,22 +9,24 @@ export interface HeldLease {
   readonly holder: Holder;
 }
 
-/** Every lease file of a network, told apart by what is in it. */
+/** A network's lease files, grouped by content. */
 export interface Scan {
   readonly held: readonly HeldLease[];
-  /** Files with nothing in them: their writer died between create and write. */
+  /** Empty files, left by a process that crashed between creating and writing them. */
   readonly empty: readonly Ip[];
-  /** Names that are taken by something that is no lease: a directory, a file above {@link LEASE_LIMIT}. */
+  /** Addresses blocked by a directory entry that is not a regular file or exceeds {@link LEASE_LIMIT}. */
   readonly foreign: readonly Ip[];
 }
 
-/** Longer than any address, bytes. */
+/** Maximum size of a marker file in bytes, enough for any address. */
 const MARKER_LIMIT = 64;
 
 const text = new TextDecoder();
 
-/** The directory of one network in the layout of the reference host-local: a file named by its text form for each
- *  address, `last_reserved_ip.<set>`, and `lock`, on which every user takes flock(2). Keeps nothing in memory. */
+/**
+ * Uncached access to a network's directory. The layout matches the reference host-local plugin: one file per allocated
+ * address, `last_reserved_ip.<set>` markers, and a `lock` file for flock(2).
+ */
 export class NetworkDirectory {
   readonly path: string;
   readonly #files: Files;
@@ -38,7 +40,7 @@ export class NetworkDirectory {
     return this.#files.stat(this.path)?.type === "directory";
   }
 
-  /** Takes the lock, making the directory when it isn't there. Throws `busy` after `waitMs` milliseconds. */
+  /** Acquires the lock, creating the directory if necessary. Throws `busy` after `waitMs`. */
   lock(waitMs: number): FileLock {
     const path = `${this.path}/lock`;
     try {
@@ -50,12 +52,12 @@ export class NetworkDirectory {
     }
   }
 
-  /** The addresses that files are named after. */
+  /** Lists the addresses that have a lease file. */
   addresses(): Ip[] {
     return this.#files.list(this.path).flatMap((name) => leaseName(name) ?? []);
   }
 
-  /** Reads every lease file: one open and read for each. */
+  /** Opens and reads every lease file. */
   scan(): Scan {
     const held: HeldLease[] = [];
     const empty: Ip[] = [];
@@ -69,7 +71,7 @@ export class NetworkDirectory {
     return { held, empty, foreign };
   }
 
-  /** Which container holds `ip`, or why none does. */
+  /** Returns the holder of `ip`, or the reason that it has no holder. */
   read(ip: Ip): Holder | "missing" | "empty" | "foreign" {
     let content: Uint8Array | undefined;
     try {
@@ -83,7 +85,7 @@ export class NetworkDirectory {
     return decodeLease(content) ?? "empty";
   }
 
-  /** Creates the lease file of `ip`; false when a file of that name exists. */
+  /** Creates the lease file for `ip`. Returns false if the file exists. */
   create(ip: Ip, owner: Owner): boolean {
     return this.#files.create(this.#file(ip), encodeLease(owner));
   }
@@ -92,13 +94,15 @@ export class NetworkDirectory {
     this.#files.remove(this.#file(ip));
   }
 
-  /** When the lease file of `ip` was written, nanoseconds since 1970; undefined when it is missing. */
+  /** Returns the lease file's modification time in Unix nanoseconds, or undefined if the file is missing. */
   writtenAt(ip: Ip): bigint | undefined {
     return this.#files.stat(this.#file(ip))?.modifiedNs;
   }
 
-  /** The address that range set `set` handed out last; undefined when none is known. Only the order depends on it, so a
-   *  marker that can't be read is as good as none. */
+  /**
+   * Returns the address most recently allocated from a range set, if known. An unreadable marker is ignored because it
+   * only affects allocation order.
+   */
   lastReserved(set: number): Ip | undefined {
     try {
       return tryParseIp(text.decode(this.#files.read(this.#marker(set), MARKER_LIMIT)).trim());
@@ -120,8 +124,10 @@ export class NetworkDirectory {
   }
 }
 
-/** The address that a file name stands for. Only the canonical text counts: any other spelling is no lease,
- *  because neither the reference nor we would look for it there. */
+/**
+ * Parses a lease file name. Requires the canonical form of the address, because neither dcos-net nor the reference
+ * plugin looks up any other form.
+ */
 function leaseName(name: string): Ip | undefined {
   const ip = tryParseIp(name);
   return ip !== undefined && formatIp(ip) === name ? ip : undefined;

@@ -3,16 +3,17 @@ import type { HeldLease } from "./directory.ts";
 import type { Owner } from "./lease.ts";
 import type { LeaseStore } from "./store.ts";
 
-/** What a garbage collection did. */
+/** The result of a garbage collection. */
 export interface Collected {
   readonly released: readonly Ip[];
-  /** One for each lease that could not be removed. */
+  /** One error for each lease that could not be removed. */
   readonly failures: readonly unknown[];
 }
 
-/** Gives back every lease of the network whose attachment is not in `valid` (CNI spec 1.1.0, GC). A lease of the old
- *  format, which names no interface, stays as long as any attachment of its container is valid. Goes on after a
- *  failure. */
+/**
+ * Releases every lease whose attachment is not in `valid` (CNI specification 1.1.0, GC), continuing after failures. A
+ * legacy lease has no interface name and is kept if its container has any valid attachment.
+ */
 export function collectGarbage(store: LeaseStore, valid: readonly Owner[]): Collected {
   const interfaces = new Map<string, Set<string>>();
   for (const { id, ifname } of valid) interfaces.set(id, (interfaces.get(id) ?? new Set()).add(ifname));

@@ -7,11 +7,10 @@ export interface HolderCount {
   readonly addresses: number;
 }
 
-/** Enough to see who fills a pool, few enough for one line. */
+/** Number of holders to report, chosen to fit on one line. */
 const SHOWN = 3;
 
-/** The three containers with most addresses; among equals those that have held one the longest, by `writtenAt` in
- *  nanoseconds. */
+/** Returns the three containers with the most addresses. Ties go to the oldest lease (`writtenAt`, in nanoseconds). */
 export function largestHolders(
   leases: readonly HeldLease[],
   writtenAt: (ip: Ip) => bigint | undefined,
@@ -32,11 +31,11 @@ export function largestHolders(
     .map(({ id, addresses }) => ({ id, addresses }));
 }
 
-/** `web-1 (3 addresses), web-2 (2 addresses)`; where each holds one, that is said once and these are the oldest. */
+/** Formats holders as `web-1 (3 addresses), web-2 (2 addresses)`. Omits the counts if all are 1. */
 export function formatHolders(holders: readonly HolderCount[]): string {
-  if (holders.length === 0) return "no container holds any";
+  if (holders.length === 0) return "no container holds an address";
   if (holders.every(({ addresses }) => addresses === 1)) {
-    return `each container holds one, the oldest: ${holders.map(({ id }) => id).join(", ")}`;
+    return `one address per container, oldest holders: ${holders.map(({ id }) => id).join(", ")}`;
   }
   const counts = holders.map(
     ({ id, addresses }) => `${id} (${addresses} ${addresses === 1 ? "address" : "addresses"})`,

@@ -1,15 +1,15 @@
 import { formatIp, tryParseIp } from "../lib/address.ts";
 import type { HeldLease } from "./directory.ts";
 
-/** What a lease index was made for. */
+/** Identifies the boot and directory state for which a lease index is valid. */
 export interface IndexHeader {
-  /** Boot id under which the leases in the index were known. */
+  /** Boot ID at the time the index was written. */
   readonly boot: string;
   /** Inode of the network's directory. */
   readonly inode: bigint;
-  /** Modification time of the network's directory, nanoseconds since 1970; 0 while the index is being rewritten. */
+  /** Modification time of the network's directory in Unix nanoseconds, or 0 while the index is being rebuilt. */
   readonly modifiedNs: bigint;
-  /** Numbers of the owner files that exist, so that a lost one is noticed. */
+  /** The shards that have a file, used to detect a lost file. */
   readonly shards: readonly number[];
 }
 
@@ -20,7 +20,7 @@ export function encodeHeader({ boot, inode, modifiedNs, shards }: IndexHeader): 
   return withChecksum([VERSION, boot, `${inode}`, `${modifiedNs}`, shards]);
 }
 
-/** The header in `bytes`; undefined when they are damaged or of another version. */
+/** Returns undefined if the header is corrupt or has a different version. */
 export function decodeHeader(bytes: Uint8Array): IndexHeader | undefined {
   const [version, boot, inode, modifiedNs, shards] = checkedList(bytes) ?? [];
   if (version !== VERSION || typeof boot !== "string" || !isInteger(inode) || !isInteger(modifiedNs)) return undefined;
@@ -28,12 +28,12 @@ export function decodeHeader(bytes: Uint8Array): IndexHeader | undefined {
   return { boot, inode: BigInt(inode), modifiedNs: BigInt(modifiedNs), shards };
 }
 
-/** Leases as a checksum line and a JSON array of [address, container id, interface name or null]. */
+/** Encodes leases as a checksum line and a JSON array of [address, container ID, interface name or null]. */
 export function encodeLeases(leases: readonly HeldLease[]): string {
   return withChecksum(leases.map(({ ip, holder }) => [formatIp(ip), holder.id, holder.ifname ?? null]));
 }
 
-/** The leases in `bytes`; undefined when they are damaged. */
+/** Returns undefined if the data is corrupt. */
 export function decodeLeases(bytes: Uint8Array): HeldLease[] | undefined {
   const leases = checkedList(bytes)?.map(decodeRow);
   return leases?.every((lease) => lease !== undefined) ? leases : undefined;
@@ -52,7 +52,7 @@ function isInteger(value: unknown): value is string {
   return typeof value === "string" && /^-?\d{1,20}$/.test(value);
 }
 
-/** A line with the checksum of the rest, so that a truncated file is never taken for a shorter list of leases. */
+/** Prepends a checksum line, so that a truncated file cannot pass as a shorter list of leases. */
 function withChecksum(list: readonly unknown[]): string {
   const body = JSON.stringify(list);
   return `${checksum(body)}\n${body}`;

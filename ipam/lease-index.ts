@@ -4,29 +4,28 @@ import type { HeldLease, NetworkDirectory, Scan } from "./directory.ts";
 import { decodeHeader, decodeLeases, encodeHeader, encodeLeases, type IndexHeader } from "./index-file.ts";
 import { sameHolder } from "./lease.ts";
 
-/** Files that the leases are spread over by container id. 20,000 leases make 80 a file. */
+/** Leases are sharded by container ID. With 20,000 leases, each shard holds about 80. */
 const SHARDS = 256;
-/** Addresses of one page, one byte each: one read tells the state of a /19. */
+/** A page has one byte per address, so one read covers an IPv4 /19. */
 const PAGE_BITS = 13n;
 const PAGE = 1 << Number(PAGE_BITS);
 const PAGE_MASK = BigInt(PAGE - 1);
 const NOTHING = new Uint8Array();
-/** How much older than its last change we make the directory look: no later change gets such a time. */
+/** How far the directory's modification time is backdated, so that no later change can produce the same time. */
 const STAMP_AGE_NS = 2_000_000_000n;
 const HEADER = "header";
 const SHARD_PREFIX = "owners-";
 
-/** A cache beside a network's directory that answers "what does this container hold" and "which address is free next"
- *  with a few small reads, however many leases there are. Nothing relies on it being right: whoever uses an answer
- *  verifies it at the lease file, and makes a new index from all files where they differ.
- *
- *  It is out of date when the directory's inode or modification time is not the recorded one. File systems stamp
- *  changes with a clock that may stand still for 4 ms, so a later change could leave the same time; therefore {@link
- *  save} sets the directory's time to a moment in the past, which no later change produces.
- *
- *  Files, in a directory of its own because the reference walks and reads all that is below a network's directory:
- *  `header`; `owners-<n>`, the leases of the containers whose id hashes to n; `used-<address>`, a byte for each of the
- *  8192 addresses from that one, 1 when a file is named after it. */
+/**
+ * An on-disk cache that finds a container's leases or the next free address in a few small reads, regardless of the
+ * number of leases. Callers verify each result against the lease file and rebuild the index on a mismatch.
+ * The index is stale if the network directory's inode or modification time differs from the header. File system
+ * timestamps can be as coarse as 4 ms, so {@link save} backdates the directory to make every later change visible.
+ * The index has a separate directory because the reference plugin reads every file under a network's directory:
+ * - `header`: the boot and directory state for which the index is valid.
+ * - `owners-<n>`: the leases of containers whose ID hashes to n.
+ * - `used-<address>`: one byte for each of 8192 consecutive addresses, set to 1 if the lease file exists.
+ */
 export class LeaseIndex {
   readonly #files: Files;
   readonly #path: string;
@@ -35,7 +34,7 @@ export class LeaseIndex {
   readonly #changedShards = new Set<number>();
   readonly #changedPages = new Set<string>();
   readonly #existingShards: Set<number>;
-  /** True when made from a scan: what is not in memory does not exist, and every file must be written. */
+  /** If true, the entire index is in memory and every file must be rewritten. */
   readonly #fromScan: boolean;
 
   private constructor(files: Files, path: string, existingShards: readonly number[], fromScan: boolean) {
@@ -45,7 +44,7 @@ export class LeaseIndex {
     this.#fromScan = fromScan;
   }
 
-  /** The index in `path` when it was made in this boot and still fits the directory, else undefined. */
+  /** Opens the index at `path`. Returns undefined if it is missing, stale or from a previous boot. */
   static open(files: Files, path: string, directory: NetworkDirectory, bootId: string): LeaseIndex | undefined {
     const header = readHeader(files, path);
     if (header === undefined || header.boot !== bootId) return undefined;
@@ -54,7 +53,6 @@ export class LeaseIndex {
     return new LeaseIndex(files, path, header.shards, false);
   }
 
-  /** An index of exactly what a scan found. */
   static fromScan(files: Files, path: string, scan: Scan): LeaseIndex {
     const index = new LeaseIndex(files, path, [], true);
     for (const lease of scan.held) index.add(lease);
@@ -62,12 +60,12 @@ export class LeaseIndex {
     return index;
   }
 
-  /** The leases of one container; undefined when the file that holds them is lost or damaged. */
+  /** Returns a container's leases, or undefined if its shard is missing or corrupt. */
   leasesOf(id: string): readonly HeldLease[] | undefined {
     return this.#shard(shardOf(id))?.filter(({ holder }) => holder.id === id);
   }
 
-  /** All leases; undefined when a file that holds some is lost or damaged. */
+  /** Returns all leases, or undefined if any shard is missing or corrupt. */
   leases(): readonly HeldLease[] | undefined {
     const all: HeldLease[] = [];
     for (let shard = 0; shard < SHARDS; shard++) {
@@ -82,7 +80,7 @@ export class LeaseIndex {
     return this.#page(ip)[offsetInPage(ip.value)] === 1;
   }
 
-  /** The lowest address from `from` to `to` that no file is named after. */
+  /** Returns the lowest unused address between `from` and `to`, inclusive. */
   firstFree(from: Ip, to: Ip): Ip | undefined {
     const { family } = from;
     for (let value = from.value; value <= to.value; value = ((value >> PAGE_BITS) + 1n) << PAGE_BITS) {
@@ -95,13 +93,13 @@ export class LeaseIndex {
     return undefined;
   }
 
-  /** Enters a lease. {@link leasesOf} must have answered for its container before. */
+  /** Requires an earlier successful call to {@link leasesOf} for the same container. */
   add(lease: HeldLease): void {
     this.#shardToChange(lease).push(lease);
     this.#mark(lease.ip, 1);
   }
 
-  /** Strikes a lease that {@link leasesOf} gave. */
+  /** Removes a lease returned by {@link leasesOf}. */
   delete(lease: HeldLease): void {
     const leases = this.#shardToChange(lease);
     const at = leases.findIndex(({ ip }) => equalIp(ip, lease.ip));
@@ -109,8 +107,10 @@ export class LeaseIndex {
     this.#mark(lease.ip, 0);
   }
 
-  /** Writes what changed and stamps the directory. Order matters to a crash: until the last step the directory's time
-   *  differs from the header's, and a half-written index counts as out of date. */
+  /**
+   * Writes pending changes, then sets the directory's modification time. The time matches the header only after that
+   * last step, so an index left half-written by a crash is detected as stale.
+   */
   save(directory: NetworkDirectory, bootId: string): void {
     if (!this.#fromScan && this.#changedPages.size === 0) return;
     const stat = this.#files.stat(directory.path);
@@ -124,7 +124,7 @@ export class LeaseIndex {
     this.#files.touch(directory.path, stamp);
   }
 
-  /** Declares whatever is in the index's directory out of date, then removes it. */
+  /** Invalidates the header before removing the other index files. */
   #clear(header: IndexHeader): void {
     this.#files.makeDirectory(this.#path, 0o700);
     this.#write(HEADER, encodeHeader(header));
@@ -188,15 +188,16 @@ export class LeaseIndex {
   }
 }
 
-/** True when there is an index and it was made under another boot id. */
+/** Returns true if an index exists and has a different boot ID. */
 export function madeInEarlierBoot(files: Files, path: string, bootId: string): boolean {
   const header = readHeader(files, path);
   return header !== undefined && header.boot !== bootId;
 }
 
-/** The leases among `held` that belong to an earlier boot: the index in `path` knew them, with this holder, under
- *  another boot id, and their file was not written again since. A lease that the index never saw is not guessed to be
- *  old. */
+/**
+ * Returns the leases in `held` that are left over from a previous boot. A lease qualifies if that boot's index lists it
+ * with the same holder and its file has not been rewritten since. Unindexed leases never qualify.
+ */
 export function earlierBootLeases(
   files: Files,
   path: string,
@@ -246,7 +247,7 @@ function readShard(files: Files, path: string): HeldLease[] | undefined {
   return cached(() => decodeLeases(files.read(path) ?? NOTHING));
 }
 
-/** What could be read of the index. A file that can't be read is as good as none: the index is made again. */
+/** Treats an unreadable index file as missing, because the index can be rebuilt. */
 function cached<T>(read: () => T | undefined): T | undefined {
   try {
     return read();

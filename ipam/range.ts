@@ -13,7 +13,7 @@ import {
 } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 
-/** One range as a configuration gives it (cni.dev host-local, `ranges`). */
+/** An entry in the `ranges` setting of the host-local plugin. */
 export interface RangeConfig {
   readonly subnet: Prefix;
   readonly rangeStart?: Ip;
@@ -21,30 +21,33 @@ export interface RangeConfig {
   readonly gateway?: Ip;
 }
 
-/** A range with its defaults filled in. Both ends belong to it. */
+/** An inclusive address range with defaults applied. */
 export interface Range {
   readonly subnet: Prefix;
   readonly start: Ip;
   readonly end: Ip;
-  /** Never handed out. Undefined in subnets of one or two addresses that name none. */
+  /** Never allocated. Subnets of one or two addresses have no gateway by default. */
   readonly gateway: Ip | undefined;
 }
 
-/** Ranges of one family that are used up together: an attachment gets one address from each set. */
+/** Ranges of one address family that form a single pool. An attachment gets one address from each set. */
 export type RangeSet = readonly [Range, ...Range[]];
 
-/** A run of addresses of one range, both ends included. */
+/** Consecutive addresses within a range, including both ends. */
 export interface Span {
   readonly range: Range;
   readonly from: Ip;
   readonly to: Ip;
 }
 
-/** Checks range sets as the reference host-local does and fills in its defaults: gateway and rangeStart are the
- *  network's first address after the network address, rangeEnd is the last before the broadcast address (IPv6: the
- *  last). Unlike the reference, an IPv4 range that is given never has the network and the broadcast address, either.
- *  Unlike the reference, /31, /32, /127 and /128 are allowed: every address of them is usable (RFC 3021, RFC
- *  6164) and there is no gateway unless one is given. Throws `invalid` with the reference's wording. */
+/**
+ * Validates range sets and applies the reference plugin's defaults. `gateway` and `rangeStart` default to the first
+ * host address. `rangeEnd` defaults to the last address, excluding the IPv4 broadcast address. Throws `invalid` with
+ * the reference plugin's wording.
+ * Differences from the reference plugin:
+ * - Explicit IPv4 ranges also exclude the network and broadcast addresses.
+ * - /31, /32, /127 and /128 are allowed, with all addresses usable (RFC 3021, RFC 6164) and no default gateway.
+ */
 export function completeRangeSets(configs: readonly (readonly RangeConfig[])[]): readonly RangeSet[] {
   if (configs.length === 0) throw invalid("no IP ranges specified");
   const sets = configs.map(completeSet);
@@ -112,7 +115,7 @@ function defaultRange(subnet: Prefix): Omit<Range, "subnet"> {
   return { start: first, end, gateway: first };
 }
 
-/** The range of the set that hands out `ip`, if one does. */
+/** Returns the range that contains `ip`, if any. */
 export function rangeFor(set: RangeSet, ip: Ip): Range | undefined {
   return set.find((range) => inSpan({ from: range.start, to: range.end }, ip));
 }
@@ -121,7 +124,7 @@ export function isGateway(set: RangeSet, ip: Ip): boolean {
   return set.some(({ gateway }) => gateway !== undefined && equalIp(gateway, ip));
 }
 
-/** How many addresses the set can hand out: all between the ends, without gateways. */
+/** Counts the allocatable addresses in a set, excluding gateways. */
 export function sizeOfSet(set: RangeSet): bigint {
   const gateways = new Set<bigint>();
   let size = 0n;
@@ -132,9 +135,10 @@ export function sizeOfSet(set: RangeSet): bigint {
   return size - BigInt(gateways.size);
 }
 
-/** The order in which the set hands out addresses, round robin as the reference: from the address after `last` if the
- *  set has `last`, else from the beginning; through all ranges and around, so that each address comes once and `last`
- *  at the end. */
+/**
+ * Returns the set's addresses in the reference plugin's round-robin order: starting after `last`, wrapping around and
+ * ending with `last`. If `last` is not in the set, starts at the first address.
+ */
 export function spansAfter(set: RangeSet, last: Ip | undefined): readonly Span[] {
   const whole = set.map((range) => ({ range, from: range.start, to: range.end }));
   const at = last === undefined ? -1 : set.findIndex((range) => inSpan({ from: range.start, to: range.end }, last));
@@ -145,7 +149,7 @@ export function spansAfter(set: RangeSet, last: Ip | undefined): readonly Span[]
   return [...head, ...whole.slice(at + 1), ...whole.slice(0, at), { ...current, to: last }];
 }
 
-/** `10.1.0.1-10.1.0.254,10.2.0.1-10.2.0.9`, as the reference prints a set. */
+/** Formats a set like the reference plugin: `10.1.0.1-10.1.0.254,10.2.0.1-10.2.0.9`. */
 export function formatSet(set: RangeSet): string {
   return set.map(formatRange).join(",");
 }

@@ -7,37 +7,39 @@ import { earlierBootLeases, LeaseIndex, madeInEarlierBoot } from "./lease-index.
 import { isGateway, type RangeSet, rangeFor, sizeOfSet } from "./range.ts";
 
 export interface StoreOptions {
-  /** Directory of all networks; the reference's default is `/var/lib/cni/networks`. */
+  /** Parent of the network directories. The reference plugin defaults to `/var/lib/cni/networks`. */
   readonly dataDir: string;
-  /** Network name, CNI grammar: `[a-zA-Z0-9][a-zA-Z0-9_.-]*`, at most 255 bytes because it is a file name. */
+  /** A CNI network name (`[a-zA-Z0-9][a-zA-Z0-9_.-]*`), limited to 255 bytes because it is used as a file name. */
   readonly network: string;
-  /** Content of /proc/sys/kernel/random/boot_id: leases of another boot belong to containers that no longer run. */
+  /** Content of /proc/sys/kernel/random/boot_id, used to detect leases left over from before a reboot. */
   readonly bootId: string;
-  /** How long to wait for the network's lock, milliseconds. */
+  /** Timeout for acquiring the network's lock. */
   readonly lockWaitMs: number;
 }
 
-/** A network's leases as they lie on disk, with those that the next change will give back. */
+/** A network's leases on disk, including stale leases that the next operation will release. */
 export interface Survey extends Scan {
-  /** The part of `held` that is of an earlier boot. */
+  /** The subset of `held` that is left over from a previous boot. */
   readonly earlierBoot: readonly HeldLease[];
 }
 
-/** Name of the directory beside the networks where the indexes are. A network's name can't begin with a dot. */
+/** Cannot collide with a network directory, because network names never start with a dot. */
 const INDEX_DIRECTORY = ".dcos-net";
 
-/** Where the indexes of the networks below `dataDir` are. */
+/** Returns the directory that contains the lease indexes of all networks in `dataDir`. */
 export function indexDirectory(dataDir: string): string {
   return `${dataDir}/${INDEX_DIRECTORY}`;
 }
 
-/** The leases of one network. Opening costs nothing; every operation takes the lock that the reference takes. Throws
- *  `invalid` for a name that can't be a directory's. */
+/**
+ * Opens a network's lease store without any I/O. The store uses the same lock as the reference plugin. Throws `invalid`
+ * for an invalid network name.
+ */
 export function openStore(files: Files, options: StoreOptions): LeaseStore {
   if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/.test(options.network)) {
     throw new NetError("invalid", {
       tried: `open the leases of network ${JSON.stringify(options.network.slice(0, 100))}`,
-      said: "a network's name is a letter or digit, then letters, digits, _, . and -, at most 255 together",
+      said: "a network name must start with a letter or digit and consist of at most 255 letters, digits, _, . and -",
     });
   }
   return new LeaseStore(files, options);
@@ -58,8 +60,10 @@ export class LeaseStore {
     this.#indexPath = `${indexDirectory(options.dataDir)}/${options.network}`;
   }
 
-  /** Runs `action` on the leases under the lock, making the network's directory when it isn't there. The first call of
-   *  a boot gives back what the boot before left. */
+  /**
+   * Runs `action` under the lock, creating the network's directory if necessary. The first call after a reboot releases
+   * the previous boot's leases.
+   */
   locked<T>(action: (leases: Leases) => T): T {
     const lock = this.#directory.lock(this.#options.lockWaitMs);
     try {
@@ -79,7 +83,7 @@ export class LeaseStore {
     return this.#directory.exists() ? this.locked(action) : undefined;
   }
 
-  /** Reads everything and changes nothing; undefined when the network has no directory. */
+  /** Reads all leases without modifying them. Returns undefined if the network has no directory. */
   survey(): Survey | undefined {
     if (!this.#directory.exists()) return undefined;
     const lock = this.#directory.lock(this.#options.lockWaitMs);
@@ -93,25 +97,25 @@ export class LeaseStore {
     }
   }
 
-  /** Every lease, read without the lock, so that it may miss what happens meanwhile: for messages. */
+  /** Lists leases without locking. The result may miss concurrent changes, so use it only in messages. */
   listed(): readonly HeldLease[] {
     const index = LeaseIndex.open(this.#files, this.#indexPath, this.#directory, this.#options.bootId);
     return index?.leases() ?? this.#directory.scan().held;
   }
 
-  /** True when there is a file for each address of the set that can be handed out; looked at without the lock. */
+  /** Checks, without locking, whether every allocatable address in the set has a lease file. */
   hasAll(set: RangeSet): boolean {
     const files = this.#directory.addresses().filter((ip) => rangeFor(set, ip) !== undefined && !isGateway(set, ip));
     return BigInt(files.length) >= sizeOfSet(set);
   }
 
-  /** When the lease of `ip` was written, nanoseconds since 1970; undefined when there is none. */
+  /** Returns the lease's modification time in Unix nanoseconds, or undefined if `ip` has no lease. */
   writtenAt(ip: Ip): bigint | undefined {
     return this.#directory.writtenAt(ip);
   }
 }
 
-/** A network's leases while the lock is held. The files are the truth; the index only says where to look. */
+/** Access to a network's leases while the lock is held. The lease files are authoritative; the index is a hint. */
 export class Leases {
   readonly #files: Files;
   readonly #directory: NetworkDirectory;
@@ -127,7 +131,7 @@ export class Leases {
     this.#index = LeaseIndex.open(files, indexPath, directory, bootId) ?? this.#scan().index;
   }
 
-  /** The leases of one container, all interfaces, as their files say; in order of addresses. */
+  /** Returns the leases of all of a container's interfaces, verified against the files and sorted by address. */
   of(id: string): readonly HeldLease[] {
     const listed = this.#index.leasesOf(id);
     const leases = listed?.every((lease) => this.#isHeld(lease))
@@ -136,19 +140,19 @@ export class Leases {
     return leases.toSorted((a, b) => compareIp(a.ip, b.ip));
   }
 
-  /** Every lease, read from the files; the index is made again from them. */
+  /** Reads all lease files and rebuilds the index. */
   all(): readonly HeldLease[] {
     const { index, held } = this.#scan();
     this.#index = index;
     return held;
   }
 
-  /** The lowest address from `from` to `to` that seems free; {@link reserve} tells for sure. */
+  /** Returns the lowest address in the range that is free according to the index. {@link reserve} verifies it. */
   firstFree(from: Ip, to: Ip): Ip | undefined {
     return this.#index.firstFree(from, to);
   }
 
-  /** Writes a lease; false when the address is taken. Call {@link of} for the owner's container first. */
+  /** Writes a lease. Returns false if the address is in use. Call {@link of} for the owner's container first. */
   reserve(ip: Ip, owner: Owner): boolean {
     if (this.#create(ip, owner)) {
       this.#index.add({ ip, holder: owner });
@@ -158,7 +162,7 @@ export class Leases {
     return false;
   }
 
-  /** Gives back a lease that {@link of}, {@link all} or {@link reserve} gave under this lock. */
+  /** Releases a lease obtained through {@link of}, {@link all} or {@link reserve} under the current lock. */
   release(lease: HeldLease): void {
     this.#directory.remove(lease.ip);
     this.#index.delete(lease);
@@ -176,13 +180,12 @@ export class Leases {
     try {
       this.#index.save(this.#directory, this.#bootId);
     } catch {
-      // The leases are written; without its index the next operation only takes longer. A full disk must not fail a
-      // DEL.
+      // A full disk must not make DEL fail. The lease files are up to date, and a stale index only slows down the next
+      // operation.
     }
   }
 
-  /** Reads all files into a new index. Files without content are given back: we hold the lock, so their writer is
-   *  dead. */
+  /** Builds a new index from the files. Removes empty files: we hold the lock, so their writer must have crashed. */
   #scan(): { index: LeaseIndex; held: readonly HeldLease[] } {
     const scan = this.#directory.scan();
     for (const ip of scan.empty) this.#directory.remove(ip);
@@ -190,9 +193,10 @@ export class Leases {
     return { index: LeaseIndex.fromScan(this.#files, this.#indexPath, scan), held: scan.held };
   }
 
-  /** Gives back the leases of an earlier boot. The new index is written at once, and failing that nothing goes on: if a
-   *  container got its old address again while the old index stayed, the next operation would take it for an old
-   *  lease. */
+  /**
+   * Releases the previous boot's leases and saves the index immediately. A failure to save aborts the operation.
+   * Otherwise a container could get its old address again, and the old index would mark that new lease as stale.
+   */
   #endEarlierBoot(scan: Scan): { index: LeaseIndex; held: readonly HeldLease[] } {
     const files = this.#files;
     const old = new Set(earlierBootLeases(files, this.#indexPath, this.#directory, this.#bootId, scan.held));

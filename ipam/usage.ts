@@ -4,37 +4,37 @@ import { type HolderCount, largestHolders } from "./holders.ts";
 import { formatSet, isGateway, type RangeSet, rangeFor, sizeOfSet } from "./range.ts";
 import type { LeaseStore } from "./store.ts";
 
-/** How full one range set is. `size` is `used` + `orphaned` + `free`. */
+/** Address usage of one range set. `size` equals `used` + `orphaned` + `free`. */
 export interface SetUsage {
-  /** `10.1.0.1-10.1.0.254`, ranges separated by commas. */
+  /** Comma-separated ranges, such as `10.1.0.1-10.1.0.254`. */
   readonly ranges: string;
-  /** Addresses that the set can hand out. */
+  /** Number of allocatable addresses. */
   readonly size: bigint;
   readonly used: number;
-  /** Left by a crash or an earlier boot; the next allocation gives them back. */
+  /** Leases left by a crash or a previous boot. The next allocation releases them. */
   readonly orphaned: number;
   readonly free: bigint;
   readonly holders: readonly HolderCount[];
 }
 
-/** How full a network is, over all lease files that are there, whatever the ranges. */
+/** Address usage of a network, including leases outside the configured ranges. */
 export interface Usage {
   readonly network: string;
   readonly used: number;
   readonly orphaned: number;
-  /** Largest three. */
+  /** The three largest holders. */
   readonly holders: readonly HolderCount[];
-  /** One for each range set given. */
+  /** One entry per requested range set. */
   readonly sets: readonly SetUsage[];
 }
 
-/** Names of the networks that have leases or had some, sorted. */
+/** Returns the sorted names of all networks that have a lease directory. */
 export function networks(files: Files, dataDir: string): readonly string[] {
   const names = files.list(dataDir).filter((name) => !name.startsWith("."));
   return names.filter((name) => files.stat(`${dataDir}/${name}`)?.type === "directory").sort();
 }
 
-/** Counts a network's addresses and changes nothing. Without range sets only the totals are known. */
+/** Counts a network's addresses without modifying leases. If `sets` is empty, reports only totals. */
 export function usage(store: LeaseStore, sets: readonly RangeSet[] = []): Usage {
   const survey = store.survey() ?? { held: [], empty: [], foreign: [], earlierBoot: [] };
   const old = new Set(survey.earlierBoot);
@@ -59,7 +59,7 @@ export function usage(store: LeaseStore, sets: readonly RangeSet[] = []): Usage 
   };
 }
 
-/** Gateways are left out as they are in the set's size: a lease file for one was made by another program. */
+/** Excludes gateways, as the set's size does. Only another program can have leased a gateway address. */
 function inSet(set: RangeSet, ips: readonly Ip[]): number {
   return ips.filter((ip) => rangeFor(set, ip) !== undefined && !isGateway(set, ip)).length;
 }

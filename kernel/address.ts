@@ -3,7 +3,7 @@ import { MessageWriter, readAttributes, readU8, readU32 } from "./attribute.ts";
 import type { AddressSpec, LinkAddress, Scope } from "./kernel.ts";
 import { type Message, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST } from "./netlink.ts";
 
-/** Constants of linux/rtnetlink.h and linux/if_addr.h. */
+/** Constants from linux/rtnetlink.h and linux/if_addr.h. */
 const RTM_NEWADDR = 20;
 const RTM_DELADDR = 21;
 const RTM_GETADDR = 22;
@@ -25,7 +25,7 @@ export function scopeName(scope: number): Scope {
   return scope === SCOPE_NUMBER.link ? "link" : "global";
 }
 
-/** `ip address add` (exclusive), `ip address replace`, `ip address delete` on the link with this index. */
+/** Encodes `ip address add|replace|delete` for a link index. `add` fails if the address exists. */
 export function addressMessage(verb: "add" | "replace" | "delete", index: number, spec: AddressSpec): Uint8Array {
   const { ip, length } = spec.address;
   const creation = verb === "add" ? NLM_F_CREATE | NLM_F_EXCL : NLM_F_CREATE | NLM_F_REPLACE;
@@ -47,12 +47,12 @@ export function addressMessage(verb: "add" | "replace" | "delete", index: number
   return writer.finish();
 }
 
-/** `ip address show`, a dump, of one link or (0) of all. */
+/** Encodes `ip address show` for one link, or for all links if `index` is 0. */
 export function addressDump(index: number): Uint8Array {
   return new MessageWriter(RTM_GETADDR, NLM_F_REQUEST).u8(0).u8(0).u8(0).u8(0).u32(index).finish();
 }
 
-/** An address out of an RTM_NEWADDR message, with the index of its link; undefined for other families. */
+/** Decodes an RTM_NEWADDR message. Returns undefined for families other than IPv4 and IPv6. */
 export function decodeAddress({
   payload,
 }: Message): (Omit<LinkAddress, "dev"> & { readonly index: number }) | undefined {

@@ -6,18 +6,22 @@ export const HEADER_LENGTH = 16;
 const NLA_HEADER = 4;
 const NLA_TYPE_MASK = 0x3fff;
 
-/** All messages are built here and copied out, so that a message costs one allocation. The largest we build is a few
- *  hundred bytes; writing past the end throws. */
+/**
+ * All writers share this buffer, so that each message needs only one allocation. The largest message is a few hundred
+ * bytes, and an overflow throws.
+ */
 const scratch = new Uint8Array(8 << 10);
 const view = new DataView(scratch.buffer);
 const utf8 = new TextEncoder();
 
-/** Builds one netlink message: header, the family's fixed part, attributes. Numbers are in host order (little-endian on
- *  both architectures that we build for), as netlink wants unless an attribute says otherwise. */
+/**
+ * Builds a netlink message from a header, a family-specific struct and attributes. Unless noted otherwise, integers use
+ * host byte order, which is little-endian on both supported architectures.
+ */
 export class MessageWriter {
   private length = HEADER_LENGTH;
 
-  /** `type` and `flags` of nlmsghdr; sequence number and sender stay zero until the message is sent. */
+  /** Writes the nlmsghdr. The sequence number and port ID remain zero until the message is sent. */
   constructor(type: number, flags: number) {
     view.setUint32(0, 0, true);
     view.setUint16(4, type, true);
@@ -60,7 +64,7 @@ export class MessageWriter {
     return this.skip(2);
   }
 
-  /** A number in network byte order, as ports are. */
+  /** Writes a 16-bit attribute, such as a port, in network byte order. */
   attributeU16Network(type: number, value: number): this {
     this.open(type, 2);
     view.setUint16(this.length, value, false);
@@ -73,7 +77,7 @@ export class MessageWriter {
     return this.skip(4);
   }
 
-  /** Text with its terminating zero. */
+  /** Writes a NUL-terminated string attribute. */
   attributeText(type: number, value: string): this {
     const start = this.length + NLA_HEADER;
     const { written } = utf8.encodeInto(value, scratch.subarray(start));
@@ -82,7 +86,7 @@ export class MessageWriter {
     return this.skip(written + 1);
   }
 
-  /** An attribute made of what `fill` writes. Link information is nested without the nested flag, as `ip` sends it. */
+  /** Nests the attributes that `fill` writes. Does not set NLA_F_NESTED, because `ip` omits it for link info. */
   nest(type: number, fill: (writer: this) => void): this {
     const start = this.length;
     this.length += NLA_HEADER;
@@ -92,7 +96,7 @@ export class MessageWriter {
     return this;
   }
 
-  /** The finished message in bytes of its own. */
+  /** Returns a copy of the finished message. */
   finish(): Uint8Array {
     view.setUint32(0, this.length, true);
     return scratch.slice(0, this.length);
@@ -104,8 +108,7 @@ export class MessageWriter {
     this.length += NLA_HEADER;
   }
 
-  /** Attributes start at multiples of four bytes (NLA_ALIGN); the gap must be zero because the scratch bytes are
-   *  reused. */
+  /** Advances to the next 4-byte boundary (NLA_ALIGN). Zeroes the padding because the buffer is reused. */
   private skip(payloadLength: number): this {
     this.length += payloadLength;
     while (this.length % 4 !== 0) scratch[this.length++] = 0;
@@ -113,11 +116,13 @@ export class MessageWriter {
   }
 }
 
-/** Attributes of one level by type; a type that comes twice keeps its last value, as the kernel's own parser does. */
+/** The attributes of one nesting level, by type. As in the kernel's parser, the last duplicate wins. */
 export type Attributes = ReadonlyMap<number, Uint8Array>;
 
-/** Takes apart a run of attributes from `start` to the end of `bytes`, or of them only the `wanted` types: a link has
- *  about a hundred, of which we use ten. Throws a NetError `kernel` when one reaches beyond the end. */
+/**
+ * Parses the attributes from `start` to the end of `bytes`. Pass `wanted` to skip other types: a link has about 100
+ * attributes, and we use 10. Throws a `kernel` NetError if an attribute is truncated.
+ */
 export function readAttributes(bytes: Uint8Array, start = 0, wanted?: readonly number[]): Attributes {
   const attributes = new Map<number, Uint8Array>();
   for (let offset = start; offset + NLA_HEADER <= bytes.length; ) {
@@ -131,7 +136,7 @@ export function readAttributes(bytes: Uint8Array, start = 0, wanted?: readonly n
   return attributes;
 }
 
-/** Like {@link readAttributes}, for lists in which a type comes more than once. */
+/** Iterates over attributes. Unlike {@link readAttributes}, this preserves repeated types. */
 export function forEachAttribute(
   bytes: Uint8Array,
   start: number,
@@ -147,10 +152,10 @@ export function forEachAttribute(
 function attributeLength(bytes: Uint8Array, offset: number): number {
   const length = readU16(bytes, offset);
   if (length >= NLA_HEADER && offset + length <= bytes.length) return length;
-  throw malformed(`an attribute of ${length} bytes at ${offset} of ${bytes.length}`);
+  throw malformed(`invalid attribute length ${length} at offset ${offset} of ${bytes.length} bytes`);
 }
 
-/** A NetError for bytes that the kernel can't have meant. */
+/** Creates the error for a malformed netlink reply. */
 export function malformed(said: string): NetError {
   return new NetError("kernel", {
     tried: "read a netlink reply",
@@ -159,10 +164,10 @@ export function malformed(said: string): NetError {
   });
 }
 
-/** Little-endian numbers out of `bytes`; throw a NetError `kernel` beyond its end. */
+/** The integer readers are little-endian by default and throw a `kernel` NetError if the offset is out of bounds. */
 export function readU8(bytes: Uint8Array, offset = 0): number {
   const value = bytes[offset];
-  if (value === undefined) throw malformed(`${bytes.length} bytes where at least ${offset + 1} were due`);
+  if (value === undefined) throw malformed(`expected at least ${offset + 1} bytes, got ${bytes.length}`);
   return value;
 }
 
@@ -170,7 +175,7 @@ export function readU16(bytes: Uint8Array, offset = 0): number {
   return readU8(bytes, offset) | (readU8(bytes, offset + 1) << 8);
 }
 
-/** Network byte order. */
+/** Reads a 16-bit integer in network byte order. */
 export function readU16Network(bytes: Uint8Array, offset = 0): number {
   return (readU8(bytes, offset) << 8) | readU8(bytes, offset + 1);
 }

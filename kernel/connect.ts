@@ -12,15 +12,17 @@ const SO_ERROR = 4;
 const POLLOUT = 4;
 const EINPROGRESS = 115;
 
-/** A TCP connection that is being made. */
+/** A TCP connection attempt. */
 export interface Connecting {
-  /** `connected`, or the errno name of why not; undefined while no answer has come. */
+  /** Returns `connected`, an errno name, or undefined while the attempt is in progress. */
   outcome(): string | undefined;
   close(): void;
 }
 
-/** Begins to connect, in the namespace where the thread is now, without waiting: for trying whether something listens.
- *  Throws a NetError when no socket is available. */
+/**
+ * Starts a nonblocking connection from the current network namespace, to probe for a listener. Throws a NetError if the
+ * socket cannot be created.
+ */
 export function beginConnect(ip: Ip, port: number): Connecting {
   const family = ip.family === 4 ? AF_INET : AF_INET6;
   const tried = `connect to ${formatIp(ip)} port ${port}`;
@@ -43,7 +45,7 @@ function outcomeOf(errno: number): string {
   return errno === 0 ? "connected" : errnoName(errno);
 }
 
-/** A socket can be written to when it is connected, and when that has failed. */
+/** The socket becomes writable when the attempt succeeds or fails. */
 function isReady(fd: number): boolean {
   const set = new Uint8Array(8);
   const view = new DataView(set.buffer);
@@ -53,11 +55,11 @@ function isReady(fd: number): boolean {
   return trySystemCall("ppoll", set, 1, noWait, null, 8) > 0;
 }
 
-/** Why connecting failed; 0 when it didn't. */
+/** Returns the errno of the connection attempt, or 0 on success. */
 function errorOf(fd: number): number {
   const value = new Uint8Array(4);
   const length = new Uint8Array(Uint32Array.of(4).buffer);
-  systemCall("ask a socket for its error", "getsockopt", fd, SOL_SOCKET, SO_ERROR, value, length);
+  systemCall("get a socket's error status", "getsockopt", fd, SOL_SOCKET, SO_ERROR, value, length);
   return new DataView(value.buffer).getInt32(0, true);
 }
 

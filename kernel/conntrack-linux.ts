@@ -4,7 +4,7 @@ import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network 
 import type { Conntrack, Flow, FlowDestination } from "./conntrack.ts";
 import { type Message, NETLINK_NETFILTER, Netlink, NLM_F_REQUEST, type Request } from "./netlink.ts";
 
-/** Numbers of linux/netfilter/nfnetlink.h and linux/netfilter/nfnetlink_conntrack.h. */
+/** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nfnetlink_conntrack.h. */
 const SUBSYSTEM = 1 << 8;
 const IPCTNL_MSG_CT_GET = SUBSYSTEM | 1;
 const IPCTNL_MSG_CT_DELETE = SUBSYSTEM | 2;
@@ -15,7 +15,7 @@ const CTA_ZONE = 18;
 const CTA_FILTER = 25;
 const CTA_FILTER_ORIG_FLAGS = 1;
 const CTA_FILTER_REPLY_FLAGS = 2;
-/** Fields of a tuple that a filter compares (CTA_FILTER_FLAG of net/netfilter/nf_conntrack_netlink.c). */
+/** Selects the tuple fields that a filter compares (CTA_FILTER_FLAG in net/netfilter/nf_conntrack_netlink.c). */
 const FILTER_IP_DST = 1 << 1;
 const FILTER_PROTO_NUM = 1 << 3;
 const FILTER_PROTO_DST_PORT = 1 << 5;
@@ -30,11 +30,11 @@ const CTA_PROTO_SRC_PORT = 2;
 const CTA_PROTO_DST_PORT = 3;
 /** struct nfgenmsg: family, version, resource id. */
 const FAMILY_HEADER = 4;
-/** linux/netlink.h: connection tracking insists on it, unlike rtnetlink. */
+/** Unlike rtnetlink, conntrack requires this flag on nested attributes (linux/netlink.h). */
 const NLA_F_NESTED = 0x8000;
 const AF = { 4: 2, 6: 10 } as const;
 
-/** Connection tracking of the namespace that `enter` runs its action in; the socket is opened at first use. */
+/** Returns a conntrack client for the namespace that `enter` switches to. The socket is opened on first use. */
 export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { close(): void } {
   let opened: Netlink | undefined;
   const socket = () => {
@@ -63,7 +63,7 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
   };
 }
 
-/** Asks for all flows, or for those to one destination. */
+/** Builds a dump request, optionally filtered by destination. */
 function question(family: 4 | 6, only?: FlowDestination): Request {
   const writer = new MessageWriter(IPCTNL_MSG_CT_GET, NLM_F_REQUEST).u8(AF[family]).u8(0).u16(0);
   if (only !== undefined) writeFilter(writer, family, only);
@@ -74,7 +74,7 @@ function attributesOf({ payload }: Message): Attributes {
   return readAttributes(payload, FAMILY_HEADER);
 }
 
-/** Turns each listed flow that `match` accepts into the request that deletes it. */
+/** Returns a decoder that maps each matching flow to a delete request. */
 function deletions(family: 4 | 6, match: (flow: Flow) => boolean): (answer: Message) => Request | undefined {
   return (answer) => {
     const attributes = attributesOf(answer);
@@ -83,7 +83,7 @@ function deletions(family: 4 | 6, match: (flow: Flow) => boolean): (answer: Mess
   };
 }
 
-/** Older kernels ignore what they don't know, and list all flows. */
+/** Older kernels ignore the filter and return all flows. */
 function writeFilter(writer: MessageWriter, family: 4 | 6, only: FlowDestination): void {
   writer.nest(CTA_TUPLE_ORIG | NLA_F_NESTED, (tuple) => {
     tuple.nest(CTA_TUPLE_IP | NLA_F_NESTED, (ip) => {
@@ -95,15 +95,15 @@ function writeFilter(writer: MessageWriter, family: 4 | 6, only: FlowDestination
     });
   });
   writer.nest(CTA_FILTER | NLA_F_NESTED, (filter) => {
-    // The kernel compares IPv6 addresses the wrong way round (ctnetlink_filter_match_tuple, seen in 6.18), so that only
-    // those of others would be listed.
+    // The kernel inverts the IPv6 address comparison (ctnetlink_filter_match_tuple, seen in 6.18) and would return only
+    // the flows that do not match, so filter by address for IPv4 only.
     const address = family === 4 ? FILTER_IP_DST : 0;
     filter.attributeU32(CTA_FILTER_ORIG_FLAGS, address | FILTER_PROTO_NUM | FILTER_PROTO_DST_PORT);
     filter.attributeU32(CTA_FILTER_REPLY_FLAGS, 0);
   });
 }
 
-/** Undefined for a protocol without ports, such as ICMP. Exported for the fuzz test. */
+/** Returns undefined for protocols without ports, such as ICMP. Exported for the fuzz test. */
 export function flowOf(attributes: Attributes): Flow | undefined {
   const original = tupleOf(attributes.get(CTA_TUPLE_ORIG));
   const reply = tupleOf(attributes.get(CTA_TUPLE_REPLY));
@@ -133,7 +133,7 @@ function tupleOf(bytes: Uint8Array | undefined): Tuple | undefined {
   };
 }
 
-/** Deletes exactly the flow that was listed: its number keeps a new one with the same addresses and ports alive. */
+/** Includes the flow ID, so that a newer flow with the same addresses and ports is not deleted. */
 function deletion(family: 4 | 6, attributes: Attributes): Request {
   const writer = new MessageWriter(IPCTNL_MSG_CT_DELETE, NLM_F_REQUEST).u8(AF[family]).u8(0).u16(0);
   for (const type of [CTA_TUPLE_ORIG, CTA_ID, CTA_ZONE]) {

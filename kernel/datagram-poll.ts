@@ -2,22 +2,20 @@ import { addressOf, trySystemCall } from "./ffi.ts";
 import { bytesOf } from "./message-header.ts";
 
 const POLLIN = 1;
-/** 32-bit words of struct pollfd: the descriptor, then what it is watched for, with what was found in the upper
- *  half. */
+/** Size of struct pollfd in 32-bit words: `fd`, then `events` in the low half and `revents` in the high half. */
 const POLLFD_WORDS = 2;
-/** Bytes of the kernel's own set of signals, of which none is given. */
+/** Size of the kernel's sigset_t. No signal mask is passed. */
 const SIGSET_BYTES = 8;
 
-/** Sockets that are waited for together (ppoll(2)). */
+/** Waits for datagrams on several sockets with ppoll(2). */
 export class DatagramPoll {
   readonly #fds: number[] = [];
   readonly #set: Int32Array;
   readonly #setAt: number;
-  /** struct timespec: seconds and nanoseconds, of 64 bits each. The kernel leaves there what it didn't wait. */
+  /** struct timespec, with 64-bit seconds and nanoseconds. The kernel overwrites it with the remaining time. */
   readonly #timeout = new Int32Array(4);
   readonly #timeoutAt = addressOf(bytesOf(this.#timeout));
 
-  /** For so many sockets at most. */
   constructor(most: number) {
     this.#set = new Int32Array(most * POLLFD_WORDS);
     this.#setAt = addressOf(bytesOf(this.#set));
@@ -32,17 +30,17 @@ export class DatagramPoll {
     this.#fds.push(fd);
   }
 
-  /** Waits until one of the sockets has a datagram, for less than a second. False when none has, or the wait failed. */
+  /** Waits until a socket is readable. `milliseconds` must be less than 1000. Returns false on timeout or error. */
   wait(milliseconds: number): boolean {
     return this.#waitFor(this.#fds.length, milliseconds * 1_000_000) > 0;
   }
 
-  /** Sleeps so long, and by the kernel's slack of 50 µs longer (PR_SET_TIMERSLACK, prctl(2)), whatever comes. */
+  /** Sleeps without watching the sockets. The kernel adds 50 µs of timer slack (PR_SET_TIMERSLACK, prctl(2)). */
   rest(microseconds: number): void {
     this.#waitFor(0, microseconds * 1000);
   }
 
-  /** True when the last wait, if it found something, found a datagram or an error at the socket of this number. */
+  /** After a successful wait, returns whether the socket at `index` has a datagram or an error. */
   hasSome(index: number): boolean {
     return (this.#set[index * POLLFD_WORDS + 1] ?? 0) >>> 16 !== 0;
   }

@@ -30,21 +30,23 @@ const MSG_DONTWAIT = 0x40;
 const MSG_TRUNC = 0x20;
 const MSG_WAITFORONE = 0x10000;
 
-/** Bytes of struct sockaddr_in6, the larger of the two. */
+/** Size of struct sockaddr_in6, which is also enough for sockaddr_in. */
 const SOCKADDR_BYTES = 28;
 
 export interface DatagramOptions {
   readonly ip: Ip;
   /** 0 lets the kernel choose. */
   readonly port: number;
-  /** Receive buffer, bytes. */
+  /** Receive buffer size. */
   readonly receiveBytes: number;
-  /** Longest wait of a `receive` that waits, milliseconds. */
+  /** Timeout of a blocking `receive`. */
   readonly waitMs: number;
 }
 
-/** A UDP socket bound to an address. Others of the same address share its datagrams (SO_REUSEPORT). Gives the file
- *  descriptor; throws a NetError with the errno name. */
+/**
+ * Binds a UDP socket with SO_REUSEPORT, so that several sockets can share the address. Returns the file descriptor or
+ * throws a NetError with the errno name.
+ */
 export function openDatagram({ ip, port, receiveBytes, waitMs }: DatagramOptions): number {
   const tried = `listen on UDP ${formatIp(ip)} port ${port}`;
   const family = ip.family === 4 ? AF_INET : AF_INET6;
@@ -69,9 +71,11 @@ export function openDatagram({ ip, port, receiveBytes, waitMs }: DatagramOptions
   }
 }
 
-/** Lets no more datagrams come: those of a connected socket come from one peer alone, and this one says nothing. What
- *  is there already can still be received, and answers go out as before. Others that share the address take what comes
- *  from now on, so nothing is lost when this socket is closed later. `ip` is the address that it is bound to. */
+/**
+ * Stops new datagrams from reaching a socket by connecting it to a peer that never sends. Other sockets on the address
+ * take over, while this one can still drain its queue and reply, so closing it later loses nothing. `ip` is the
+ * socket's local address.
+ */
 export function retireDatagram(fd: number, ip: Ip): void {
   const isAny = ip.value === 0n;
   const peer = isAny ? { family: ip.family, value: LOOPBACK[ip.family] } : ip;
@@ -81,28 +85,27 @@ export function retireDatagram(fd: number, ip: Ip): void {
 
 /** 127.0.0.1 and ::1. */
 const LOOPBACK = { 4: 0x7f000001n, 6: 1n } as const;
-/** TCPMUX (RFC 1078), which no program speaks over UDP. */
+/** TCPMUX (RFC 1078), which is not used over UDP. */
 const SILENT_PORT = 1;
 
 export function closeDatagram(fd: number): void {
   trySystemCall("close", fd);
 }
 
-/** The port that a socket is bound to. */
+/** Returns a socket's local port. */
 export function portOf(fd: number): number {
   const address = new Uint8Array(SOCKADDR_BYTES);
   const length = new Uint8Array(Uint32Array.of(SOCKADDR_BYTES).buffer);
-  systemCall("ask a socket for its port", "getsockname", fd, address, length);
+  systemCall("get a socket's local port", "getsockname", fd, address, length);
   return ((address[2] ?? 0) << 8) | (address[3] ?? 0);
 }
 
-/** Sends one datagram to a struct sockaddr, which may have more bytes than its family needs; false when the kernel
- *  refused. UDP promises no more. */
+/** Sends one datagram to a struct sockaddr, which may have trailing padding. Returns false if the kernel rejects it. */
 export function sendDatagram(fd: number, message: Uint8Array, to: Uint8Array): boolean {
   return trySendDatagram(fd, message, to) >= 0;
 }
 
-/** The same, with a negated errno when the kernel refused. */
+/** Like {@link sendDatagram}, but returns a negative errno on failure. */
 export function trySendDatagram(fd: number, message: Uint8Array, to: Uint8Array): number {
   sender ??= new OneDatagram();
   return sender.send(fd, message, to);
@@ -110,8 +113,10 @@ export function trySendDatagram(fd: number, message: Uint8Array, to: Uint8Array)
 
 let sender: OneDatagram | undefined;
 
-/** Through sendmmsg, since a system call has no more than five arguments here. Message and address are copied to memory
- *  that stays: the collector doesn't know that a structure points to a buffer, and may take it away before the call. */
+/**
+ * Uses sendmmsg because our system call binding takes at most five arguments. Copies the message and address to
+ * permanent buffers, because the garbage collector cannot see pointers in C structs and could free the originals.
+ */
 class OneDatagram {
   readonly #message = new Uint8Array(65_535);
   readonly #address = new Uint8Array(SOCKADDR_BYTES);
@@ -125,7 +130,7 @@ class OneDatagram {
     this.#header[IOV_COUNT] = 1;
   }
 
-  /** How many were sent: 1, or a negative number with the errno. */
+  /** Returns 1 on success or a negative errno. */
   send(fd: number, message: Uint8Array, to: Uint8Array): number {
     this.#message.set(message);
     this.#address.set(to);
@@ -135,28 +140,30 @@ class OneDatagram {
   }
 }
 
-/** The address in a struct sockaddr_in or sockaddr_in6: four or sixteen bytes of network order. */
+/** Returns the 4 or 16 address bytes of a sockaddr_in or sockaddr_in6, in network byte order. */
 export function addressIn(source: Uint8Array): Uint8Array {
   return source[0] === AF_INET ? source.subarray(4, 8) : source.subarray(8, 24);
 }
 
-/** Datagrams received and answered many at a time: recvmmsg(2) and sendmmsg(2) cost one switch into the kernel for the
- *  whole batch. Buffers are used again by the next `receive`. */
+/**
+ * Receives and answers datagrams in batches, with one recvmmsg(2) and one sendmmsg(2) call per batch. Each `receive`
+ * overwrites the buffers.
+ */
 export class DatagramBatch {
-  /** Received datagrams, each at its slot. */
+  /** Received datagrams, one per slot. */
   readonly input: Uint8Array;
   readonly #count: number;
   readonly #slot: number;
-  /** Who sent each of them: structs sockaddr, one every SOURCE_BYTES. */
+  /** The senders' sockaddr structs, SOURCE_BYTES apart. */
   readonly sources: Uint8Array;
   readonly #received: Uint32Array;
   readonly #receivedAt: number;
-  /** Headers that the kernel has written to since they were prepared. */
+  /** Number of headers that the kernel has modified and that must be reset. */
   #written: number;
   readonly #vectors: Uint32Array;
   readonly #replies: ReplyBatch;
 
-  /** Takes up to `count` datagrams at a time; a slot has `slot` bytes. */
+  /** Allocates `count` slots of `slot` bytes each. */
   constructor(count: number, slot: number) {
     this.#count = count;
     this.#slot = slot;
@@ -174,12 +181,12 @@ export class DatagramBatch {
     }
   }
 
-  /** Replies, each at its slot. */
+  /** Reply buffer, with one reply per slot. */
   get output(): Uint8Array {
     return this.#replies.output;
   }
 
-  /** How many datagrams came; 0 when none waits, or none has come for as long as the socket waits. */
+  /** Returns the number of datagrams received, or 0 if none is queued or the wait times out. */
   receive(fd: number, wait: boolean): number {
     for (let index = 0; index < this.#written; index++) {
       this.#received[index * MMSGHDR_WORDS + NAME_LENGTH] = SOCKADDR_BYTES;
@@ -190,34 +197,33 @@ export class DatagramBatch {
     return this.#written;
   }
 
-  /** Bytes of a received datagram; 0 for one that was longer than a slot. */
+  /** Returns a datagram's length, or 0 if it did not fit in its slot. */
   lengthOf(index: number): number {
     const header = index * MMSGHDR_WORDS;
     return ((this.#received[header + FLAGS] ?? 0) & MSG_TRUNC) === 0 ? (this.#received[header + LENGTH] ?? 0) : 0;
   }
 
-  /** Where the slot of a datagram, or of the reply of this number, begins. */
+  /** Returns the offset of a slot in `input` or `output`. */
   offsetOf(index: number): number {
     return index * this.#slot;
   }
 
-  /** Where in `sources` the sender of a datagram is. */
+  /** Returns the offset of a datagram's sender in `sources`. */
   sourceOffset(index: number): number {
     return index * SOURCE_BYTES;
   }
 
-  /** Slot that the next reply belongs into. */
+  /** Index of the slot for the next reply. */
   get nextReply(): number {
     return this.#replies.next;
   }
 
-  /** Notes that the next reply is there, for the sender of the datagram `index`. */
+  /** Queues the content of the next reply slot for the sender of datagram `index`. */
   reply(index: number, length: number): void {
     this.#replies.add(index, length);
   }
 
-  /** Sends all replies. One that the kernel refuses is lost, those after it are not. Gives the number of messages that
-   *  went through the kernel. */
+  /** Sends the queued replies. See {@link ReplyBatch.send}. */
   send(fd: number): number {
     return this.#replies.send(fd);
   }

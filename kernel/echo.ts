@@ -19,39 +19,41 @@ const SOCK_CLOEXEC = 0o2000000;
 const IPPROTO_ICMP = 1;
 const SOL_IP = 0;
 const IP_MTU_DISCOVER = 10;
-/** Don't fragment, and don't believe what was learnt of the path (IP_PMTUDISC_PROBE). */
+/** Sets the DF bit and ignores the cached path MTU (IP_PMTUDISC_PROBE). */
 const PROBE = 3;
 const SOL_SOCKET = 1;
-/** The kernel says of each packet when it came (SO_TIMESTAMPNS). */
+/** Enables kernel receive timestamps (SO_TIMESTAMPNS). */
 const TIMESTAMP = 35;
 const MSG_DONTWAIT = 0x40;
 
-/** Types of RFC 792. */
+/** ICMP message types (RFC 792). */
 const REPLY = 0;
 const REQUEST = 8;
 const ICMP_HEADER = 8;
 const IP_HEADER = 20;
-/** Enough of a packet for its headers and what `content` has; the rest of a large one is padding. */
+/** Enough for the headers and `content`. The rest of a large packet is padding. */
 const KEPT_BYTES = 256;
-/** Room for one struct cmsghdr with a struct timespec, in 32-bit words. */
+/** Size of a struct cmsghdr with a struct timespec, in 32-bit words. */
 const CONTROL_WORDS = 16;
 
-/** An ICMP echo packet that has arrived. */
+/** A received ICMP echo packet. */
 export interface Echo {
   readonly type: "request" | "reply";
   readonly from: Ip;
   readonly identifier: number;
-  /** What follows the ICMP header; the first bytes of a large packet. */
+  /** The ICMP payload, truncated for large packets. */
   readonly content: Uint8Array;
-  /** By this machine's wall clock, milliseconds since 1970, with fractions. */
+  /** Local receive time in fractional Unix milliseconds. */
   readonly at: number;
 }
 
-/** Sends echo requests from one IPv4 address, and sees the echo packets that come there: replies, and the requests that
- *  the kernel answers by itself. Belongs to the network namespace in which it was opened. */
+/**
+ * A raw ICMP socket bound to one IPv4 address in the namespace where it was opened. Sends echo requests, and receives
+ * both replies and copies of incoming requests, which the kernel answers.
+ */
 export class EchoSocket {
   readonly #fd: number;
-  /** On a buffer of its own: a small array without one moves when a part of it is taken. */
+  /** Without an explicit ArrayBuffer, the runtime moves a small array when a subarray is created. */
   readonly #buffer = new Uint8Array(new ArrayBuffer(KEPT_BYTES));
   readonly #control = new Uint32Array(CONTROL_WORDS);
   readonly #vector = new Uint32Array(IOVEC_WORDS);
@@ -66,7 +68,7 @@ export class EchoSocket {
     setPointer(this.#header, CONTROL, addressOf(bytesOf(this.#control)));
   }
 
-  /** Throws a NetError, such as EADDRNOTAVAIL when this machine hasn't the address. */
+  /** Throws a NetError, such as EADDRNOTAVAIL if `from` is not a local address. */
   static open(from: Ip): EchoSocket {
     const tried = "send pings";
     const fd = systemCall(tried, "socket", AF_INET, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_ICMP);
@@ -85,8 +87,10 @@ export class EchoSocket {
     }
   }
 
-  /** Sends a request that is `bytes` long as an IP packet, with zeros behind the content. Undefined, or the errno name
-   *  of why the kernel didn't take it: EMSGSIZE for more than the link does. */
+  /**
+   * Sends an echo request, zero-padded to an IP packet size of `bytes`. Returns undefined on success, or an errno name
+   * such as EMSGSIZE if the packet exceeds the link MTU.
+   */
   send(to: Ip, identifier: number, content: Uint8Array, bytes: number): string | undefined {
     const message = new Uint8Array(Math.max(ICMP_HEADER + content.length, bytes - IP_HEADER));
     message[0] = REQUEST;
@@ -98,7 +102,7 @@ export class EchoSocket {
     return result < 0 ? errnoName(-result) : undefined;
   }
 
-  /** All that has come since the last call. */
+  /** Returns the echo packets received since the last call. */
   receive(): Echo[] {
     const echoes: Echo[] = [];
     for (;;) {
@@ -113,7 +117,7 @@ export class EchoSocket {
     trySystemCall("close", this.#fd);
   }
 
-  /** struct cmsghdr has 16 bytes: length, level, type. Then struct timespec: seconds and nanoseconds. */
+  /** Reads the struct timespec that follows the 16-byte struct cmsghdr. */
   #arrival(): number {
     const view = new DataView(this.#control.buffer);
     return Number(view.getBigInt64(16, true)) * 1000 + Number(view.getBigInt64(24, true)) / 1e6;
@@ -138,7 +142,7 @@ function addressBytes(ip: Ip): Uint8Array {
   return bytes;
 }
 
-/** RFC 1071. */
+/** Computes the Internet checksum (RFC 1071). */
 function checksum(message: Uint8Array): number {
   let sum = 0;
   for (let index = 0; index < message.length; index += 2)

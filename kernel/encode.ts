@@ -7,14 +7,14 @@ import { RT_TABLE_MAIN, routeMessage } from "./route.ts";
 import { ruleMessage } from "./rule.ts";
 import { vlanAdd, vlanDelete } from "./vlan.ts";
 
-/** What an encoder has to know of a link that an operation names. */
+/** The link properties needed to encode an operation. */
 export interface ResolvedLink {
   readonly index: number;
-  /** A bridge keeps its own VLANs apart from those of its ports. */
+  /** A bridge's own VLANs are configured separately from its ports' VLANs. */
   readonly bridge: boolean;
 }
 
-/** The netlink message of one operation. `resolve` gives the link of a name, or throws. Pure: sequence number zero. */
+/** Encodes an operation as a netlink message with sequence number 0. `resolve` looks up a link by name or throws. */
 export function encodeOperation(operation: Operation, resolve: (dev: string) => ResolvedLink): Uint8Array {
   switch (operation.do) {
     case "link.add":
@@ -52,7 +52,7 @@ export function encodeOperation(operation: Operation, resolve: (dev: string) => 
   }
 }
 
-/** `address.add` → `add`, with its type. */
+/** Extracts the typed verb from an operation name: `address.add` yields `add`. */
 function verbOf<Verb extends string>(name: `${string}.${Verb}`): Verb {
   return name.slice(name.indexOf(".") + 1) as Verb;
 }
@@ -66,7 +66,7 @@ function routeDev(route: Route, resolve: (dev: string) => ResolvedLink): number 
   return route.dev === undefined ? undefined : resolve(route.dev).index;
 }
 
-/** The operation in the words of the `ip` and `bridge` tools, for errors, logs and printed plans. */
+/** Describes an operation in the style of `ip` and `bridge`, for errors, logs and plans. */
 export function describeOperation(operation: Operation): string {
   switch (operation.do) {
     case "link.add":
@@ -120,7 +120,7 @@ function describeFdb({ mac, dev, remote }: FdbEntry): string {
   return `${mac} dev ${dev} dst ${formatIp(remote)}`;
 }
 
-/** A route as `ip route` prints it. */
+/** Formats a route like `ip route`. */
 export function describeRoute({ dst, gateway, dev, table, local }: Route): string {
   const via = gateway === undefined ? "" : ` via ${formatIp(gateway)}`;
   const where = table === undefined || table === RT_TABLE_MAIN ? "" : ` table ${table}`;

@@ -75,17 +75,17 @@ const MEANING: Readonly<Record<string, ErrorCode>> = {
   ENAMETOOLONG: "invalid",
 };
 
-/** `EEXIST`, or `errno 133` for one we have no name for. */
+/** Returns a name such as `EEXIST`, or `errno 133` for an unknown number. */
 export function errnoName(errno: number): string {
   return ERRNO[errno] ?? `errno ${errno}`;
 }
 
-/** A NetError for a positive errno; `said` adds the kernel's own text to the errno name. */
+/** Creates a NetError for a positive errno. `said`, the kernel's message, is appended to the errno name. */
 export function errnoError(errno: number, details: Omit<NetErrorDetails, "errno">): NetError {
   return namedErrnoError(errnoName(errno), details);
 }
 
-/** Like {@link errnoError}, for an errno known by its name. */
+/** Like {@link errnoError}, but takes an errno name. */
 export function namedErrnoError(name: string, details: Omit<NetErrorDetails, "errno">): NetError {
   const said = details.said === undefined || details.said === "" ? name : `${name} (${details.said})`;
   return new NetError(MEANING[name] ?? "kernel", { ...details, said, errno: name });

@@ -2,11 +2,13 @@ import { CString, dlopen, FFIType, type Pointer, ptr, read } from "bun:ffi";
 import { NetError } from "../lib/error.ts";
 import { errnoError } from "./errno.ts";
 
-/** What a system call argument may be: a non-negative number, or the address of a buffer that the caller keeps. */
+/** A system call argument: a non-negative integer, a null pointer or a buffer that the caller keeps alive. */
 export type Argument = number | Uint8Array | null;
 
-/** System call numbers of the two architectures that we build for: [x86-64 (asm/unistd_64.h), arm64
- *  (asm-generic/unistd.h)]. Only calls that exist on both, so no `open`, `unlink` or `poll`. */
+/**
+ * System call numbers for [x86-64 (asm/unistd_64.h), arm64 (asm-generic/unistd.h)]. Each call must exist on both
+ * architectures, which rules out `open`, `unlink` and `poll`.
+ */
 const NUMBER = {
   read: [0, 63],
   write: [1, 64],
@@ -50,8 +52,7 @@ export type SystemCall = keyof typeof NUMBER;
 
 const ARCHITECTURE = process.arch === "arm64" ? 1 : 0;
 
-/** One binding for all system calls: each bound symbol costs 14 µs of every CNI call's start-up, and there would be
- *  23. */
+/** Binds syscall(2) instead of each libc wrapper, because every symbol adds 14 µs to the startup of a CNI call. */
 const libc = dlopen("libc.so.6", {
   syscall: {
     args: [FFIType.i64_fast, FFIType.ptr, FFIType.ptr, FFIType.ptr, FFIType.ptr, FFIType.ptr],
@@ -63,13 +64,15 @@ const libc = dlopen("libc.so.6", {
 const EINTR = 4;
 const errnoLocation = libc.__errno_location() as Pointer;
 
-/** What a system call is given; what is left out is 0. */
+/** Omitted arguments default to 0. */
 type Arguments = readonly [a?: Argument, b?: Argument, c?: Argument, d?: Argument, e?: Argument];
 
-/** The result of a system call, or its negated errno. Interrupted calls are repeated, but for `close`: Linux has freed
- *  the descriptor by then, and another thread may have been given its number. errno is read directly after the call,
- *  before anything that could make another one. Each argument is a parameter of its own, since an array of them would
- *  be garbage of every call. */
+/**
+ * Makes a system call and returns its result or a negative errno. Retries on EINTR, except for `close`: Linux has
+ * already released the descriptor, and another thread may have reused it.
+ * errno is read immediately, before another call can overwrite it. The arguments are separate parameters to avoid
+ * allocating an array on every call.
+ */
 export function trySystemCall(
   name: SystemCall,
   a: Argument = 0,
@@ -88,38 +91,39 @@ export function trySystemCall(
   }
 }
 
-/** Like {@link trySystemCall}, but throws a NetError that says what was `tried`. */
+/** Like {@link trySystemCall}, but throws a NetError for the operation `tried`. */
 export function systemCall(tried: string, name: SystemCall, ...args: Arguments): number {
   const result = trySystemCall(name, ...args);
   if (result < 0) throw errnoError(-result, { tried });
   return result;
 }
 
-/** Where a buffer lies in memory, for structures that point to others. It stays there as long as the caller keeps the
- *  buffer. */
+/** Returns a buffer's address for use in a C struct. The caller must keep the buffer alive. */
 export function addressOf(bytes: Uint8Array): number {
   return Number(ptr(bytes));
 }
 
-/** Ends the process at once, without the runtime's own clean-up, which costs a short-lived process half a millisecond.
- *  Only for callers that write through system calls: buffered output would be lost. */
+/**
+ * Exits immediately, skipping about 0.5 ms of runtime cleanup. Buffered output is lost, so callers must write with
+ * direct system calls.
+ */
 export function exitNow(status: number): never {
   trySystemCall("exit_group", status);
   throw new Error("exit_group returned");
 }
 
-/** A libnftables context: a pointer, opaque to everybody else. */
+/** An opaque pointer to a libnftables context. */
 export type NftContext = Pointer | bigint;
 
 /** The few functions of libnftables that we call (libnftables(3)). */
 export interface LibNftables {
-  /** A context bound to the namespace of the calling thread; undefined when the library can't open netlink. */
+  /** Creates a context in the current network namespace. Returns undefined if the library cannot open a socket. */
   newContext(): NftContext | undefined;
   freeContext(context: NftContext): void;
   setJsonOutput(context: NftContext, on: boolean): void;
-  /** Lets listings in text say the handle of each rule. */
+  /** Includes rule handles in text listings. */
   showHandles(context: NftContext): void;
-  /** Runs commands (text with a terminating zero); 0 is success. */
+  /** Runs NUL-terminated commands. Returns 0 on success. */
   run(context: NftContext, commands: Uint8Array): number;
   output(context: NftContext): string;
   errors(context: NftContext): string;
@@ -127,8 +131,10 @@ export interface LibNftables {
 
 let nftablesLibrary: LibNftables | undefined;
 
-/** libnftables, loaded at the first call: most CNI calls need no firewall. Throws a NetError naming the package to
- *  install. */
+/**
+ * Loads libnftables on first use, because most CNI calls do not need it. If it is missing, throws a NetError that names
+ * the package to install.
+ */
 export function libNftables(): LibNftables {
   nftablesLibrary ??= loadNftables();
   return nftablesLibrary;
@@ -145,12 +151,12 @@ function loadNftables(): LibNftables {
     throw new NetError("unavailable", {
       tried: "load libnftables.so.1",
       said: cause instanceof Error ? cause.message : String(cause),
-      remedy: "install it (Debian: libnftables1, Fedora: nftables)",
+      remedy: "install the library (Debian: libnftables1, Fedora: nftables)",
       cause,
     });
   }
-  // Release 0.9.8 has one table for all contexts, which each new one makes anew and each freed one frees. So there
-  // another context takes the place of one that is freed, and gives way to the next that is asked for.
+  // In libnftables 0.9.8, all contexts share a global table. Creating a context reallocates it, and freeing any context
+  // frees it. To keep the table valid, replace each freed context with a spare until the next one is needed.
   const isShared = awayFromHere(isOldNftables);
   const spares: Pointer[] = [];
   return {
@@ -176,8 +182,10 @@ function loadNftables(): LibNftables {
   };
 }
 
-/** Runs `load` in the root directory. Where the system has no such library Bun takes one of the working directory, and
- *  anybody may have put it there. */
+/**
+ * Runs `load` with / as the working directory. If a system library is missing, Bun falls back to the working directory,
+ * where an untrusted user could have planted one.
+ */
 function awayFromHere<T>(load: () => T): T {
   const here = process.cwd();
   process.chdir("/");
@@ -188,7 +196,7 @@ function awayFromHere<T>(load: () => T): T {
   }
 }
 
-/** Older than 1.0.2, which brought this function: the library has none that tells its release. */
+/** The library has no version API, so probe for a function that was added in 1.0.2. */
 function isOldNftables(): boolean {
   try {
     dlopen("libnftables.so.1", { nft_ctx_get_optimize: { args: ["ptr"], returns: "u32" } });

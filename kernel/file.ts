@@ -4,7 +4,7 @@ import type { FileLock, FileStat, Files } from "../lib/files.ts";
 import { errnoError, namedErrnoError } from "./errno.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
 
-/** "Relative to the working directory" (linux/fcntl.h AT_FDCWD, −100); the kernel reads only the low 32 bits. */
+/** AT_FDCWD is −100 (linux/fcntl.h). The kernel reads only the low 32 bits. */
 const AT_FDCWD = 0xffffff9c;
 const AT_REMOVEDIR = 0x200;
 const AT_SYMLINK_NOFOLLOW = 0x100;
@@ -16,7 +16,7 @@ const O_TRUNC = 0o1000;
 const O_APPEND = 0o2000;
 const O_NONBLOCK = 0o4000;
 const O_CLOEXEC = 0o2000000;
-/** These two differ between x86-64 and arm64 (asm/fcntl.h). */
+/** This value differs between x86-64 and arm64 (asm/fcntl.h). */
 const O_DIRECTORY = process.arch === "arm64" ? 0o40000 : 0o200000;
 const LOCK_EX = 2;
 const LOCK_NB = 4;
@@ -28,7 +28,7 @@ const EEXIST = 17;
 const ENOTDIR = 20;
 
 const READ_LIMIT = 16 << 20;
-/** First size of a read buffer: most of what we read is one line, and a larger buffer has to be zeroed. */
+/** Initial read buffer size. Most files are a single line, and a larger buffer takes longer to zero. */
 const CHUNK = 4 << 10;
 const utf8 = new TextEncoder();
 
@@ -43,7 +43,7 @@ function openOrThrow(tried: string, path: string, flags: number, mode = 0): numb
   return descriptor;
 }
 
-/** Closes `descriptor` when `action` is over, however it ends. */
+/** Runs `action` and closes `descriptor`, even if `action` throws. */
 function closing<T>(descriptor: number, action: () => T): T {
   try {
     return action();
@@ -56,7 +56,7 @@ function bytesOf(content: string | Uint8Array): Uint8Array {
   return typeof content === "string" ? utf8.encode(content) : content;
 }
 
-/** Reads everything that `descriptor` has, up to `limit` bytes; throws `invalid` above that. */
+/** Reads until end of file. Throws `invalid` if the content exceeds `limit` bytes. */
 export function readAll(descriptor: number, what: string, limit: number): Uint8Array {
   let buffer = new Uint8Array(Math.min(CHUNK, limit + 1));
   let length = 0;
@@ -65,7 +65,7 @@ export function readAll(descriptor: number, what: string, limit: number): Uint8A
     if (count === 0) return buffer.subarray(0, length);
     length += count;
     if (length > limit)
-      throw new NetError("invalid", { tried: `read ${what}`, said: `it is larger than ${limit} bytes` });
+      throw new NetError("invalid", { tried: `read ${what}`, said: `the content is larger than ${limit} bytes` });
     if (length === buffer.length) {
       const larger = new Uint8Array(Math.min(buffer.length * 4, limit + 1));
       larger.set(buffer);
@@ -74,7 +74,7 @@ export function readAll(descriptor: number, what: string, limit: number): Uint8A
   }
 }
 
-/** Writes all bytes, however many calls that takes. */
+/** Writes all bytes, continuing after short writes. */
 export function writeAll(descriptor: number, what: string, content: string | Uint8Array): void {
   let rest = bytesOf(content);
   while (rest.length > 0) {
@@ -87,19 +87,21 @@ function writeNew(path: string, flags: number, content: string | Uint8Array, mod
   closing(descriptor, () => writeAll(descriptor, path, content));
 }
 
-/** Overwrites and then cuts, because emptying the file first (O_TRUNC) makes ext4 give back its blocks and flush the
- *  new ones at close: 0.6 ms where this takes a tenth. */
+/**
+ * Overwrites and then truncates. With O_TRUNC, ext4 frees the old blocks and flushes the new ones on close, which takes
+ * 0.6 ms, ten times as long.
+ */
 function write(path: string, content: string | Uint8Array, mode = 0o600): void {
   const descriptor = openOrThrow("write", path, O_WRONLY | O_CREAT, mode);
   const bytes = bytesOf(content);
   closing(descriptor, () => {
     writeAll(descriptor, path, bytes);
-    systemCall(`cut ${path} to length`, "ftruncate", descriptor, bytes.length);
+    systemCall(`truncate ${path}`, "ftruncate", descriptor, bytes.length);
   });
 }
 
 function read(path: string, limit = READ_LIMIT): Uint8Array | undefined {
-  // Without this, a named pipe among the files would be waited for until another process writes into it.
+  // O_NONBLOCK prevents a hang if the path is a named pipe without a writer.
   const descriptor = open(path, O_NONBLOCK);
   if (descriptor === -ENOENT || descriptor === -ENOTDIR) return undefined;
   if (descriptor < 0) throw errnoError(-descriptor, { tried: `read ${path}` });
@@ -114,7 +116,7 @@ function create(path: string, content: string | Uint8Array, mode = 0o600): boole
   return true;
 }
 
-/** A name beside `path` that no other process uses: the process number tells them apart. */
+/** The temporary name includes the PID so that concurrent writers do not collide. */
 function replace(path: string, content: string | Uint8Array, mode = 0o600): void {
   const temporary = `${path}.${process.pid}.tmp`;
   try {
@@ -130,7 +132,7 @@ function rename(from: string, to: string): void {
   systemCall(`replace ${to}`, "renameat", AT_FDCWD, cString(from), AT_FDCWD, cString(to));
 }
 
-/** Node's fsync, because it waits in another thread: a busy disk takes seconds. Loaded by the first who needs it. */
+/** Uses the fsync of node:fs, loaded on first use, because it runs on another thread. A busy disk can take seconds. */
 async function flush(path: string): Promise<void> {
   const descriptor = openOrThrow("flush", path, 0);
   try {
@@ -138,7 +140,7 @@ async function flush(path: string): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<NodeJS.ErrnoException | null>();
     fsync(descriptor, resolve);
     const error = await promise;
-    // Some file systems know no such thing for folders.
+    // Some file systems do not support fsync on directories.
     if (error === null || error.code === "EINVAL") return;
     throw namedErrnoError(error.code ?? error.message, { tried: `flush ${path} to the disk` });
   } finally {
@@ -159,10 +161,10 @@ function removeWith(flags: number): (path: string) => boolean {
   };
 }
 
-/** About a thousand names for each system call. */
+/** Holds about 1,000 directory entries. */
 const LIST_BUFFER = 32 << 10;
 
-/** Names from getdents64(2): struct linux_dirent64 has the record length at 16 and the name at 19. */
+/** Uses getdents64(2). In struct linux_dirent64, the record length is at offset 16 and the name at offset 19. */
 function list(path: string): string[] {
   const descriptor = open(path, O_DIRECTORY);
   if (descriptor === -ENOENT) return [];
@@ -188,7 +190,7 @@ function makeDirectory(path: string, mode = 0o755): void {
   const result = trySystemCall("mkdirat", AT_FDCWD, cString(path), mode);
   if (result >= 0 || result === -EEXIST) return;
   const slash = path.lastIndexOf("/");
-  if (result !== -ENOENT || slash <= 0) throw errnoError(-result, { tried: `make directory ${path}` });
+  if (result !== -ENOENT || slash <= 0) throw errnoError(-result, { tried: `create directory ${path}` });
   makeDirectory(path.slice(0, slash), mode);
   makeDirectory(path, mode);
 }
@@ -197,7 +199,7 @@ const STATX_SIZE = 256;
 const STATX_BASIC_STATS = 0x7ff;
 const FILE_TYPE: Readonly<Record<number, FileStat["type"]>> = { 4: "directory", 8: "file", 10: "symlink" };
 
-/** Offsets are those of struct statx (linux/stat.h), which is the same on every architecture. */
+/** The offsets follow struct statx (linux/stat.h), which is identical on all architectures. */
 function stat(path: string): FileStat | undefined {
   const buffer = new Uint8Array(STATX_SIZE);
   const result = trySystemCall("statx", AT_FDCWD, cString(path), AT_SYMLINK_NOFOLLOW, STATX_BASIC_STATS, buffer);
@@ -213,32 +215,42 @@ function stat(path: string): FileStat | undefined {
   };
 }
 
-/** "Leave this time alone" in the nanoseconds of a timespec (linux/stat.h UTIME_OMIT). */
+/** As a tv_nsec value, leaves the timestamp unchanged (linux/stat.h). */
 const UTIME_OMIT = 0x3ffffffen;
 
 function touch(path: string, modifiedNs: bigint): void {
   const times = BigInt64Array.of(0n, UTIME_OMIT, modifiedNs / 1_000_000_000n, modifiedNs % 1_000_000_000n);
-  systemCall(`set the time of ${path}`, "utimensat", AT_FDCWD, cString(path), new Uint8Array(times.buffer), 0);
+  systemCall(
+    `set the modification time of ${path}`,
+    "utimensat",
+    AT_FDCWD,
+    cString(path),
+    new Uint8Array(times.buffer),
+    0,
+  );
 }
 
-/** How long to sleep between two tries for a lock. The lock is held for a millisecond or two; with shorter sleeps,
- *  thirty waiters take the processor from the holder. */
+/**
+ * Delay between lock attempts. A lock is held for 1 to 2 ms. With a shorter delay, 30 waiters starve the holder of CPU
+ * time.
+ */
 const LOCK_RETRY_MS = 3;
 
 function lock(path: string, waitMs: number): FileLock {
   return polledLock(path, waitMs, (descriptor) => trySystemCall("flock", descriptor, LOCK_EX | LOCK_NB));
 }
 
-/** struct flock (asm-generic/fcntl.h): type, whence, start, length, process; the last must be 0 for locks of open
- *  files. */
+/** Builds a struct flock (asm-generic/fcntl.h): type, whence, start, length and PID. OFD locks require PID 0. */
 function lockByte(path: string, offset: number, waitMs: number): FileLock {
   const range = new BigInt64Array([BigInt(F_WRLCK), BigInt(offset), 1n, 0n]);
   const request = new Uint8Array(range.buffer);
   return polledLock(path, waitMs, (descriptor) => trySystemCall("fcntl", descriptor, F_OFD_SETLK, request));
 }
 
-/** The calls that wait for a lock have no time limit, so this polls; a waiter that blocked forever would hang its
- *  container runtime. `attempt` answers with a negated errno. */
+/**
+ * Polls because blocking lock calls have no timeout and could hang the container runtime. `attempt` returns a negative
+ * errno on failure.
+ */
 function polledLock(path: string, waitMs: number, attempt: (descriptor: number) => number): FileLock {
   const descriptor = openOrThrow("lock", path, O_RDWR | O_CREAT, 0o600);
   for (let waited = 0; ; waited += LOCK_RETRY_MS) {
@@ -252,8 +264,8 @@ function polledLock(path: string, waitMs: number, attempt: (descriptor: number) 
     if (result !== -EAGAIN) throw errnoError(-result, { tried: `lock ${path}` });
     throw new NetError("busy", {
       tried: `lock ${path}`,
-      said: `another process has held it for more than ${waitMs} ms`,
-      remedy: `see who with: fuser ${path}`,
+      said: `another process has held the lock for more than ${waitMs} ms`,
+      remedy: `find the process with: fuser ${path}`,
     });
   }
   let held = true;
@@ -265,7 +277,7 @@ function polledLock(path: string, waitMs: number, attempt: (descriptor: number) 
   };
 }
 
-/** The machine's files, by system calls: node:fs alone would cost a CNI call 1 ms of start-up. */
+/** File access through direct system calls. Loading node:fs would add 1 ms to the startup of every CNI call. */
 export const linuxFiles: Files = {
   read,
   write,

@@ -6,9 +6,9 @@ const O_CLOEXEC = 0o2000000;
 /** Differs between x86-64 and arm64 (asm/fcntl.h). */
 const O_DIRECTORY = process.arch === "arm64" ? 0o40000 : 0o200000;
 
-/** A descriptor of a folder, for system calls that take one: a control group is named by its folder. */
+/** Opens a directory and returns its file descriptor, for example to identify a cgroup. */
 export function openFolder(path: string): number {
-  return systemCall(`open folder ${path}`, "openat", AT_FDCWD, cString(path), O_DIRECTORY | O_CLOEXEC, 0);
+  return systemCall(`open directory ${path}`, "openat", AT_FDCWD, cString(path), O_DIRECTORY | O_CLOEXEC, 0);
 }
 
 export function closeFolder(descriptor: number): void {

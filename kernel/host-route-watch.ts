@@ -4,15 +4,16 @@ import { decodeLink, RTM_DELLINK, RTM_NEWLINK } from "./link.ts";
 import { type Message, NETLINK_ROUTE, Netlink } from "./netlink.ts";
 import { RT_TABLE_MAIN } from "./route.ts";
 
-/** Multicast groups of links, IPv4 routes and IPv6 routes, each the bit of its number less one (linux/rtnetlink.h
- *  RTNLGRP_*). */
+/** Multicast groups for links, IPv4 routes and IPv6 routes. Group n is bit n − 1 (linux/rtnetlink.h, RTNLGRP_*). */
 const GROUPS = 0x1 | 0x40 | 0x400;
 const AF_INET = 2;
 const IPV4_BITS = 32;
 const IPV6_BITS = 128;
 
-/** A `Kernel.watchHostRoutes` in the calling thread's namespace. A route to a single address is reported whatever its
- *  link is, because the message about a route that takes another one's place shows only the new one. */
+/**
+ * Implements `Kernel.watchHostRoutes` in the current namespace. Reports host routes on every link, because the
+ * notification for a replaced route names only the new link.
+ */
 export function openHostRouteWatch(dev: string): Watch {
   const socket = Netlink.open(NETLINK_ROUTE, GROUPS);
   return {
@@ -21,8 +22,7 @@ export function openHostRouteWatch(dev: string): Watch {
   };
 }
 
-/** A route message has its family in byte 0, the length of its destination in byte 1 and its table, where the number
- *  is below 256, in byte 4 (struct rtmsg). */
+/** In struct rtmsg, byte 0 is the family, byte 1 the prefix length and byte 4 the table ID (if below 256). */
 function isAbout(dev: string, message: Message): boolean {
   if (message.type === RTM_NEWLINK || message.type === RTM_DELLINK) return decodeLink(message).name === dev;
   if (readU8(message.payload, 4) !== RT_TABLE_MAIN) return false;

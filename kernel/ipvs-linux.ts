@@ -11,14 +11,14 @@ import {
 import { NETLINK_GENERIC, Netlink } from "./netlink.ts";
 
 const FAMILY = "IPVS";
-const REMEDY = "load it (modprobe ip_vs), or choose another data plane for virtual IPs";
+const REMEDY = "load the IPVS module (modprobe ip_vs), or choose another data plane for virtual IPs";
 
 interface Opened {
   readonly socket: Netlink;
   readonly family: number;
 }
 
-/** IP Virtual Server of the namespace that `enter` runs its action in; the socket is opened at first use. */
+/** Returns an IPVS client for the namespace that `enter` switches to. The socket is opened on first use. */
 export function openIpvs(enter: <T>(action: () => T) => T): Ipvs & { close(): void } {
   let opened: Opened | undefined;
   const open = () => {

@@ -23,7 +23,7 @@ import type {
 } from "./ipvs.ts";
 import type { Message } from "./netlink.ts";
 
-/** Constants of linux/ip_vs.h. */
+/** Constants from linux/ip_vs.h. */
 const IPVS_GENL_VERSION = 1;
 const IPVS_CMD_GET_SERVICE = 4;
 const IPVS_CMD_GET_DEST = 8;
@@ -63,7 +63,7 @@ const SCHEDULER_FLAGS_SHIFT = 3;
 const SCHEDULER_FLAGS_MASK = 0x7;
 const IP_VS_CONN_F_FWD_MASK = 0x7;
 const ALL_BITS = 0xffffffff;
-/** union nf_inet_addr: room for either family. */
+/** Size of union nf_inet_addr, which holds an IPv4 or IPv6 address. */
 const ADDRESS_BYTES = 16;
 
 const COMMAND = {
@@ -75,10 +75,10 @@ const COMMAND = {
   "destination.delete": 7,
 } as const;
 
-/** By IP_VS_CONN_F_MASQ, _LOCALNODE, _TUNNEL, _DROUTE, _BYPASS. */
+/** Indexed by IP_VS_CONN_F_MASQ, _LOCALNODE, _TUNNEL, _DROUTE and _BYPASS. */
 const FORWARDING: readonly IpvsForwarding[] = ["masquerade", "local", "tunnel", "route", "bypass"];
 
-/** The message of one operation; `type` is the number of the family `IPVS`. */
+/** Encodes an operation. `type` is the ID of the `IPVS` generic netlink family. */
 export function ipvsMessage(type: number, operation: IpvsOperation): Uint8Array {
   const writer = genericMessage(type, COMMAND[operation.do], IPVS_GENL_VERSION);
   switch (operation.do) {
@@ -105,12 +105,12 @@ export function ipvsMessage(type: number, operation: IpvsOperation): Uint8Array 
   }
 }
 
-/** `ipvsadm --list`: a dump of the services. */
+/** Encodes a request to list all services, like `ipvsadm --list`. */
 export function ipvsServiceDump(type: number): Uint8Array {
   return genericMessage(type, IPVS_CMD_GET_SERVICE, IPVS_GENL_VERSION).finish();
 }
 
-/** A dump of the destinations of one service. */
+/** Encodes a request to list a service's destinations. */
 export function ipvsDestinationDump(type: number, service: IpvsServiceKey): Uint8Array {
   return genericMessage(type, IPVS_CMD_GET_DEST, IPVS_GENL_VERSION)
     .nest(IPVS_CMD_ATTR_SERVICE, (nest) => writeKey(nest, service))
@@ -136,14 +136,14 @@ function writeSettings(writer: MessageWriter, service: IpvsService): MessageWrit
     (persistence > 0 ? IP_VS_SVC_F_PERSISTENT : 0) |
     (onePacket ? IP_VS_SVC_F_ONEPACKET : 0) |
     ((schedulerFlags & SCHEDULER_FLAGS_MASK) << SCHEDULER_FLAGS_SHIFT);
-  // struct ip_vs_flags: the flags, and which of them are meant.
+  // struct ip_vs_flags: flags and mask.
   const flagBytes = new Uint8Array(new Uint32Array([flags, ALL_BITS]).buffer);
   return (
     writer
       .attribute(IPVS_SVC_ATTR_SCHED_NAME, cString(scheduler))
       .attribute(IPVS_SVC_ATTR_FLAGS, flagBytes)
       .attributeU32(IPVS_SVC_ATTR_TIMEOUT, persistence)
-      // Each client counts by itself: a mask of all bits for IPv4, a length for IPv6.
+      // Persistence is per client address. IPv4 takes a netmask and IPv6 a prefix length.
       .attributeU32(IPVS_SVC_ATTR_NETMASK, familyOf(service) === 4 ? ALL_BITS : 128)
   );
 }
@@ -169,7 +169,7 @@ function addressUnion(ip: Ip): Uint8Array {
   return union;
 }
 
-/** A service out of an answer to {@link ipvsServiceDump}. */
+/** Decodes a reply to {@link ipvsServiceDump}. */
 export function decodeIpvsService({ payload }: Message): IpvsServiceState {
   const service = readAttributes(need(readAttributes(payload, GENL_HEADER_LENGTH), IPVS_CMD_ATTR_SERVICE));
   const flags = readU32(need(service, IPVS_SVC_ATTR_FLAGS));
@@ -194,14 +194,16 @@ function decodeKey(service: Attributes): IpvsServiceKey {
   };
 }
 
-/** A destination out of an answer to {@link ipvsDestinationDump} about a service of `family`, which kernels before 3.18
- *  don't repeat for each destination. */
+/**
+ * Decodes a reply to {@link ipvsDestinationDump}. Kernels before 3.18 omit the destination's address family, so it
+ * defaults to the service's `family`.
+ */
 export function decodeIpvsDestination({ payload }: Message, family: 4 | 6): IpvsDestinationState {
   const destination = readAttributes(need(readAttributes(payload, GENL_HEADER_LENGTH), IPVS_CMD_ATTR_DEST));
   const own = destination.has(IPVS_DEST_ATTR_ADDR_FAMILY) ? familyAt(destination, IPVS_DEST_ATTR_ADDR_FAMILY) : family;
   const method = readU32(need(destination, IPVS_DEST_ATTR_FWD_METHOD)) & IP_VS_CONN_F_FWD_MASK;
   const forwarding = FORWARDING[method];
-  if (forwarding === undefined) throw malformed(`forwarding method ${method}`);
+  if (forwarding === undefined) throw malformed(`unknown forwarding method ${method}`);
   return {
     ip: addressAt(destination, IPVS_DEST_ATTR_ADDR, own),
     port: readU16Network(need(destination, IPVS_DEST_ATTR_PORT)),
@@ -213,8 +215,7 @@ export function decodeIpvsDestination({ payload }: Message, family: 4 | 6): Ipvs
   };
 }
 
-/** Kernels before 4.1 have counters of 32 bits, and those of packets and connections are so in the older form
- *  anyway. */
+/** Kernels before 4.1 send only the legacy attribute, which has 32-bit packet and connection counters. */
 function decodeCounters(attributes: Attributes, wide: number, narrow: number): IpvsCounters {
   const stats = readAttributes(attributes.get(wide) ?? need(attributes, narrow));
   const count = (type: number) => {
@@ -232,7 +233,7 @@ function decodeCounters(attributes: Attributes, wide: number, narrow: number): I
 
 function need(attributes: Attributes, type: number): Uint8Array {
   const bytes = attributes.get(type);
-  if (bytes === undefined) throw malformed(`an IPVS answer without attribute ${type}`);
+  if (bytes === undefined) throw malformed(`missing IPVS attribute ${type}`);
   return bytes;
 }
 
@@ -240,14 +241,14 @@ function familyAt(attributes: Attributes, type: number): 4 | 6 {
   const number = readU16(need(attributes, type));
   if (number === AF[4]) return 4;
   if (number === AF[6]) return 6;
-  throw malformed(`address family ${number}`);
+  throw malformed(`unknown address family ${number}`);
 }
 
 function addressAt(attributes: Attributes, type: number, family: 4 | 6): Ip {
   return ipFromBytes(need(attributes, type).subarray(0, family === 4 ? 4 : ADDRESS_BYTES));
 }
 
-/** The operation in words, for errors and logs. */
+/** Describes an operation for errors and logs. */
 export function describeIpvs(operation: IpvsOperation): string {
   const [noun, verb] = operation.do.split(".");
   const service = describeKey(operation.service);

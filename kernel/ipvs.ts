@@ -1,24 +1,26 @@
 import type { Ip } from "../lib/address.ts";
 
-/** What tells the virtual services of one namespace apart: protocol (6 tcp, 17 udp, 132 sctp), address and port, or a
- *  firewall mark for one family. */
+/**
+ * Identifies a virtual service within a namespace, either by protocol (6 TCP, 17 UDP, 132 SCTP), address and port, or
+ * by address family and firewall mark.
+ */
 export type IpvsServiceKey =
   | { readonly protocol: number; readonly ip: Ip; readonly port: number }
   | { readonly family: 4 | 6; readonly mark: number };
 
 /** A virtual service (ip_vs_ctl.c). */
 export type IpvsService = IpvsServiceKey & {
-  /** Name of a scheduler: `wlc`, `rr`, `sh`, `mh`, …; the kernel loads its module. */
+  /** Scheduler name, such as `wlc`, `rr`, `sh` or `mh`. The kernel loads the module automatically. */
   readonly scheduler: string;
-  /** Seconds for which a client stays with its destination (ipvsadm --persistent); 0 for none. */
+  /** Client affinity timeout in seconds (ipvsadm --persistent). 0 disables affinity. */
   readonly persistence: number;
-  /** Each packet is scheduled by itself (UDP only). */
+  /** Schedules each packet independently (UDP only). */
   readonly onePacket: boolean;
-  /** IP_VS_SVC_F_SCHED1, 2 and 3 as bits 1, 2 and 4 (ipvsadm --sched-flags): their meaning is the scheduler's. */
+  /** Scheduler-specific flags (ipvsadm --sched-flags). IP_VS_SVC_F_SCHED1, 2 and 3 have the values 1, 2 and 4. */
   readonly schedulerFlags: number;
 };
 
-/** How packets get to a destination; all but `masquerade` leave them as they are. */
+/** The forwarding method. Only `masquerade` rewrites packets. */
 export type IpvsForwarding = "masquerade" | "local" | "tunnel" | "route" | "bypass";
 
 /** A real server of a service. */
@@ -26,11 +28,11 @@ export interface IpvsDestination {
   readonly ip: Ip;
   readonly port: number;
   readonly forwarding: IpvsForwarding;
-  /** 0 … 2^31−1; 0: no new connections. */
+  /** 0 to 2^31−1. A destination with weight 0 receives no new connections. */
   readonly weight: number;
 }
 
-/** Since the service or destination was added. */
+/** Traffic totals since the service or destination was added. */
 export interface IpvsCounters {
   readonly connections: number;
   readonly packetsIn: number;
@@ -44,13 +46,15 @@ export type IpvsServiceState = IpvsService & { readonly counters: IpvsCounters }
 export interface IpvsDestinationState extends IpvsDestination {
   /** Established connections. */
   readonly active: number;
-  /** Others: of UDP, and those of TCP that begin or end. */
+  /** UDP flows, and TCP connections that are opening or closing. */
   readonly inactive: number;
   readonly counters: IpvsCounters;
 }
 
-/** One change, named after the command of ipvsadm(8) that would do the same. Setting a service keeps its destinations
- *  and connections; deleting it, or a destination, ends the connections as net.ipv4.vs.expire_nodest_conn says. */
+/**
+ * An IPVS change, named after the equivalent ipvsadm(8) command. `service.set` preserves destinations and connections.
+ * After a deletion, net.ipv4.vs.expire_nodest_conn controls how existing connections end.
+ */
 export type IpvsOperation =
   | { readonly do: "service.add" | "service.set"; readonly service: IpvsService }
   | { readonly do: "service.delete"; readonly service: IpvsServiceKey }
@@ -65,15 +69,17 @@ export type IpvsOperation =
       readonly destination: Pick<IpvsDestination, "ip" | "port">;
     };
 
-/** IP Virtual Server of one namespace (linux/ip_vs.h). Everything throws a NetError `unsupported` on a kernel
- *  without. */
+/** IP Virtual Server in one namespace (linux/ip_vs.h). All methods throw `unsupported` if the kernel lacks IPVS. */
 export interface Ipvs {
-  /** Carries out the operations in order, many in one send. Stops at nothing: the answer has one entry for each,
-   *  undefined for success. The errno names are the kernel's: EEXIST for what is there, ESRCH for a service that isn't,
-   *  ENOENT for a destination or a scheduler that isn't; ENOBUFS when the answers were lost, and with them what became
-   *  of the operation. */
+  /**
+   * Applies operations in order, in batches, and continues after failures. Returns an error or undefined for each.
+   * - EEXIST: the object already exists.
+   * - ESRCH: the service does not exist.
+   * - ENOENT: the destination or scheduler does not exist.
+   * - ENOBUFS: the replies were lost, so the outcome is unknown.
+   */
   attempt(operations: readonly IpvsOperation[]): (Error | undefined)[];
   services(): IpvsServiceState[];
-  /** Destinations of one service; empty when there is no such service. */
+  /** Lists a service's destinations. Returns an empty array if the service does not exist. */
   destinations(service: IpvsServiceKey): IpvsDestinationState[];
 }

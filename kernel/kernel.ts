@@ -3,19 +3,19 @@ import type { Conntrack } from "./conntrack.ts";
 import type { Ipvs } from "./ipvs.ts";
 import type { Nftables } from "./nft/nftables.ts";
 
-/** Colon-separated lower-case hardware address: `70:b3:d5:80:00:01`. */
+/** A lowercase, colon-separated MAC address, such as `70:b3:d5:80:00:01`. */
 export type Mac = string;
 
-/** What every link that we create can be given. */
+/** Options shared by all link types. */
 interface LinkCommon {
-  /** 1 … 15 bytes, no `/`, `:` or white space. */
+  /** 1 to 15 bytes, without `/`, `:` or whitespace. */
   readonly name: string;
   readonly mac?: Mac;
-  /** Bytes; the kernel's default for the kind when absent. */
+  /** MTU in bytes. The default depends on the link type. */
   readonly mtu?: number;
-  /** Administrative state after creation; down when absent. */
+  /** Initial administrative state. Defaults to down. */
   readonly up?: boolean;
-  /** Free text shown by `ip link` (at most 255 bytes): who made the link and why. */
+  /** A description of up to 255 bytes, shown by `ip link`. Identifies the link's owner and purpose. */
   readonly alias?: string;
 }
 
@@ -24,8 +24,10 @@ export interface BridgeSpec extends LinkCommon {
   readonly vlanFiltering?: boolean;
 }
 
-/** A pair; `peer` may be created directly in another namespace. The peer can't be brought up by the creating message
- *  (ENOTCONN): set it up afterwards. */
+/**
+ * A veth pair. The peer can be created directly in another namespace. Bring the peer up in a separate operation,
+ * because doing so at creation fails with ENOTCONN.
+ */
 export interface VethSpec extends LinkCommon {
   readonly kind: "veth";
   readonly peer: { readonly name: string; readonly mac?: Mac; readonly mtu?: number; readonly netns?: Netns };
@@ -38,10 +40,10 @@ export interface VxlanSpec extends LinkCommon {
   readonly vni: number;
   /** UDP destination port. */
   readonly port: number;
-  /** Learn remote addresses from traffic; false when the forwarding database is complete by itself. */
+  /** Learns remote addresses from traffic. Disable this if the forwarding database is fully managed. */
   readonly learning: boolean;
   readonly local?: Ip;
-  /** UDP checksums on IPv4; zero (the kernel's default) when absent. */
+  /** Enables UDP checksums over IPv4. If omitted, the kernel's default applies. */
   readonly udpChecksum?: boolean;
 }
 
@@ -55,13 +57,13 @@ export type LinkSpec = BridgeSpec | VethSpec | VxlanSpec | DummySpec;
 export interface Link {
   readonly index: number;
   readonly name: string;
-  /** `bridge`, `veth`, `vxlan`, …; undefined for hardware and loopback. */
+  /** Link type, such as `bridge`, `veth` or `vxlan`. Undefined for physical and loopback interfaces. */
   readonly kind: string | undefined;
   readonly mac: Mac;
   readonly mtu: number;
   readonly up: boolean;
   readonly loopback: boolean;
-  /** True when both ends work: IF_OPER_UP, or unknown on kinds that don't report. */
+  /** True if the operational state is IF_OPER_UP, or unknown because the link type does not report it. */
   readonly running: boolean;
   readonly promiscuous: boolean;
   readonly alias: string | undefined;
@@ -72,33 +74,37 @@ export interface Link {
   readonly vxlan:
     | { readonly vni: number; readonly port: number; readonly learning: boolean; readonly local: Ip | undefined }
     | undefined;
-  /** Present on bridges. `active`: the kernel has reported a working port (IF_OPER_UP); a new bridge is `running`
-   *  without. */
+  /**
+   * Set for bridges. `active` means that a port is operational (IF_OPER_UP). A new bridge is `running` even without
+   * ports.
+   */
   readonly bridge: { readonly vlanFiltering: boolean; readonly active: boolean } | undefined;
   readonly bridgePort:
     | { readonly hairpin: boolean; readonly isolated: boolean; readonly forwarding: boolean }
     | undefined;
 }
 
-/** Changes to one link; absent keys stay as they are. */
+/** Changes to a link. Omitted properties are left unchanged. */
 export interface LinkChanges {
   readonly up?: boolean;
   readonly mtu?: number;
   readonly mac?: Mac;
   readonly name?: string;
   readonly alias?: string;
-  /** Name of the bridge to join; null to leave the present one. */
+  /** Name of the bridge to join, or null to leave the current bridge. */
   readonly master?: string | null;
   readonly promiscuous?: boolean;
   readonly netns?: Netns;
-  /** Announce the IPv4 addresses (RFC 5227 section 2.3) whenever the link comes up or its hardware address is set, even
-   *  to the same value: the sysctl arp_notify. */
+  /**
+   * The arp_notify sysctl. Announces the link's IPv4 addresses (RFC 5227 section 2.3) whenever it comes up or its MAC
+   * address is set, even to the same value.
+   */
   readonly arpNotify?: boolean;
 }
 
 /** Settings of a bridge port. */
 export interface PortChanges {
-  /** Send a frame back out of the port it came from: a container reaching itself through its own host port. */
+  /** Allows frames to leave through their ingress port, so that a container can reach its own host port. */
   readonly hairpin?: boolean;
   /** Isolated ports exchange frames only with ports that are not isolated. */
   readonly isolated?: boolean;
@@ -111,9 +117,9 @@ export interface LinkAddress {
   readonly dev: string;
   readonly address: Prefix;
   readonly scope: Scope;
-  /** IPv4 broadcast address, where one was given. */
+  /** IPv4 broadcast address, if configured. */
   readonly broadcast: Ip | undefined;
-  /** IPv6 only: duplicate address detection not finished / failed. */
+  /** IPv6 duplicate address detection is still in progress. */
   readonly tentative: boolean;
   readonly dadFailed: boolean;
 }
@@ -121,28 +127,28 @@ export interface LinkAddress {
 export interface AddressSpec {
   readonly dev: string;
   readonly address: Prefix;
-  /** `global` when absent. */
+  /** Defaults to `global`. */
   readonly scope?: Scope;
-  /** IPv4 broadcast address; none when absent. */
+  /** IPv4 broadcast address. Not set by default. */
   readonly broadcast?: Ip;
-  /** IPv6: usable at once, without duplicate address detection (IFA_F_NODAD). */
+  /** Skips IPv6 duplicate address detection, so that the address is usable immediately (IFA_F_NODAD). */
   readonly noDad?: boolean;
 }
 
-/** A unicast or local route. Equal (family, dst, table, priority, tos) is one slot in the kernel. */
+/** A unicast or local route. The kernel keys routes by family, destination, table, priority and TOS. */
 export interface Route {
   /** `0.0.0.0/0` or `::/0` for the default route. */
   readonly dst: Prefix;
   readonly gateway?: Ip;
   /** Name of the outgoing link; may be left out when the gateway is on a connected network. */
   readonly dev?: string;
-  /** Routing table number; 254 (main) when absent. */
+  /** Routing table ID. Defaults to 254 (main). */
   readonly table?: number;
-  /** Metric; the kernel's default when absent (0 for IPv4, 1024 for IPv6). */
+  /** Route metric. Defaults to 0 for IPv4 and 1024 for IPv6. */
   readonly priority?: number;
-  /** `host` for local routes, `link` when absent and there is no gateway, else `global`. */
+  /** Defaults to `host` for local routes, `link` for routes without a gateway, and `global` otherwise. */
   readonly scope?: Scope;
-  /** Packets to `dst` are for this host itself (RTN_LOCAL), as if it were an address of `dev`. */
+  /** Delivers packets locally (RTN_LOCAL), as if `dst` were assigned to `dev`. */
   readonly local?: boolean;
   /** Preferred source address. */
   readonly source?: Ip;
@@ -150,21 +156,21 @@ export interface Route {
   readonly onlink?: boolean;
   /** Route MTU in bytes. */
   readonly mtu?: number;
-  /** With `mtu`: it holds for packets that are passed on, too, and nothing else is learnt (RTAX_LOCK). Isn't read back. */
+  /** Applies `mtu` to forwarded packets too and disables path MTU discovery (RTAX_LOCK). Write-only. */
   readonly lockedMtu?: boolean;
   /** Advertised maximum segment size in bytes. */
   readonly advmss?: number;
-  /** Who installed it, rtnetlink's RTPROT_* number; 3 (boot) when absent, as the `ip` tool. */
+  /** The route's origin as an RTPROT_* value. Defaults to 3 (boot), as in `ip route`. */
   readonly protocol?: number;
 }
 
-/** A policy rule: packets from `from` look their route up in `table`. */
+/** A policy routing rule that selects `table` for matching packets. */
 export interface Rule {
   readonly family: 4 | 6;
   readonly from?: Prefix;
   readonly to?: Prefix;
   readonly table: number;
-  /** Position; the kernel chooses one before the present first when absent. */
+  /** If omitted, the kernel inserts the rule ahead of the existing rules. */
   readonly priority?: number;
 }
 
@@ -184,8 +190,10 @@ export interface FdbEntry {
   readonly remote: Ip;
 }
 
-/** One change to the kernel, as data: what plans are made of, what tests compare and what the log prints. Each is named
- *  after the `ip` or `bridge` command that would do the same. */
+/**
+ * A kernel change expressed as data, so that it can be planned, logged and compared in tests. Each operation is named
+ * after the equivalent `ip` or `bridge` command.
+ */
 export type Operation =
   | { readonly do: "link.add"; readonly link: LinkSpec }
   | { readonly do: "link.set"; readonly dev: string; readonly set: LinkChanges }
@@ -215,40 +223,46 @@ export type Operation =
   | { readonly do: "fdb.replace"; readonly entry: FdbEntry }
   | { readonly do: "fdb.delete"; readonly entry: FdbEntry };
 
-/** An open handle of a network namespace. Two handles of one namespace have equal `id`. */
+/** An open network namespace handle. Handles to the same namespace have the same `id`. */
 export interface Netns {
-  /** Where it was opened from, for messages. */
+  /** The path that was opened, for use in messages. */
   readonly path: string;
-  /** Device and inode number of the namespace, as text: the kernel's identity of it. */
+  /** The namespace's device and inode numbers. */
   readonly id: string;
   close(): void;
 }
 
-/** Tells of changes from when it was opened. */
+/** Tracks changes from the moment it is opened. */
 export interface Watch {
-  /** Something changed since the last call. */
+  /** Returns true if anything changed since the last call. */
   changed(): boolean;
   close(): void;
 }
 
-/** What the rest of the house sees of one network namespace of a Linux kernel: the machine's own (`kernel/linux.ts`) or
- *  one in memory (`test/fake-kernel/kernel.ts`). Everything is synchronous: a request takes microseconds, and a caller that enters
- *  a namespace must leave it in the same step. Failures are NetErrors with the errno name and the kernel's own text. */
+/**
+ * Access to one network namespace, implemented by `kernel/linux.ts` and, in memory, by `test/fake-kernel/kernel.ts`.
+ * Methods are synchronous because requests take microseconds and a thread must leave a namespace before it yields.
+ * Failures are NetErrors with the errno name and the kernel's message.
+ */
 export interface Kernel {
-  /** Carries out the operations in order, many in one send where possible. Stops at nothing: the answer has one entry
-   *  for each operation, undefined for success. A later operation may use a link that an earlier one creates. */
+  /**
+   * Applies operations in order, in batches where possible, and continues after failures. Returns an error or undefined
+   * for each. An operation may refer to a link created earlier in the same call.
+   */
   attempt(operations: readonly Operation[]): (Error | undefined)[];
-  /** Like attempt, but throws the first error, after the whole batch has been tried. */
+  /** Like {@link attempt}, but throws the first error after trying all operations. */
   apply(operations: readonly Operation[]): void;
 
   links(): Link[];
-  /** undefined when there is no such link. */
+  /** Returns undefined if the link does not exist. */
   link(name: string): Link | undefined;
   linkAt(index: number): Link | undefined;
-  /** Addresses of one link, or of all. */
+  /** Lists the addresses of `dev`, or of all links. */
   addresses(dev?: string): LinkAddress[];
-  /** Unicast routes of one table (254, main, when absent), or with `local` its local ones; those that the kernel keeps
-   *  for the addresses of links aren't among the latter. */
+  /**
+   * Lists the unicast routes in a table (default 254, main). With `local`, lists local routes instead, excluding the
+   * ones that the kernel creates for interface addresses.
+   */
   routes(filter?: {
     readonly table?: number;
     readonly family?: 4 | 6;
@@ -256,41 +270,41 @@ export interface Kernel {
     readonly local?: boolean;
   }): Route[];
   rules(family: 4 | 6): Rule[];
-  /** Neighbour entries of one link. */
+  /** Lists a link's neighbor entries. */
   neighbors(dev: string): Neighbor[];
-  /** Forwarding entries with a remote endpoint of one VXLAN link. */
+  /** Lists a VXLAN link's forwarding entries that have a remote endpoint. */
   fdb(dev: string): FdbEntry[];
-  /** VLAN ids of one bridge port (or of the bridge itself). */
+  /** Lists the VLANs of a bridge or bridge port. */
   vlans(dev: string): { readonly vid: number; readonly pvid: boolean; readonly untagged: boolean }[];
 
-  /** Value of a sysctl below `net.`, by path (`net/ipv4/ip_forward`); undefined when this kernel hasn't it. */
+  /** Reads a network sysctl by path, such as `net/ipv4/ip_forward`. Returns undefined if it does not exist. */
   sysctl(path: string): string | undefined;
-  /** Sets one below `net/`; does nothing when it has the value already. */
+  /** Sets a sysctl under `net/`, unless it already has the value. */
   setSysctl(path: string, value: string): void;
 
   readonly nftables: Nftables;
   readonly conntrack: Conntrack;
   readonly ipvs: Ipvs;
 
-  /** The same interface for another namespace; the caller closes it. The handle stays the caller's. */
+  /** Returns a Kernel for another namespace. The caller must close both the result and `netns`. */
   within(netns: Netns): Kernel;
-  /** Opens a namespace handle; undefined when the path is missing or isn't a network namespace. */
+  /** Opens a namespace handle. Returns undefined if the path is missing or is not a network namespace. */
   openNetns(path: string): Netns | undefined;
-  /** This kernel's own namespace. */
+  /** Opens a handle to this Kernel's namespace. */
   netns(): Netns;
   /** Creates a namespace and keeps it alive by a bind mount at `path`, which must not exist. */
   createNetns(path: string): void;
-  /** Unmounts and removes what createNetns made; false when it was not there. */
+  /** Undoes {@link createNetns}. Returns false if `path` does not exist. */
   deleteNetns(path: string): boolean;
-  /** Runs `action` with the calling thread inside this kernel's namespace; it must be synchronous. For sockets and
-   *  child processes that have to be born there. */
+  /** Runs the synchronous `action` inside this Kernel's namespace, to create sockets or child processes there. */
   enter<T>(action: () => T): T;
 
-  /** Watches the link of this name and, on all links, the routes of table main to single addresses; other changes
-   *  are not reported. May report a change where there was none. */
+  /** Watches the link `dev` and all host routes in the main table. May report false positives. */
   watchHostRoutes(dev: string): Watch;
-  /** Something in links, addresses, routes, rules or the neighbours of tunnels changed since the last call; true on the
-   *  first call. */
+  /**
+   * Returns true if links, addresses, routes, rules or tunnel neighbors changed since the last call. The first call
+   * always returns true.
+   */
   changed(): boolean;
   close(): void;
 }

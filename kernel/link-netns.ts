@@ -3,20 +3,22 @@ import type { Netns } from "./kernel.ts";
 import { linkGet, type OpenNetns } from "./link.ts";
 import { type Message, NETLINK_ROUTE, Netlink, NLM_F_REQUEST } from "./netlink.ts";
 
-/** Numbers of linux/if_link.h, linux/rtnetlink.h and linux/net_namespace.h. */
+/** Constants from linux/if_link.h, linux/rtnetlink.h and linux/net_namespace.h. */
 const IFLA_LINK_NETNSID = 37;
 const LINK_HEADER = 16;
 const RTM_GETNSID = 90;
 const NETNSA_NSID = 1;
 const NETNSA_FD = 3;
-/** struct rtgenmsg, filled up to four bytes. */
+/** Size of struct rtgenmsg, padded to four bytes. */
 const HEADER = 4;
 
-/** Whether the other end of a link of the calling thread's namespace is in `netns`. Indexes of links alone don't tell:
- *  each namespace counts its own. */
+/**
+ * Checks whether the peer of a link in the current namespace is in `netns`. Comparing link indexes is not enough,
+ * because they are unique only within a namespace.
+ */
 export function linkLeadsTo(index: number, netns: Netns): boolean {
   const socket = Netlink.open(NETLINK_ROUTE);
-  const tried = () => "find the other end of a link";
+  const tried = () => "find the namespace of a link's peer";
   const numberIn = (header: number, type: number) => (message: Message) => {
     const bytes = readAttributes(message.payload, header).get(type);
     return bytes === undefined ? undefined : readU32(bytes);

@@ -7,16 +7,18 @@ import { NETLINK_ROUTE, Netlink } from "./netlink.ts";
 const RTMGRP_LINK = 1;
 const AF_UNSPEC = 0;
 
-/** Deletes a link, and returns as soon as the kernel announces that it is gone, with its name and addresses. The system
- *  call lasts ten times longer, since the kernel then waits until it may free the memory (`rcu_barrier`); another thread
- *  sits that out. Of use only to a process that lives on: none can end before its threads. */
+/**
+ * Deletes a link and returns as soon as the kernel announces its removal, which frees its name and addresses. The
+ * system call takes ten times longer because it then waits in `rcu_barrier`, so it runs on another thread. This helps
+ * only long-running processes, because a process cannot exit before that thread returns.
+ */
 export function deleteLinkPromptly(kernel: Kernel, dev: string): void {
   const index = kernel.link(dev)?.index;
   if (index === undefined) return;
   const socket = kernel.enter(() => Netlink.open(NETLINK_ROUTE, RTMGRP_LINK));
   socket.finishWith(
     { message: linkDelete(index), tried: () => `delete link ${dev}` },
-    // With the family AF_BRIDGE it says only that the link has left its bridge.
+    // An AF_BRIDGE notification means only that the link has left its bridge.
     ({ type, payload }) => type === RTM_DELLINK && payload[0] === AF_UNSPEC && readU32(payload, 4) === index,
   );
 }

@@ -5,7 +5,7 @@ import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network,
 import type { Link, LinkChanges, LinkSpec, Mac, Netns, PortChanges, VethSpec, VxlanSpec } from "./kernel.ts";
 import { type Message, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST } from "./netlink.ts";
 
-/** Message types and constants of linux/rtnetlink.h, linux/if.h, linux/if_link.h and linux/veth.h. */
+/** Constants from linux/rtnetlink.h, linux/if.h, linux/if_link.h and linux/veth.h. */
 export const RTM_NEWLINK = 16;
 export const RTM_DELLINK = 17;
 const RTM_GETLINK = 18;
@@ -51,18 +51,20 @@ const IFINFOMSG_LENGTH = 16;
 const ALIAS_BYTES_MAX = 255;
 const utf8 = new TextEncoder();
 
-/** The number behind a namespace handle; handles of other kernels (tests) have none. */
+/** A namespace handle backed by a file descriptor. The fake kernel's handles have none. */
 export interface OpenNetns extends Netns {
   readonly descriptor: number;
 }
 
-/** The header struct ifinfomsg. `change` is the mask of flags that the request sets. */
+/** Writes struct ifinfomsg. `change` is the mask of flags to modify. */
 function ifinfo(writer: MessageWriter, index: number, flags = 0, change = 0): MessageWriter {
   return writer.u8(AF_UNSPEC).u8(0).u16(0).u32(index).u32(flags).u32(change);
 }
 
-/** `ip link add …`. A link that exists is refused (EEXIST). The kernel ignores an alias here: it takes a {@link
- *  linkSet} afterwards, but one that will be refused is refused now. */
+/**
+ * Encodes `ip link add`, which fails with EEXIST if the link exists. The kernel ignores an alias at creation, so the
+ * alias is only validated here and must be applied with {@link linkSet}.
+ */
 export function linkAdd(spec: LinkSpec): Uint8Array {
   if (spec.alias !== undefined) aliasBytes(spec.alias);
   const writer = new MessageWriter(RTM_NEWLINK, NLM_F_REQUEST | NLM_F_CREATE | NLM_F_EXCL);
@@ -101,7 +103,7 @@ function vxlanData(writer: MessageWriter, spec: VxlanSpec): void {
   if (spec.udpChecksum !== undefined) writer.attributeU8(IFLA_VXLAN_UDP_CSUM, spec.udpChecksum ? 1 : 0);
 }
 
-/** `ip link set …`. `index` is the link's, `master` the index of the bridge to join (0 leaves the present one). */
+/** Encodes `ip link set`. `master` is the index of the bridge to join, or 0 to leave the current bridge. */
 export function linkSet(index: number, changes: LinkChanges, master: number | undefined): Uint8Array {
   const writer = new MessageWriter(RTM_NEWLINK, NLM_F_REQUEST);
   const flags = (changes.up === true ? IFF_UP : 0) | (changes.promiscuous === true ? IFF_PROMISC : 0);
@@ -117,25 +119,25 @@ export function linkSet(index: number, changes: LinkChanges, master: number | un
   return writer.finish();
 }
 
-/** Without a terminating zero, which the kernel would count as one of the 255 bytes (IFALIASZ). */
+/** Omits the NUL terminator, which would count against the 255-byte limit (IFALIASZ). */
 function aliasBytes(alias: string): Uint8Array {
   const bytes = utf8.encode(alias);
   if (bytes.length <= ALIAS_BYTES_MAX) return bytes;
   throw new NetError("invalid", {
-    tried: `give a link an alias of ${bytes.length} bytes`,
+    tried: `set a link alias of ${bytes.length} bytes`,
     said: `ERANGE (at most ${ALIAS_BYTES_MAX} are allowed)`,
     errno: "ERANGE",
   });
 }
 
-/** Sets net.ipv4.conf.<link>.<setting> by the message that changes the link, which spares entering its namespace. */
+/** Sets net.ipv4.conf.<link>.<setting> over netlink, which avoids entering the link's namespace. */
 function inetSetting(writer: MessageWriter, setting: number, value: number): void {
   writer.nest(IFLA_AF_SPEC, (families) =>
     families.nest(AF_INET, (inet) => inet.nest(IFLA_INET_CONF, (settings) => settings.attributeU32(setting, value))),
   );
 }
 
-/** `ip link set dev … type bridge_slave …`. */
+/** Encodes `ip link set dev … type bridge_slave`. */
 export function portSet(index: number, changes: PortChanges): Uint8Array {
   const writer = new MessageWriter(RTM_NEWLINK, NLM_F_REQUEST);
   ifinfo(writer, index).nest(IFLA_LINKINFO, (info) => {
@@ -148,18 +150,18 @@ export function portSet(index: number, changes: PortChanges): Uint8Array {
   return writer.finish();
 }
 
-/** `ip link delete …` by index, or by name where the index isn't known. */
+/** Encodes `ip link delete` for a link index or name. */
 export function linkDelete(link: number | string): Uint8Array {
   return named(new MessageWriter(RTM_DELLINK, NLM_F_REQUEST), link).finish();
 }
 
-/** `ip link show …` for one link. */
+/** Encodes `ip link show` for one link. */
 export function linkGet(link: number | string): Uint8Array {
   const writer = new MessageWriter(RTM_GETLINK, NLM_F_REQUEST);
   return named(writer, link).attributeU32(IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS).finish();
 }
 
-/** `ip link show`, a dump. */
+/** Encodes `ip link show` for all links. */
 export function linkDump(): Uint8Array {
   return ifinfo(new MessageWriter(RTM_GETLINK, NLM_F_REQUEST), 0)
     .attributeU32(IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS)
@@ -170,14 +172,13 @@ function named(writer: MessageWriter, link: number | string): MessageWriter {
   return typeof link === "number" ? ifinfo(writer, link) : ifinfo(writer, 0).attributeText(IFLA_IFNAME, link);
 }
 
-/** The attributes of links that are read, on all levels; a type of another level that has the same number does no
- *  harm. */
+/** The attribute types to decode at each nesting level. */
 const USED = [IFLA_ADDRESS, IFLA_IFNAME, IFLA_MTU, IFLA_LINK, IFLA_MASTER, IFLA_OPERSTATE, IFLA_LINKINFO, IFLA_IFALIAS];
 const USED_OF_INFO = [IFLA_INFO_KIND, IFLA_INFO_DATA, IFLA_INFO_SLAVE_KIND, IFLA_INFO_SLAVE_DATA];
 const USED_OF_BRIDGE = [IFLA_BR_VLAN_FILTERING];
 const USED_OF_PORT = [IFLA_BRPORT_MODE, IFLA_BRPORT_ISOLATED, IFLA_BRPORT_STATE];
 
-/** A link out of an RTM_NEWLINK message. */
+/** Decodes an RTM_NEWLINK message. */
 export function decodeLink({ payload }: Message): Link {
   const attributes = readAttributes(payload, IFINFOMSG_LENGTH, USED);
   const info = nested(attributes, IFLA_LINKINFO, USED_OF_INFO);
@@ -232,7 +233,7 @@ function decodePort(data: Attributes): NonNullable<Link["bridgePort"]> {
 
 const MAC_BYTES = 6;
 
-/** Six bytes of a colon-separated hardware address; throws a NetError `invalid`. */
+/** Parses a colon-separated MAC address into six bytes, or throws an `invalid` NetError. */
 export function macBytes(mac: Mac): Uint8Array {
   const bytes = new Uint8Array(MAC_BYTES);
   for (let at = 0; at < MAC_BYTES; at++) {
@@ -249,9 +250,9 @@ export function macBytes(mac: Mac): Uint8Array {
 
 function notMac(mac: Mac): NetError {
   return new NetError("invalid", {
-    tried: `read ${JSON.stringify(mac)} as a hardware address`,
-    said: "it isn't one",
-    remedy: "give six hexadecimal bytes such as 0a:58:0a:01:00:05",
+    tried: `read ${JSON.stringify(mac)} as a MAC address`,
+    said: "invalid format",
+    remedy: "use six hexadecimal bytes such as 0a:58:0a:01:00:05",
   });
 }
 
@@ -283,7 +284,7 @@ function numberOf(bytes: Uint8Array | undefined, read: (bytes: Uint8Array) => nu
   return bytes === undefined ? undefined : read(bytes);
 }
 
-/** Zero means "not set" for the addresses of links. */
+/** In link attributes, an all-zero address means "not set". */
 function ipOf(bytes: Uint8Array | undefined): Ip | undefined {
   if (bytes === undefined) return undefined;
   const ip = ipFromBytes(bytes);

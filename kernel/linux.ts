@@ -27,15 +27,17 @@ import { decodeRoutes, RT_TABLE_MAIN, routeDump } from "./route.ts";
 import { decodeRule, ruleDump } from "./rule.ts";
 import { decodeVlans, type VlanEntry, vlanDump } from "./vlan.ts";
 
-/** Multicast groups whose messages mean that something we read may have changed, each the bit of its number less one
- *  (linux/rtnetlink.h RTNLGRP_*): link, neighbour, IPv4 address, route and rule, IPv6 address, route and rule. */
+/**
+ * Multicast groups for links, neighbors, and IPv4 and IPv6 addresses, routes and rules. Group n is bit n − 1
+ * (linux/rtnetlink.h, RTNLGRP_*).
+ */
 const WATCHED_GROUPS = 0x1 | 0x4 | 0x10 | 0x40 | 0x80 | 0x100 | 0x400 | 0x40000;
 
 const loadHostRouteWatch = () => require("./host-route-watch.ts") as typeof import("./host-route-watch.ts");
 const loadIpvs = () => require("./ipvs-linux.ts") as typeof import("./ipvs-linux.ts");
 const loadNetfilter = () => require("./netfilter.ts") as typeof import("./netfilter.ts");
 
-/** The Linux kernel, seen from the calling thread's network namespace. Opens its sockets at first use. */
+/** Returns a Kernel for the calling thread's network namespace. Sockets are opened on first use. */
 export function openLinux(): Kernel {
   return new LinuxKernel(undefined);
 }
@@ -47,7 +49,7 @@ class LinuxKernel implements Kernel {
   private tracking: (Conntrack & { close(): void }) | undefined;
   private balancer: (Ipvs & { close(): void }) | undefined;
 
-  /** `home` is the namespace to work in; undefined is the one of the calling thread. */
+  /** Operates in the namespace `home`, which defaults to the calling thread's namespace. */
   constructor(private readonly home: OpenNetns | undefined) {}
 
   attempt(operations: readonly Operation[]): (Error | undefined)[] {
@@ -63,14 +65,14 @@ class LinuxKernel implements Kernel {
     const resolve = (dev: string) => {
       const before = known.get(dev);
       if (before !== undefined) return before;
-      // The link may be the work of an operation that still waits to be sent.
+      // A pending operation may create the link.
       flush();
       const found = this.resolve(dev);
       known.set(dev, found);
       return found;
     };
     const send = (index: number, operation: Operation) => {
-      // Encoding may flush, so it comes before the message finds its place.
+      // Encode first, because encoding may flush and replace the pending list.
       const message = encodeOperation(operation, resolve);
       pending.push({ message, tried: () => describeOperation(operation) });
       places.push(index);
@@ -149,7 +151,7 @@ class LinuxKernel implements Kernel {
   neighbors(dev: string): Neighbor[] {
     const link = this.link(dev);
     if (link === undefined) return [];
-    const request = { message: neighborDump(link.index), tried: () => `list neighbours of ${dev}` };
+    const request = { message: neighborDump(link.index), tried: () => `list neighbors of ${dev}` };
     return this.route.dump(request, (message) => {
       const entry = decodeNeighbor(message, link.index);
       return entry && { dev, ...entry };
@@ -187,7 +189,7 @@ class LinuxKernel implements Kernel {
       if (present === undefined) {
         throw new NetError("unsupported", {
           tried: `set sysctl ${path} to ${value}`,
-          said: "this kernel has none of that name",
+          said: "the kernel has no such sysctl",
           errno: "ENOENT",
         });
       }
@@ -243,7 +245,7 @@ class LinuxKernel implements Kernel {
       this.watcher = this.enter(() => Netlink.open(NETLINK_ROUTE, WATCHED_GROUPS));
       return true;
     }
-    // Neighbours of other links are resolved and forgotten for as long as there is traffic.
+    // Ignore neighbors on links other than tunnels, because normal traffic changes them constantly.
     const tunnels = new Map<number, boolean>();
     return this.watcher.drain((message) => {
       const link = linkOfNeighbor(message);
@@ -294,8 +296,7 @@ class LinuxKernel implements Kernel {
     return new Map(this.links().map((link) => [link.index, link.name]));
   }
 
-  /** A strict dump of something that isn't there (a table without routes, a link that has just gone) is refused, not
-   *  empty. */
+  /** With strict checking, dumping an empty table or a deleted link fails. Treat that as an empty result. */
   private listOfMissing<T>(list: () => T[]): T[] {
     try {
       return list();
@@ -306,7 +307,7 @@ class LinuxKernel implements Kernel {
   }
 }
 
-/** True for operations after which a name may mean another link, or none: a deleted link takes its veth peer along. */
+/** Returns true if the operation invalidates cached link names. Deleting a veth link also deletes its peer. */
 function movesLinks(operation: Operation): boolean {
   if (operation.do === "link.delete") return true;
   return operation.do === "link.set" && (operation.set.name !== undefined || operation.set.netns !== undefined);
@@ -322,7 +323,7 @@ function sysctlFile(path: string): string {
   return `/proc/sys/${path}`;
 }
 
-/** The refusal of an operation whose link couldn't be found, in the operation's own words. */
+/** Adds the operation's description to an encoding error, such as a failed link lookup. */
 function unresolved(operation: Operation, error: unknown): Error {
   if (!(error instanceof NetError)) return error instanceof Error ? error : new Error(String(error));
   return new NetError(error.code, {

@@ -1,6 +1,6 @@
-/** Bytes from one struct sockaddr of a batch to the next: room for struct sockaddr_in6, the larger of the two. */
+/** Stride between the sockaddr structs of a batch, large enough for sockaddr_in6. */
 export const SOURCE_BYTES = 32;
-/** 32-bit words of struct mmsghdr and struct iovec with 64-bit pointers (linux/socket.h). */
+/** Sizes of struct mmsghdr and struct iovec on 64-bit systems, in 32-bit words (linux/socket.h). */
 export const MMSGHDR_WORDS = 16;
 export const IOVEC_WORDS = 4;
 /** Offsets in struct mmsghdr, in 32-bit words. */
@@ -19,7 +19,7 @@ export function setPointer(words: Uint32Array, index: number, address: number): 
   words[index + 1] = Math.floor(address / 2 ** 32);
 }
 
-/** The same memory as bytes. */
+/** Returns a byte view without copying. */
 export function bytesOf({ buffer, byteOffset, byteLength }: Uint32Array | Int32Array | BigInt64Array): Uint8Array {
   return new Uint8Array(buffer as ArrayBuffer, byteOffset, byteLength);
 }

@@ -6,26 +6,25 @@ import { linuxFiles } from "./file.ts";
 /** A mounted file system (proc(5), /proc/pid/mountinfo). */
 export interface Mount {
   readonly path: string;
-  /** `cgroup2`, `bpf`, `nsfs`, … */
+  /** File system type, such as `cgroup2`, `bpf` or `nsfs`. */
   readonly type: string;
   readonly isReadOnly: boolean;
 }
 
-/** The mounts that the calling thread sees, in the order in which they were made. */
+/** Lists the mounts visible to the calling thread, oldest first. */
 export function mounts(): Mount[] {
   const text = new TextDecoder().decode(linuxFiles.read("/proc/thread-self/mountinfo") ?? new Uint8Array());
   return mountsIn(text);
 }
 
-/** The mounts in the text of mountinfo: ` - ` parts what is before the type from what is after. Blanks in paths are
- *  written in octal. */
+/** Parses mountinfo. The file system type follows the ` - ` separator, and whitespace in paths is octal-escaped. */
 export function mountsIn(text: string): Mount[] {
   return text.split("\n").flatMap((line) => {
     const [before, after] = line.split(" - ");
     const path = before?.split(" ")[4];
     const [type, , options = ""] = after?.split(" ") ?? [];
     if (path === undefined || type === undefined) return [];
-    // Of this mount, or of the whole file system, as after errors of a disk.
+    // Check the superblock options too: disk errors can make the whole file system read-only.
     const isReadOnly = [before?.split(" ")[5] ?? "", options].some((each) => each.split(",").includes("ro"));
     return {
       path: path.replace(/\\([0-7]{3})/g, (_, digits: string) => String.fromCharCode(parseInt(digits, 8))),
@@ -35,20 +34,24 @@ export function mountsIn(text: string): Mount[] {
   });
 }
 
-/** Where the root of the control groups of version 2 is. When they are mounted nowhere, which is so on hosts that use
- *  only version 1, they are mounted at `folder`: every process is in that hierarchy all the same. */
+/**
+ * Returns the cgroup v2 mount point. If the host uses only cgroup v1, mounts the v2 hierarchy at `directory`. Every
+ * process belongs to that hierarchy even while it is not mounted.
+ */
 export function cgroupRoot(folder: string): string {
   const found = mounts().find(({ type }) => type === "cgroup2");
   if (found !== undefined) return found.path;
   linuxFiles.makeDirectory(folder);
-  mount("cgroup2", folder, "the kernel needs CONFIG_CGROUPS");
+  mount("cgroup2", folder, "use a kernel built with CONFIG_CGROUPS");
   return folder;
 }
 
-/** Mounts the BPF file system at `folder`; false when it is there already. Throws a NetError when the kernel can't. */
+/**
+ * Mounts the BPF file system at `directory`. Returns false if it is already mounted, and throws a NetError on failure.
+ */
 export function mountBpfFilesystem(folder: string): boolean {
   if (mounts().findLast(({ path }) => path === folder)?.type === "bpf") return false;
-  mount("bpf", folder, "the folder must be there, and the kernel needs CONFIG_BPF_SYSCALL");
+  mount("bpf", folder, "check that the directory exists and the kernel has CONFIG_BPF_SYSCALL");
   return true;
 }
 

@@ -5,7 +5,7 @@ import type { FdbEntry, Neighbor } from "./kernel.ts";
 import { formatMac, macBytes } from "./link.ts";
 import { type Message, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST } from "./netlink.ts";
 
-/** Constants of linux/rtnetlink.h and linux/neighbour.h. */
+/** Constants from linux/rtnetlink.h and linux/neighbour.h. */
 const RTM_NEWNEIGH = 28;
 const RTM_DELNEIGH = 29;
 const RTM_GETNEIGH = 30;
@@ -32,7 +32,7 @@ function header(verb: Verb, family: number, index: number, state: number, flags:
   return writer.u8(family).u8(0).u16(0).u32(index).u16(state).u8(flags).u8(0);
 }
 
-/** `ip neighbor add|replace|delete` on the link with this index. */
+/** Encodes `ip neighbor add|replace|delete` for a link index. */
 export function neighborMessage(
   verb: Verb,
   index: number,
@@ -44,7 +44,7 @@ export function neighborMessage(
   return writer.finish();
 }
 
-/** `bridge fdb add|replace|delete MAC dev VXLAN dst REMOTE self permanent`. */
+/** Encodes `bridge fdb add|replace|delete MAC dev VXLAN dst REMOTE self permanent`. */
 export function fdbMessage(verb: Verb, index: number, { mac, remote }: FdbEntry): Uint8Array {
   return header(verb, AF_BRIDGE, index, NUD_NOARP | NUD_PERMANENT, NTF_SELF)
     .attribute(NDA_LLADDR, macBytes(mac))
@@ -52,12 +52,12 @@ export function fdbMessage(verb: Verb, index: number, { mac, remote }: FdbEntry)
     .finish();
 }
 
-/** `ip neighbor show dev …` (family 0: both), a dump of one link. */
+/** Encodes `ip neighbor show dev …`. Family 0 selects both IPv4 and IPv6. */
 export function neighborDump(index: number): Uint8Array {
   return dump(0, index);
 }
 
-/** `bridge fdb show dev …`, a dump of one link. */
+/** Encodes `bridge fdb show dev …`. */
 export function fdbDump(index: number): Uint8Array {
   return dump(AF_BRIDGE, index);
 }
@@ -67,12 +67,12 @@ function dump(family: number, index: number): Uint8Array {
   return writer.u8(family).u8(0).u16(0).u32(0).u16(0).u8(0).u8(0).attributeU32(NDA_IFINDEX, index).finish();
 }
 
-/** Index of the link that news of a neighbour or forwarding entry is about; undefined for other messages. */
+/** Returns the link index in a neighbor or FDB notification, or undefined for other messages. */
 export function linkOfNeighbor({ type, payload }: Message): number | undefined {
   return type >= RTM_NEWNEIGH && type <= RTM_GETNEIGH ? readU32(payload, 4) : undefined;
 }
 
-/** A resolved neighbour of the link with this index; undefined for other links, incomplete and NOARP entries. */
+/** Decodes a resolved neighbor on link `index`. Skips other links and incomplete or NOARP entries. */
 export function decodeNeighbor({ payload }: Message, index: number): Omit<Neighbor, "dev"> | undefined {
   const family = readU8(payload, 0);
   if ((family !== AF[4] && family !== AF[6]) || readU32(payload, 4) !== index) return undefined;
@@ -84,7 +84,7 @@ export function decodeNeighbor({ payload }: Message, index: number): Omit<Neighb
   return { ip: ipFromBytes(ip), mac: formatMac(mac), permanent: (state & NUD_PERMANENT) !== 0 };
 }
 
-/** A forwarding entry with a remote of the link with this index; undefined for the others. */
+/** Decodes an FDB entry on link `index`. Skips other links and entries without a remote endpoint. */
 export function decodeFdb({ payload }: Message, index: number): Omit<FdbEntry, "dev"> | undefined {
   if (readU8(payload, 0) !== AF_BRIDGE || readU32(payload, 4) !== index) return undefined;
   const attributes = readAttributes(payload, NDMSG_LENGTH);

@@ -1,4 +1,3 @@
-/** Firewall and connection tracking: a part of the executable that is loaded at first use, because most calls of a CNI
- *  plugin need neither. */
+/** Entry point for loading nftables and conntrack lazily, because most CNI calls need neither. */
 export { openConntrack } from "./conntrack-linux.ts";
 export { openNftables } from "./nft/libnftables.ts";

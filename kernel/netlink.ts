@@ -41,17 +41,16 @@ const MSG_TRUNC = 0x20;
 const EAGAIN = 11;
 const ENOBUFS = 105;
 
-/** Longest wait for an answer. The kernel answers before send returns; only a lock held by another for long can delay
- *  it. */
+/** Reply timeout. The kernel normally replies before send returns, unless a kernel lock is contended. */
 const ANSWER_TIMEOUT_S = 30;
-/** Room for the errors of a whole batch, which all arrive before we read the first. */
+/** Must hold the errors of an entire batch, which are all queued before we read the first. */
 const RECEIVE_BUFFER_BYTES = 4 << 20;
-/** A send of more than this needs a larger buffer than the kernel's default of about 200 KiB. */
+/** Larger datagrams need more than the default send buffer of about 200 KiB. */
 const SEND_BYTES = 128 << 10;
-/** Messages of one send. The limit keeps the answers of a batch that fails throughout inside the receive buffer. */
+/** Maximum messages per send, chosen so that the replies fit in the receive buffer even if every request fails. */
 const BATCH_MESSAGES = 512;
 const BATCH_BYTES = 64 << 10;
-/** A table that changes faster than we can read it is given up after this many tries. */
+/** Maximum attempts to dump a table that keeps changing. */
 const DUMP_TRIES = 10;
 
 /** One received message. */
@@ -59,17 +58,17 @@ export interface Message {
   readonly type: number;
   readonly flags: number;
   readonly sequence: number;
-  /** What follows nlmsghdr. A view into the receive buffer: read it before the next receive. */
+  /** The bytes after nlmsghdr. This view of the receive buffer is valid only until the next receive. */
   readonly payload: Uint8Array;
 }
 
-/** Takes a datagram apart; throws a NetError `kernel` when a length doesn't fit. */
+/** Splits a datagram into messages. Throws a `kernel` NetError if a length is invalid. */
 export function decodeMessages(bytes: Uint8Array): Message[] {
   const messages: Message[] = [];
   for (let offset = 0; offset + HEADER_LENGTH <= bytes.length; ) {
     const length = readU32(bytes, offset);
     if (length < HEADER_LENGTH || offset + length > bytes.length) {
-      throw malformed(`a message of ${length} bytes at ${offset} of ${bytes.length}`);
+      throw malformed(`invalid message length ${length} at offset ${offset} of ${bytes.length} bytes`);
     }
     messages.push({
       type: readU16(bytes, offset + 4),
@@ -82,7 +81,7 @@ export function decodeMessages(bytes: Uint8Array): Message[] {
   return messages;
 }
 
-/** An answer of type NLMSG_ERROR: positive errno (0 is an acknowledgement) and the kernel's extended text, if any. */
+/** Decodes NLMSG_ERROR into a positive errno (0 for an acknowledgment) and the extended ACK message, if any. */
 export function decodeError(message: Message): Verdict {
   const errno = -(readU32(message.payload) | 0);
   if ((message.flags & NLM_F_ACK_TLVS) === 0) return { errno, text: "" };
@@ -91,23 +90,23 @@ export function decodeError(message: Message): Verdict {
   return { errno, text: text === undefined ? "" : fromCString(text) };
 }
 
-/** One request of a batch: the message, and what it tries, in words, for the error. */
+/** An encoded request with a description for error messages. */
 export interface Request {
   readonly message: Uint8Array;
   readonly tried: () => string;
 }
 
-/** A netlink socket. It belongs to the network namespace in which it was opened, whoever uses it from wherever. */
+/** A netlink socket. It remains bound to the network namespace in which it was opened. */
 export class Netlink {
-  /** As much as the kernel ever puts into one datagram of a dump. */
+  /** Large enough for any dump datagram. */
   private readonly buffer = new Uint8Array(32 << 10);
   private sequence = 1;
-  /** The longest send that there is room for. */
+  /** Size of the largest datagram that fits in the send buffer. */
   private sendable = SEND_BYTES;
 
   private constructor(private readonly descriptor: number) {}
 
-  /** Opens a socket of one netlink family in the calling thread's namespace, listening to `groups` (a bit mask). */
+  /** Opens a socket in the current namespace and subscribes to the multicast `groups` bit mask. */
   static open(family: number, groups = 0): Netlink {
     const descriptor = systemCall("open a netlink socket", "socket", AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, family);
     const socket = new Netlink(descriptor);
@@ -133,9 +132,11 @@ export class Netlink {
     return socket;
   }
 
-  /** Sends all requests, many in one send, and returns one error or undefined for each. Only the last of a send asks
-   *  for an acknowledgement: the kernel reports failures unasked, in order, so silence before it means success. When
-   *  answers of a send were lost, all of its requests have that error, though the kernel may have carried them out. */
+  /**
+   * Sends requests in batches and returns an error or undefined for each. Only the last request in a batch needs an
+   * acknowledgment, because the kernel always reports failures, in order. If replies are lost, every request in that
+   * batch fails with ENOBUFS, although the kernel may have applied it.
+   */
   transact(requests: readonly Request[]): (Error | undefined)[] {
     const outcome = new Array<Error | undefined>(requests.length).fill(undefined);
     for (let start = 0; start < requests.length; ) {
@@ -152,9 +153,10 @@ export class Netlink {
     return outcome;
   }
 
-  /** Sends all requests as one transaction of a subsystem that has such (nf_tables), between the two messages of
-   *  `frame`. Throws the kernel's first refusal, after which nothing has changed. Only the last request asks for an
-   *  acknowledgement: older kernels give none for the end of a batch. */
+  /**
+   * Sends requests as an atomic nf_tables transaction between `begin` and `end`. On failure, nothing changes and the
+   * first error is thrown. NLM_F_ACK is set on the last request because older kernels do not acknowledge `end`.
+   */
   transaction(requests: readonly Request[], [begin, end]: readonly [Uint8Array, Uint8Array]): void {
     const messages = requests.map(({ message }) => message);
     const last = messages.at(-1);
@@ -166,7 +168,7 @@ export class Netlink {
       if (message.type !== NLMSG_ERROR) return false;
       const { errno, text } = decodeError(message);
       const index = message.sequence - first - 1;
-      // A refusal of the batch as a whole, such as of the commit, answers its first message.
+      // Errors for the whole batch, such as a failed commit, carry the sequence number of `begin`.
       const tried = requests[index]?.tried ?? (() => `commit ${requests.length} changes`);
       if (errno !== 0) refused ??= errnoError(errno, { tried: tried(), said: text });
       return index < 0 || index === requests.length - 1;
@@ -174,7 +176,7 @@ export class Netlink {
     if (refused !== undefined) throw refused;
   }
 
-  /** One answer to a question, without an acknowledgement behind it. Throws the kernel's refusal. */
+  /** Sends a request that has a single reply and no acknowledgment. Throws if the kernel rejects it. */
   get<T>(request: Request, decode: (message: Message) => T): T {
     const sequence = this.send([request.message], NLM_F_REQUEST);
     for (;;) {
@@ -186,8 +188,10 @@ export class Netlink {
     }
   }
 
-  /** All messages of a dump, each turned into a value by `decode` (undefined is left out). A dump that the kernel marks
-   *  as interrupted by a change (NLM_F_DUMP_INTR) is inconsistent, and repeated. */
+  /**
+   * Runs a dump and decodes each message, dropping undefined results. Retries if a concurrent change makes the dump
+   * inconsistent (NLM_F_DUMP_INTR).
+   */
   dump<T>(request: Request, decode: (message: Message) => T | undefined): T[] {
     for (let attempt = 0; attempt < DUMP_TRIES; attempt++) {
       const dump = new Dump(request, this.send([request.message.slice()], NLM_F_REQUEST | NLM_F_DUMP), decode);
@@ -197,8 +201,7 @@ export class Netlink {
     throw restless(request);
   }
 
-  /** The same, while the caller goes on: the kernel works in another thread. Until it is over the socket is for nothing
-   *  else. */
+  /** Like {@link dump}, but runs the system calls on another thread. Do not use the socket until it completes. */
   async dumpAsync<T>(request: Request, decode: (message: Message) => T | undefined): Promise<T[]> {
     const { read, write } = await import("node:fs");
     const inThread = (tried: string, call: (done: (error: Error | null, bytes: number) => void) => void) =>
@@ -211,7 +214,7 @@ export class Netlink {
       const dump = new Dump(request, first, decode);
       await inThread("send a netlink request", (done) => write(descriptor, datagram, 0, datagram.length, null, done));
       for (let isDone = false; !isDone; ) {
-        const length = await inThread("read a netlink answer", (done) =>
+        const length = await inThread("read a netlink reply", (done) =>
           read(descriptor, buffer, 0, buffer.length, null, done),
         );
         isDone = decodeMessages(buffer.subarray(0, length)).some((message) => dump.take(message));
@@ -221,8 +224,10 @@ export class Netlink {
     throw restless(request);
   }
 
-  /** Sends the socket's last request from another thread, and waits only for the notification that `isProof` of its
-   *  effect, or else for the answer. Throws the kernel's refusal. The socket is closed when that thread is back. */
+  /**
+   * Sends a final request from another thread, and closes the socket when that send returns. Blocks only until a
+   * notification satisfies `confirms` or the reply arrives. Throws if the kernel rejects the request.
+   */
   finishWith(request: Request, isProof: (message: Message) => boolean): void {
     const { write } = require("node:fs") as typeof import("node:fs");
     const { datagram } = this.numbered([request.message], NLM_F_ACK);
@@ -234,8 +239,7 @@ export class Netlink {
     });
   }
 
-  /** Reads and drops what has arrived on the groups; true when there was any message that `matters`, or more than the
-   *  socket could hold. */
+  /** Consumes queued notifications. Returns true if any satisfies `isRelevant` or the receive buffer overflowed. */
   drain(matters: (message: Message) => boolean = () => true): boolean {
     for (let any = false; ; ) {
       const length = trySystemCall("recvfrom", this.descriptor, this.buffer, this.buffer.length, MSG_DONTWAIT, null);
@@ -253,7 +257,7 @@ export class Netlink {
     trySystemCall("setsockopt", this.descriptor, SOL_NETLINK, name, new Uint8Array([value, 0, 0, 0]), 4);
   }
 
-  /** Sends the messages with consecutive sequence numbers and returns the first. `flags` are added to the last one. */
+  /** Numbers and sends the messages, adding `flags` to the last. Returns the first sequence number. */
   private send(messages: readonly Uint8Array[], flags: number): number {
     const { datagram, first } = this.numbered(messages, flags);
     if (datagram.length > this.sendable) this.makeRoom(datagram.length);
@@ -275,10 +279,10 @@ export class Netlink {
     return { datagram, first };
   }
 
-  /** The kernel doubles the number for its own bookkeeping. */
+  /** Grows the send buffer. The kernel doubles the requested size to allow for overhead. */
   private makeRoom(bytes: number): void {
     const size = new Uint8Array(new Uint32Array([bytes]).buffer);
-    systemCall("enlarge a netlink socket", "setsockopt", this.descriptor, SOL_SOCKET, SO_SNDBUFFORCE, size, 4);
+    systemCall("enlarge a netlink send buffer", "setsockopt", this.descriptor, SOL_SOCKET, SO_SNDBUFFORCE, size, 4);
     this.sendable = bytes;
   }
 
@@ -297,8 +301,7 @@ export class Netlink {
     });
   }
 
-  /** Hands over what arrives for the requests from `sequence` on, until `isLast` says that nothing more is due. Answers
-   *  to earlier requests that were given up are left out. */
+  /** Passes replies to `isLast` until it returns true. Skips replies to abandoned requests older than `sequence`. */
   private receiveUntil(sequence: number, isLast: (message: Message) => boolean): void {
     for (;;) {
       for (const message of this.receive(sequence)) {
@@ -311,17 +314,17 @@ export class Netlink {
     const length = trySystemCall("recvfrom", this.descriptor, this.buffer, this.buffer.length, MSG_TRUNC, null);
     if (length === -EAGAIN) {
       throw new NetError("timeout", {
-        tried: `get the answer to netlink request ${sequence}`,
-        said: `none came in ${ANSWER_TIMEOUT_S} s`,
+        tried: `receive the reply to netlink request ${sequence}`,
+        said: `timed out after ${ANSWER_TIMEOUT_S} s`,
       });
     }
-    if (length < 0) throw errnoError(-length, { tried: "read a netlink answer" });
-    if (length > this.buffer.length) throw malformed(`a datagram of ${length} bytes`);
+    if (length < 0) throw errnoError(-length, { tried: "read a netlink reply" });
+    if (length > this.buffer.length) throw malformed(`the datagram is too large (${length} bytes)`);
     return decodeMessages(this.buffer.subarray(0, length));
   }
 }
 
-/** What has come of one dump. An interrupted one is read to its end, too, so that the socket is clean. */
+/** Collects the results of a dump. Even an interrupted dump is read to its end, to leave the socket empty. */
 class Dump<T> {
   readonly values: T[] = [];
   isInterrupted = false;
@@ -332,7 +335,7 @@ class Dump<T> {
     private readonly decode: (message: Message) => T | undefined,
   ) {}
 
-  /** True at the end. Throws the kernel's refusal. */
+  /** Consumes a message and returns true if the dump is complete. Throws if the kernel reports an error. */
   take(message: Message): boolean {
     if (message.sequence < this.sequence) return false;
     this.isInterrupted ||= (message.flags & NLM_F_DUMP_INTR) !== 0;
@@ -349,12 +352,12 @@ class Dump<T> {
 function restless(request: Request): NetError {
   return new NetError("busy", {
     tried: request.tried(),
-    said: `the table changed during each of ${DUMP_TRIES} readings`,
-    remedy: "try again when fewer changes are made",
+    said: `the table changed during each of ${DUMP_TRIES} dump attempts`,
+    remedy: "retry when the table changes less often",
   });
 }
 
-/** An error of node:fs as those of our own system calls are. */
+/** Converts a node:fs error to a NetError. */
 function systemError(error: Error, tried: string): NetError {
   return namedErrnoError((error as NodeJS.ErrnoException).code ?? error.message, { tried });
 }
@@ -368,8 +371,7 @@ function throwRefusal({ errno, text }: Verdict, request: Request): void {
   if (errno !== 0) throw errnoError(errno, { tried: request.tried(), said: text });
 }
 
-/** NLMSG_DONE carries the result of the dump like an error message does, but with its text directly behind the
- *  number. */
+/** NLMSG_DONE carries a status like NLMSG_ERROR, but its attributes directly follow the errno. */
 function decodeDone(message: Message): Verdict {
   if (message.payload.length < 4) return { errno: 0, text: "" };
   if (message.type === NLMSG_ERROR) return decodeError(message);
@@ -379,7 +381,7 @@ function decodeDone(message: Message): Verdict {
   return { errno, text: text === undefined ? "" : fromCString(text) };
 }
 
-/** Index behind the last request that fits into one send with the one at `start`. */
+/** Returns the exclusive end index of the batch that begins at `start`. */
 function endOfBatch(requests: readonly Request[], start: number): number {
   let end = start;
   let bytes = 0;

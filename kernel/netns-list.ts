@@ -11,8 +11,10 @@ const SOCK_CLOEXEC = 0o2000000;
 const SOL_SOCKET = 1;
 const SO_NETNS_COOKIE = 71;
 
-/** Every network namespace that a process lives in or that is kept by a mount, each once. One that only an open socket
- *  keeps alive has no name and is not found. The caller closes them. */
+/**
+ * Opens one handle for each network namespace that has a process or a mount. Namespaces kept alive only by a socket
+ * have no path and are not found. The caller must close the handles.
+ */
 export function everyNetns(): OpenNetns[] {
   const found = new Map<string, OpenNetns>();
   for (const path of netnsPaths()) {
@@ -30,7 +32,7 @@ function netnsPaths(): string[] {
   return [...processes.map((pid) => `/proc/${pid}/ns/net`), ...kept.map(({ path }) => path)];
 }
 
-/** Undefined for a process that ends at this moment, or that we may not look into. */
+/** Returns undefined if the process is exiting or access is denied. */
 function tryOpen(path: string): OpenNetns | undefined {
   try {
     return openNetns(path);
@@ -40,8 +42,10 @@ function tryOpen(path: string): OpenNetns | undefined {
   }
 }
 
-/** The number by which eBPF programs know a namespace (bpf_get_netns_cookie); no other one ever gets it. Undefined
- *  before Linux 5.14. */
+/**
+ * Returns the unique ID by which eBPF programs identify a namespace (bpf_get_netns_cookie). IDs are never reused.
+ * Returns undefined before Linux 5.14.
+ */
 export function netnsCookie(netns: OpenNetns): bigint | undefined {
   return inNetns(netns, () => {
     const descriptor = systemCall("open a socket", "socket", AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);

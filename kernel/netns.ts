@@ -5,7 +5,7 @@ import { systemCall, trySystemCall } from "./ffi.ts";
 import { linuxFiles, writeAll } from "./file.ts";
 import type { OpenNetns } from "./link.ts";
 
-/** Constants of linux/sched.h, linux/fcntl.h, linux/mount.h, linux/nsfs.h and linux/stat.h. */
+/** Constants from linux/sched.h, linux/fcntl.h, linux/mount.h, linux/nsfs.h and linux/stat.h. */
 const CLONE_NEWNET = 0x40000000;
 const AT_FDCWD = 0xffffff9c;
 const AT_EMPTY_PATH = 0x1000;
@@ -19,11 +19,13 @@ const ENOENT = 2;
 const ENOTDIR = 20;
 const EINVAL = 22;
 
-/** The calling thread's namespace: setns(2) acts on threads, so /proc/self would name the main thread's. */
+/** Namespaces are per thread, and /proc/self refers to the main thread. */
 const OWN_NETNS = "/proc/thread-self/ns/net";
 
-/** Opens a namespace by path; undefined when there is no such file or it isn't a network namespace. Without O_NONBLOCK
- *  a named pipe at that path would make the caller wait for a writer. */
+/**
+ * Opens a namespace. Returns undefined if the path is missing or is not a network namespace. O_NONBLOCK prevents a hang
+ * if the path is a named pipe.
+ */
 export function openNetns(path: string): OpenNetns | undefined {
   const descriptor = trySystemCall("openat", AT_FDCWD, cString(path), O_CLOEXEC | O_NONBLOCK, 0);
   if (descriptor === -ENOENT || descriptor === -ENOTDIR) return undefined;
@@ -44,11 +46,15 @@ export function openNetns(path: string): OpenNetns | undefined {
   };
 }
 
-/** The calling thread's own namespace. */
+/** Opens the calling thread's namespace. */
 export function ownNetns(): OpenNetns {
   const netns = openNetns(OWN_NETNS);
   if (netns === undefined) {
-    throw new NetError("unavailable", { tried: `open ${OWN_NETNS}`, said: "it is missing", remedy: "mount /proc" });
+    throw new NetError("unavailable", {
+      tried: `open ${OWN_NETNS}`,
+      said: "the file does not exist",
+      remedy: "mount /proc",
+    });
   }
   return netns;
 }
@@ -68,11 +74,13 @@ function identity(descriptor: number, path: string): string {
   return `${view.getUint32(136, true)}:${view.getUint32(140, true)}:${view.getBigUint64(32, true)}`;
 }
 
-/** Where the thread is now, once it has been asked; kept because every entering needs it for the way back. */
+/** The thread's current namespace, cached because every switch needs it in order to return. */
 let current: OpenNetns | undefined;
 
-/** Runs `action` with the calling thread inside `netns` and comes back before returning, whatever happens. `action`
- *  must be synchronous: anything awaited would run in the wrong namespace. */
+/**
+ * Runs `action` inside `netns` and always restores the previous namespace. `action` must be synchronous, because code
+ * after an await would run in the wrong namespace.
+ */
 export function inNetns<T>(netns: OpenNetns, action: () => T): T {
   current ??= ownNetns();
   const home = current;
@@ -86,8 +94,7 @@ export function inNetns<T>(netns: OpenNetns, action: () => T): T {
   }
 }
 
-/** A thread that is stuck in a foreign namespace would configure another namespace's network: there is no going on from
- *  here. */
+/** Aborts the process on failure, because continuing would configure the wrong namespace. */
 function comeBack(home: OpenNetns): void {
   const result = trySystemCall("setns", home.descriptor, CLONE_NEWNET);
   current = home;
@@ -98,7 +105,7 @@ function comeBack(home: OpenNetns): void {
   }
 }
 
-/** Runs `action` in a namespace made for it, which ends unless `action` keeps hold of it. */
+/** Runs `action` in a new namespace, which is destroyed afterwards unless `action` retains a reference. */
 export function inNewNetns<T>(action: () => T): T {
   current ??= ownNetns();
   const home = current;
@@ -110,7 +117,7 @@ export function inNewNetns<T>(action: () => T): T {
   }
 }
 
-/** Creates a namespace and keeps it by a bind mount at `path` (`ip netns add` does the same below /run/netns). */
+/** Creates a namespace and bind-mounts it at `path`, as `ip netns add` does under /run/netns. */
 export function createNetns(path: string): void {
   if (!linuxFiles.create(path, "", 0o444)) {
     throw new NetError("already-exists", {
@@ -137,8 +144,10 @@ export function createNetns(path: string): void {
   }
 }
 
-/** Unmounts and removes what {@link createNetns} made; false when there was nothing. The namespace itself lives on
- *  while a process or a handle uses it. */
+/**
+ * Undoes {@link createNetns}. Returns false if `path` does not exist. The namespace survives while a process or handle
+ * still uses it.
+ */
 export function deleteNetns(path: string): boolean {
   const result = trySystemCall("umount2", cString(path), MNT_DETACH);
   if (result < 0 && result !== -EINVAL && result !== -ENOENT) throw errnoError(-result, { tried: `unmount ${path}` });

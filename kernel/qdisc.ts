@@ -12,18 +12,18 @@ const TCA_TBF_PARMS = 1;
 const TCA_TBF_RATE64 = 4;
 const TCA_TBF_BURST = 6;
 const TC_LINKLAYER_ETHERNET = 1;
-/** The scheduler counts in steps of 64 ns. */
+/** A scheduler tick is 64 ns. */
 const TICKS_PER_MS = 15_625;
 const U32_MAX = 0xffffffff;
 
-/** What would wait longer for its turn is dropped, seconds. */
+/** Maximum queueing delay in seconds. Packets beyond it are dropped. */
 const QUEUE_S = 0.025;
 const DELAYED_PACKETS = 100_000;
 
 const words = (...values: number[]) =>
   new Uint8Array(Uint32Array.from(values, (each) => Math.min(each, U32_MAX)).buffer);
 
-/** Lets a link send `rate` bytes a second, and `burst` at once: `tc qdisc replace dev … root tbf`. */
+/** Limits egress to `rate` bytes per second with bursts of `burst` bytes: `tc qdisc replace dev … root tbf`. */
 export function limitRate(kernel: Kernel, dev: string, rate: number, burst: number): void {
   // struct tc_tbf_qopt: rate and peak rate of three words each, then limit, buffer and mtu.
   const parameters = words(TC_LINKLAYER_ETHERNET << 8, 0, rate, 0, 0, 0, rate * QUEUE_S + burst, 0, 0);
@@ -35,7 +35,7 @@ export function limitRate(kernel: Kernel, dev: string, rate: number, burst: numb
   );
 }
 
-/** Holds back all that a link sends: `tc qdisc replace dev … root netem delay …`. */
+/** Delays all egress packets: `tc qdisc replace dev … root netem delay …`. */
 export function delayPackets(kernel: Kernel, dev: string, ms: number): void {
   // struct tc_netem_qopt: latency, limit, loss, gap, duplicate, jitter.
   const parameters = words(ms * TICKS_PER_MS, DELAYED_PACKETS, 0, 0, 0, 0);
@@ -43,8 +43,8 @@ export function delayPackets(kernel: Kernel, dev: string, ms: number): void {
 }
 
 function replaceRoot(kernel: Kernel, dev: string, kind: string, addOptions: (message: MessageWriter) => void): void {
-  const tried = `give ${dev} the queueing discipline ${kind}`;
-  // First: writers share one buffer.
+  const tried = `set queueing discipline ${kind} on ${dev}`;
+  // Look up the link before starting the message, because all MessageWriters share one buffer.
   const index = kernel.link(dev)?.index ?? 0;
   const message = new MessageWriter(RTM_NEWQDISC, NLM_F_REQUEST | NLM_F_CREATE | NLM_F_REPLACE);
   // struct tcmsg: family, link, handle, parent, info.
@@ -55,7 +55,11 @@ function replaceRoot(kernel: Kernel, dev: string, kind: string, addOptions: (mes
     const [error] = socket.transact([{ message: message.finish(), tried: () => tried }]);
     if (error instanceof NetError && error.errno === "ENOENT") {
       const remedy = `load or build the kernel module sch_${kind}`;
-      throw new NetError("unsupported", { tried, said: "this kernel has none of that kind", remedy });
+      throw new NetError("unsupported", {
+        tried,
+        said: "the kernel does not support this queueing discipline",
+        remedy,
+      });
     }
     if (error !== undefined) throw error;
   } finally {

@@ -15,29 +15,32 @@ import {
 
 const SOL_UDP = 17;
 const UDP_SEGMENT = 103;
-/** Bytes of a control message with one 16-bit number, and what it takes with padding (cmsg(3)). */
+/** Length and padded size of a control message with a 16-bit payload (cmsg(3)). */
 const CONTROL_BYTES = 18;
 const CONTROL_WORDS = 6;
-/** Where its number is. */
+/** Word offset of the segment size in the control message. */
 const SEGMENT = 4;
-/** Longer replies go one by one: together they might be more than one datagram may hold, and alone more than the path
- *  takes without fragments, which the kernel refuses for segments. */
+/**
+ * Larger replies are sent individually. Combined, they could exceed the maximum datagram size, and the kernel rejects
+ * segments that exceed the path MTU.
+ */
 const MAX_SEGMENT = 512;
 const SOURCE_WORDS = SOURCE_BYTES / 4;
 const AF_INET = 2;
-/** Places in which messages are looked for, so that replies to many peers cost no search; and an odd number of many
- *  bits that spreads over them. */
+/** Size and multiplier of the hash table that groups replies without a linear search. */
 const PLACES_LOG2 = 8;
 const PLACE_FACTOR = 0x9e3779b1;
 const NONE = -1;
-/** 32-bit words of struct sockaddr_in and sockaddr_in6 that tell peers apart. */
+/** Number of 32-bit words to compare in sockaddr_in and sockaddr_in6. */
 const PEER_WORDS = { 4: 2, 6: 7 } as const;
 
-/** Replies that go out with one system call (sendmmsg(2)). Those of one length to one peer are one message, which the
- *  kernel cuts into datagrams at the end of its way (UDP_SEGMENT, udp(7), Linux 4.18): most of a reply's cost is that
- *  way. */
+/**
+ * Sends replies with one sendmmsg(2) call. Replies with the same peer and length are combined into one message that the
+ * kernel segments as late as possible (UDP_SEGMENT, udp(7), Linux 4.18). They then traverse the network stack only
+ * once, which saves most of their cost.
+ */
 export class ReplyBatch {
-  /** Replies, each at its slot. */
+  /** Reply buffer, with one reply per slot. */
   readonly output: Uint8Array;
   readonly #outputAt: number;
   readonly #slot: number;
@@ -49,19 +52,19 @@ export class ReplyBatch {
   readonly #vectorsAt: number;
   readonly #controls: Uint32Array;
   readonly #controlsAt: number;
-  /** By reply: whom it is for (number of the source), how long it is, its message. */
+  /** Per reply: the index in `sources`, the length and the message index. */
   readonly #peer: Int32Array;
   readonly #length: Int32Array;
   readonly #message: Int32Array;
-  /** By message: its first reply, the number of its replies, and the vector of the next one. */
+  /** Per message: the first reply, the reply count and the next iovec to fill. */
   readonly #first: Int32Array;
   readonly #size: Int32Array;
   readonly #next: Int32Array;
-  /** By place: the message that was begun there last. */
+  /** Per hash bucket: the most recently started message. */
   readonly #recent = new Int32Array(2 ** PLACES_LOG2);
   #replies = 0;
 
-  /** `count` replies at most, of `slot` bytes each; `sources` holds structs sockaddr, one every SOURCE_BYTES. */
+  /** Allocates `count` slots of `slot` bytes each. `sources` holds sockaddr structs, SOURCE_BYTES apart. */
   constructor(count: number, slot: number, sources: Uint8Array) {
     this.output = new Uint8Array(count * slot);
     this.#outputAt = addressOf(this.output);
@@ -81,7 +84,7 @@ export class ReplyBatch {
       this.#controls.set([CONTROL_BYTES, 0, SOL_UDP, UDP_SEGMENT], at);
   }
 
-  /** Slot that the next reply belongs into. */
+  /** Index of the slot for the next reply. */
   get next(): number {
     return this.#replies;
   }
@@ -90,20 +93,20 @@ export class ReplyBatch {
     this.#replies = 0;
   }
 
-  /** Notes that the next reply is there, for this source. */
+  /** Queues the content of the next slot as a reply to `source`. */
   add(source: number, length: number): void {
     this.#peer[this.#replies] = source;
     this.#length[this.#replies] = length;
     this.#replies++;
   }
 
-  /** Sends all replies. One that the kernel refuses is lost, those after it are not. Gives the number of messages. */
+  /** Sends the queued replies, dropping any that the kernel rejects. Returns the number of combined messages. */
   send(fd: number): number {
     const messages = this.#join();
     this.#write(messages);
     for (let done = 0; done < messages; ) {
       const sent = this.#sendFrom(fd, done, messages);
-      // A path that can't have segments (one with IPsec, for example) can have datagrams still.
+      // Some paths, such as IPsec, do not support segmentation. Fall back to individual datagrams.
       if (sent < 1 && (this.#size[done] ?? 0) > 1) this.#sendSingly(fd, done);
       done += Math.max(1, sent);
     }
@@ -114,7 +117,7 @@ export class ReplyBatch {
     return trySystemCall("sendmmsg", fd, this.#headersAt + from * MMSGHDR_WORDS * 4, to - from, 0);
   }
 
-  /** Gives each reply its message; gives the number of messages. */
+  /** Groups replies into messages and returns the message count. */
   #join(): number {
     let messages = 0;
     this.#recent.fill(NONE);
@@ -133,7 +136,7 @@ export class ReplyBatch {
     return messages;
   }
 
-  /** From the peer's port and the length. */
+  /** Hashes the peer's port and the reply length. */
   #placeOf(reply: number): number {
     const port = (this.#sources[(this.#peer[reply] ?? 0) * SOURCE_WORDS] ?? 0) >>> 16;
     return Math.imul(port ^ ((this.#length[reply] ?? 0) << 16), PLACE_FACTOR) >>> (32 - PLACES_LOG2);
@@ -191,7 +194,7 @@ export class ReplyBatch {
     this.#headers[message * MMSGHDR_WORDS + CONTROL_LENGTH] = CONTROL_WORDS * 4;
   }
 
-  /** Sends the parts of one message as datagrams of their own; its header is used for each in turn. */
+  /** Sends a message's segments as separate datagrams, reusing its header. */
   #sendSingly(fd: number, message: number): void {
     const source = this.#peer[this.#first[message] ?? 0] ?? 0;
     const end = this.#next[message] ?? 0;

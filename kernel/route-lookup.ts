@@ -4,7 +4,7 @@ import { AF } from "./address.ts";
 import { MessageWriter, readAttributes, readU8, readU32 } from "./attribute.ts";
 import { NETLINK_ROUTE, Netlink, NLM_F_REQUEST } from "./netlink.ts";
 
-/** Numbers of linux/rtnetlink.h. */
+/** Constants from linux/rtnetlink.h. */
 const RTM_GETROUTE = 26;
 const RTA_DST = 1;
 const RTA_SRC = 2;
@@ -14,24 +14,26 @@ const RTA_TABLE = 15;
 const RTM_F_LOOKUP_TABLE = 0x1000;
 const HEADER = 12;
 
-/** A packet, as far as routing looks at it. */
+/** The packet fields used in a route lookup. */
 export interface RoutedPacket {
   readonly to: Ip;
   readonly from?: Ip;
-  /** Index of the link that it comes in by; absent for packets of this machine itself. */
+  /** Ingress link index. Omit it for locally generated packets. */
   readonly incoming?: number;
 }
 
-/** Where the kernel sends a packet. */
+/** The result of a route lookup. */
 export interface RouteTaken {
-  /** Index of the link that it goes out by. */
+  /** Egress link index. */
   readonly link: number;
-  /** The table that the route is in. */
+  /** ID of the table that contains the route. */
   readonly table: number;
 }
 
-/** Asks the kernel of the calling thread's namespace for the ways of packets, all rules of policy routing included
- *  (`ip route get`): one entry for each, undefined where it has none. */
+/**
+ * Looks up each packet's route in the current namespace, including policy rules, like `ip route get`. The result is
+ * undefined for an unroutable packet.
+ */
 export function lookUpRoutes(packets: readonly RoutedPacket[]): (RouteTaken | undefined)[] {
   const socket = Netlink.open(NETLINK_ROUTE);
   try {
@@ -57,13 +59,13 @@ function lookUp(socket: Netlink, { to, from, incoming }: RoutedPacket): RouteTak
   if (from !== undefined) writer.attribute(RTA_SRC, ipBytes(from));
   if (incoming !== undefined) writer.attributeU32(RTA_IIF, incoming);
   try {
-    return socket.get({ message: writer.finish(), tried: () => "look a route up" }, ({ payload }) => {
+    return socket.get({ message: writer.finish(), tried: () => "look up a route" }, ({ payload }) => {
       const attributes = readAttributes(payload, HEADER);
       const [link, table] = [attributes.get(RTA_OIF), attributes.get(RTA_TABLE)];
       return { link: link === undefined ? 0 : readU32(link), table: table ? readU32(table) : readU8(payload, 4) };
     });
   } catch (error) {
-    // What a rule or route of kind unreachable, blackhole or prohibit says, and what no route says.
+    // These errors indicate a missing route, or an unreachable, blackhole or prohibit rule or route.
     if (["ENETUNREACH", "EHOSTUNREACH", "EINVAL", "EACCES"].some((errno) => hasErrno(error, errno))) return undefined;
     throw error;
   }

@@ -4,7 +4,7 @@ import { type Attributes, MessageWriter, malformed, readAttributes, readU8, read
 import type { Route, Scope } from "./kernel.ts";
 import { type Message, NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST } from "./netlink.ts";
 
-/** Constants of linux/rtnetlink.h. */
+/** Constants from linux/rtnetlink.h. */
 const RTM_NEWROUTE = 24;
 const RTM_DELROUTE = 25;
 const RTM_GETROUTE = 26;
@@ -23,13 +23,13 @@ const RTN_UNICAST = 1;
 const RTN_LOCAL = 2;
 const RTPROT_KERNEL = 2;
 const RTPROT_BOOT = 3;
-/** The table that a route is in when none is named (linux/rtnetlink.h). */
+/** The default routing table (linux/rtnetlink.h). */
 export const RT_TABLE_MAIN = 254;
 const RT_SCOPE_NOWHERE = 255;
 const RTNH_F_ONLINK = 4;
 const RTMSG_LENGTH = 12;
 const RTNEXTHOP_LENGTH = 8;
-/** The priority that the kernel gives to IPv6 routes without one (IP6_RT_PRIO_USER). */
+/** The default metric of IPv6 routes (IP6_RT_PRIO_USER). */
 const IPV6_PRIORITY = 1024;
 
 const CREATION = {
@@ -39,7 +39,7 @@ const CREATION = {
   delete: 0,
 } as const;
 
-/** `ip route add|append|replace|delete`. `index` is that of the outgoing link, where one is given. */
+/** Encodes `ip route add|append|replace|delete`. `index` identifies the egress link, if any. */
 export function routeMessage(verb: keyof typeof CREATION, route: Route, index: number | undefined): Uint8Array {
   const { dst, gateway, source } = route;
   const table = route.table ?? RT_TABLE_MAIN;
@@ -72,14 +72,14 @@ function routeMetrics(writer: MessageWriter, { mtu, lockedMtu, advmss }: Route):
   if (advmss !== undefined) writer.attributeU32(RTAX_ADVMSS, advmss);
 }
 
-/** IPv6 has no scopes for routes; IPv4 wants `link` for destinations that are reached without a gateway. */
+/** IPv4 routes without a gateway need link scope. IPv6 routes have no scope. */
 function scopeOf(route: Route): Scope {
   if (route.scope !== undefined) return route.scope;
   if (route.local === true && route.dst.ip.family === 4) return "host";
   return route.gateway === undefined && route.dst.ip.family === 4 ? "link" : "global";
 }
 
-/** `ip route show table …`, a dump of one family; `index` narrows it to one outgoing link. */
+/** Encodes `ip route show table …` for one family, optionally filtered by egress link. */
 export function routeDump(family: 4 | 6, table: number, index: number | undefined, local: boolean): Uint8Array {
   const writer = new MessageWriter(RTM_GETROUTE, NLM_F_REQUEST);
   writer
@@ -97,12 +97,12 @@ export function routeDump(family: 4 | 6, table: number, index: number | undefine
   return writer.finish();
 }
 
-/** What a route says of its way out. */
 type NextHop = Pick<Route, "gateway" | "onlink"> & { readonly index: number | undefined };
 
-/** Unicast and local routes out of an RTM_NEWROUTE message, with the index of their link: one, or for a multipath route
- *  one for each next hop (IPv6 makes one of routes that were appended with gateways). None for other kinds, and for the
- *  local routes that the kernel keeps for addresses. */
+/**
+ * Decodes an RTM_NEWROUTE message into one route per next hop. IPv6 merges appended gateway routes into a multipath
+ * route. Returns only unicast and local routes, excluding the kernel's own routes for local addresses.
+ */
 export function decodeRoutes({ payload }: Message): (Omit<Route, "dev"> & NextHop)[] {
   const family = readU8(payload, 0);
   if (family !== AF[4] && family !== AF[6]) return [];
@@ -138,12 +138,13 @@ function nextHop(index: number | undefined, flags: number, attributes: Attribute
   return { index, onlink: (flags & RTNH_F_ONLINK) !== 0, ...(gateway === undefined ? {} : { gateway }) };
 }
 
-/** A run of struct rtnexthop, each with its length, flags, weight, link and attributes. */
+/** Decodes a sequence of struct rtnexthop: length, flags, weight, link index and attributes. */
 function decodeMultipath(bytes: Uint8Array): NextHop[] {
   const hops: NextHop[] = [];
   for (let offset = 0; offset + RTNEXTHOP_LENGTH <= bytes.length; ) {
     const length = readU16(bytes, offset);
-    if (length < RTNEXTHOP_LENGTH || offset + length > bytes.length) throw malformed(`a next hop of ${length} bytes`);
+    if (length < RTNEXTHOP_LENGTH || offset + length > bytes.length)
+      throw malformed(`invalid next hop length ${length}`);
     const hop = bytes.subarray(offset, offset + length);
     hops.push(nextHop(readU32(hop, 4), readU8(hop, 2), readAttributes(hop, RTNEXTHOP_LENGTH)));
     offset += (length + 3) & ~3;

@@ -4,7 +4,7 @@ import { MessageWriter, readAttributes, readU8, readU32 } from "./attribute.ts";
 import type { Rule } from "./kernel.ts";
 import { type Message, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST } from "./netlink.ts";
 
-/** Constants of linux/rtnetlink.h and linux/fib_rules.h. */
+/** Constants from linux/rtnetlink.h and linux/fib_rules.h. */
 const RTM_NEWRULE = 32;
 const RTM_DELRULE = 33;
 const RTM_GETRULE = 34;
@@ -15,7 +15,7 @@ const FRA_TABLE = 15;
 const FR_ACT_TO_TBL = 1;
 const FIB_RULE_HEADER_LENGTH = 12;
 
-/** `ip rule add` (exclusive), `ip rule delete`. */
+/** Encodes `ip rule add|delete`. `add` fails if the rule exists. */
 export function ruleMessage(verb: "add" | "delete", { family, from, to, table, priority }: Rule): Uint8Array {
   const writer = new MessageWriter(
     verb === "add" ? RTM_NEWRULE : RTM_DELRULE,
@@ -38,13 +38,13 @@ export function ruleMessage(verb: "add" | "delete", { family, from, to, table, p
   return writer.finish();
 }
 
-/** `ip rule show`, a dump of one family. */
+/** Encodes `ip rule show` for one family. */
 export function ruleDump(family: 4 | 6): Uint8Array {
   const writer = new MessageWriter(RTM_GETRULE, NLM_F_REQUEST);
   return writer.u8(AF[family]).u8(0).u8(0).u8(0).u8(0).u8(0).u8(0).u8(0).u32(0).finish();
 }
 
-/** A rule that leads to a table, out of an RTM_NEWRULE message; undefined for other actions. */
+/** Decodes an RTM_NEWRULE message. Returns undefined unless the action is a table lookup. */
 export function decodeRule({ payload }: Message): Rule | undefined {
   const family = readU8(payload, 0) === AF[4] ? 4 : 6;
   if (readU8(payload, 7) !== FR_ACT_TO_TBL) return undefined;

@@ -6,8 +6,10 @@ const SIG_SETMASK = 2;
 /** 64 signals, one bit each. */
 const SET_BYTES = 8;
 
-/** Runs `action` while the calling thread takes no signals, for a system call that a signal makes fail. Those that come
- *  meanwhile arrive afterwards. `action` must be synchronous and short. */
+/**
+ * Runs `action` with signals blocked, for system calls that fail if interrupted. Pending signals are delivered
+ * afterwards. `action` must be short and synchronous.
+ */
 export function withoutSignals<T>(action: () => T): T {
   const before = new Uint8Array(new ArrayBuffer(SET_BYTES));
   const all = new Uint8Array(new ArrayBuffer(SET_BYTES)).fill(0xff);

@@ -3,7 +3,7 @@ import { hasErrno } from "../lib/error.ts";
 import { MessageWriter, readAttributes, readU8, readU16Network, readU32 } from "./attribute.ts";
 import { type Message, Netlink, NLM_F_REQUEST, type Request } from "./netlink.ts";
 
-/** Numbers of linux/netlink.h, linux/sock_diag.h and linux/inet_diag.h. */
+/** Constants from linux/netlink.h, linux/sock_diag.h and linux/inet_diag.h. */
 const NETLINK_SOCK_DIAG = 4;
 const SOCK_DIAG_BY_FAMILY = 20;
 const SOCK_DESTROY = 21;
@@ -14,24 +14,26 @@ const INET_DIAG_BC_D_COND = 8;
 const AF_INET = 2;
 const AF_INET6 = 10;
 const PROTOCOL = { tcp: 6, udp: 17 } as const;
-/** All states of a TCP socket but LISTEN (10) and TIME_WAIT (6), which has no socket any more (net/tcp_states.h). A
- *  connected UDP socket is ESTABLISHED (1). */
+/**
+ * All TCP states except LISTEN (10) and TIME_WAIT (6), whose socket is already closed (net/tcp_states.h). Connected UDP
+ * sockets are ESTABLISHED (1).
+ */
 const STATES = 0xfff & ~(1 << 10) & ~(1 << 6);
-/** LISTEN, and CLOSE, which a UDP socket without peer has. */
+/** LISTEN for TCP. Unconnected UDP sockets are in state CLOSE. */
 const WAITING = { tcp: 1 << 10, udp: 1 << 7 } as const;
 const INET_DIAG_SKV6ONLY = 11;
-/** struct inet_diag_msg: attributes follow. */
+/** Size of struct inet_diag_msg, which precedes the attributes. */
 const MESSAGE_BYTES = 72;
-/** struct inet_diag_sockid, and where it lies in struct inet_diag_msg. */
+/** Size of struct inet_diag_sockid and its offset in struct inet_diag_msg. */
 const ID_BYTES = 48;
 const ID_AT = 4;
-/** Of the peer's port, and of the two words of the socket's cookie, in struct inet_diag_sockid. */
+/** Offsets in struct inet_diag_sockid. */
 const PEER_PORT_AT = 2;
 const COOKIE_AT = 40;
-/** Of the socket's user and inode in struct inet_diag_msg. */
+/** Offsets in struct inet_diag_msg. */
 const USER_AT = 64;
 const INODE_AT = 68;
-/** A filter with more destinations doesn't fit into one message; then all sockets are asked for. */
+/** A larger filter does not fit in one message, so the dump is then unfiltered. */
 const DESTINATIONS_MAX = 128;
 
 /** A peer that sockets are connected to. */
@@ -43,24 +45,24 @@ export interface Destination {
 /** A socket with a peer. */
 export interface ConnectedSocket {
   readonly protocol: "tcp" | "udp";
-  /** The number that the kernel never gives to another socket (SO_COOKIE). */
+  /** A unique socket ID that is never reused (SO_COOKIE). */
   readonly cookie: bigint;
   readonly family: number;
-  /** struct inet_diag_sockid: what names the socket to the kernel. */
+  /** The struct inet_diag_sockid that identifies the socket in requests. */
   readonly id: Uint8Array;
 }
 
-/** A socket that takes connections, or datagrams of anybody. */
+/** A listening TCP socket or an unconnected UDP socket. */
 export interface WaitingSocket {
   readonly protocol: "tcp" | "udp";
-  /** All zeros: every address. */
+  /** The local address, or all zeros for the wildcard address. */
   readonly ip: Ip;
   readonly port: number;
-  /** It takes IPv4 too, though its address is of IPv6. */
+  /** True for an IPv6 socket that also accepts IPv4. */
   readonly isDual: boolean;
 }
 
-/** The sockets of the network namespace in which it was opened (sock_diag(7)). */
+/** Inspects sockets with sock_diag(7) in the network namespace where it was opened. */
 export class SocketDiag {
   private constructor(private readonly netlink: Netlink) {}
 
@@ -68,12 +70,14 @@ export class SocketDiag {
     return new SocketDiag(Netlink.open(NETLINK_SOCK_DIAG));
   }
 
-  /** Sockets that are connected, or being connected, to one of the destinations. With very many destinations all
-   *  connected ones are listed, so that the caller must compare cookies in any case. */
+  /**
+   * Lists sockets that are connected or connecting to any of `destinations`. If the list is too long to filter, returns
+   * all connected sockets, so callers must always compare cookies.
+   */
   connected(protocol: "tcp" | "udp", destinations: readonly Destination[]): ConnectedSocket[] {
     if (destinations.length === 0) return [];
     const filter = destinations.length > DESTINATIONS_MAX ? undefined : destinationFilter(destinations);
-    // Sockets of family 6 can be connected to IPv4 addresses.
+    // IPv6 sockets can be connected to IPv4-mapped addresses.
     const families = destinations.some(({ ip }) => ip.family === 4) ? [AF_INET, AF_INET6] : [AF_INET6];
     return families.flatMap((family) =>
       this.netlink.dump(
@@ -86,8 +90,10 @@ export class SocketDiag {
     );
   }
 
-  /** Users, by number, that have TCP sockets connected from `source` to a port `peerPort`. A socket that no process has
-   *  any more isn't among them: the kernel calls those root's. */
+  /**
+   * Returns the UIDs that own TCP connections from `source` to `peerPort`. Excludes orphaned sockets, which the kernel
+   * reports as owned by root.
+   */
   owners(source: Destination, peerPort: number): number[] {
     const filter = sourceFilter(source);
     return (source.ip.family === 4 ? [AF_INET, AF_INET6] : [AF_INET6]).flatMap((family) =>
@@ -104,7 +110,7 @@ export class SocketDiag {
     );
   }
 
-  /** Sockets that anybody can reach. */
+  /** Lists listening TCP sockets and unconnected UDP sockets. */
   waiting(): WaitingSocket[] {
     return (["tcp", "udp"] as const).flatMap((protocol) =>
       [AF_INET, AF_INET6].flatMap((family) =>
@@ -119,13 +125,15 @@ export class SocketDiag {
     );
   }
 
-  /** Ends the connections of sockets: their owners get ECONNABORTED, and the peer of a TCP connection a reset. Tells
-   *  how many; a socket that is gone is no error. Takes CONFIG_INET_DIAG_DESTROY. */
+  /**
+   * Aborts connections and returns the count, ignoring sockets that are already closed. The owner gets ECONNABORTED,
+   * and a TCP peer gets a reset. Requires CONFIG_INET_DIAG_DESTROY.
+   */
   destroy(sockets: readonly ConnectedSocket[]): number {
     const requests = sockets.map(
       ({ family, protocol, id }): Request => ({
         message: request(SOCK_DESTROY, family, protocol, id),
-        tried: () => `end the connection of a ${protocol} socket`,
+        tried: () => `abort the connection of a ${protocol} socket`,
       }),
     );
     let count = 0;
@@ -173,9 +181,11 @@ function waitingSocketOf({ payload }: Message, protocol: "tcp" | "udp"): Waiting
   return { protocol, ip, port: readU16Network(payload, ID_AT), isDual: only !== undefined && readU8(only) === 0 };
 }
 
-/** The kernel's little program that accepts sockets with one of these peers. An operation goes on `yes` or `no` bytes
- *  further; who arrives exactly at the end is accepted, who goes four bytes beyond is not. As `yes` has only one byte,
- *  a match goes on to a jump, whose distance is in `no`. Exported for tests. */
+/**
+ * Builds inet_diag bytecode that matches any of `destinations`. Each instruction advances by `yes` or `no` bytes.
+ * Landing exactly at the end accepts the socket, and landing four bytes past it rejects the socket. Because `yes` is
+ * only 8 bits, a match falls through to a jump whose offset is in `no`. Exported for tests.
+ */
 export function destinationFilter(destinations: readonly Destination[]): Uint8Array {
   const conditions = destinations.map(conditionOf);
   const JUMP = 4;
@@ -199,7 +209,7 @@ export function destinationFilter(destinations: readonly Destination[]): Uint8Ar
   return filter;
 }
 
-/** The same for one source: it accepts at its end. */
+/** Builds inet_diag bytecode that matches one source address and port. */
 function sourceFilter(source: Destination): Uint8Array {
   const condition = conditionOf(source);
   const view = new DataView(condition.buffer);
@@ -209,8 +219,10 @@ function sourceFilter(source: Destination): Uint8Array {
   return condition;
 }
 
-/** struct inet_diag_bc_op, to be filled in, then struct inet_diag_hostcond: family, prefix length, port in the host's
- *  order, address. */
+/**
+ * Encodes a blank struct inet_diag_bc_op followed by struct inet_diag_hostcond: family, prefix length, port in host
+ * byte order, and address.
+ */
 function conditionOf({ ip, port }: Destination): Uint8Array {
   const address = ipBytes(ip);
   const bytes = new Uint8Array(12 + address.length);

@@ -1,7 +1,7 @@
 import { forEachAttribute, MessageWriter, malformed, readAttributes, readU16, readU32 } from "./attribute.ts";
 import { type Message, NLM_F_REQUEST } from "./netlink.ts";
 
-/** Constants of linux/rtnetlink.h and linux/if_bridge.h. VLAN membership is set and read through link messages of
+/** Constants from linux/rtnetlink.h and linux/if_bridge.h. VLAN membership is set and read through link messages of
  *  family AF_BRIDGE. */
 const RTM_DELLINK = 17;
 const RTM_GETLINK = 18;
@@ -21,19 +21,19 @@ const RTEXT_FILTER_BRVLAN = 2;
 /** VLAN identifiers have 12 bits. */
 const VLANS_MAX = 4096;
 
-/** VLAN membership of a port, or of the bridge itself when `self`. */
+/** A VLAN membership of a bridge or bridge port. */
 export interface VlanEntry {
   readonly vid: number;
   readonly pvid: boolean;
   readonly untagged: boolean;
 }
 
-/** `bridge vlan add …` */
+/** Encodes `bridge vlan add`. Set `self` if the link is the bridge itself. */
 export function vlanAdd(index: number, entry: VlanEntry, self: boolean): Uint8Array {
   return vlanMessage(RTM_SETLINK, index, entry, self);
 }
 
-/** `bridge vlan delete …` */
+/** Encodes `bridge vlan delete`. */
 export function vlanDelete(index: number, vid: number, self: boolean): Uint8Array {
   return vlanMessage(RTM_DELLINK, index, { vid, pvid: false, untagged: false }, self);
 }
@@ -48,7 +48,7 @@ function vlanMessage(type: number, index: number, { vid, pvid, untagged }: VlanE
   return writer.finish();
 }
 
-/** `bridge vlan show`, a dump over all ports. */
+/** Encodes `bridge vlan show` for all ports. */
 export function vlanDump(): Uint8Array {
   return new MessageWriter(RTM_GETLINK, NLM_F_REQUEST)
     .u8(AF_BRIDGE)
@@ -61,7 +61,7 @@ export function vlanDump(): Uint8Array {
     .finish();
 }
 
-/** Index and VLANs of one port out of a {@link vlanDump} message; ranges are spelled out. */
+/** Decodes one port from a {@link vlanDump} reply, expanding VLAN ranges. */
 export function decodeVlans({ payload }: Message): { readonly index: number; readonly vlans: VlanEntry[] } {
   const vlans: VlanEntry[] = [];
   const spec = readAttributes(payload, IFINFOMSG_LENGTH).get(IFLA_AF_SPEC);
@@ -73,7 +73,7 @@ export function decodeVlans({ payload }: Message): { readonly index: number; rea
         return;
       }
       const first = (flags & BRIDGE_VLAN_INFO_RANGE_END) !== 0 ? (rangeStart ?? vid) : vid;
-      if (vlans.length + vid - first >= VLANS_MAX) throw malformed(`more than ${VLANS_MAX} VLANs of one port`);
+      if (vlans.length + vid - first >= VLANS_MAX) throw malformed(`more than ${VLANS_MAX} VLANs on one port`);
       for (let id = first; id <= vid; id++) {
         vlans.push({
           vid: id,

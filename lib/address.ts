@@ -2,14 +2,14 @@ import { NetError } from "./error.ts";
 
 export type Family = 4 | 6;
 
-/** An IPv4 or IPv6 address as a number, so that "next address" and "inside this prefix" are plain arithmetic. */
+/** An IPv4 or IPv6 address, stored as an integer to simplify address arithmetic. */
 export interface Ip {
   readonly family: Family;
   /** 0 … 2^32−1 for IPv4, 0 … 2^128−1 for IPv6. */
   readonly value: bigint;
 }
 
-/** An address with a prefix length. Host bits are kept: `10.1.0.5/16` is an interface address, not only a network. */
+/** An address with a prefix length. Host bits are preserved, as in the interface address `10.1.0.5/16`. */
 export interface Prefix {
   readonly ip: Ip;
   /** 0 … 32 for IPv4, 0 … 128 for IPv6. */
@@ -18,27 +18,29 @@ export interface Prefix {
 
 const WIDTH = { 4: 32, 6: 128 } as const;
 
-/** Address width in bits of a family: 32 or 128. */
+/** Returns the address width in bits: 32 or 128. */
 export function widthOf(family: Family): number {
   return WIDTH[family];
 }
 
-/** The address written in `text`, or undefined when it isn't one. Accepts dotted decimal IPv4 without leading zeros,
- *  and every IPv6 form of RFC 4291 section 2.2, without zone. An IPv4-mapped IPv6 address stays IPv6. */
+/**
+ * Parses an address, or returns undefined. Accepts dotted decimal IPv4 without leading zeros and all IPv6 forms in RFC
+ * 4291 section 2.2, without a zone. An IPv4-mapped IPv6 address remains IPv6.
+ */
 export function tryParseIp(text: string): Ip | undefined {
   const value = text.includes(":") ? parse6(text) : parse4(text);
   if (value === undefined) return undefined;
   return { family: text.includes(":") ? 6 : 4, value };
 }
 
-/** Like {@link tryParseIp}, but throws a NetError `invalid` naming the text. */
+/** Like {@link tryParseIp}, but throws an `invalid` NetError. */
 export function parseIp(text: string): Ip {
   const ip = tryParseIp(text);
   if (ip === undefined) throw invalid("IP address", text, "an address such as 10.1.0.5 or fd01::5");
   return ip;
 }
 
-/** The prefix written in `text` (`10.1.0.5/16`), or undefined. */
+/** Parses CIDR notation such as `10.1.0.5/16`, or returns undefined. */
 export function tryParsePrefix(text: string): Prefix | undefined {
   const slash = text.indexOf("/");
   if (slash < 0) return undefined;
@@ -49,7 +51,7 @@ export function tryParsePrefix(text: string): Prefix | undefined {
   return length <= WIDTH[ip.family] ? { ip, length } : undefined;
 }
 
-/** Like {@link tryParsePrefix}, but throws a NetError `invalid` naming the text. */
+/** Like {@link tryParsePrefix}, but throws an `invalid` NetError. */
 export function parsePrefix(text: string): Prefix {
   const prefix = tryParsePrefix(text);
   if (prefix === undefined)
@@ -57,7 +59,7 @@ export function parsePrefix(text: string): Prefix {
   return prefix;
 }
 
-/** Canonical text: dotted decimal, or RFC 5952 (lower case, longest run of zeros compressed). */
+/** Returns the canonical form: dotted decimal for IPv4, RFC 5952 for IPv6. */
 export function formatIp(ip: Ip): string {
   return ip.family === 4 ? format4(Number(ip.value)) : format6(ip.value);
 }
@@ -66,7 +68,7 @@ export function formatPrefix(prefix: Prefix): string {
   return `${formatIp(prefix.ip)}/${prefix.length}`;
 }
 
-/** Four or sixteen bytes in network order. */
+/** Encodes an address as 4 or 16 bytes in network byte order. */
 export function ipBytes(ip: Ip): Uint8Array {
   const bytes = new Uint8Array(WIDTH[ip.family] / 8);
   let rest = ip.value;
@@ -77,12 +79,11 @@ export function ipBytes(ip: Ip): Uint8Array {
   return bytes;
 }
 
-/** The address in four or sixteen bytes of network order; throws a NetError `invalid` on any other length. */
+/** Decodes 4 or 16 bytes in network byte order. Throws an `invalid` NetError for any other length. */
 export function ipFromBytes(bytes: Uint8Array): Ip {
-  if (bytes.length !== 4 && bytes.length !== 16)
-    throw invalid("address of bytes", String(bytes.length), "4 or 16 bytes");
+  if (bytes.length !== 4 && bytes.length !== 16) throw invalid("address length", String(bytes.length), "4 or 16 bytes");
   let value = 0n;
-  // Each step with a bigint allocates, so they are as few as can be.
+  // Every bigint operation allocates, so convert 32 bits at a time.
   for (let at = 0; at < bytes.length; at += 4) {
     let word = 0;
     for (let index = at; index < at + 4; index++) word = word * 256 + (bytes[index] ?? 0);
@@ -101,17 +102,17 @@ export function isNetwork(prefix: Prefix): boolean {
   return firstValue(prefix) === prefix.ip.value;
 }
 
-/** Number of addresses covered, network and broadcast included. */
+/** Counts the addresses in a prefix, including the network and broadcast addresses. */
 export function sizeOf(prefix: Prefix): bigint {
   return 1n << BigInt(WIDTH[prefix.ip.family] - prefix.length);
 }
 
-/** Lowest address covered. */
+/** Returns the lowest address in a prefix. */
 export function firstOf(prefix: Prefix): Ip {
   return { family: prefix.ip.family, value: firstValue(prefix) };
 }
 
-/** Highest address covered: the broadcast address of an IPv4 subnet. */
+/** Returns the highest address in a prefix, which for IPv4 is the broadcast address. */
 export function lastOf(prefix: Prefix): Ip {
   return { family: prefix.ip.family, value: firstValue(prefix) + sizeOf(prefix) - 1n };
 }
@@ -127,21 +128,20 @@ export function overlaps(a: Prefix, b: Prefix): boolean {
   return a.length <= b.length ? contains(a, b.ip) : contains(b, a.ip);
 }
 
-/** The address that all hosts of an IPv4 network listen to: its last. Undefined for IPv6, which has none, and for
- *  networks of one or two addresses (RFC 3021). */
+/** Returns the IPv4 broadcast address. IPv6, /31 and /32 networks have none (RFC 3021). */
 export function broadcastOf({ ip, length }: Prefix): Ip | undefined {
   if (ip.family === 6 || length > 30) return undefined;
   return { family: 4, value: ip.value | ((1n << BigInt(32 - length)) - 1n) };
 }
 
-/** The address `steps` after (or before) `ip`; undefined when that leaves the address space. */
+/** Adds `steps`, which may be negative, to `ip`. Returns undefined on overflow or underflow. */
 export function offsetIp(ip: Ip, steps: bigint | number): Ip | undefined {
   const value = ip.value + BigInt(steps);
   if (value < 0n || value >> BigInt(WIDTH[ip.family]) !== 0n) return undefined;
   return { family: ip.family, value };
 }
 
-/** Order: IPv4 before IPv6, then by number. Negative, zero or positive, as for `Array.sort`. */
+/** Sort comparator that orders IPv4 before IPv6, then numerically. */
 export function compareIp(a: Ip, b: Ip): number {
   if (a.family !== b.family) return a.family - b.family;
   if (a.value === b.value) return 0;
@@ -161,8 +161,10 @@ export function hostPrefix(ip: Ip): Prefix {
   return { ip, length: WIDTH[ip.family] };
 }
 
-/** The fewest prefixes that cover all addresses from `first` to `last`, and no others; none when `last` comes before
- *  `first`. Both are of one family. */
+/**
+ * Returns the smallest list of prefixes that covers exactly `first` to `last`, which must have the same family. The
+ * list is empty if `last` precedes `first`.
+ */
 export function prefixesBetween(first: Ip, last: Ip): Prefix[] {
   const { family } = first;
   const prefixes: Prefix[] = [];
@@ -180,13 +182,16 @@ export function prefixesBetween(first: Ip, last: Ip): Prefix[] {
   return prefixes;
 }
 
-/** The lower and the upper half of a prefix, host bits cleared: `9.0.1.0/24` → `9.0.1.0/25` and `9.0.1.128/25`. DC/OS
- *  gives the lower half of a node's subnet to Mesos and CNI, the upper half to Docker. Throws a NetError `invalid`
- *  for a prefix of one address. */
+/**
+ * Splits a prefix in half, clearing host bits: `9.0.1.0/24` becomes `9.0.1.0/25` and `9.0.1.128/25`. DC/OS assigns the
+ * lower half of a node's subnet to Mesos and CNI, and the upper half to Docker. Throws an `invalid` NetError for a
+ * single-address prefix.
+ */
 export function halves(prefix: Prefix): readonly [Prefix, Prefix] {
   const { family } = prefix.ip;
   const length = prefix.length + 1;
-  if (length > WIDTH[family]) throw invalid("prefix to halve", formatPrefix(prefix), "one of two addresses or more");
+  if (length > WIDTH[family])
+    throw invalid("divisible prefix", formatPrefix(prefix), "a prefix with at least two addresses");
   const lower = firstValue(prefix);
   const upper = lower + (1n << BigInt(WIDTH[family] - length));
   return [
@@ -203,8 +208,8 @@ function firstValue({ ip, length }: Prefix): bigint {
 function invalid(kind: string, text: string, expected: string): NetError {
   return new NetError("invalid", {
     tried: `read ${JSON.stringify(text.slice(0, 100))} as ${kind}`,
-    said: "it isn't one",
-    remedy: `give ${expected}`,
+    said: `not a valid ${kind}`,
+    remedy: `use ${expected}`,
   });
 }
 
@@ -232,7 +237,9 @@ function parse6(text: string): bigint | undefined {
   return value;
 }
 
-/** The 16-bit groups of one side of `::`; only the last side may end in dotted decimal (RFC 4291 section 2.2.3). */
+/**
+ * Parses the 16-bit groups on one side of `::`. Only the last side may end in dotted decimal (RFC 4291 section 2.2.3).
+ */
 function groups6(text: string, last: boolean): number[] | undefined {
   if (text === "") return [];
   const groups: number[] = [];

@@ -1,4 +1,4 @@
-/** `12 s`, `3 min`, `5 h`, `2 d`: a time that one glance takes in. */
+/** Formats a duration compactly: `12 s`, `3 min`, `5 h` or `2 d`. */
 export function age(milliseconds: number): string {
   const seconds = Math.max(0, Math.round(milliseconds / 1000));
   if (seconds < 120) return `${seconds} s`;

@@ -1,12 +1,12 @@
 const utf8 = new TextEncoder();
 const text = new TextDecoder();
 
-/** Bytes of a C string, with its terminating zero: what system calls and netlink string attributes take. */
+/** Encodes a NUL-terminated string for system calls and netlink attributes. */
 export function cString(value: string): Uint8Array {
   return utf8.encode(`${value}\0`);
 }
 
-/** Text up to the first zero byte, or to the end. */
+/** Decodes a string up to the first NUL byte, if any. */
 export function fromCString(bytes: Uint8Array): string {
   const end = bytes.indexOf(0);
   return text.decode(end < 0 ? bytes : bytes.subarray(0, end));
@@ -16,7 +16,7 @@ export function toHex(bytes: Uint8Array): string {
   return bytes.toHex();
 }
 
-/** Bytes from hexadecimal digits; throws a SyntaxError on anything else. */
+/** Throws a SyntaxError if the input is not valid hexadecimal. */
 export function fromHex(digits: string): Uint8Array {
   return Uint8Array.fromHex(digits);
 }

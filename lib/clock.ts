@@ -1,17 +1,16 @@
-/** Calls off a scheduled action; harmless when it has run or was called off already. */
+/** Cancels a scheduled action. Does nothing if the action has already run or been canceled. */
 export type Cancel = () => void;
 
-/** Time as features see it, handed in so that tests decide how it passes. */
+/** An injectable time source, so that tests can control time. */
 export interface Clock {
-  /** Wall clock, milliseconds since 1970; may jump when it is set. For messages and file contents only. */
+  /** Unix time in milliseconds. The wall clock can jump, so use it only in messages and files. */
   now(): number;
-  /** Milliseconds since some fixed moment; never goes back. For every interval. */
+  /** Monotonic time in milliseconds. Use it to measure all intervals. */
   monotonic(): number;
-  /** Runs `action` once, `delayMs` milliseconds from now or as soon as possible after that. */
+  /** Runs `action` once, after at least `delayMs`. */
   schedule(delayMs: number, action: () => void): Cancel;
 }
 
-/** The machine's own clock. */
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: () => performance.now(),

@@ -1,9 +1,9 @@
-/** A value of a D-Bus message; dictionaries are lists of pairs. */
+/** A D-Bus value. Dictionaries are represented as arrays of pairs. */
 export type DBusValue = string | number | bigint | boolean | readonly DBusValue[];
 
-/** A call of a method. Arguments are texts and 32-bit whole numbers, which is all that callers here need. */
+/** A method call. Only string and 32-bit integer arguments are supported. */
 export interface DBusCall {
-  /** Name of the program that is asked. */
+  /** Bus name of the target service. */
   readonly destination: string;
   readonly path: string;
   readonly interface: string;
@@ -11,22 +11,22 @@ export interface DBusCall {
   readonly arguments: readonly (string | number)[];
 }
 
-/** What answers a call. */
+/** A method return or error reply. */
 export interface DBusReply {
   /** Serial number of the call. */
   readonly serial: number;
-  /** Name of the error that it is; undefined when the call succeeded. */
+  /** The error name, or undefined if the call succeeded. */
   readonly error: string | undefined;
   readonly values: readonly DBusValue[];
 }
 
-/** Longest message that is accepted, bytes. The specification allows 128 MiB; answers here have some thousand. */
+/** Maximum message size in bytes. The specification allows 128 MiB, but the expected replies are a few kilobytes. */
 export const MAX_MESSAGE = 1 << 20;
 /** D-Bus specification, "Message Protocol": types, flags and header fields. */
 const METHOD_CALL = 1;
 const METHOD_RETURN = 2;
 const ERROR = 3;
-/** Nobody is started only because we ask. */
+/** Prevents the call from activating a service that is not running. */
 const NO_AUTO_START = 2;
 const PATH = 1;
 const INTERFACE = 2;
@@ -40,7 +40,7 @@ const FIXED_HEADER = 16;
 const utf8 = new TextEncoder();
 const fromUtf8 = new TextDecoder();
 
-/** The bytes of a call with a serial number that isn't 0. */
+/** Encodes a method call. `serial` must not be 0. */
 export function encodeCall(call: DBusCall, serial: number): Uint8Array {
   const body = new Writer();
   for (const argument of call.arguments) {
@@ -65,20 +65,22 @@ export function encodeCall(call: DBusCall, serial: number): Uint8Array {
   return Uint8Array.from(message.bytes);
 }
 
-/** Length in bytes of the message that `bytes` begin with; undefined when they are too few to tell. Throws when it
- *  isn't a message, or too long a one. */
+/**
+ * Returns the length of the first message in `bytes`, or undefined if its header is incomplete. Throws if the header is
+ * invalid or the message is too large.
+ */
 export function messageLength(bytes: Uint8Array): number | undefined {
   if (bytes.length < FIXED_HEADER) return undefined;
   const order = String.fromCharCode(bytes[0] ?? 0);
-  if (order !== "l" && order !== "B") throw new Error("what came from the bus is no message");
+  if (order !== "l" && order !== "B") throw new Error("invalid D-Bus message header");
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const little = order === "l";
   const length = FIXED_HEADER + aligned(view.getUint32(12, little), 8) + view.getUint32(4, little);
-  if (length > MAX_MESSAGE) throw new Error(`a message of ${length} bytes came from the bus`);
+  if (length > MAX_MESSAGE) throw new Error(`D-Bus message is too large (${length} bytes)`);
   return length;
 }
 
-/** The answer that a whole message is; undefined when it is a signal or a call. Throws when it is malformed. */
+/** Decodes a complete message. Returns undefined for signals and calls, and throws if the message is malformed. */
 export function decodeReply(message: Uint8Array): DBusReply | undefined {
   const reader = new Reader(message);
   const type = message[1];
@@ -135,7 +137,7 @@ class Writer {
   }
 }
 
-/** How values of one word are aligned and read. */
+/** Size and reader for each fixed-width type. The size is also the alignment. */
 const NUMBERS: Readonly<
   Record<string, readonly [bytes: number, read: (view: DataView, at: number, little: boolean) => DBusValue]>
 > = {
@@ -179,7 +181,7 @@ class Reader {
     if (type === "g") return this.#text(Number(this.value("y")));
     if (type === "v") return this.value(String(this.value("g")));
     if (type.startsWith("a")) return this.#array(type.slice(1));
-    if (!/^[({]/.test(type)) throw new Error(`a value of type ${JSON.stringify(type)} came from the bus`);
+    if (!/^[({]/.test(type)) throw new Error(`unsupported D-Bus type ${JSON.stringify(type)}`);
     this.align(8);
     return typesOf(type.slice(1, -1)).map((each) => this.value(each));
   }
@@ -187,7 +189,7 @@ class Reader {
   #text(length: number): string {
     const start = this.at;
     this.at += length + 1;
-    if (this.at > this.#bytes.length) throw new Error("a message from the bus ends too early");
+    if (this.at > this.#bytes.length) throw new Error("truncated D-Bus message");
     return fromUtf8.decode(this.#bytes.subarray(start, start + length));
   }
 
@@ -201,7 +203,7 @@ class Reader {
   }
 }
 
-/** The complete types that a signature consists of. */
+/** Splits a signature into complete types. */
 function typesOf(signature: string): string[] {
   const types: string[] = [];
   for (let start = 0; start < signature.length; ) {

@@ -8,12 +8,11 @@ import {
 } from "./dbus-message.ts";
 import { messageOf, NetError } from "./error.ts";
 
-/** Where every program finds the system's bus. */
 const SYSTEM_BUS = "/run/dbus/system_bus_socket";
-/** A program may answer nobody while it loads its settings anew, which takes firewalls seconds. */
+/** A firewall daemon can stop responding for several seconds while it reloads its configuration. */
 const ANSWER_LIMIT_MS = 20_000;
 
-/** An error that the called program answered with. */
+/** An error reply from the called service. */
 export class DBusError extends Error {
   /** Such as `org.freedesktop.DBus.Error.ServiceUnknown`. */
   readonly errorName: string;
@@ -26,8 +25,9 @@ export class DBusError extends Error {
 
 /** A connection to a message bus. */
 export interface DBus {
-  /** Calls a method and gives the values of its answer. Throws a DBusError when the program refuses, a NetError when
-   *  there is no answer. */
+  /**
+   * Calls a method and returns its results. Throws a DBusError for an error reply, or a NetError if no reply arrives.
+   */
   call(call: DBusCall): Promise<readonly DBusValue[]>;
   close(): void;
 }
@@ -37,7 +37,7 @@ interface Waiting {
   readonly reject: (error: Error) => void;
 }
 
-/** Connects to the system's bus as root; undefined when there is none. */
+/** Connects to the system bus as root. Returns undefined if the bus is unavailable. */
 export async function openDBus(): Promise<DBus | undefined> {
   const waiting = new Map<number, Waiting>();
   let received = new Uint8Array();
@@ -45,17 +45,17 @@ export async function openDBus(): Promise<DBus | undefined> {
   let serial = 0;
   const fail = (said: string): void => {
     for (const { reject } of waiting.values())
-      reject(new NetError("unavailable", { tried: `ask ${SYSTEM_BUS}`, said }));
+      reject(new NetError("unavailable", { tried: `call a D-Bus method on ${SYSTEM_BUS}`, said }));
     waiting.clear();
   };
   const take = (data: Uint8Array): void => {
     received = concat(received, data);
     if (!greeted) {
-      // The answer to the login is one line of text.
+      // The authentication response is a single line of text.
       const end = received.indexOf(10);
       if (end < 0) return;
       const line = new TextDecoder().decode(received.subarray(0, end)).trim();
-      if (!line.startsWith("OK ")) throw new Error(`the bus doesn't let us in: ${line.slice(0, 100)}`);
+      if (!line.startsWith("OK ")) throw new Error(`D-Bus authentication failed: ${line.slice(0, 100)}`);
       greeted = true;
       received = received.slice(end + 1);
     }
@@ -89,7 +89,7 @@ export async function openDBus(): Promise<DBus | undefined> {
     serial += 1;
     const own = serial;
     const answered = new Promise<DBusReply>((resolve, reject) => waiting.set(own, { resolve, reject }));
-    const timer = setTimeout(() => fail(`no answer to ${wanted.member} within ${ANSWER_LIMIT_MS} ms`), ANSWER_LIMIT_MS);
+    const timer = setTimeout(() => fail(`no reply to ${wanted.member} within ${ANSWER_LIMIT_MS} ms`), ANSWER_LIMIT_MS);
     try {
       socket.write(encodeCall(wanted, own));
       const { error, values } = await answered;
@@ -99,7 +99,7 @@ export async function openDBus(): Promise<DBus | undefined> {
       clearTimeout(timer);
     }
   };
-  // Login as user 0 by what the socket says of us; the user's number is in hexadecimal digits of its text.
+  // Authenticate with the socket's peer credentials. "30" is the hex-encoded ASCII form of UID 0.
   socket.write("\0AUTH EXTERNAL 30\r\nBEGIN\r\n");
   const bus = "org.freedesktop.DBus";
   try {

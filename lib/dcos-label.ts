@@ -1,11 +1,13 @@
-/** Bytes of a label in DNS at most (RFC 1035 section 2.3.4). */
+/** Maximum length of a DNS label (RFC 1035 section 2.3.4). */
 const LABEL_BYTES = 63;
-/** Most names are labels as they are. */
+/** Fast path: most names are already valid labels. */
 const READY = /^(?!-)[-a-z0-9]*(?<!-)$/;
 
-/** The label that DC/OS makes of a task's or framework's name: lower case; letters and digits stay, `-`, `_` and `.`
- *  become `-`, all else is dropped; no dash at either end. At 63 characters, dashes at the end make room for letters
- *  and digits that follow. Empty when nothing is left. (mesos_state:label/1) */
+/**
+ * Converts a task or framework name to a DNS label, as DC/OS does (mesos_state:label/1). Applies {@link
+ * labelCharacters}, trims hyphens from both ends and truncates to 63 characters. If truncation leaves trailing hyphens,
+ * the following letters and digits replace them. The result may be empty.
+ */
 export function dcosLabel(text: string): string {
   if (text.length <= LABEL_BYTES && READY.test(text)) return text;
   const all = labelCharacters(text).replace(/^-+/, "");
@@ -21,12 +23,12 @@ export function dcosLabel(text: string): string {
   );
 }
 
-/** Labels for the parts of a text between dots, without the empty ones: `/api.hello` → `api.hello`. */
+/** Converts each dot-separated part to a label and drops empty labels: `/api.hello` becomes `api.hello`. */
 export function dcosFragment(text: string): string {
   return labelledParts(text, dcosLabel);
 }
 
-/** The text in the characters that a label may have: lower case, `_` and `.` as `-`, the rest dropped. */
+/** Lowercases the text, replaces `_` and `.` with `-`, and removes all other characters that are invalid in a label. */
 export function labelCharacters(text: string): string {
   return text
     .replace(/[A-Z]/g, (letter) => letter.toLowerCase())
@@ -34,7 +36,7 @@ export function labelCharacters(text: string): string {
     .replace(/[^-a-z0-9]/g, "");
 }
 
-/** The parts of a text between dots, each made a label by `label`, without those of which nothing is left. */
+/** Applies `label` to each dot-separated part and drops empty results. */
 export function labelledParts(text: string, label: (part: string) => string): string {
   return text
     .split(".")

@@ -1,8 +1,10 @@
-/** Zone of named virtual IPs in DNS, as in DC/OS. */
+/** The DNS zone for named virtual IPs, inherited from DC/OS. */
 export const VIP_ZONE = "l4lb.thisdcos.directory";
 
-/** The link that virtual IPs are routed to, in every namespace that has them: named as in DC/OS, whose network managers
- *  are told to leave it alone. */
+/**
+ * The interface to which virtual IPs are routed in each namespace. It keeps its DC/OS name because network managers on
+ * DC/OS hosts are configured to ignore that name.
+ */
 export const VIP_DEVICE = "minuteman";
-/** The alias by which agent and CNI plugin know that link as their own. */
+/** The alias that marks the interface as managed by the agent or the CNI plugin. */
 export const VIP_DEVICE_ALIAS = "dcos-net l4lb";

@@ -1,7 +1,9 @@
 import type Docker from "dockerode";
 
-/** A client of the Docker engine behind a socket. `host` stands there on purpose: without it the client takes
- *  DOCKER_HOST of the environment instead of the socket. Loaded only when an engine is spoken to. */
+/**
+ * Creates a Docker Engine client for a Unix socket, loading the library on first use. The explicit `host: undefined`
+ * prevents DOCKER_HOST from overriding the socket.
+ */
 export async function openDockerClient(socketPath: string): Promise<Docker> {
   const { default: Client } = await import("dockerode");
   return new Client({ socketPath, host: undefined } as Docker.DockerOptions);

@@ -7,15 +7,17 @@ const loadYaml = () => require("./yaml-text.ts") as typeof import("./yaml-text.t
 
 export type Syntax = "json" | "yaml";
 
-/** What a file of settings or definitions says. */
+/** A parsed configuration or definition file. */
 export interface Document {
   readonly value: unknown;
-  /** Where in the file `nodes[3].address` stands, or the deepest part of it that is there. */
+  /** Returns the position of a key such as `nodes[3].address`, or of its nearest existing ancestor. */
   placeOf(key: string): Place;
 }
 
-/** What JSON gives several times in one object, each in a sentence that begins with the file and its place. The last
- *  one counts: a file that was in use when a mistake was made in it goes on being so. YAML is refused for that. */
+/**
+ * Returns a warning, with file and position, for each duplicate key in a JSON file. The last value wins, so that a
+ * careless edit does not invalidate a file that is in use. In YAML, duplicate keys are a parse error.
+ */
 export function repeatedKeys(content: Uint8Array | string, path: string): string[] {
   if (syntaxOf(path) === "yaml") return [];
   const text = typeof content === "string" ? content : decodeText(content);
@@ -25,28 +27,29 @@ export function repeatedKeys(content: Uint8Array | string, path: string): string
     .repeatedOffsets(text)
     .map(({ name, offset, first }) => {
       const [again, before] = [placeAt(text, offset), placeAt(text, first)];
-      return `${path}, ${placeText(again)}: ${JSON.stringify(name)} is given in line ${before.line}, too; this one counts`;
+      return `${path}, ${placeText(again)}: ${JSON.stringify(name)} is already defined on line ${before.line}; the last value is used`;
     });
 }
 
-/** By the ending of a file's name, in whatever letters. */
+/** Detects the syntax from the file extension, ignoring case. */
 export function syntaxOf(path: string): Syntax {
   return /\.ya?ml$/i.test(path) ? "yaml" : "json";
 }
 
-/** Reads the content of a file that a person, or their tools, wrote. A `yaml` document may be JSON, which YAML 1.2
- *  contains. Throws a {@link Mistake} that names the place and the cause.
- *
- *  JSON.parse has the first try, because it takes a tenth of the time and a quarter of the memory of parsers that know
- *  places; they are loaded for YAML, and when something is wrong. */
+/**
+ * Parses a user-supplied file. A `yaml` document may contain JSON, which is a subset of YAML 1.2. Throws a {@link
+ * DocumentError} with the position and cause.
+ * JSON.parse runs first because it needs a tenth of the time and a quarter of the memory of the position-aware parsers.
+ * They are loaded only for YAML and for error reporting.
+ */
 export function readDocument(content: Uint8Array | string, syntax: Syntax): Document {
   const text = typeof content === "string" ? content : decodeText(content);
   const frame = /^\s*```/.exec(text);
   if (frame !== null) {
-    const said = "this line is of a page that the text was copied from: remove it, and the one at the end";
+    const said = "unexpected Markdown code fence: remove this line and the closing fence";
     throw new Mistake(said, placeAt(text, frame[0].length - 3));
   }
-  // Most YAML is told apart by its first character, without the price of an error.
+  // The first character identifies most YAML, which avoids the cost of a failed JSON.parse.
   const json = syntax === "json" || /^\s*[[{]/.test(text) ? tryJson(text) : undefined;
   if (syntax === "json") {
     if (json === undefined) throw otherKind(text) ?? loadJson().jsonMistake(text);
@@ -74,8 +77,10 @@ export function parseFileContent(content: Uint8Array | string, path: string, syn
   }
 }
 
-/** What begins as JSON was meant as JSON: its mistakes are said in these words. YAML would take a comment of JavaScript
- *  for text. */
+/**
+ * Parses YAML, but reports JSON errors if the text starts like JSON. In that case JavaScript comments are also
+ * rejected, because YAML would read them as strings.
+ */
 function yamlOf(text: string): YamlText {
   const isMeantAsJson = /^\s*[[{]\s*["/{]/.test(text) && tryJson(text) === undefined;
   const withoutTexts = isMeantAsJson ? text.replace(/"(?:[^"\\]|\\.)*"/g, '""') : "";
@@ -99,8 +104,10 @@ function namesOf(key: string): string[] {
   return key.match(/[^.[\]]+/g) ?? [];
 }
 
-/** JSON.parse takes the last of several values for a key without a word: then the text has more keys than its content.
- *  In JSON a text is followed by a colon only where it is a key. */
+/**
+ * Detects duplicate keys, which JSON.parse silently drops, by comparing the number of keys in the text and in the
+ * parsed value. In JSON, a string followed by a colon is always a key.
+ */
 function hasKeyTwice(text: string, content: unknown): boolean {
   let keys = 0;
   for (const [token] of text.matchAll(/"(?:[^"\\]|\\.)*"\s*:?/g)) if (token.endsWith(":")) keys += 1;
@@ -114,13 +121,13 @@ function hasKeyTwice(text: string, content: unknown): boolean {
   return keys !== 0;
 }
 
-/** Files that are no JSON at all, by the first line that isn't a comment in YAML and in files of settings. */
+/** Recognizes other file formats by their first line that is neither blank nor a `#` comment. */
 const KINDS: readonly (readonly [first: RegExp, said: string])[] = [
-  [/^$/, "the file is empty: write {} into it, or remove it"],
-  [/^</, "this is HTML or XML, not JSON: see whether it is the right file"],
-  [/^\[[\w. -]*[A-Za-z][\w. -]*\]$/, "this is an INI or TOML file, not JSON: write it as JSON"],
-  [/^(?:export\s+)?[\w.-]+\s*=/, "this has lines KEY=VALUE, not JSON: write it as JSON"],
-  [/^(?:---|%YAML|-\s|[\w.-]+:(?:\s|$))/, "this is YAML, not JSON: give the file a name that ends in .yaml"],
+  [/^$/, "the file is empty: write {} to the file or remove it"],
+  [/^</, "the file is HTML or XML, not JSON: check that you specified the right file"],
+  [/^\[[\w. -]*[A-Za-z][\w. -]*\]$/, "the file is INI or TOML, not JSON: convert it to JSON"],
+  [/^(?:export\s+)?[\w.-]+\s*=/, "the file contains KEY=VALUE lines, not JSON: convert it to JSON"],
+  [/^(?:---|%YAML|-\s|[\w.-]+:(?:\s|$))/, "the file is YAML, not JSON: change its extension to .yaml"],
 ];
 
 function otherKind(text: string): Mistake | undefined {

@@ -1,8 +1,9 @@
 import type { Files } from "./files.ts";
 
 /**
- * Replaces a file so that a power cut at any moment leaves the old content or the new, and, once this has resolved, the
- * new. Makes the directories above it. No other process may replace the same file meanwhile.
+ * Replaces a file atomically and durably, creating parent directories as needed. A power failure leaves either the old
+ * or the new content, and always the new content once the promise resolves. Only one process may replace a given file
+ * at a time.
  */
 export async function replaceDurably(
   files: Files,
@@ -14,12 +15,12 @@ export async function replaceDurably(
   const folder = folderOf(path);
   files.makeDirectory(folder, 0o700);
   try {
-    // What another process left there may be a second name of the file itself.
+    // A leftover temporary file could be a hard link to the target.
     files.remove(part);
     files.create(part, content, mode);
-    // Before the name, which could otherwise survive alone.
+    // Flush first, or the rename could reach the disk without the content.
     await files.flush(part);
-    // The folders may be as new as the file, and be lost with all that is in them.
+    // Newly created parent directories must also reach the disk, or the file is lost with them.
     if (files.stat(path) === undefined) await flushFoldersAbove(files, folder);
     files.rename(part, path);
   } catch (error) {

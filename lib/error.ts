@@ -1,5 +1,7 @@
-/** Every code a {@link NetError} can carry. Closed on purpose: an edge (CNI, Docker, the command line) translates each
- *  one once, and a new code must be added here before anything can throw it. */
+/**
+ * The codes of a {@link NetError}. The set is closed so that each front end (CNI, Docker, the CLI) can map every code
+ * in one place.
+ */
 export type ErrorCode =
   | "already-exists"
   | "busy"
@@ -16,18 +18,18 @@ export type ErrorCode =
   | "unsupported";
 
 export interface NetErrorDetails {
-  /** What was tried, as a verb phrase: `add route 10.0.0.0/8 via 10.1.0.1`. */
+  /** The failed operation, as a verb phrase: `add route 10.0.0.0/8 via 10.1.0.1`. */
   readonly tried: string;
-  /** What the other side said, in its own words: errno name, kernel text, file system error. */
+  /** The cause, such as an errno name, kernel message or file system error. */
   readonly said?: string;
-  /** What the operator can do about it. */
+  /** The suggested fix, as an imperative. */
   readonly remedy?: string;
-  /** errno name (`EEXIST`) when a system call or the kernel refused. */
+  /** The errno name, such as `EEXIST`, if a system call or kernel request failed. */
   readonly errno?: string;
   readonly cause?: unknown;
 }
 
-/** The one error class for failures of the outside world. Our own mistakes are assertions, not NetErrors. */
+/** The error class for all external failures. Programming errors throw a plain Error instead. */
 export class NetError extends Error {
   readonly code: ErrorCode;
   readonly tried: string;
@@ -51,17 +53,17 @@ function sentence({ tried, said, remedy }: NetErrorDetails): string {
   return remedy === undefined ? first : `${first}; ${remedy}`;
 }
 
-/** True for a NetError with this errno name, the only test that features make on kernel answers. */
+/** Checks for a NetError with the given errno name. Use this to distinguish kernel errors. */
 export function hasErrno(error: unknown, errno: string): boolean {
   return error instanceof NetError && error.errno === errno;
 }
 
-/** The message of anything that can be thrown. */
+/** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** What was thrown, as a NetError. Anything else is our own mistake and is thrown on. */
+/** Returns `error` if it is a NetError. Anything else indicates a bug and is rethrown. */
 export function asNetError(error: unknown): NetError {
   if (error instanceof NetError) return error;
   throw error;

@@ -1,7 +1,9 @@
 import type { Cancel, Clock } from "./clock.ts";
 
-/** Runs `action` every `gapMs` milliseconds until called off, and tells it how many milliseconds late it is. Turns fall
- *  on multiples of the gap, so that an idle process wakes once for all of them; the first comes within one gap. */
+/**
+ * Runs `action` every `gapMs` until canceled, passing how late each run is. Runs are aligned to multiples of the
+ * interval, so that an idle process wakes once for all its timers. The first run occurs within one interval.
+ */
 export function every(clock: Clock, gapMs: number, action: (lateMs: number) => void): Cancel {
   let due = 0;
   const plan = (): Cancel => {

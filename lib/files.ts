@@ -1,56 +1,59 @@
-/** What is known of a file without opening it. */
+/** File metadata. */
 export interface FileStat {
   readonly device: bigint;
   readonly inode: bigint;
-  /** Bytes. */
+  /** Size in bytes. */
   readonly size: number;
-  /** Last change of the content (of the entries, for a directory), nanoseconds since 1970. */
+  /** Modification time in Unix nanoseconds. */
   readonly modifiedNs: bigint;
   readonly type: "file" | "directory" | "symlink" | "other";
 }
 
-/** A lock held on a file; releasing twice is harmless. */
+/** A file lock. Releasing it more than once is safe. */
 export interface FileLock {
   release(): void;
 }
 
-/** The file operations that folders without kernel access are handed. Synchronous, because their users are short-lived
- *  processes that hold a lock; small, because every one must cost one or two system calls. Each throws a NetError with
- *  the errno name and the path; only the stated "missing" answers are values. */
+/**
+ * File operations for modules that have no direct kernel access. They are synchronous because the main callers are
+ * short-lived processes that hold a lock, and each is meant to cost only one or two system calls. Unless noted
+ * otherwise, a failure throws a NetError with the errno name and path.
+ */
 export interface Files {
-  /** Whole content; undefined when there is no such file. Refuses files above `limit` bytes (default 16 MiB). */
+  /** Reads a file, or returns undefined if it is missing. Throws if it exceeds `limit` bytes (default 16 MiB). */
   read(path: string, limit?: number): Uint8Array | undefined;
-  /** Creates or overwrites in place; not atomic. Mode applies on creation (default 0o600). */
+  /** Creates or overwrites a file, not atomically. `mode` applies only to a new file (default 0o600). */
   write(path: string, content: string | Uint8Array, mode?: number): void;
-  /** Creates a file that must not exist; false when it does. */
+  /** Creates a file exclusively. Returns false if it already exists. */
   create(path: string, content: string | Uint8Array, mode?: number): boolean;
-  /** Replaces the whole file in one step (temporary file beside it, then rename): readers see old or new, never
-   *  half. After a power cut it may be empty: see `replaceDurably` in durable.ts. */
+  /**
+   * Replaces a file atomically by renaming a temporary file. A power failure can leave the file empty; use
+   * `replaceDurably` in durable.ts to prevent that.
+   */
   replace(path: string, content: string | Uint8Array, mode?: number): void;
-  /** Gives a file another name in one step, in the place of whatever has it. */
+  /** Renames a file atomically, replacing any file at the destination. */
   rename(from: string, to: string): void;
-  /** Resolves when the disk holds the content of a file, or the names in a directory, so that a power cut doesn't take
-   *  them (fsync(2)). Others go on meanwhile. */
+  /** Flushes a file or directory to disk with fsync(2), without blocking the event loop. */
   flush(path: string): Promise<void>;
-  /** Adds to the end of the file, creating it; a single write, so that lines of parallel writers don't mix. */
+  /** Appends to a file, creating it if necessary. Uses a single write so that concurrent lines do not interleave. */
   append(path: string, content: string | Uint8Array, mode?: number): void;
-  /** Removes a file; false when it was not there. */
+  /** Removes a file. Returns false if it does not exist. */
   remove(path: string): boolean;
-  /** Removes an empty directory; false when it was not there. */
+  /** Removes an empty directory. Returns false if it does not exist. */
   removeDirectory(path: string): boolean;
-  /** Names in a directory, without `.` and `..`, in no order; empty when there is no such directory. */
+  /** Lists a directory in arbitrary order, without `.` and `..`. Returns an empty array if it does not exist. */
   list(path: string): string[];
-  /** Creates the directory and its parents (default mode 0o755); fine when it exists. */
+  /** Creates a directory and its parents unless they exist (default mode 0o755). */
   makeDirectory(path: string, mode?: number): void;
-  /** undefined when there is no such file. Doesn't follow a final symbolic link. */
+  /** Returns undefined if the file does not exist. Does not follow a final symbolic link. */
   stat(path: string): FileStat | undefined;
-  /** Sets the modification time of a file or directory (utimensat(2)), nanoseconds since 1970. Leaves the access
-   *  time. */
+  /** Sets the modification time, in Unix nanoseconds, without changing the access time (utimensat(2)). */
   touch(path: string, modifiedNs: bigint): void;
-  /** Takes the write lock of one byte of `path` (fcntl(2), open file description locks), creating the file: as many
-   *  locks as there are numbers from 0 to 2^53−1, in one file that stays empty. Waits up to `waitMs` milliseconds, then
-   *  throws `busy`. */
+  /**
+   * Write-locks one byte of `path` with an open file description lock (fcntl(2)), creating the file if necessary. One
+   * empty file thus provides a lock for every offset from 0 to 2^53−1. Throws `busy` after `waitMs`.
+   */
   lockByte(path: string, offset: number, waitMs: number): FileLock;
-  /** Takes flock(2) LOCK_EX on `path`, creating the file; waits up to `waitMs` milliseconds, then throws `busy`. */
+  /** Acquires an exclusive flock(2) on `path`, creating the file if necessary. Throws `busy` after `waitMs`. */
   lock(path: string, waitMs: number): FileLock;
 }

@@ -1,6 +1,6 @@
-/** Counts of durations by bucket, as Prometheus has them. */
+/** A Prometheus-style histogram of durations. */
 export class Histogram {
-  /** Upper bounds of the buckets, seconds, ascending; the last bucket has none. */
+  /** Ascending upper bounds in seconds. A final +Inf bucket is implicit. */
   readonly bounds: readonly number[];
   readonly #counts: number[];
   #sum = 0;
@@ -10,12 +10,12 @@ export class Histogram {
     this.#counts = Array.from({ length: bounds.length + 1 }, () => 0);
   }
 
-  /** Sum of all durations, seconds. */
+  /** Sum of all observations in seconds. */
   get sum(): number {
     return this.#sum;
   }
 
-  /** Durations up to each bound, and all of them at the end. */
+  /** Cumulative count for each bound, followed by the total count. */
   get cumulative(): readonly number[] {
     let count = 0;
     return this.#counts.map((each) => {

@@ -1,7 +1,7 @@
-/** Up to so many keys are held in a list: a `Set` takes 250 bytes before anything is in it. */
+/** Groups up to this size are stored as arrays, because even an empty `Set` uses 250 bytes. */
 const FEW = 16;
 
-/** Sets of keys, each at a place. */
+/** A multimap from bucket names to sets of keys. */
 export class IndexedKeys<K = string> {
   readonly #keys = new Map<string, readonly K[] | Set<K>>();
 
@@ -34,7 +34,7 @@ export class IndexedKeys<K = string> {
     else this.#keys.set(place, others);
   }
 
-  /** Takes a key from the places where it was to those where it is; gives the places where that changed something. */
+  /** Moves a key from the buckets in `before` to the buckets in `after`. Returns the buckets that changed. */
   move(key: K, before: readonly string[] = [], after: readonly string[] = []): string[] {
     const [old, now] = [new Set(before), new Set(after)];
     for (const place of old.difference(now)) this.delete(place, key);

@@ -3,17 +3,16 @@ import { codeOf, INVISIBLE, Mistake, placeAt } from "./encoding.ts";
 
 const TYPOGRAPHIC = /^[\u2018-\u201f\u00ab\u00bb\u2032\u2033\uff02]/;
 
-/** What the first thing that isn't JSON is, in a text that JSON.parse refuses, and what to do about it. */
+/** Explains the first syntax error in text that JSON.parse rejected, and suggests a fix. */
 export function jsonMistake(text: string): Mistake {
   const errors: ParseError[] = [];
   parseTree(text, errors, { disallowComments: true, allowTrailingComma: false });
   const first = errors.toSorted((a, b) => a.offset - b.offset)[0];
-  const { said, offset } = first === undefined ? { said: "this is no JSON", offset: 0 } : explained(text, first);
+  const { said, offset } = first === undefined ? { said: "invalid JSON", offset: 0 } : explained(text, first);
   return new Mistake(said, placeAt(text, offset));
 }
 
-/** Offset of the value, or of its key, at a place such as `nodes[3].address`, or of the deepest part of it that is
- *  there. */
+/** Returns the offset of the key or array element at `path`, or of its nearest existing ancestor. */
 export function jsonOffset(text: string, path: readonly string[]): number {
   let node: Node | undefined = parseTree(text);
   let offset = node?.offset ?? 0;
@@ -23,7 +22,7 @@ export function jsonOffset(text: string, path: readonly string[]): number {
       if (node === undefined) return offset;
       offset = node.offset;
     } else {
-      // The last of several counts, as in JSON.parse.
+      // The last duplicate wins, as in JSON.parse.
       const [key, value]: Node[] =
         node?.children?.findLast(({ children }) => children?.[0]?.value === name)?.children ?? [];
       if (key === undefined) return offset;
@@ -37,11 +36,11 @@ export function jsonOffset(text: string, path: readonly string[]): number {
 export interface RepeatedKey {
   readonly name: string;
   readonly offset: number;
-  /** Offset of the first one. */
+  /** Offset of the key's first occurrence. */
   readonly first: number;
 }
 
-/** Keys that an object has before already. */
+/** Finds keys that occur more than once in the same object. */
 export function repeatedOffsets(text: string): RepeatedKey[] {
   const found: RepeatedKey[] = [];
   const nodes = [parseTree(text)];
@@ -69,42 +68,43 @@ function explained(text: string, { error, offset, length }: ParseError): Explain
   const before = text.slice(0, offset).trimEnd();
   const at = (said: string): Explained => ({ said, offset });
   if (before.endsWith(",") && /^\s*[\]}]/.test(here))
-    return { said: "nothing follows this comma: remove it", offset: before.length - 1 };
-  if (/^(?:\/\/|\/\*|#)/.test(here)) return at("JSON has no comments: remove this one");
+    return { said: "trailing comma: remove it", offset: before.length - 1 };
+  if (/^(?:\/\/|\/\*|#)/.test(here)) return at("JSON does not allow comments: remove this comment");
   if (INVISIBLE.test(here.slice(0, 1)))
-    return at(`an invisible character (${codeOf(here)}): remove it, or type a space`);
-  if (TYPOGRAPHIC.test(here)) return at(`a typographic quote (${here.slice(0, 1)}): type " instead`);
-  if (here.startsWith("'")) return at("text stands between double quotes in JSON, not single ones");
+    return at(`invisible character (${codeOf(here)}): remove it or replace it with a space`);
+  if (TYPOGRAPHIC.test(here)) return at(`typographic quote (${here.slice(0, 1)}): replace it with "`);
+  if (here.startsWith("'")) return at("JSON strings require double quotes, not single quotes");
   const word = /^[\p{L}_][\p{L}\p{N}_.-]*/u.exec(here)?.[0];
-  if (word !== undefined && /^\s*:/.test(here.slice(word.length))) return at(`put the key ${word} into double quotes`);
+  if (word !== undefined && /^\s*:/.test(here.slice(word.length)))
+    return at(`enclose the key ${word} in double quotes`);
   switch (printParseErrorCode(error)) {
     case "CommaExpected":
-      return { said: "a comma is missing after this", offset: before.length - 1 };
+      return { said: "missing comma after this value", offset: before.length - 1 };
     case "ColonExpected":
-      return { said: "a colon is missing after this", offset: before.length - 1 };
+      return { said: "missing colon after this key", offset: before.length - 1 };
     case "CloseBraceExpected":
     case "CloseBracketExpected":
     case "UnexpectedEndOfComment":
-      return at("the file ends too early: a closing bracket is missing, or only a part of it was saved");
+      return at("unexpected end of file: a closing bracket is missing or the file is truncated");
     case "EndOfFileExpected":
-      return at("the document ends before this: remove what follows, or the bracket too many");
+      return at("unexpected content after the end of the document: remove it or the extra closing bracket");
     case "UnexpectedEndOfString":
-      return at("this text doesn't end on its line: a quote is missing");
+      return at("unterminated string: add the closing quote");
     case "InvalidEscapeCharacter":
     case "InvalidUnicode":
-      return at("a backslash in text is written twice: \\\\");
+      return at("invalid escape sequence: write a backslash as \\\\");
     case "InvalidCharacter":
-      return at("text can't hold a tab or another control character: write \\t, or a space");
+      return at("tab or other control character in a string: use \\t or a space");
     case "PropertyNameExpected":
-      return at("a key in double quotes is needed here");
+      return at("expected a key in double quotes");
     default:
-      if (here.trim() === "") return at("the file ends too early: only a part of it was saved");
+      if (here.trim() === "") return at("unexpected end of file: the file is truncated");
       return at(wrongValue(word ?? here.slice(0, Math.max(1, length))));
   }
 }
 
 function wrongValue(word: string): string {
   const literal = { true: "true", false: "false", null: "null", none: "null" }[word.toLowerCase()];
-  if (literal !== undefined) return `${word} is written ${literal} in JSON`;
-  return `${word.slice(0, 40)} is no value: text needs double quotes`;
+  if (literal !== undefined) return `${word} must be written as ${literal} in JSON`;
+  return `${word.slice(0, 40)} is not a valid value: enclose strings in double quotes`;
 }

@@ -1,8 +1,8 @@
 import { Turn } from "./turns.ts";
 
-/** Values up to this size are parsed at once, in a millisecond or two. */
+/** Values up to this size are parsed in one call, which takes 1 to 2 ms. */
 const PIECE_BYTES = 1 << 18;
-/** Nesting of larger ones, beyond which the rest is parsed at once. */
+/** Values nested deeper than this are parsed in one call regardless of size. */
 const MAX_LEVELS = 16;
 
 const QUOTE = 0x22;
@@ -13,8 +13,10 @@ const LIST = { open: 0x5b, close: 0x5d };
 const OBJECT = { open: 0x7b, close: 0x7d };
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** The same as `JSON.parse`, in turns: a document of any size leaves the event loop free in between, and a short one
- *  waits for nobody. Rejects with a SyntaxError. */
+/**
+ * Like `JSON.parse`, but yields to the event loop while parsing a large document. Small documents are parsed
+ * immediately. Rejects with a SyntaxError.
+ */
 export async function parseLargeJson(bytes: Uint8Array, pieceBytes = PIECE_BYTES): Promise<unknown> {
   if (bytes.length <= pieceBytes) return JSON.parse(decoder.decode(bytes));
   const reader = new Reader(bytes, pieceBytes, await Turn.begin());
@@ -75,7 +77,7 @@ class Reader {
     return Object.fromEntries(entries);
   }
 
-  /** Where the value that begins here ends; undefined for a list or an object of more than `limit` bytes. */
+  /** Returns the end offset of the current value, or undefined for an array or object larger than `limit` bytes. */
   #endOfValue(limit: number): number | undefined {
     const first = this.#bytes[this.#at];
     if (first === QUOTE) return this.#endOfText(this.#at);
@@ -100,7 +102,7 @@ class Reader {
     return this.#bytes.length;
   }
 
-  /** Of a number, `true`, `false`, `null`, or of what isn't JSON. */
+  /** Returns the end offset of a number, `true`, `false`, `null` or an invalid token. */
   #endOfWord(): number {
     let at = this.#at;
     while (at < this.#bytes.length && /[\w.+-]/.test(String.fromCharCode(this.#bytes[at] ?? 0))) at += 1;

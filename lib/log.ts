@@ -1,6 +1,6 @@
 export type Level = "debug" | "info" | "warn" | "error";
 
-/** Values a log line may carry. No secrets: callers pass names, addresses, counts, durations. */
+/** Structured log fields, such as names, addresses, counts and durations. Never include secrets. */
 export type Fields = Readonly<Record<string, string | number | boolean | null | undefined | readonly string[]>>;
 
 export interface Log {
@@ -12,8 +12,10 @@ export interface Log {
 
 const RANK: Readonly<Record<Level, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
 
-/** A log that writes one JSON object a line: `time` (RFC 3339, UTC), `level`, `component`, `event`, then the fields.
- *  `write` gets the line with its newline. */
+/**
+ * Creates a logger that writes one JSON object per line: `time` (RFC 3339, UTC), `level`, `component`, `event` and the
+ * fields. `write` receives each line with its newline.
+ */
 export function jsonLog(component: string, least: Level, now: () => Date, write: (line: string) => void): Log {
   const at =
     (level: Level) =>
@@ -24,7 +26,7 @@ export function jsonLog(component: string, least: Level, now: () => Date, write:
   return { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
 }
 
-/** The first `most` of many, and how many more there are. */
+/** Truncates a list to `max` items and appends the number omitted. */
 export function someOf(objects: readonly string[], most: number): string[] {
   const shown = objects.slice(0, most);
   return objects.length > shown.length ? [...shown, `and ${objects.length - shown.length} more`] : shown;

@@ -1,20 +1,20 @@
 import type { Cancel, Clock } from "./clock.ts";
 
 export interface LoopOptions {
-  /** One pass: read what is, do what is missing. Throwing (or rejecting) makes it a failure, to be retried. */
+  /** Runs one reconciliation pass. If it throws or rejects, the pass is retried. */
   readonly run: () => void | Promise<void>;
   readonly clock: Clock;
-  /** 0 ≤ number < 1, as Math.random. */
+  /** Returns a number in [0, 1), like Math.random. */
   readonly random: () => number;
-  /** Least time between the starts of two passes, milliseconds. */
+  /** Minimum interval between the starts of two passes. */
   readonly minGapMs: number;
-  /** Longest time from the end of a pass to the start of the next without a request, milliseconds. */
+  /** Maximum idle time between passes. */
   readonly maxGapMs: number;
-  /** Longest wait before the first retry after a failure, milliseconds; doubles with each further failure … */
+  /** Maximum delay before the first retry. It doubles with each consecutive failure. */
   readonly firstRetryMs: number;
-  /** … up to this. */
+  /** Upper limit of the retry delay. */
   readonly maxRetryMs: number;
-  /** Called after each failed pass, with the wait that follows. */
+  /** Called after each failed pass with the delay until the retry. */
   readonly onFailure: (error: unknown, retryMs: number) => void;
 }
 
@@ -23,33 +23,31 @@ export interface LoopStatus {
   readonly failures: number;
   /** Failures since the last success. */
   readonly failuresInARow: number;
-  /** Wall clock of the end of the last good pass, milliseconds since 1970; undefined before the first. */
+  /** End of the last successful pass, if any, in Unix milliseconds. */
   readonly lastSuccess: number | undefined;
-  /** Length of the last pass, milliseconds; undefined before the first. */
+  /** Duration of the last pass, if any. */
   readonly lastDurationMs: number | undefined;
   readonly running: boolean;
 }
 
 export interface Loop {
-  /** Asks for a pass soon. Any number of requests before it starts are one. */
+  /** Requests a pass. Requests made before the pass starts are coalesced. */
   request(): void;
-  /** Starts no further pass; resolves when the present one, if any, has ended. */
+  /** Stops the loop. Resolves once no pass is running. */
   stop(): Promise<void>;
   status(): LoopStatus;
 }
 
 /**
- * The one runner of reconciliation, used by every feature. It promises:
- *
- * 1. The first pass starts at once (in the next turn of the event loop); passes never overlap.
- * 2. After a request a full pass starts that saw everything from before the request: a request during a pass leads to
- *    another one. Requests are coalesced, and starts are at least `minGapMs` apart, so a storm of requests costs
- *    one pass per gap.
- * 3. Without requests a pass starts at most `maxGapMs` after the end of the previous one.
- * 4. After a failed pass the next comes after a random half to whole of `firstRetryMs` × 2^(failures in a row − 1),
- *    at most `maxRetryMs` and at least `minGapMs`; requests don't shorten that wait, or a failing kernel would
- *    be hammered. The random part keeps nodes that failed together from retrying together.
- * 5. After `stop` no pass starts.
+ * Starts a reconciliation loop with these guarantees:
+ * 1. The first pass starts in the next event loop iteration. Passes never overlap.
+ * 2. Every request is followed by a complete pass, even if it arrives during a pass. Requests are coalesced, and passes
+ * start at least `minGapMs` apart.
+ * 3. Without requests, a pass starts at most `maxGapMs` after the previous one ends.
+ * 4. Failed passes are retried with exponential backoff from `firstRetryMs` to `maxRetryMs`. The delay is a random 50%
+ * to 100% of the backoff, so that nodes do not retry in lockstep, and at least `minGapMs`. Requests do not shorten it,
+ * to avoid hammering a failing kernel.
+ * 5. No pass starts after `stop`.
  */
 export function startLoop(options: LoopOptions): Loop {
   return new Runner(options);
@@ -62,7 +60,7 @@ class Runner implements Loop {
   #requested = false;
   #stopped = false;
   #startedAt = Number.NEGATIVE_INFINITY;
-  /** Monotonic time before which no pass starts: the wait of rule 4. */
+  /** Monotonic time at which the retry delay ends. */
   #notBefore = Number.NEGATIVE_INFINITY;
   #runs = 0;
   #failures = 0;
@@ -98,7 +96,7 @@ class Runner implements Loop {
     };
   }
 
-  /** Sets the one timer to the moment when the next pass is due. */
+  /** Schedules the next pass. */
   #plan(): void {
     const { clock, minGapMs, maxGapMs } = this.#options;
     const now = clock.monotonic();
@@ -112,7 +110,7 @@ class Runner implements Loop {
     if (this.#stopped) return;
     this.#cancel = this.#options.clock.schedule(delayMs, () => {
       const { promise, resolve } = Promise.withResolvers<void>();
-      // Before the pass begins, which may ask for another one in its first step.
+      // Set this first, because the pass may call request() synchronously.
       this.#current = promise;
       void this.#pass().then(() => {
         this.#current = undefined;

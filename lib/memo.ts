@@ -1,5 +1,4 @@
-/** The function, computed again only when an argument is another one than at the last call. For arguments that never
- *  change. */
+/** Memoizes the most recent call. Arguments are compared by identity and must be immutable. */
 export function memoLast<A extends readonly unknown[], R>(compute: (...args: A) => R): (...args: A) => R {
   let last: { readonly args: A; readonly result: R } | undefined;
   return (...args) => {

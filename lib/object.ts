@@ -1,11 +1,11 @@
-/** True for what JSON calls an object: neither null nor a list. */
+/** Checks for a JSON object, which excludes null and arrays. */
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 const NOTHING: Readonly<Record<string, unknown>> = {};
 
-/** The value as an object; an empty one when it is anything else, so that absent and mistyped members read alike. */
+/** Returns the value if it is an object, or else an empty object, so that a wrong type is treated as missing. */
 export function objectOf(value: unknown): Readonly<Record<string, unknown>> {
   return isObject(value) ? value : NOTHING;
 }

@@ -5,16 +5,16 @@ import type { Log } from "./log.ts";
 const FIRST_WAIT_MS = 1000;
 const MAX_WAIT_MS = 60_000;
 
-/** Something that should be done and isn't yet. */
+/** A failed operation that is being retried. */
 export interface Unfinished {
-  /** As a verb phrase: `open the HTTP API`. */
+  /** The operation, as a verb phrase: `open the HTTP API`. */
   readonly what: string;
   readonly problem: string;
-  /** Wall clock when it failed first, milliseconds since 1970. */
+  /** Time of the first failure in Unix milliseconds. */
   readonly since: number;
 }
 
-/** What failed and is tried again, so that no error is logged and then forgotten. */
+/** Retries failed operations and tracks them until they succeed. */
 export class Retries {
   readonly #clock: Clock;
   readonly #log: Log;
@@ -27,15 +27,17 @@ export class Retries {
     this.#log = log;
   }
 
-  /** Does `work` now, and while it throws again after waits that double. Of several calls for the same thing only the
-   *  last call counts. Resolves after the first attempt. */
+  /**
+   * Runs `work` and retries it with exponential backoff. Cancels any scheduled retry of the same operation. Resolves
+   * after the first attempt.
+   */
   attempt(what: string, work: () => void | Promise<void>): Promise<void> {
     this.#waits.get(what)?.();
     this.#waits.delete(what);
     return this.#try(what, work, FIRST_WAIT_MS);
   }
 
-  /** Notes how something stands that tries itself again: its problem, or undefined once it is done. */
+  /** Records the status of an operation that handles its own retries. Pass undefined once it succeeds. */
   note(what: string, problem: string | undefined): void {
     const before = this.#unfinished.get(what);
     if (problem === undefined) {
@@ -50,7 +52,7 @@ export class Retries {
     return [...this.#unfinished.values()];
   }
 
-  /** Tries nothing any more. */
+  /** Cancels all retries. */
   stop(): void {
     this.#isStopped = true;
     for (const cancel of this.#waits.values()) cancel();

@@ -1,6 +1,6 @@
 import { formatIp, formatPrefix, tryParseIp, tryParsePrefix } from "./address.ts";
 
-/** What is wrong with a value, and where in it: `ports[3].protocol`. */
+/** A validation error at a field path such as `ports[3].protocol`. */
 export class ShapeError extends Error {
   readonly at: string;
   readonly problem: string;
@@ -13,11 +13,13 @@ export class ShapeError extends Error {
   }
 }
 
-/** Takes a value of unknown origin and gives it back as T in canonical form, or throws a ShapeError that names the
- *  place `at`. Parsers never change what they are given. */
+/**
+ * Validates an untrusted value and returns its canonical form, or throws a ShapeError for the path `at`. Parsers never
+ * modify their input.
+ */
 export type Parser<T> = (value: unknown, at: string) => T;
 
-/** A field that may be missing (or undefined), and then stays missing. */
+/** An optional field. If it is missing or undefined, the result omits it. */
 export interface Maybe<T> {
   readonly maybe: Parser<T>;
 }
@@ -33,7 +35,7 @@ export function maybe<T>(parser: Parser<T>): Maybe<T> {
 
 const CONTROL = /\p{Cc}/u;
 
-/** Text without control characters, `least` … `most` UTF-16 units long, that is valid Unicode. */
+/** Accepts a well-formed Unicode string of `min` to `max` UTF-16 code units without control characters. */
 export function text(most: number, least = 1): Parser<string> {
   return (value, at) => {
     if (typeof value !== "string") throw new ShapeError(at, `expected text, got ${kindOf(value)}`);
@@ -45,7 +47,7 @@ export function text(most: number, least = 1): Parser<string> {
   };
 }
 
-/** Text that matches `pattern` as a whole; `expected` says so in words. */
+/** Accepts a string that matches `pattern`. `expected` describes the pattern in error messages. */
 export function matching(pattern: RegExp, expected: string, most: number): Parser<string> {
   const plain = text(most);
   return (value, at) => {
@@ -55,11 +57,10 @@ export function matching(pattern: RegExp, expected: string, most: number): Parse
   };
 }
 
-/** A whole number. */
 export function integer(least: number, most: number): Parser<number> {
   return (value, at) => {
     if (typeof value !== "number" || !Number.isSafeInteger(value) || value < least || value > most)
-      throw new ShapeError(at, `expected a whole number ${least} to ${most}, got ${quote(value)}`);
+      throw new ShapeError(at, `expected an integer from ${least} to ${most}, got ${quote(value)}`);
     return value;
   };
 }
@@ -69,7 +70,7 @@ export function flag(value: unknown, at: string): boolean {
   return value;
 }
 
-/** One of a few words. */
+/** Accepts one of the given strings. */
 export function oneOf<const T extends string>(...words: readonly T[]): Parser<T> {
   return (value, at) => {
     const found = words.find((word) => word === value);
@@ -78,7 +79,7 @@ export function oneOf<const T extends string>(...words: readonly T[]): Parser<T>
   };
 }
 
-/** Every empty list: most tasks have several. */
+/** Shared by all empty lists to save memory, because most tasks have several. */
 const NOTHING: readonly never[] = [];
 
 export function list<T>(item: Parser<T>, most: number, least = 0): Parser<readonly T[]> {
@@ -90,8 +91,10 @@ export function list<T>(item: Parser<T>, most: number, least = 0): Parser<readon
   };
 }
 
-/** Gives what it gave last when it is equal: what facts that come one after the other have in common, such as the agent
- *  of a node's tasks, is then in memory once. */
+/**
+ * Reuses the previous result if the new one is equal. Consecutive facts then share common values in memory, such as the
+ * agent of a node's tasks.
+ */
 export function repeated<T>(parser: Parser<T>): Parser<T> {
   let last: T | undefined;
   return (value, at) => {
@@ -101,7 +104,7 @@ export function repeated<T>(parser: Parser<T>): Parser<T> {
   };
 }
 
-/** A list in which order says nothing: comes out sorted by UTF-16 units, each once. */
+/** Accepts a list of strings, removes duplicates and sorts it by UTF-16 code unit. */
 export function textSet(item: Parser<string>, most: number): Parser<readonly string[]> {
   const all = list(item, most);
   return (value, at) => {
@@ -110,7 +113,7 @@ export function textSet(item: Parser<string>, most: number): Parser<readonly str
   };
 }
 
-/** A map from text to text, keys sorted. */
+/** Accepts a string-to-string map and sorts its keys. */
 export function textRecord(item: Parser<string>, most: number): Parser<Readonly<Record<string, string>>> {
   return (value, at) => {
     const names = Object.keys(plainObject(value, at)).sort();
@@ -119,7 +122,7 @@ export function textRecord(item: Parser<string>, most: number): Parser<Readonly<
   };
 }
 
-/** An object with the fields of `shape`. Fields that it doesn't know are dropped, or refused when `strict`. */
+/** Accepts an object with the fields in `shape`. Unknown fields are dropped, or rejected in strict mode. */
 export function object<T>(shape: Shape<T>, strict: "strict" | "lenient" = "lenient"): Parser<T> {
   const fields = Object.entries(shape) as readonly [string, Parser<unknown> | Maybe<unknown>][];
   const known = new Set(fields.map(([name]) => name));
@@ -127,7 +130,7 @@ export function object<T>(shape: Shape<T>, strict: "strict" | "lenient" = "lenie
     const given = plainObject(value, at);
     const unknown = strict === "strict" ? Object.keys(given).find((name) => !known.has(name)) : undefined;
     if (unknown !== undefined)
-      throw new ShapeError(join(at, unknown), `is not a known key; known are ${[...known].join(", ")}`);
+      throw new ShapeError(join(at, unknown), `is not a known key; expected one of ${[...known].join(", ")}`);
     const found: Record<string, unknown> = {};
     for (const [name, parser] of fields) {
       const field = fieldOf(given, name);
@@ -139,15 +142,15 @@ export function object<T>(shape: Shape<T>, strict: "strict" | "lenient" = "lenie
   };
 }
 
-/** IPv4 or IPv6 address in canonical text. */
+/** Accepts an IPv4 or IPv6 address and returns its canonical form. */
 export function ipText(value: unknown, at: string): string {
   const ip = typeof value === "string" ? tryParseIp(value) : undefined;
   if (ip === undefined) throw new ShapeError(at, `expected an IP address, got ${quote(value)}`);
-  // IPv4 has one spelling; the given text is in one piece, where a formatted one is a rope of seven.
+  // Valid IPv4 input is already canonical. Reuse the flat string, because formatting builds a seven-part rope.
   return ip.family === 4 ? String(value) : formatIp(ip);
 }
 
-/** Address with prefix length in canonical text, of one family when given. */
+/** Accepts CIDR notation, optionally for one family only, and returns its canonical form. */
 export function prefixText(family?: 4 | 6): Parser<string> {
   return (value, at) => {
     const prefix = typeof value === "string" ? tryParsePrefix(value) : undefined;
@@ -160,14 +163,13 @@ export function prefixText(family?: 4 | 6): Parser<string> {
   };
 }
 
-/** The value as an object with named fields. */
 function plainObject(value: unknown, at: string): object {
   if (typeof value !== "object" || value === null || Array.isArray(value))
     throw new ShapeError(at, `expected an object, got ${kindOf(value)}`);
   return value;
 }
 
-/** What an object has under a name of its own, not under one that every object inherits. */
+/** Returns an own property, ignoring inherited properties. */
 export function fieldOf(value: unknown, name: string): unknown {
   if (typeof value !== "object" || value === null || !Object.hasOwn(value, name)) return undefined;
   return (value as Readonly<Record<string, unknown>>)[name];
@@ -177,7 +179,7 @@ function join(at: string, name: string): string {
   return at === "" ? name : `${at}.${name}`;
 }
 
-/** A value in a message, cut to a readable length. */
+/** Formats and truncates a value for an error message. */
 function quote(value: unknown): string {
   const words = typeof value === "object" ? kindOf(value) : (JSON.stringify(value) ?? kindOf(value));
   return words.length > 80 ? `${words.slice(0, 80)}…` : words;

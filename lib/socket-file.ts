@@ -1,22 +1,24 @@
 import { chmodSync, renameSync, rmSync, statSync } from "node:fs";
 import { messageOf, NetError } from "./error.ts";
 
-/** A server behind a unix socket's file. */
+/** A server that listens on a Unix socket. */
 export interface SocketFile<Server> {
   readonly server: Server;
-  /** Removes the file, unless a later process has replaced it by its own. */
+  /** Removes the socket file, unless another process has replaced it. */
   remove(): void;
 }
 
-/** Lets a server `listen` at `path`, for root only. It takes the place of a file that is there in one step, so that
- *  clients find a socket at all times. Throws `io` when it can't listen. */
+/**
+ * Starts a server on a root-only socket at `path`. Replaces an existing socket file atomically, so that clients always
+ * find one. Throws `io` on failure.
+ */
 export function listenAt<Server extends { stop(closeActive: boolean): unknown }>(
   path: string,
   listen: (unix: string) => Server,
 ): SocketFile<Server> {
-  // Docker discovers files that end in .sock; this one doesn't yet.
+  // The suffix hides the temporary socket from Docker, which discovers plugins by their .sock files.
   const temporary = `${path}.${process.pid}.tmp`;
-  // Makes the file root's from the first moment.
+  // Restrict access from the moment the socket is created.
   const umask = process.umask(0o177);
   let server: Server | undefined;
   try {

@@ -1,4 +1,4 @@
-/** The whole of a stream; undefined, without reading on, when it has more than `limit` bytes. */
+/** Reads a stream to its end. Stops and returns undefined if it exceeds `limit` bytes. */
 export async function readWhole(
   stream: AsyncIterable<Uint8Array> | null,
   limit: number,
@@ -13,7 +13,7 @@ export async function readWhole(
   return Buffer.concat(parts);
 }
 
-/** The beginning of what a program writes, as text. The rest is read, too, so that the program can end. */
+/** Returns the first `limit` bytes of a process's output as text. Drains the rest so that the process can exit. */
 export async function readStart(stream: AsyncIterable<Uint8Array>, limit = 1 << 20): Promise<string> {
   const parts: Uint8Array[] = [];
   let size = 0;

@@ -1,20 +1,22 @@
 import { closeSync, constants, fstatSync, openSync, readSync } from "node:fs";
 import { NetError } from "./error.ts";
 
-/** Bytes of a hand-written file at most, unless the caller says otherwise. */
+/** Default maximum file size in bytes. */
 const LIMIT = 16 << 20;
 const CHUNK = 64 << 10;
-/** How long to wait for whoever writes into a pipe, milliseconds. */
+/** Maximum total wait for data from a pipe. */
 const WAIT_MS = 5000;
 const POLL_MS = 10;
 
-/** Reads a file that a person, or their tools, wrote; undefined when there is none. Never hangs and never fills the
- *  memory: directories, devices and named pipes are refused, and so is more than `limit` bytes. A shell's `<(command)`
- *  has a name of the process's own descriptors, and `WAIT_MS` to be written to. Throws a NetError. */
+/**
+ * Reads a user-supplied file with bounded time and memory, or returns undefined if it is missing. Throws a NetError for
+ * directories, devices, named pipes and files larger than `limit` bytes. Inherited pipes, such as a shell's
+ * `<(command)`, are accepted with a timeout of `WAIT_MS`.
+ */
 export function readTextFile(path: string, limit = LIMIT): Uint8Array | undefined {
   let descriptor: number;
   try {
-    // Without O_NONBLOCK, opening a named pipe waits for whoever writes into it.
+    // Without O_NONBLOCK, opening a named pipe blocks until it has a writer.
     descriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
   } catch (error) {
     if (isCode(error, "ENOENT") || isCode(error, "ENOTDIR")) return undefined;
@@ -23,7 +25,7 @@ export function readTextFile(path: string, limit = LIMIT): Uint8Array | undefine
   try {
     const stat = fstatSync(descriptor);
     const isOwnPipe = stat.isFIFO() && /^\/(?:dev|proc\/(?:self|\d+))\/(?:fd\/\d+|stdin)$/.test(path);
-    if (!stat.isFile() && !isOwnPipe) throw refusal(path, `it is a ${kindOf(stat)}`, "name a file");
+    if (!stat.isFile() && !isOwnPipe) throw refusal(path, `the path is a ${kindOf(stat)}`, "specify a regular file");
     return readAll(descriptor, path, limit);
   } catch (error) {
     throw error instanceof NetError ? error : systemError(path, error);
@@ -32,13 +34,13 @@ export function readTextFile(path: string, limit = LIMIT): Uint8Array | undefine
   }
 }
 
-/** The same as text. */
+/** Like {@link readTextFile}, but decodes the content as UTF-8. */
 export function readText(path: string, limit?: number): string | undefined {
   const bytes = readTextFile(path, limit);
   return bytes === undefined ? undefined : new TextDecoder().decode(bytes);
 }
 
-/** The last lines of a file that may be long, such as a log; undefined when there is none. */
+/** Reads the last lines of a potentially large file, such as a log. Returns undefined if it cannot be opened. */
 export function readLastLines(path: string, lines: number): string[] | undefined {
   let descriptor: number;
   try {
@@ -63,18 +65,20 @@ function readAll(descriptor: number, path: string, limit: number): Uint8Array {
     const count = tryRead(descriptor, part);
     if (count === 0) return Buffer.concat(parts, length);
     if (count === undefined) {
-      if (waited >= WAIT_MS) throw refusal(path, `nothing came through it in ${WAIT_MS / 1000} s`, "name a file");
+      if (waited >= WAIT_MS)
+        throw refusal(path, `timed out after waiting ${WAIT_MS / 1000} s for the pipe`, "specify a regular file");
       Bun.sleepSync(POLL_MS);
       waited += POLL_MS;
       continue;
     }
     parts.push(part.subarray(0, count));
     length += count;
-    if (length > limit) throw refusal(path, `it is larger than ${limit} bytes`, "see whether it is the right file");
+    if (length > limit)
+      throw refusal(path, `the file is larger than ${limit} bytes`, "check that you specified the right file");
   }
 }
 
-/** Undefined when nothing is there yet. */
+/** Returns undefined if no data is available yet. */
 function tryRead(descriptor: number, into: Uint8Array): number | undefined {
   try {
     return readSync(descriptor, into);
@@ -103,7 +107,7 @@ function systemError(path: string, cause: unknown): NetError {
   const isDenied = errno === "EACCES" || errno === "EPERM";
   return new NetError(isDenied ? "permission" : "io", {
     tried: `read ${path}`,
-    said: isDenied ? "this user may not read it" : errno,
+    said: isDenied ? "permission denied" : errno,
     errno,
     cause,
   });

@@ -1,7 +1,9 @@
 import { type Clock, systemClock } from "./clock.ts";
 
-/** What `work` gives, or after `limitMs` what `tooLate` gives. Leaves no timer behind, which would keep the process
- *  alive. */
+/**
+ * Returns the result of `work`, or of `onTimeout` after `limitMs`. Always cancels the timer, which would otherwise keep
+ * the process alive.
+ */
 export function withTimeLimit<T>(
   limitMs: number,
   work: Promise<T>,

@@ -1,17 +1,19 @@
 import { type Clock, systemClock } from "./clock.ts";
 
-/** Time that long work may take before what is due meanwhile comes first: probes of gossip, queries, repairs. */
+/** How long a job may run before it yields to gossip probes, queries and repairs. */
 export const TURN_MS = 8;
 
-/** Who waits for a turn. All long work of a process shares this queue, so that the event loop is free between any two
- *  turns, however much is asked for at once. */
+/**
+ * Jobs waiting for a time slice. The queue is shared by the whole process, so that the event loop runs between any two
+ * slices regardless of the number of jobs.
+ */
 const waiting: (() => void)[] = [];
 
-/** A part of long work. Ask `isOver` after each step, and wait for `next` when it is. */
+/** A time slice of a long-running job. Check `isOver` after each step, and await `next` if it is true. */
 export class Turn {
   #end = 0;
 
-  /** Resolves when the work may begin. */
+  /** Waits for the job's first time slice. */
   static async begin(): Promise<Turn> {
     const turn = new Turn();
     await turn.next();
@@ -22,7 +24,7 @@ export class Turn {
     return systemClock.monotonic() >= this.#end;
   }
 
-  /** Does `work` for each item. `items` must not change meanwhile. */
+  /** Calls `work` for each item, yielding as needed. `items` must not change during the iteration. */
   async each<T>(items: Iterable<T>, work: (item: T) => void): Promise<void> {
     for (const item of items) {
       if (this.isOver) await this.next();
@@ -30,7 +32,7 @@ export class Turn {
     }
   }
 
-  /** Resolves when everything else that is due has been done, and it is this work's turn again. */
+  /** Yields to the event loop and waits for the job's next time slice. */
   async next(): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     waiting.push(resolve);
@@ -42,16 +44,16 @@ export class Turn {
 
 function giveTurn(): void {
   waiting.shift()?.();
-  // After the turn that begins now: it is over when this timer can fire.
+  // This timer can fire only after the slice that was just granted has ended.
   if (waiting.length > 0) systemClock.schedule(0, giveTurn);
 }
 
-/** Does `work` for each item, in turns. `items` must not change meanwhile. */
+/** Calls `work` for each item in time slices. `items` must not change during the iteration. */
 export async function inTurns<T>(items: Iterable<T>, work: (item: T) => void): Promise<void> {
   await (await Turn.begin()).each(items, work);
 }
 
-/** Takes all steps, and lets others go on in between whenever some have taken long. What is short is done at once. */
+/** Runs an iterator to completion, yielding to the event loop after each time slice. Short jobs never yield. */
 export async function inSteps<T>(steps: Iterator<unknown, T>, clock: Clock): Promise<T> {
   for (let since = clock.monotonic(); ; ) {
     const step = steps.next();

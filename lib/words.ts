@@ -1,4 +1,4 @@
-/** The words of a setting that are separated by commas or white space. */
+/** Splits a setting at commas and whitespace. */
 export function wordsOf(text: string): string[] {
   return text.split(/[\s,]+/).filter((word) => word !== "");
 }

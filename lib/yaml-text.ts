@@ -3,13 +3,13 @@ import { codeOf, INVISIBLE, Mistake, type Place } from "./encoding.ts";
 
 type Content = ReturnType<typeof parseDocument>;
 
-/** A YAML 1.2 document: its value, and where each part of it stands. */
+/** A parsed YAML 1.2 document with source positions. */
 export interface YamlText {
   readonly value: unknown;
   placeOf(path: readonly string[]): Place;
 }
 
-/** Throws a {@link Mistake}. */
+/** Throws a {@link DocumentError} if the text is invalid. */
 export function yamlText(text: string): YamlText {
   const lines = new LineCounter();
   const content = parseDocument(text, { lineCounter: lines, version: "1.2", merge: false });
@@ -23,26 +23,31 @@ export function yamlText(text: string): YamlText {
     if (spaced !== undefined) return yamlText(spaced);
     const invisible = INVISIBLE.exec(text);
     if (invisible !== null)
-      throw new Mistake(`an invisible character (${codeOf(invisible[0])}): type a space`, placeAt(invisible.index));
+      throw new Mistake(
+        `invisible character (${codeOf(invisible[0])}): replace it with a space`,
+        placeAt(invisible.index),
+      );
     throw new Mistake(causeOf(error.code, firstLine(error.message)), placeAt(error.pos[0]));
   }
   return { value: valueIn(content, placeAt(0)), placeOf: (path) => placeAt(offsetOf(content, path)) };
 }
 
-/** YAML forbids tabs before content, since their width is undefined. Where all indentation begins with tabs, any
- *  width gives the same content; undefined where it doesn't. */
+/**
+ * Converts tab indentation, which YAML forbids, to spaces. Returns undefined if the indentation mixes tabs and spaces
+ * so that the meaning depends on the tab width.
+ */
 function withSpaces(text: string): string | undefined {
   if (/^ +\S/m.test(text) || /^\t* +\t/m.test(text)) return undefined;
   return text.replace(/^\t+/gm, (tabs) => "  ".repeat(tabs.length));
 }
 
 function causeOf(code: string, message: string): string {
-  if (code === "TAB_AS_INDENT") return "a tab before content, where other lines have spaces: use spaces";
-  if (code === "MULTIPLE_DOCS") return "a second document begins here: put it into a file of its own";
+  if (code === "TAB_AS_INDENT") return "indentation mixes tabs and spaces: use only spaces";
+  if (code === "MULTIPLE_DOCS") return "a second document begins here: move it to a separate file";
   return message;
 }
 
-/** Aliases are limited, because few bytes of them can stand for very much content. */
+/** Limits aliases, because a small document could otherwise expand to a huge value. */
 function valueIn(content: Content, start: Place): unknown {
   try {
     return content.toJS({ maxAliasCount: 100 });
@@ -51,7 +56,7 @@ function valueIn(content: Content, start: Place): unknown {
   }
 }
 
-/** Where a place is: the deepest part of it that is there, since what is missing is nowhere. */
+/** Returns the offset of the node at `path`, or of its nearest existing ancestor. */
 function offsetOf(content: Content, path: readonly string[]): number {
   let node: unknown = content.contents;
   let offset = 0;

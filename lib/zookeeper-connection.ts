@@ -1,21 +1,18 @@
-/** What we need of the inside of node-zookeeper-client, whose version is pinned. */
+/** The internals of node-zookeeper-client that this module patches. The library version is pinned. */
 interface ConnectionManager {
   readonly socket?: { destroy(): void } | null;
-  /** The beginning of an answer. */
+  /** A partially received response. */
   pendingBuffer: Uint8Array | null;
   findNextServer(connect: (server: unknown) => void): void;
   onSocketData(bytes: Uint8Array): void;
 }
 
 /**
- * Keeps a client's connection from ending the process. Left alone, the library
- *
- * - throws in the socket's handler at an answer that it can't read;
- * - makes such answers itself: it connects once more after it was closed, and joins half an answer of a connection
- *   that broke to the first one of the next;
- * - keeps its socket forever when the server doesn't answer the request to close.
- *
- * Returns what ends the connection for good.
+ * Patches a client so that connection errors cannot crash the process. Returns a function that closes the connection
+ * permanently. The unpatched library:
+ * - Throws from its socket handler if it cannot parse a response.
+ * - Causes such responses by reconnecting after close and by keeping partial data from a broken connection.
+ * - Leaks its socket if the server does not acknowledge the close request.
  */
 export function guardConnection(client: object): () => void {
   const manager: ConnectionManager = Reflect.get(client, "connectionManager");
@@ -31,7 +28,7 @@ export function guardConnection(client: object): () => void {
     try {
       onSocketData.call(manager, bytes);
     } catch {
-      // Requests under way fail as at any loss of the connection.
+      // Pending requests fail as they do after any connection loss.
       manager.socket?.destroy();
     }
   };

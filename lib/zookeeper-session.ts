@@ -7,8 +7,10 @@ import type { ZooKeeperUrl } from "./zookeeper-url.ts";
 export interface SessionOptions {
   readonly url: ZooKeeperUrl;
   readonly clock: Clock;
-  /** Milliseconds of silence after which ZooKeeper ends the session and removes its ephemeral znodes; also the longest
-   *  wait for any answer. */
+  /**
+   * The session timeout, after which ZooKeeper expires a silent session and removes its ephemeral znodes. Also used as
+   * the request timeout.
+   */
   readonly sessionMs: number;
 }
 
@@ -18,21 +20,23 @@ export type Write =
   | { readonly do: "set"; readonly path: string; readonly data: Uint8Array }
   | { readonly do: "remove"; readonly path: string };
 
-/** A znode's content and how often it was set. */
+/** A znode's data and version. */
 export interface Content {
   readonly data: Uint8Array;
   readonly version: number;
 }
 
-/** How long a server may take to admit a session, milliseconds. The client library doesn't try another one under Bun
- *  once a server has refused it (the socket never reports its end), so that each attempt gets a session of its own. */
+/**
+ * Timeout for establishing a session. Each attempt uses a new session: under Bun, a refused socket never reports that
+ * it has closed, so the library does not fail over to another server.
+ */
 const CONNECT_MS = 3000;
-/** Longest wait between the library's own attempts, milliseconds. */
+/** Maximum delay between the library's own connection attempts. */
 const SPIN_MS = 500;
 
 type Callback<T> = (error: Error | Exception | null, result: T) => void;
 
-/** What ZooKeeper's answers mean to us (KeeperException.Code). */
+/** Maps ZooKeeper error codes (KeeperException.Code) to NetError codes. */
 const MEANING: Readonly<Record<number, ErrorCode>> = {
   [Exception.CONNECTION_LOSS]: "unavailable",
   [Exception.OPERATION_TIMEOUT]: "timeout",
@@ -45,16 +49,16 @@ const MEANING: Readonly<Record<number, ErrorCode>> = {
 };
 
 /**
- * One ZooKeeper session with promises and time limits. The client library itself waits forever for a server that
- * accepts connections and doesn't answer, and takes version 0 in a condition for "any"; so every request here has a
- * limit, and callers make no condition on version 0.
+ * A promise-based ZooKeeper session. Every request has a timeout, because the library waits forever for a server that
+ * accepts connections but does not respond. Callers must not use version 0 in a condition, because the library treats
+ * it as "any version".
  */
 export class ZooKeeperSession {
   readonly #client: Client;
   readonly #options: SessionOptions;
   readonly #hangUp: () => void;
   readonly #acl: ACL[];
-  /** Who waits for an answer, or wants to know. A promise would collect the reactions of every request of months. */
+  /** Notified when the session ends. A shared promise would retain a callback for every request ever made. */
   readonly #listeners = new Set<(reason: NetError) => void>();
   #ended: NetError | undefined;
   #disconnected: Cancel | undefined;
@@ -69,8 +73,9 @@ export class ZooKeeperSession {
     if (url.credentials !== undefined) this.#client.addAuthInfo("digest", Buffer.from(url.credentials));
   }
 
-  /** Connects to any server of the ensemble. Rejects with NetError `unavailable` when none answers in time, and as soon
-   *  as `signal` aborts. */
+  /**
+   * Connects to any server in the ensemble. Rejects with an `unavailable` NetError on timeout or if `signal` aborts.
+   */
   static async open(options: SessionOptions, signal: AbortSignal): Promise<ZooKeeperSession> {
     const session = new ZooKeeperSession(options);
     const connected = Promise.withResolvers<void>();
@@ -87,22 +92,24 @@ export class ZooKeeperSession {
     }
   }
 
-  /** Calls `listener` once when the session is over: expired, not admitted, closed, or without a connection for its
-   *  whole time. At once when it is over already. Returns what calls that off. */
+  /**
+   * Calls `listener` once when the session expires, fails to authenticate, is closed or stays disconnected for the
+   * session timeout. If the session has already ended, calls it immediately. Returns an unsubscribe function.
+   */
   whenEnded(listener: (reason: NetError) => void): Cancel {
     if (this.#ended !== undefined) listener(this.#ended);
     else this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Makes a persistent znode and its parents; fine when it is there. */
+  /** Creates a persistent znode and its parents unless they exist. */
   async makePath(path: string): Promise<void> {
-    await this.#call<string>(`make ${path}`, (done) => this.#client.mkdirp(path, this.#acl, done));
+    await this.#call<string>(`create ${path}`, (done) => this.#client.mkdirp(path, this.#acl, done));
   }
 
-  /** Makes a znode that vanishes with the session; its name is `prefix` and ten digits that grow. Returns the path. */
+  /** Creates an ephemeral znode named `prefix` plus a ten-digit sequence number, and returns its path. */
   createEphemeral(prefix: string, data: Uint8Array): Promise<string> {
-    return this.#call(`make ${prefix}`, (done) =>
+    return this.#call(`create ${prefix}`, (done) =>
       this.#client.create(prefix, Buffer.from(data), this.#acl, CreateMode.EPHEMERAL_SEQUENTIAL, done),
     );
   }
@@ -111,13 +118,15 @@ export class ZooKeeperSession {
     return this.#call(`list ${path}`, (done) => this.#client.getChildren(path, done));
   }
 
-  /** The same; `changed` is then called once when there may be others. One function for all calls of a session: the
-   *  library keeps each that it is given until it fires. */
+  /**
+   * Lists a znode's children and calls `changed` once when they may have changed. Pass the same function on every call,
+   * because the library retains each watcher until it fires.
+   */
   watchChildren(path: string, changed: () => void): Promise<string[]> {
     return this.#call(`list ${path}`, (done) => this.#client.getChildren(path, changed, done));
   }
 
-  /** Undefined when there is no such znode. */
+  /** Returns undefined if the znode does not exist. */
   async read(path: string): Promise<Content | undefined> {
     try {
       return await this.#call<Content>(`read ${path}`, (done) =>
@@ -131,7 +140,7 @@ export class ZooKeeperSession {
     }
   }
 
-  /** Overwrites a znode and returns its new version: 1 for the first time, one more for each. */
+  /** Overwrites a znode and returns its new version, which is 1 after the first write. */
   async set(path: string, data: Uint8Array): Promise<number> {
     const stat = await this.#call<{ readonly version: number }>(`write ${path}`, (done) =>
       this.#client.setData(path, Buffer.from(data), done),
@@ -139,9 +148,9 @@ export class ZooKeeperSession {
     return stat.version;
   }
 
-  /** Carries out all writes or none, and none unless `path` has `version`, which must not be 0: NetError `conflict`. */
+  /** Applies all writes atomically if `path` has `version`, or else throws `conflict`. `version` must not be 0. */
   async commit(path: string, version: number, writes: readonly Write[]): Promise<void> {
-    if (version === 0) throw new Error("the library takes version 0 for any version");
+    if (version === 0) throw new Error("cannot check version 0: the ZooKeeper client treats it as any version");
     const transaction = this.#client.transaction().check(path, version);
     for (const write of writes) {
       if (write.do === "create") transaction.create(write.path, Buffer.from(write.data), this.#acl);
@@ -152,23 +161,25 @@ export class ZooKeeperSession {
   }
 
   exists(path: string): Promise<boolean> {
-    return this.#call(`look for ${path}`, (done) =>
+    return this.#call(`check for ${path}`, (done) =>
       this.#client.exists(path, (error, stat) => done(error, stat !== null && stat !== undefined)),
     );
   }
 
-  /** True when the znode is there; `gone` is then called once when that may have changed. */
+  /** Returns whether the znode exists. If so, calls `gone` once when it may have been deleted. */
   watch(path: string, gone: () => void): Promise<boolean> {
     return this.#call(`watch ${path}`, (done) =>
       this.#client.exists(path, gone, (error, stat) => done(error, stat !== null && stat !== undefined)),
     );
   }
 
-  /** Ends the session, so that its ephemeral znodes go at once. Resolves when the server has confirmed, or after the
-   *  time limit; harmless when it is over. */
+  /**
+   * Closes the session, which removes its ephemeral znodes immediately. Resolves when the server confirms or the
+   * timeout expires. Safe to call after the session has ended.
+   */
   async close(): Promise<void> {
     this.#disconnected?.();
-    this.#end(failure("unavailable", "use the ZooKeeper session", "it was closed"));
+    this.#end(failure("unavailable", "use the ZooKeeper session", "the session was closed"));
     const closed = Promise.withResolvers<void>();
     this.#client.once("disconnected", () => closed.resolve());
     if (this.#client.getState() !== State.SYNC_CONNECTED) closed.resolve();
@@ -183,12 +194,13 @@ export class ZooKeeperSession {
     this.#disconnected?.();
     this.#disconnected = undefined;
     if (this.#ended !== undefined) return;
-    if (state === State.EXPIRED) this.#end(failure("unavailable", "use the ZooKeeper session", "it has expired"));
+    if (state === State.EXPIRED)
+      this.#end(failure("unavailable", "use the ZooKeeper session", "the session has expired"));
     if (state === State.AUTH_FAILED) {
-      this.#end(failure("permission", "use ZooKeeper", "it refused user or password"));
+      this.#end(failure("permission", "use ZooKeeper", "the server rejected the username or password"));
     }
     if (state !== State.DISCONNECTED) return;
-    // The servers end a session that is silent for its time; without a connection we don't hear of it.
+    // A disconnected client is not notified when its session expires, so track the timeout locally.
     this.#disconnected = this.#options.clock.schedule(this.#options.sessionMs, () => {
       this.#end(failure("unavailable", "use the ZooKeeper session", "the connection was lost for too long"));
     });
@@ -210,17 +222,17 @@ export class ZooKeeperSession {
     return this.#within(tried, promise, this.#options.sessionMs);
   }
 
-  /** Fails after the time limit, and as soon as the session is over. */
+  /** Rejects on timeout or as soon as the session ends. */
   async #within<T>(tried: string, promise: Promise<T>, limitMs: number, signal?: AbortSignal): Promise<T> {
     const limit = Promise.withResolvers<never>();
     const cancel = this.#options.clock.schedule(limitMs, () => {
-      limit.reject(failure("unavailable", tried, `no answer within ${limitMs} ms`));
+      limit.reject(failure("unavailable", tried, `no response within ${limitMs} ms`));
     });
-    const abort = () => limit.reject(failure("unavailable", tried, "it was called off"));
+    const abort = () => limit.reject(failure("unavailable", tried, "the request was canceled"));
     if (signal?.aborted) abort();
     signal?.addEventListener("abort", abort);
     const forgetEnd = this.whenEnded(limit.reject);
-    // Whichever loses the race must not become an unhandled rejection.
+    // Avoid an unhandled rejection if the request fails after the timeout.
     promise.catch(() => undefined);
     try {
       return await Promise.race([promise, limit.promise]);
@@ -243,6 +255,6 @@ function zooKeeperError(tried: string, error: Error | Exception): NetError {
 }
 
 function failure(code: ErrorCode, tried: string, said: string, cause?: unknown): NetError {
-  const remedy = "see that the ZooKeeper servers run, have a quorum, and know this user";
+  const remedy = "check that the ZooKeeper servers are running, have a quorum and accept the credentials";
   return new NetError(code, { tried, said, remedy, cause });
 }

@@ -1,21 +1,21 @@
 import { NetError } from "./error.ts";
 
-/** Where a ZooKeeper ensemble is, and a part of its tree. */
+/** The address of a ZooKeeper ensemble and a path within it. */
 export interface ZooKeeperUrl {
-  /** `host:port` each. */
+  /** Servers in `host:port` form. */
   readonly servers: readonly string[];
-  /** Absolute, without a slash at its end: `/dcos-net/overlay`. */
+  /** An absolute path without a trailing slash, such as `/dcos-net/overlay`. */
   readonly path: string;
-  /** `user:password` of the digest scheme; undefined for none. */
+  /** `user:password` for digest authentication, if any. */
   readonly credentials: string | undefined;
 }
 
-/** In what the URLs of different programs differ. */
+/** Caller-specific validation rules and error text. */
 export interface ZooKeeperUrlRules {
-  /** What the URL is read for, for the refusal: `use the ZooKeeper URL`. */
+  /** The operation to name in errors, such as `use the ZooKeeper URL`. */
   readonly tried: string;
   readonly remedy: string;
-  /** A part of the path between two slashes; `.` and `..` are refused in any case. */
+  /** Matches a valid path segment. `.` and `..` are always rejected. */
   readonly segment: RegExp;
   readonly host: RegExp;
 }
@@ -23,32 +23,37 @@ export interface ZooKeeperUrlRules {
 const DEFAULT_PORT = 2181;
 const MAX_SERVERS = 32;
 
-/** A text with URLs, without their passwords. */
+/** Redacts the passwords of all URLs in `text`. */
 export function withoutPasswords(text: string): string {
   return text.replace(/(:\/\/[^:@/]*:)[^/]*@/g, "$1***@");
 }
 
-/** Reads `zk://[user:password@]host[:port],…/path`, the form of Mesos' `--zk`; the last `@` ends the password. Hosts
- *  are names and IPv4 addresses, since the client library takes no others. Throws a NetError `invalid` that doesn't
- *  repeat the password. */
+/**
+ * Parses `zk://[user:password@]host[:port],…/path`, the format of the Mesos `--zk` flag. The last `@` ends the
+ * password. The client library supports only hostnames and IPv4 addresses. Throws an `invalid` NetError that does not
+ * include the password.
+ */
 export function parseZooKeeperUrl(text: string, rules: ZooKeeperUrlRules): ZooKeeperUrl {
   const refuse = (said: string) => new NetError("invalid", { tried: rules.tried, said, remedy: rules.remedy });
   const parts = /^zk:\/\/(?:([^/]*)@)?([^/@]+)(\/[^?#]*)?$/.exec(text.trim());
-  if (parts === null) throw refuse("it doesn't have the form zk://host:port,host:port/path");
+  if (parts === null) throw refuse("the URL must have the form zk://host:port,host:port/path");
   const [, credentials, hosts = "", path = ""] = parts;
   if (credentials !== undefined && !/^[^:]+:./.test(credentials)) {
-    throw refuse("what stands before the @ isn't user:password");
+    throw refuse("the credentials before the @ must have the form user:password");
   }
   const names = hosts.split(",");
-  if (names.length > MAX_SERVERS) throw refuse(`it names ${names.length} servers, at most ${MAX_SERVERS} are allowed`);
+  if (names.length > MAX_SERVERS)
+    throw refuse(`the URL lists ${names.length} servers, but at most ${MAX_SERVERS} are allowed`);
   const servers = names.map((name) => {
     const server = serverOf(name.trim(), rules.host);
     if (server !== undefined) return server;
-    throw refuse(`${JSON.stringify(name.slice(0, 60))} isn't host:port, with a name or an IPv4 address as host`);
+    throw refuse(
+      `${JSON.stringify(name.slice(0, 60))} must have the form host:port, with a hostname or an IPv4 address`,
+    );
   });
   const [root, ...segments] = path.replace(/\/+$/, "").split("/");
   const isPath = root === "" && segments.length > 0 && segments.every((segment) => isSegment(segment, rules.segment));
-  if (!isPath) throw refuse("it needs a path");
+  if (!isPath) throw refuse("the URL path is missing or invalid");
   return { servers, path: `/${segments.join("/")}`, credentials };
 }
 

@@ -7,31 +7,38 @@ const BPF_LINK_TYPE_CGROUP = 3;
 const LINK_INFO_BYTES = 32;
 const EPERM = 1;
 
-/** A program attached to a control group (BPF_LINK_CREATE, Linux 5.7). It stays attached as long as a process holds a
- *  descriptor of the link or it is pinned. Other programs on the same hook run besides, unless
- *  one was attached to have it for itself. */
+/**
+ * Attaches a program to a cgroup (BPF_LINK_CREATE, Linux 5.7) for as long as the link is open or pinned. The program
+ * shares its hook with other programs, unless one of them was attached exclusively.
+ */
 export class CgroupLink {
   private constructor(readonly descriptor: number) {}
 
-  /** Attaches a program to a control group, which `folder` is a descriptor of. */
+  /** Attaches a program to the cgroup whose directory is open as `cgroupFd`. */
   static attach(program: number, folder: number, hook: CgroupHook): CgroupLink {
     const attribute = bpfAttribute({ u32: { 0: program, 4: folder, 8: attachTypeOf(hook) } });
     const result = tryBpf("linkCreate", attribute);
     if (result >= 0) return new CgroupLink(result);
-    const tried = `attach a BPF program to ${hook} of a control group`;
+    const tried = `attach a BPF program to cgroup hook ${hook}`;
     if (result !== -EPERM) throw bpfError(-result, { tried });
-    const said = "not allowed, or another program has this hook for itself";
-    throw bpfError(EPERM, { tried, said, remedy: "run as root; `bpftool cgroup tree` shows other programs" });
+    const said = "permission denied, or another program is attached exclusively";
+    throw bpfError(EPERM, {
+      tried,
+      said,
+      remedy: "run as root, and check for other programs with `bpftool cgroup tree`",
+    });
   }
 
-  /** The link that is pinned at `path`; undefined when there is none. */
+  /** Opens the link pinned at `path`, if any. */
   static pinned(path: string): CgroupLink | undefined {
     const descriptor = pinnedBpf(path);
     return descriptor === undefined ? undefined : new CgroupLink(descriptor);
   }
 
-  /** struct bpf_link_info: type, id, prog_id, then cgroup_id and attach_type. Undefined for any other kind of link. A
-   *  link whose control group is gone, or that was detached, has the control group 0. */
+  /**
+   * Reads struct bpf_link_info (type, id, prog_id, cgroup_id, attach_type). Returns undefined for other link types.
+   * `cgroup` is 0 if the link was detached or the cgroup was removed.
+   */
   info():
     | { readonly id: number; readonly program: number; readonly cgroup: bigint; readonly attachType: number }
     | undefined {
@@ -45,12 +52,12 @@ export class CgroupLink {
     };
   }
 
-  /** Puts another program in place of the present one; no call goes without one or the other. */
+  /** Atomically replaces the attached program. */
   update(program: number): void {
     bpf("replace an attached BPF program", "linkUpdate", bpfAttribute({ u32: { 0: this.descriptor, 4: program } }));
   }
 
-  /** Takes the program off, whoever else holds the link. */
+  /** Detaches the program, even if other processes have the link open. */
   detach(): void {
     bpf("detach a BPF program", "linkDetach", bpfAttribute({ u32: { 0: this.descriptor } }));
   }

@@ -2,9 +2,9 @@ import { fromCString } from "../../lib/bytes.ts";
 import { addressOf, trySystemCall } from "../ffi.ts";
 import { BPF_NAME_MAX, bpfAttribute, bpfError, bpfInfo, pinBpf, pinnedBpf, tryBpf } from "./syscall.ts";
 
-/** Kinds of maps (linux/bpf.h, enum bpf_map_type). An `lru-hash` makes room by itself when it is full. */
+/** Map types (linux/bpf.h, enum bpf_map_type). A full `lru-hash` evicts old elements automatically. */
 const TYPE = { hash: 1, array: 2, "lru-hash": 9 } as const;
-/** The kernel takes memory for an element when it comes, not for all at once. Not possible for the other kinds. */
+/** Allocates elements on demand. Of the types above, only `hash` supports this flag. */
 const BPF_F_NO_PREALLOC = 1;
 const MAP_INFO_BYTES = 40;
 
@@ -14,7 +14,7 @@ const E2BIG = 7;
 const ENOSPC = 28;
 const RLIMIT_MEMLOCK = 8;
 
-/** Elements that a dump asks for at first; buckets with more make it ask for more. */
+/** Initial batch size of a dump. It grows if a hash bucket does not fit. */
 const DUMP_ELEMENTS = 4096;
 
 export interface MapSpec {
@@ -23,31 +23,31 @@ export interface MapSpec {
   readonly type: keyof typeof TYPE;
   readonly keyBytes: number;
   readonly valueBytes: number;
-  /** Most elements. */
+  /** Maximum number of elements. */
   readonly capacity: number;
 }
 
-/** Elements side by side: `count` keys, and as many values. */
+/** Packed arrays of `count` keys and values. */
 export interface MapElements {
   readonly keys: Uint8Array;
   readonly values: Uint8Array;
   readonly count: number;
 }
 
-/** A map between eBPF programs and us (bpf(2)). Holds a descriptor until {@link close}. */
+/** An eBPF map (bpf(2)). Owns a file descriptor until {@link close} is called. */
 export class BpfMap {
   readonly #key: Uint8Array;
   readonly #value: Uint8Array;
-  /** The union bpf_attr of calls on one element; their buffers stay in place, so that it is filled in only once. */
+  /** The bpf_attr for single-element calls. It is built once, because the key and value buffers never move. */
   readonly #attribute: Uint8Array;
-  /** The same without a value, which a deletion may not have. */
+  /** The bpf_attr for deletions, which must not have a value pointer. */
   readonly #deletion: Uint8Array;
 
   private constructor(
     readonly descriptor: number,
     readonly spec: MapSpec,
   ) {
-    // Over buffers of their own: a small array without one is moved when its buffer is asked for.
+    // Allocate explicit ArrayBuffers. Otherwise the runtime moves a small array when its buffer is first accessed.
     this.#key = new Uint8Array(new ArrayBuffer(spec.keyBytes));
     this.#value = new Uint8Array(new ArrayBuffer(spec.valueBytes));
     const key = addressOf(this.#key);
@@ -55,8 +55,9 @@ export class BpfMap {
     this.#deletion = bpfAttribute({ u32: { 0: descriptor }, u64: { 8: key } });
   }
 
-  /** Makes an empty map. Before Linux 5.11 maps count as locked memory, so the limit of that is lifted when it stands
-   *  in the way. */
+  /**
+   * Creates an empty map. Before Linux 5.11, maps count against RLIMIT_MEMLOCK, so this raises that limit if needed.
+   */
   static create(spec: MapSpec): BpfMap {
     const attribute = bpfAttribute({
       u32: {
@@ -74,7 +75,7 @@ export class BpfMap {
     return new BpfMap(result, spec);
   }
 
-  /** The map that is pinned at `path`; undefined when there is none, or what is there isn't such a map. */
+  /** Opens the map pinned at `path`. Returns undefined if it is missing or does not match `spec`. */
   static pinned(path: string, spec: MapSpec): BpfMap | undefined {
     const descriptor = pinnedBpf(path);
     if (descriptor === undefined) return undefined;
@@ -83,7 +84,7 @@ export class BpfMap {
     return undefined;
   }
 
-  /** The kernel's number for the map, which no other map has as long as it lives. */
+  /** The kernel's map ID, which is unique while the map exists. */
   get id(): number {
     return bpfInfo(this.descriptor, MAP_INFO_BYTES).getUint32(4, true);
   }
@@ -92,17 +93,16 @@ export class BpfMap {
     pinBpf(this.descriptor, path);
   }
 
-  /** A copy of the value; undefined when there is no such key. */
+  /** Returns a copy of the value, or undefined if the key does not exist. */
   get(key: Uint8Array): Uint8Array | undefined {
     this.#key.set(key);
     const result = tryBpf("mapLookup", this.#attribute);
     if (result === -ENOENT) return undefined;
-    if (result < 0) throw bpfError(-result, { tried: `look up in BPF map ${this.spec.name}` });
+    if (result < 0) throw bpfError(-result, { tried: `look up a key in BPF map ${this.spec.name}` });
     return this.#value.slice();
   }
 
-  /** Adds or replaces an element, in one step for the programs that read it. Throws a NetError with E2BIG when the
-   *  map is full. */
+  /** Adds or replaces an element atomically. Throws a NetError with errno E2BIG if the map is full. */
   set(key: Uint8Array, value: Uint8Array): void {
     this.#key.set(key);
     this.#value.set(value);
@@ -110,7 +110,7 @@ export class BpfMap {
     if (result < 0) throw this.#updateError(-result);
   }
 
-  /** False when there was no such key. */
+  /** Returns false if the key does not exist. */
   delete(key: Uint8Array): boolean {
     this.#key.set(key);
     const result = tryBpf("mapDelete", this.#deletion);
@@ -118,7 +118,7 @@ export class BpfMap {
     return result >= 0;
   }
 
-  /** Adds or replaces elements in order and goes on after one that is refused, which is reported to `refused`. */
+  /** Adds or replaces elements in order. Reports each rejected element to `onError` and continues. */
   setMany({ keys, values, count }: MapElements, refused: (index: number, error: Error) => void): void {
     const { keyBytes, valueBytes } = this.spec;
     for (let start = 0; start < count; ) {
@@ -134,7 +134,7 @@ export class BpfMap {
     }
   }
 
-  /** Deletes elements; those that aren't there are passed over. */
+  /** Deletes elements, ignoring missing keys. */
   deleteMany(keys: Uint8Array, count: number): void {
     for (let start = 0; start < count; ) {
       const attribute = this.#batch(keys.subarray(start * this.spec.keyBytes), count - start);
@@ -145,7 +145,7 @@ export class BpfMap {
     }
   }
 
-  /** All elements. One that is added or deleted meanwhile may be among them or not; all others are, once. */
+  /** Returns each element once. Elements added or deleted during the dump may or may not be included. */
   dump(): MapElements {
     const { keyBytes, valueBytes, capacity } = this.spec;
     const parts: MapElements[] = [];
@@ -183,11 +183,11 @@ export class BpfMap {
   #updateError(errno: number): Error {
     const tried = `write to BPF map ${this.spec.name}`;
     if (errno !== E2BIG) return bpfError(errno, { tried });
-    return bpfError(errno, { tried, said: `it is full with ${this.spec.capacity} elements` });
+    return bpfError(errno, { tried, said: `the map is full (${this.spec.capacity} elements)` });
   }
 }
 
-/** Where a batch left off: the number of elements that it has done. */
+/** Returns the number of elements that a batch operation processed. */
 function countIn(attribute: Uint8Array): number {
   return new DataView(attribute.buffer).getUint32(32, true);
 }
@@ -218,7 +218,7 @@ function joined(parts: readonly MapElements[], keyBytes: number, valueBytes: num
   return { keys, values, count };
 }
 
-/** Lifts the limit of locked memory of this process; false when that isn't allowed. */
+/** Removes the process's locked memory limit. Returns false if that is not permitted. */
 function liftMemoryLimit(): boolean {
   const unlimited = new Uint8Array(16).fill(0xff);
   return trySystemCall("prlimit64", 0, RLIMIT_MEMLOCK, unlimited, null) >= 0;

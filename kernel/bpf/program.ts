@@ -3,10 +3,10 @@ import { addressOf, trySystemCall } from "../ffi.ts";
 import { withoutSignals } from "../signal.ts";
 import { BPF_NAME_MAX, bpfAttribute, bpfError, bpfInfo, tryBpf } from "./syscall.ts";
 
-/** Kinds of programs (linux/bpf.h, enum bpf_prog_type). */
+/** Program types (linux/bpf.h, enum bpf_prog_type). */
 const TYPE = { "cgroup-sock": 9, "cgroup-sock-addr": 18 } as const;
 
-/** Where a control group runs programs (linux/bpf.h, enum bpf_attach_type), and the kind of program for it. */
+/** The attach type (linux/bpf.h, enum bpf_attach_type) and program type of each cgroup hook. */
 const HOOK = {
   connect4: { attach: 10, type: TYPE["cgroup-sock-addr"] },
   connect6: { attach: 11, type: TYPE["cgroup-sock-addr"] },
@@ -19,12 +19,12 @@ const HOOK = {
   release: { attach: 34, type: TYPE["cgroup-sock"] },
 } as const;
 
-/** The hooks of cgroup-bpf that we know, named after the system calls. `release`: a socket is closed. */
+/** Supported cgroup hooks, named after their system calls. `release` runs when a socket is closed. */
 export type CgroupHook = keyof typeof HOOK;
 
 const INSTRUCTION_BYTES = 8;
 const LOG_BYTES = 1 << 20;
-/** How much of the verifier's log an error holds: its end says what is wrong. */
+/** Errors include only the last lines of the verifier log, which explain the rejection. */
 const LOG_LINES = 25;
 const LINE_MAX = 200;
 const PROGRAM_INFO_BYTES = 80;
@@ -38,20 +38,20 @@ export interface ProgramSpec {
   readonly instructions: Uint8Array;
 }
 
-/** What the kernel says of a loaded program. */
+/** Kernel metadata for a loaded program. */
 export interface ProgramInfo {
   readonly name: string;
-  /** Numbers of the maps that it uses. */
+  /** IDs of the maps that the program uses. */
   readonly maps: readonly number[];
 }
 
-/** The number of a hook for system calls. */
 export function attachTypeOf(hook: CgroupHook): number {
   return HOOK[hook].attach;
 }
 
-/** Loads a program and gives its descriptor. A program that the verifier refuses throws a NetError with the end of its
- *  log. */
+/**
+ * Loads a program and returns its file descriptor. If the verifier rejects it, throws a NetError with the log's tail.
+ */
 export function loadProgram(spec: ProgramSpec): number {
   const result = load(spec, undefined);
   if (result >= 0) return result;
@@ -75,7 +75,7 @@ function load({ name, hook, instructions }: ProgramSpec, log: Uint8Array | undef
     u64: { 8: addressOf(instructions), 16: addressOf(license), 32: log === undefined ? 0 : addressOf(log) },
     name: [48, name],
   });
-  // The verifier gives up with EAGAIN when the thread gets a signal, and our runtime's garbage collector sends some.
+  // A signal makes the verifier fail with EAGAIN, and Bun's garbage collector sends signals.
   return withoutSignals(() => tryBpf("programLoad", attribute));
 }
 
@@ -83,17 +83,16 @@ function refusal({ name, hook }: ProgramSpec, errno: number, log: string): Error
   const tried = `load BPF program ${name} for ${hook}`;
   const lines = log.trimEnd().split("\n");
   const end = lines.slice(-LOG_LINES).map((line) => line.slice(0, LINE_MAX));
-  if (log !== "") return bpfError(errno, { tried, said: `the verifier says:\n${end.join("\n")}` });
+  if (log !== "") return bpfError(errno, { tried, said: `verifier log:\n${end.join("\n")}` });
   if (errno !== EINVAL) return bpfError(errno, { tried });
-  return bpfError(errno, { tried, said: `the kernel doesn't know ${hook}`, remedy: "it takes Linux 5.9 or later" });
+  return bpfError(errno, { tried, said: `the kernel does not support ${hook}`, remedy: "use Linux 5.9 or later" });
 }
 
-/** Lets go of a program. An attached one stays. */
+/** Closes the descriptor. An attached program remains loaded. */
 export function closeProgram(descriptor: number): void {
   trySystemCall("close", descriptor);
 }
 
-/** What a descriptor of a program stands for. */
 export function programInfo(descriptor: number): ProgramInfo {
   const maps = new Uint8Array(new ArrayBuffer(4 * MAPS_MAX));
   const info = bpfInfo(descriptor, PROGRAM_INFO_BYTES, (view) => {
@@ -108,7 +107,7 @@ export function programInfo(descriptor: number): ProgramInfo {
   };
 }
 
-/** What is known of the program with this number; undefined when there is none any more. */
+/** Returns undefined if the program no longer exists. */
 export function programInfoById(id: number): ProgramInfo | undefined {
   const descriptor = tryBpf("programById", bpfAttribute({ u32: { 0: id } }));
   if (descriptor < 0) return undefined;

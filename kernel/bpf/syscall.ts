@@ -3,7 +3,7 @@ import type { NetErrorDetails } from "../../lib/error.ts";
 import { errnoError } from "../errno.ts";
 import { addressOf, trySystemCall } from "../ffi.ts";
 
-/** Commands of bpf(2) (linux/bpf.h, enum bpf_cmd), as far as we use them. */
+/** The bpf(2) commands that we use (linux/bpf.h, enum bpf_cmd). */
 const COMMAND = {
   mapCreate: 0,
   mapLookup: 1,
@@ -24,23 +24,23 @@ const COMMAND = {
 
 export type BpfCommand = keyof typeof COMMAND;
 
-/** Longest name of a map or program, without its terminating zero (linux/bpf.h, BPF_OBJ_NAME_LEN). */
+/** Maximum length of a map or program name, excluding the NUL terminator (linux/bpf.h, BPF_OBJ_NAME_LEN). */
 export const BPF_NAME_MAX = 15;
 
 const ENOENT = 2;
 
-/** What we pass of union bpf_attr. The kernel reads what is beyond as zeros. */
+/** Size of the part of union bpf_attr that we use. The kernel treats the rest as zero. */
 const ATTRIBUTE_BYTES = 80;
 
-/** Fields of union bpf_attr by offset. Addresses of buffers are numbers: the caller keeps the buffers. */
+/** Fields of union bpf_attr, keyed by offset. Pointers are plain numbers, so the caller must keep the buffers alive. */
 export interface BpfFields {
   readonly u32?: Readonly<Record<number, number>>;
   readonly u64?: Readonly<Record<number, number>>;
-  /** Text of at most {@link BPF_NAME_MAX} bytes. */
+  /** An object name of at most {@link BPF_NAME_MAX} bytes. */
   readonly name?: readonly [offset: number, text: string];
 }
 
-/** The bytes of union bpf_attr with these fields, the others zero. */
+/** Encodes union bpf_attr. Unspecified fields are zero. */
 export function bpfAttribute({ u32 = {}, u64 = {}, name }: BpfFields): Uint8Array {
   const bytes = new Uint8Array(ATTRIBUTE_BYTES);
   const view = new DataView(bytes.buffer);
@@ -50,20 +50,19 @@ export function bpfAttribute({ u32 = {}, u64 = {}, name }: BpfFields): Uint8Arra
   return bytes;
 }
 
-/** bpf(2) with a union bpf_attr: its result, or its negated errno. */
+/** Calls bpf(2) and returns its result or a negative errno. */
 export function tryBpf(command: BpfCommand, attribute: Uint8Array): number {
   return trySystemCall("bpf", COMMAND[command], attribute, attribute.length);
 }
 
-/** Like {@link tryBpf}, but throws a NetError that says what was `tried` and, where it is known, what the kernel
- *  lacks. */
+/** Like {@link tryBpf}, but throws the error from {@link bpfError} on failure. */
 export function bpf(tried: string, command: BpfCommand, attribute: Uint8Array): number {
   const result = tryBpf(command, attribute);
   if (result < 0) throw bpfError(-result, { tried });
   return result;
 }
 
-/** A NetError for a refusal of bpf(2), with the remedy that fits it. */
+/** Creates a NetError for a failed bpf(2) call. Suggests a fix for missing kernel support or privileges. */
 export function bpfError(errno: number, details: Omit<NetErrorDetails, "errno">): Error {
   const error = errnoError(errno, details);
   const remedy = error.errno === undefined ? undefined : REMEDY[error.errno];
@@ -71,13 +70,12 @@ export function bpfError(errno: number, details: Omit<NetErrorDetails, "errno">)
 }
 
 const REMEDY: Readonly<Record<string, string>> = {
-  ENOSYS: "the kernel needs CONFIG_BPF_SYSCALL",
+  ENOSYS: "use a kernel built with CONFIG_BPF_SYSCALL",
   EPERM:
     "run as root with CAP_BPF, CAP_NET_ADMIN and CAP_PERFMON (CAP_SYS_ADMIN before Linux 5.8), outside kernel lockdown",
 };
 
-/** Keeps an object (map, program, link) alive under a name in a BPF file system, whoever ends. Throws EEXIST when the
- *  name is taken. */
+/** Pins a map, program or link in a BPF file system so that it outlives the process. Throws EEXIST if `path` exists. */
 export function pinBpf(descriptor: number, path: string): void {
   const text = cString(path);
   bpf(
@@ -87,7 +85,7 @@ export function pinBpf(descriptor: number, path: string): void {
   );
 }
 
-/** A descriptor of the object that is pinned at `path`; undefined when there is none. */
+/** Returns a file descriptor for the object pinned at `path`, if any. */
 export function pinnedBpf(path: string): number | undefined {
   const text = cString(path);
   const result = tryBpf("objectGet", bpfAttribute({ u64: { 0: addressOf(text) } }));
@@ -96,13 +94,15 @@ export function pinnedBpf(path: string): number | undefined {
   return result;
 }
 
-/** What the kernel says of an object (struct bpf_map_info, bpf_prog_info, bpf_link_info): the first `size` bytes of
- *  it. What an older kernel doesn't know stays zero. `prepare` may set fields that are answered through an address. */
+/**
+ * Reads the first `size` bytes of an object's bpf_map_info, bpf_prog_info or bpf_link_info. Fields unknown to an older
+ * kernel remain zero. `prepare` can set pointers to output buffers.
+ */
 export function bpfInfo(descriptor: number, size: number, prepare?: (view: DataView) => void): DataView {
   const info = new Uint8Array(size);
   const view = new DataView(info.buffer);
   prepare?.(view);
   const attribute = bpfAttribute({ u32: { 0: descriptor, 4: size }, u64: { 8: addressOf(info) } });
-  bpf(`ask for a BPF object`, "objectInfo", attribute);
+  bpf("query a BPF object", "objectInfo", attribute);
   return view;
 }

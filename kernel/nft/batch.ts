@@ -5,8 +5,8 @@ import { LIST_ELEMENT, NESTED, u32, type Write } from "./expression.ts";
 import { concatenationNumber, type FieldType, fieldTypesNamed, parseValue, valueLength } from "./fields.ts";
 import { ruleExpressions, VERDICT_CODE, verdict } from "./rule.ts";
 
-// A small part of nft's language as messages of nf_tables (linux/netfilter/nfnetlink.h and nf_tables.h), written the
-// way libnftables writes them: nft lists and changes what comes of it like its own.
+// Compiles a subset of nft syntax to nf_tables messages (linux/netfilter/nfnetlink.h and nf_tables.h). The encoding
+// matches libnftables, so nft can list and modify the resulting objects.
 
 const SUBSYSTEM = 10;
 const NEWTABLE = 0;
@@ -26,16 +26,16 @@ const VERDICT_TYPE = 0xffffff00;
 const FAMILY: Readonly<Record<string, number>> = { inet: 1, ip: 2, bridge: 7, ip6: 10 };
 const HOOK: Readonly<Record<string, number>> = { prerouting: 0, input: 1, forward: 2, output: 3, postrouting: 4 };
 
-/** Types of the keys and the data of a set; no data for a set, `"verdict"` for a verdict map. */
+/** Key and data types. `data` is undefined for a plain set and `"verdict"` for a verdict map. */
 export interface SetTypes {
   readonly key: readonly FieldType[];
   readonly data: readonly FieldType[] | "verdict" | undefined;
 }
 
-/** What the commands before have made, and what the kernel knows. */
+/** Resolves the types of sets that were declared earlier in the batch or already exist in the kernel. */
 interface Context {
   readonly sets: Map<string, SetTypes>;
-  /** Types of a set of the kernel; undefined when it is missing or not known here. */
+  /** Looks up a set in the kernel. Returns undefined if it is missing or has unsupported types. */
   readonly typesOf: (family: string, table: string, set: string) => SetTypes | undefined;
 }
 
@@ -47,7 +47,7 @@ interface Place {
   readonly name: string;
 }
 
-/** The commands as one batch; undefined when one of them uses more of the language than is known here. */
+/** Encodes commands as one batch. Returns undefined if any command uses unsupported syntax. */
 export function encodeCommands(commands: readonly string[], typesOf: Context["typesOf"]): Request[] | undefined {
   const context: Context = { sets: new Map(), typesOf };
   const requests: Request[] = [];
@@ -59,7 +59,7 @@ export function encodeCommands(commands: readonly string[], typesOf: Context["ty
   return requests;
 }
 
-/** The message before a batch, and the one behind it. */
+/** Returns the messages that begin and end a batch. */
 export function batchFrame(): readonly [Uint8Array, Uint8Array] {
   const frame = (type: number) =>
     new MessageWriter(type, NLM_F_REQUEST)
@@ -70,7 +70,7 @@ export function batchFrame(): readonly [Uint8Array, Uint8Array] {
   return [frame(BATCH_BEGIN), frame(BATCH_END)];
 }
 
-/** `VERB OBJECT FAMILY TABLE [NAME [REST]]`, with single blanks. */
+/** Expects `VERB OBJECT FAMILY TABLE [NAME [REST]]`, separated by single spaces. */
 function encodeCommand(context: Context, command: string): Uint8Array | undefined {
   const [verb, object, family = "", table = "", name = "", ...rest] = command.split(" ");
   const encode = ENCODERS[`${verb} ${object}`];
@@ -101,7 +101,7 @@ function message(type: number, flags: number, { family }: Place, attributes: rea
   return writer.finish();
 }
 
-/** Undefined when more follows the table's name, such as its body. */
+/** Returns undefined if anything, such as a table body, follows the name. */
 function wholeTable(type: number, place: Place, more: readonly Write[]): Uint8Array | undefined {
   if (place.table === "" || place.name !== "") return undefined;
   return message(type, 0, place, [text(1, place.table), ...more]);
@@ -181,7 +181,7 @@ function addSet(context: Context, place: Place, rest: string, map: boolean): Uin
   ]);
 }
 
-/** Byte orders, by which nft knows how to print values: type, length and number of each (libnftnl udata.h). */
+/** Encodes the byte orders that nft needs to print values, as TLV records (libnftnl udata.h). */
 function setUserData(key: readonly FieldType[], map: boolean): Uint8Array {
   const [only] = key;
   const order = key.length === 1 && only !== undefined ? only.order : 0;

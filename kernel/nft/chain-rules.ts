@@ -4,7 +4,7 @@ import { type Netlink, NLM_F_REQUEST } from "../netlink.ts";
 import type { NftRule } from "./nftables.ts";
 import { ruleComment } from "./outline.ts";
 
-/** Numbers of linux/netfilter/nfnetlink.h, nf_tables.h and nf_tables_compat.h. */
+/** Constants from linux/netfilter/nfnetlink.h, nf_tables.h and nf_tables_compat.h. */
 const GETRULE = (10 << 8) | 7;
 const TABLE = 1;
 const CHAIN = 2;
@@ -20,7 +20,7 @@ const VERDICT_CHAIN = 2;
 /** struct nfgenmsg. */
 const FAMILY_HEADER = 4;
 
-/** The rules of a chain. A missing table or chain has none. */
+/** Lists a chain's rules. Returns an empty array if the table or chain is missing. */
 export function readChainRules(socket: Netlink, family: number, table: string, chain: string): NftRule[] {
   const message = new MessageWriter(GETRULE, NLM_F_REQUEST).u8(family).u8(0).u16(0);
   message.attributeText(TABLE, table).attributeText(CHAIN, chain);
@@ -36,7 +36,7 @@ export function readChainRules(socket: Netlink, family: number, table: string, c
   });
 }
 
-/** What an expression says of comment or target; nothing for most. */
+/** Extracts an iptables comment or a jump target from an expression, if it has one. */
 function readExpression(bytes: Uint8Array): { comment?: string; target?: string } {
   const expression = readAttributes(bytes);
   const name = textAt(expression, EXPRESSION_NAME);
@@ -47,7 +47,7 @@ function readExpression(bytes: Uint8Array): { comment?: string; target?: string 
   return target === undefined ? {} : { target: fromCString(target) };
 }
 
-/** 64 bits in network order, of which JavaScript's numbers hold more than any chain will ever count to. */
+/** Handles are 64-bit big-endian integers, but in practice always fit in a JavaScript number. */
 function handleOf(rule: ReadonlyMap<number, Uint8Array>): number {
   const bytes = rule.get(HANDLE) ?? new Uint8Array(8);
   return [0, 2, 4, 6].reduce((sum, offset) => sum * 0x10000 + readU16Network(bytes, offset), 0);

@@ -2,7 +2,7 @@ import { fromCString } from "../../lib/bytes.ts";
 import { type Attributes, forEachAttribute, MessageWriter, readAttributes, readU16Network } from "../attribute.ts";
 import { NETLINK_NETFILTER, Netlink, NLM_F_REQUEST } from "../netlink.ts";
 
-/** Numbers of linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
+/** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
 const GETCHAIN = (10 << 8) | 4;
 const GETRULE = (10 << 8) | 7;
 const CHAIN = { table: 1, name: 3, hook: 4, policy: 5, type: 7 } as const;
@@ -17,20 +17,19 @@ const DROP = 0;
 const FAMILY_HEADER = 4;
 const FAMILIES: Readonly<Record<number, string>> = { 1: "inet", 2: "ip", 10: "ip6" };
 const HOOKS: Readonly<Record<number, ClosedChain["hook"]>> = { 1: "input", 2: "forward" };
-/** What judges nothing of a packet. */
+/** Expressions that neither inspect the packet nor issue a verdict. */
 const JUDGES_NOTHING = new Set(["counter", "log", "limit"]);
 
-/** A chain that lets pass only what one of its rules accepts: its policy is to drop, or its last rule drops or rejects
- *  all that comes to it. */
+/** A default-deny chain: its policy is drop, or its last rule unconditionally drops or rejects. */
 export interface ClosedChain {
   readonly family: string;
   readonly table: string;
   readonly chain: string;
-  /** Of which packets: those for the host itself, or those that it passes on. */
+  /** Whether the chain filters local or forwarded traffic. */
   readonly hook: "input" | "forward";
 }
 
-/** All such chains of the namespace that `enter` runs its action in. */
+/** Lists the default-deny chains in the namespace that `enter` switches to. */
 export function readClosedChains(enter: <T>(action: () => T) => T): ClosedChain[] {
   const socket = enter(() => Netlink.open(NETLINK_NETFILTER));
   const dump = <T>(type: number, decode: (attributes: Attributes, family: string) => T | undefined): T[] => {
@@ -56,12 +55,12 @@ function baseChainOf(chain: Attributes, family: string) {
   return { key: keyOf(chain, CHAIN.name, family), drops: numberAt(chain, CHAIN.policy) === DROP, found };
 }
 
-/** Both kinds of objects have the table's name as their first attribute. */
+/** Chains and rules both store the table name in attribute 1. */
 function keyOf(object: Attributes, name: number, family: string): string {
   return `${family} ${textAt(object, CHAIN.table)} ${textAt(object, name)}`;
 }
 
-/** True when a rule drops or rejects whatever comes to it. */
+/** Returns true if the rule unconditionally drops or rejects. */
 function dropsAll(rule: Attributes): boolean {
   const judgements: boolean[] = [];
   forEachAttribute(rule.get(RULE.expressions) ?? new Uint8Array(), 0, (_, bytes) => {

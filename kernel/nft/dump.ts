@@ -14,7 +14,7 @@ import { readRawElements } from "./elements.ts";
 import { fieldTypesOf, formatValue, valueLength } from "./fields.ts";
 import type { NftElement, NftRawElement } from "./nftables.ts";
 
-/** Numbers of linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
+/** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
 const SUBSYSTEM = 10 << 8;
 const NFT_MSG_GETTABLE = SUBSYSTEM | 1;
 const NFT_MSG_GETCHAIN = SUBSYSTEM | 4;
@@ -52,8 +52,10 @@ const VERDICT: Readonly<Record<number, string>> = {
 };
 const NOTHING = new Uint8Array();
 
-/** Types of a set or map; undefined when it has intervals, or fields of a type, that can't be put into words here.
- *  Throws a NetError with errno ENOENT when the set is missing. */
+/**
+ * Reads the types of a set or map. Returns undefined for interval sets and unsupported field types. Throws ENOENT if
+ * the set is missing.
+ */
 export function readSetTypes(socket: Netlink, family: string, table: string, set: string): SetTypes | undefined {
   const message = setRequest(NFT_MSG_GETSET, family, table, set);
   return socket.get({ message, tried: () => `list set ${family} ${table} ${set}` }, (answer) => {
@@ -67,8 +69,7 @@ export function readSetTypes(socket: Netlink, family: string, table: string, set
   });
 }
 
-/** Elements of a set or map with these types, each once. Throws a NetError with errno ENOENT when the set is
- *  missing. */
+/** Reads the elements of a set or map as text, without duplicates. Throws ENOENT if the set is missing. */
 export function readElements(
   socket: Netlink,
   family: string,
@@ -83,8 +84,7 @@ export function readElements(
   );
 }
 
-/** Elements of a set or map in the kernel's form, each once. Throws a NetError with errno ENOENT when the set is
- *  missing. */
+/** Reads the raw elements of a set or map, without duplicates. Throws ENOENT if the set is missing. */
 export function readAllRawElements(socket: Netlink, family: string, table: string, set: string): NftRawElement[] {
   const request = elementsRequest(family, table, set);
   return steadyDump(
@@ -102,9 +102,11 @@ function elementsRequest(family: string, table: string, set: string): Request {
 
 const ELEMENT_DUMPS = 4;
 
-/** The kernel resumes a dump by counting, and resizes hash tables in the background without marking the dump as
- *  interrupted. Then some elements come twice and others not at all, so a dump with doubles is repeated. A set that
- *  packets fill may never rest: of that, all that was seen counts. */
+/**
+ * Repeats a dump until it has no duplicates. The kernel resumes dumps by position and can resize a hash table without
+ * flagging the dump as interrupted, which repeats some elements and skips others. A set updated by traffic may never
+ * stabilize; in that case, returns the union of all attempts.
+ */
 export function steadyDump<T>(dump: () => T[], keyOf: (element: T) => string): T[] {
   const seen = new Map<string, T>();
   for (let attempt = 0; attempt < ELEMENT_DUMPS; attempt++) {
@@ -115,10 +117,10 @@ export function steadyDump<T>(dump: () => T[], keyOf: (element: T) => string): T
   return [...seen.values()];
 }
 
-/** Names of the chains of a table. Throws a NetError with errno ENOENT when the table is missing. */
+/** Lists a table's chain names. Throws ENOENT if the table is missing. */
 export function readChains(socket: Netlink, family: string, table: string): string[] {
   const tried = () => `list chains of table ${family} ${table}`;
-  // The kernel answers a dump of the chains of a missing table with nothing, so the table is asked for first.
+  // Query the table first, because dumping the chains of a missing table succeeds with an empty result.
   const named = request(NFT_MSG_GETTABLE, family).attributeText(NFTA_TABLE_NAME, table).finish();
   socket.get({ message: named, tried }, () => undefined);
   const message = request(NFT_MSG_GETCHAIN, family).attributeText(NFTA_CHAIN_TABLE, table).finish();
@@ -134,10 +136,10 @@ function request(type: number, family: string): MessageWriter {
   return new MessageWriter(type, NLM_F_REQUEST).u8(familyNumber(family)).u8(0).u16(0);
 }
 
-/** The number of a family of tables (linux/netfilter.h NFPROTO_*). */
+/** Returns the NFPROTO_* value of a table family (linux/netfilter.h). */
 export function familyNumber(family: string): number {
   const number = FAMILY[family];
-  if (number === undefined) throw new Error(`${family} is no family of nftables`);
+  if (number === undefined) throw new Error(`unknown nftables family ${family}`);
   return number;
 }
 
@@ -155,7 +157,7 @@ function u32Of(attributes: Attributes, type: number): number | undefined {
   return bytes === undefined ? undefined : readU16Network(bytes) * 0x10000 + readU16Network(bytes, 2);
 }
 
-/** All elements of one message of a dump. Exported for the fuzz test. */
+/** Decodes the elements in one dump message. Exported for the fuzz test. */
 export function decodeElements(message: Message, types: SetTypes): NftElement[] {
   const elements: NftElement[] = [];
   const list = attributesOf(message).get(NFTA_ELEMENTS) ?? NOTHING;
@@ -163,7 +165,7 @@ export function decodeElements(message: Message, types: SetTypes): NftElement[] 
   return elements;
 }
 
-/** A node may have ten thousands of elements, so this builds no map of their attributes. */
+/** Avoids building an attribute map, because a node can have tens of thousands of elements. */
 function decodeElement(bytes: Uint8Array, { key, data }: SetTypes): NftElement {
   let keyFields: string[] = [];
   let dataFields: string[] = [];
@@ -181,7 +183,7 @@ function valueFields(bytes: Uint8Array, types: SetTypes["key"] | undefined): str
   let fields: string[] = [];
   forEachAttribute(bytes, 0, (type, value) => {
     if (type !== NFTA_DATA_VALUE || types === undefined) return;
-    if (value.length < valueLength(types)) throw malformed(`a key of ${value.length} bytes`);
+    if (value.length < valueLength(types)) throw malformed(`the element key is too short (${value.length} bytes)`);
     fields = formatValue(value, types);
   });
   return fields;
@@ -194,8 +196,7 @@ function verdict(bytes: Uint8Array): string {
   return chain === undefined ? word : `${word} ${fromCString(chain)}`;
 }
 
-/** The comment in an element's user data: runs of type, length, value, where type 0 is the comment (libnftnl
- *  udata.h). */
+/** Extracts the comment, which is TLV type 0 in the element's user data (libnftnl udata.h). */
 function commentOf(bytes: Uint8Array): string | undefined {
   for (let offset = 0; offset + 2 <= bytes.length; offset += 2 + readU8(bytes, offset + 1)) {
     if (bytes[offset] === 0) return fromCString(bytes.subarray(offset + 2, offset + 2 + readU8(bytes, offset + 1)));

@@ -3,8 +3,8 @@ import { forEachAttribute, HEADER_LENGTH, readAttributes, readU32 } from "../att
 import { NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "../netlink.ts";
 import type { NftElementsChange, NftRawElement } from "./nftables.ts";
 
-// Elements of sets and maps in the kernel's form, for tables with ten thousands of them: no text is made, taken apart
-// or compared. Numbers of linux/netfilter/nfnetlink.h and nf_tables.h.
+// Encodes and decodes set elements in the kernel's format, avoiding the cost of nft syntax for tables with tens of
+// thousands of elements. Constants are from linux/netfilter/nfnetlink.h and nf_tables.h.
 
 const SUBSYSTEM = 10 << 8;
 const NEWSETELEM = SUBSYSTEM | 12;
@@ -23,10 +23,10 @@ const EXPRESSION_DATA = 2;
 const COUNTER_PACKETS = 2;
 /** Length of an attribute's header, and of struct nfgenmsg. */
 const ATTRIBUTE = 4;
-/** An attribute says its length in 16 bits, so elements are spread over messages. */
+/** Attribute lengths are 16 bits, so longer element lists are split across messages. */
 const LIST_LIMIT = 60_000;
 
-/** The changes as messages of one batch. */
+/** Encodes element changes as the requests of one batch. */
 export function elementRequests(
   family: number,
   table: string,
@@ -44,7 +44,7 @@ export function elementRequests(
   return requests;
 }
 
-/** One message with as many elements from `start` on as it takes. */
+/** Encodes as many elements as fit in one message, beginning at `start`. */
 function listMessage(
   family: number,
   table: string,
@@ -83,7 +83,7 @@ function elementLength({ key, data, comment }: NftRawElement): number {
   );
 }
 
-/** A value is nested twice. */
+/** Includes the two nested attribute headers. */
 function valueLength(value: string): number {
   return 2 * ATTRIBUTE + padded(value.length / 2);
 }
@@ -96,7 +96,7 @@ function writeElement(writer: Writer, element: NftRawElement): void {
   if (comment !== undefined) writer.attribute(ELEMENT_USERDATA, commentBytes(comment));
 }
 
-/** User data as libnftnl's udata.h has it: type 0, length, text with its zero. */
+/** Encodes a comment as user data (libnftnl udata.h): type 0, length and a NUL-terminated string. */
 function commentBytes(comment: string): Uint8Array {
   const text = cString(comment);
   const bytes = new Uint8Array(text.length + 2);
@@ -109,7 +109,7 @@ function padded(length: number): number {
   return (length + 3) & ~3;
 }
 
-/** Writes a message whose length is known before. */
+/** Writes a message of known length. */
 class Writer {
   readonly bytes: Uint8Array;
   private readonly view: DataView;
@@ -128,7 +128,7 @@ class Writer {
     this.offset = HEADER_LENGTH + ATTRIBUTE;
   }
 
-  /** The header of an attribute with `length` bytes. */
+  /** Writes an attribute header for a payload of `length` bytes. */
   open(type: number, length: number): void {
     this.view.setUint16(this.offset, ATTRIBUTE + length, true);
     this.view.setUint16(this.offset + 2, type, true);
@@ -141,7 +141,7 @@ class Writer {
     this.offset += padded(payload.length);
   }
 
-  /** Nested twice; from hexadecimal digits. */
+  /** Writes a hex-encoded value inside two nested attributes. */
   value(type: number, digits: string): void {
     const length = digits.length / 2;
     this.open(type | NESTED, ATTRIBUTE + padded(length));
@@ -151,7 +151,7 @@ class Writer {
   }
 }
 
-/** Elements of one message of a dump. */
+/** Decodes the elements in one dump message. */
 export function readRawElements(payload: Uint8Array): NftRawElement[] {
   const elements: NftRawElement[] = [];
   const list = readAttributes(payload, ATTRIBUTE).get(LIST_ELEMENTS);
@@ -186,7 +186,7 @@ function readValue(payload: Uint8Array): string {
   return value;
 }
 
-/** Counters are 64 bits in network order; what a number can't hold exactly no set of ours ever counts. */
+/** Counters are 64-bit big-endian integers, but in practice always fit in a JavaScript number. */
 function readCounter(payload: Uint8Array): number | undefined {
   const data = readAttributes(payload).get(EXPRESSION_DATA);
   const packets = data && readAttributes(data).get(COUNTER_PACKETS);

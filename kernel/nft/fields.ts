@@ -2,17 +2,17 @@ import { type Family, formatIp, ipBytes, ipFromBytes, tryParseIp } from "../../l
 import { cString, fromCString } from "../../lib/bytes.ts";
 import { readU8, readU16Network } from "../attribute.ts";
 
-/** One of nft's data types: how a value of it is written in the language and in the kernel. */
+/** An nft data type, with conversions between its text and binary forms. */
 export interface FieldType {
   readonly name: string;
-  /** The number by which libnftables names it in the kernel (its include/datatype.h). */
+  /** The type ID that libnftables stores in the kernel (include/datatype.h in nftables). */
   readonly number: number;
-  /** Length in the kernel. */
+  /** Size of the binary form. */
   readonly bytes: number;
   /** BYTEORDER_* of libnftables: 1 host, 2 network. */
   readonly order: 1 | 2;
   readonly format: (bytes: Uint8Array) => string;
-  /** Undefined when the text isn't a value of the type. */
+  /** Returns undefined for an invalid value. */
   readonly parse: (text: string) => Uint8Array | undefined;
 }
 
@@ -20,7 +20,7 @@ const PROTOCOL: Readonly<Record<string, number>> = { icmp: 1, tcp: 6, udp: 17, "
 const PROTOCOL_NAME: Readonly<Record<number, string>> = Object.fromEntries(
   Object.entries(PROTOCOL).map(([name, number]) => [number, name]),
 );
-/** linux/if.h IFNAMSIZ, with the terminating zero. */
+/** IFNAMSIZ (linux/if.h), including the NUL terminator. */
 export const IFNAME_BYTES = 16;
 
 const FIELD_TYPES: readonly FieldType[] = [
@@ -32,10 +32,10 @@ const FIELD_TYPES: readonly FieldType[] = [
   { name: "ifname", number: 41, bytes: IFNAME_BYTES, order: 1, format: fromCString, parse: parseIfname },
 ];
 
-/** Bits that each field of a concatenation takes in the number of its type. */
+/** Bits per field in the type ID of a concatenation. */
 const TYPE_BITS = 6;
 
-/** Types of the fields of a concatenation by its number in the kernel; undefined when one of them is none of ours. */
+/** Decodes a concatenation's type ID. Returns undefined if any field type is unsupported. */
 export function fieldTypesOf(concatenation: number): FieldType[] | undefined {
   const types: FieldType[] = [];
   for (let rest = concatenation; rest !== 0; rest >>>= TYPE_BITS) {
@@ -46,25 +46,25 @@ export function fieldTypesOf(concatenation: number): FieldType[] | undefined {
   return types.length === 0 ? undefined : types;
 }
 
-/** Types by their names: `ipv4_addr . inet_service`. Undefined when one of them is none of ours. */
+/** Parses a type such as `ipv4_addr . inet_service`. Returns undefined if any field type is unsupported. */
 export function fieldTypesNamed(concatenation: string): FieldType[] | undefined {
   const types = concatenation.split(" . ").map((name) => FIELD_TYPES.find((type) => type.name === name));
   return types.every((type) => type !== undefined) ? types : undefined;
 }
 
-/** The number of a concatenation in the kernel. */
+/** Returns a concatenation's type ID. */
 export function concatenationNumber(types: readonly FieldType[]): number {
   return types.reduce((number, type) => (number << TYPE_BITS) | type.number, 0);
 }
 
-/** Length of a value in the kernel. Each field of a concatenation fills whole registers of four bytes. */
+/** Returns a value's size in bytes. Each field of a concatenation is padded to a multiple of four. */
 export function valueLength(types: readonly FieldType[]): number {
   const [only] = types;
   if (types.length === 1 && only !== undefined) return only.bytes;
   return types.reduce((sum, { bytes }) => sum + paddedLength(bytes), 0);
 }
 
-/** The fields of a value in words. */
+/** Formats each field of a binary value in nft syntax. */
 export function formatValue(bytes: Uint8Array, types: readonly FieldType[]): string[] {
   let offset = 0;
   return types.map((type) => {
@@ -74,8 +74,7 @@ export function formatValue(bytes: Uint8Array, types: readonly FieldType[]): str
   });
 }
 
-/** The value of fields in words; undefined when one of them isn't of its type, or when there aren't as many
- *  fields as types. */
+/** Encodes text fields as a binary value. Returns undefined if their number or content does not match `types`. */
 export function parseValue(fields: readonly string[], types: readonly FieldType[]): Uint8Array | undefined {
   if (fields.length !== types.length) return undefined;
   const value = new Uint8Array(valueLength(types));
@@ -131,8 +130,7 @@ function parsePort(text: string): Uint8Array | undefined {
   return port > 0xffff ? undefined : new Uint8Array([port >> 8, port & 255]);
 }
 
-/** The name of an interface between quotes, padded with zeros as the kernel compares it; undefined with nft's
- *  wildcard or escapes. */
+/** Encodes a quoted interface name, zero-padded for comparison. Returns undefined if it has wildcards or escapes. */
 export function parseIfname(text: string): Uint8Array | undefined {
   const name = cString(text.slice(1, -1));
   const isName = text.length > 2 && text.startsWith('"') && text.endsWith('"') && !/["*\\]/.test(text.slice(1, -1));

@@ -1,7 +1,9 @@
 import type { NftElement } from "./nftables.ts";
 
-/** Reads the answer of `list set` or `list map` in libnftables' JSON form (libnftables-json(5)). An element is its
- *  bare value, or an object `elem` with the value and its comment; in a map, a pair of that and the data. */
+/**
+ * Parses the JSON output of `list set` or `list map` (libnftables-json(5)). A key is either a bare value or an `elem`
+ * object with a value and a comment. Map elements are [key, data] pairs.
+ */
 export function readListing(listing: unknown): NftElement[] {
   const objects = member(listing, "nftables");
   if (!Array.isArray(objects)) return [];
@@ -28,7 +30,7 @@ function fields(value: unknown): string[] {
   return Array.isArray(parts) ? parts.map((part: unknown) => text(part)) : [text(value)];
 }
 
-/** One value in nft's own words: `10.0.0.0/8`, `10.0.0.1-10.0.0.9`, `goto web`, `drop`. */
+/** Formats a value in nft syntax: `10.0.0.0/8`, `10.0.0.1-10.0.0.9`, `goto web` or `drop`. */
 function text(value: unknown): string {
   if (typeof value !== "object" || value === null) return String(value);
   const prefix = member(value, "prefix");

@@ -11,8 +11,10 @@ import type { Nftables, NftElement, NftElementsChange } from "./nftables.ts";
 import { readGeneration, readOutline } from "./outline.ts";
 import { openTableWatch } from "./watch.ts";
 
-/** libnftables prints the text of errno (strerror(3) of glibc in the C locale, the only one a program has that calls no
- *  setlocale), not its name. These are the refusals of nf_tables. */
+/**
+ * Maps libnftables error text to errno names. The library prints glibc's strerror(3) text, which is always in the C
+ * locale because we never call setlocale.
+ */
 const ERRNO_OF_TEXT: readonly (readonly [text: string, errno: string, code: ErrorCode])[] = [
   ["with different declaration", "EOPNOTSUPP", "unsupported"],
   ["File exists", "EEXIST", "already-exists"],
@@ -25,27 +27,27 @@ const ERRNO_OF_TEXT: readonly (readonly [text: string, errno: string, code: Erro
   ["syntax error", "EINVAL", "invalid"],
 ];
 
-/** Longest piece of the commands and of nft's answer that an error repeats, in characters. */
+/** Maximum number of characters of commands or nft output to quote in an error. */
 const QUOTE_LIMIT = 400;
 
-/** A context of libnftables, with the library. */
+/** The loaded library and an open context. */
 interface Writer {
   readonly library: LibNftables;
   readonly context: NftContext;
 }
 
-/** The most commands that are sent to the kernel directly, so that a batch stays far below what a socket takes at
- *  once. */
+/** Maximum number of commands to encode directly, which keeps a batch well below the socket's send limit. */
 const DIRECT_LIMIT = 100;
 
-/** nftables of the namespace that `enter` runs its action in. Nothing is loaded or opened before the first use: most
- *  CNI calls need no firewall.
- *
- *  The commands that make and remove what belongs to a container go to the kernel directly, because libnftables
- *  alone takes 3 ms to load and warm up, as long as the rest of an ADD; whatever `nft-batch.ts` doesn't know goes
- *  through libnftables. Reading is direct too: for a listing libnftables takes 9 µs an element and reads the whole
- *  table. A refused transaction costs some 15 ms either way (the kernel waits for all readers before it rolls back),
- *  so callers look first instead of trying. */
+/**
+ * Returns an nftables client for the namespace that `enter` switches to. Everything is opened on first use, because
+ * most CNI calls need no firewall.
+ * Per-container commands go directly over netlink: initializing libnftables takes 3 ms, as long as the rest of an ADD.
+ * Commands that `batch.ts` does not support fall back to the library. Reads also use netlink, because the library reads
+ * the whole table at 9 µs per element.
+ * A failed transaction costs about 15 ms on either path, because the kernel waits for all readers before it rolls back.
+ * Callers should therefore check the current state before they write.
+ */
 export function openNftables(enter: <T>(action: () => T) => T): Nftables & { close(): void } {
   let writer: Writer | undefined;
   let socket: Netlink | undefined;
@@ -103,7 +105,7 @@ function openContext(enter: <T>(action: () => T) => T): Writer {
   return { library, context };
 }
 
-/** Runs `text` as one transaction and returns what it printed. */
+/** Runs `text` as one transaction and returns its output. */
 function runText({ library, context }: Writer, text: string): string {
   const status = library.run(context, cString(text));
   if (status !== 0) throw refusal(text, library.errors(context));
@@ -134,11 +136,11 @@ function orMissing<T>(action: () => T): T | undefined {
   }
 }
 
-/** The slow reading, for sets that the dump can't put into words: intervals, marks and so on. */
+/** Slow path for sets that `dump.ts` cannot decode, such as intervals and marks. */
 function listElements(nft: Writer, family: string, table: string, set: string): NftElement[] {
   nft.library.setJsonOutput(nft.context, true);
   try {
-    // To libnftables maps are no sets, and the caller doesn't say which it means.
+    // libnftables distinguishes sets from maps but our interface does not, so try both.
     const listing = orMissing(() => runText(nft, `list set ${family} ${table} ${set}\n`));
     return readListing(JSON.parse(listing ?? runText(nft, `list map ${family} ${table} ${set}\n`)));
   } finally {

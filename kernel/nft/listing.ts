@@ -2,8 +2,10 @@ import { cString } from "../../lib/bytes.ts";
 import { NetError } from "../../lib/error.ts";
 import { type LibNftables, libNftables, type NftContext } from "../ffi.ts";
 
-/** What `nft list …` says, in the calling thread's namespace: for looking at the rules of others, whatever they are
- *  made of. Our own tables are read by `Nftables`, which costs far less. */
+/**
+ * Runs `nft list` commands through libnftables in the current namespace, to inspect arbitrary rules from other
+ * programs. For our own tables, `Nftables` is much faster.
+ */
 export class NftListing {
   readonly #library: LibNftables;
   readonly #context: NftContext;
@@ -20,7 +22,7 @@ export class NftListing {
     throw new NetError("kernel", { tried: "open nftables", said: "no netlink socket", remedy: "run as root" });
   }
 
-  /** The objects of a listing (libnftables-json(5)): `{ "rule": … }` and so on. Empty when there is nothing of that. */
+  /** Returns the listed objects, such as `{ "rule": … }` (libnftables-json(5)), or an empty array if none exist. */
   json(what: string): readonly unknown[] {
     this.#library.setJsonOutput(this.#context, true);
     const text = this.#list(what);
@@ -29,7 +31,7 @@ export class NftListing {
     return nftables ?? [];
   }
 
-  /** The text, with the handle of each rule at the end of its line. */
+  /** Returns a text listing that includes rule handles. */
   text(what: string): string {
     this.#library.showHandles(this.#context);
     return this.#list(what);
@@ -42,7 +44,7 @@ export class NftListing {
   #list(what: string): string {
     const status = this.#library.run(this.#context, cString(`list ${what}\n`));
     const text = this.#library.output(this.#context);
-    // Read, so that the next listing doesn't begin with it.
+    // Clear the error buffer for the next command.
     this.#library.errors(this.#context);
     return status === 0 ? text : "";
   }

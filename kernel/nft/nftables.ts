@@ -1,46 +1,52 @@
-/** nftables of one namespace. The language is nft's own (nft(8)): one input of several lines is one transaction. */
+/** Access to nftables in one namespace. Commands use nft(8) syntax. */
 export interface Nftables {
-  /** Carries out all commands or none. Throws a NetError with nft's own text and, where it says so, the errno name
-   *  (EEXIST for a `create` of something that is there, ENOENT for a `delete` of something that isn't, EBUSY in
-   *  use). */
+  /**
+   * Runs commands as one atomic transaction. Throws a NetError with nft's message and the errno name, if known: EEXIST
+   * for creating an existing object, ENOENT for deleting a missing one, or EBUSY for an object in use.
+   */
   run(commands: readonly string[]): void;
-  /** Elements of a set or map; undefined when the table or the set is missing. */
+  /** Lists the elements of a set or map. Returns undefined if the table or set is missing. */
   elements(family: string, table: string, set: string): NftElement[] | undefined;
-  /** Names of the chains of a table; undefined when the table is missing. Costs the same however many elements its
-   *  sets have. */
+  /** Lists a table's chain names, or returns undefined if it is missing. The cost is independent of set sizes. */
   chains(family: string, table: string): string[] | undefined;
-  /** Text of a table as `nft list table`; undefined when it is missing. */
+  /** Returns the output of `nft list table`, or undefined if the table is missing. */
   table(family: string, table: string): string | undefined;
-  /** Creates and deletes elements, all or none, in their own form and thus without the cost of text. Throws a NetError
-   *  with the errno name: EEXIST for an element that is there, ENOENT for one that isn't, or for the set. */
+  /**
+   * Atomically creates and deletes raw elements, without the cost of parsing nft syntax. Throws a NetError with EEXIST
+   * for an existing element, or ENOENT for a missing element or set.
+   */
   changeElements(family: string, table: string, changes: readonly NftElementsChange[]): void;
-  /** Elements of a set or map in their own form, each once; undefined when the table or the set is missing. */
+  /** Lists raw elements without duplicates. Returns undefined if the table or set is missing. */
   rawElements(family: string, table: string, set: string): NftRawElement[] | undefined;
-  /** Watches a table of this namespace, be it there or not. */
+  /** Watches a table, which need not exist yet. */
   watch(family: string, table: string): NftWatch;
-  /** A number that every transaction of the namespace makes greater by one, whoever's it is: as long as it stays, no
-   *  table has changed, but for what packets add to sets. */
+  /**
+   * Returns the ruleset generation, which every transaction in the namespace increments. Set elements added by traffic
+   * do not affect it.
+   */
   generation(): number;
-  /** What a table consists of; undefined when it is missing. Costs the same however many elements its sets have. */
+  /** Returns a table's structure, or undefined if it is missing. The cost is independent of set sizes. */
   outline(family: string, table: string): NftOutline | undefined;
-  /** The rules of a chain, in order; empty when the table or the chain is missing. */
+  /** Lists a chain's rules in order. Returns an empty array if the table or chain is missing. */
   rules(family: string, table: string, chain: string): NftRule[];
 }
 
-/** What can be told of any rule, also of one that iptables has made. */
+/** Properties available for any rule, including rules created by iptables. */
 export interface NftRule {
-  /** By which `delete rule` finds it. */
+  /** The handle for `delete rule`. */
   readonly handle: number;
-  /** Of nft, or of iptables' match `comment`. */
+  /** The nft comment or the text of the iptables `comment` match. */
   readonly comment: string | undefined;
-  /** The chain that it jumps or goes to. */
+  /** The target chain of a `jump` or `goto`. */
   readonly target: string | undefined;
 }
 
-/** Tells of changes of a table from when it was opened. */
+/** Tracks changes to a table from the moment it is opened. */
 export interface NftWatch {
-  /** The generations since the last call that have changed anything of the table, whoever made them; undefined when too
-   *  much has happened to be told. Tells nothing of what packets add to sets. */
+  /**
+   * Returns the generations in which any process modified the table since the last call, or undefined if notifications
+   * were lost. Set elements added by traffic are not reported.
+   */
   changed(): readonly number[] | undefined;
   close(): void;
 }
@@ -49,41 +55,43 @@ export interface NftWatch {
 export interface NftElementsChange {
   readonly do: "create" | "delete";
   readonly set: string;
-  /** To delete, the key is enough. */
+  /** Deletions need only the key. */
   readonly elements: readonly NftRawElement[];
 }
 
-/** An element as nf_tables holds it, in hexadecimal digits: each field of a concatenation fills whole registers of four
- *  bytes, addresses and ports in network order, plain numbers in the machine's. */
+/**
+ * A hex-encoded element in the kernel's format. Each field of a concatenation is padded to a multiple of four bytes.
+ * Addresses and ports use network byte order, and other integers use host byte order.
+ */
 export interface NftRawElement {
   readonly key: string;
-  /** Of a map. */
+  /** The value of a map element. */
   readonly data?: string;
   /** At most 125 bytes. */
   readonly comment?: string;
-  /** What the element's counter says, in a set that counts. */
+  /** The packet count, if the set has counters. */
   readonly packets?: number;
 }
 
 /** A table without the elements of its sets. */
 export interface NftOutline {
-  /** The table is switched off as a whole. */
+  /** True if the entire table is disabled. */
   readonly dormant: boolean;
   readonly chains: readonly {
     readonly name: string;
-    /** Its policy is to drop. */
+    /** True if the chain's policy is drop. */
     readonly dropping: boolean;
-    /** The comments of its rules, in order. */
+    /** Each rule's comment, in rule order. */
     readonly rules: readonly (string | undefined)[];
   }[];
   readonly sets: readonly string[];
 }
 
-/** An element as nft's JSON output gives it. */
+/** An element in nft's text form. */
 export interface NftElement {
-  /** The parts of the key, one for each concatenated field, in nft's text form. */
+  /** One string per field of the key. */
   readonly key: readonly string[];
-  /** The data of a map element, one for each field; `goto chain` and the like for verdicts; empty for a set. */
+  /** One string per field of a map's value, or a verdict such as `goto chain`. Empty for a set. */
   readonly data: readonly string[];
   readonly comment: string | undefined;
 }

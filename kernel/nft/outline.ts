@@ -3,7 +3,7 @@ import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network 
 import { type Message, type Netlink, NLM_F_REQUEST } from "../netlink.ts";
 import type { NftOutline } from "./nftables.ts";
 
-/** Numbers of linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
+/** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
 const SUBSYSTEM = 10 << 8;
 const GETTABLE = SUBSYSTEM | 1;
 const GETCHAIN = SUBSYSTEM | 4;
@@ -13,7 +13,7 @@ const GETGEN = SUBSYSTEM | 16;
 /** The message that announces a new generation. */
 export const NEWGEN = SUBSYSTEM | 15;
 const GENERATION = 1;
-/** All kinds of objects have the table's name as their first attribute. */
+/** Every object type stores the table name in attribute 1. */
 const TABLE = 1;
 const TABLE_FLAGS = 2;
 const TABLE_DORMANT = 1;
@@ -26,25 +26,24 @@ const SET_NAME = 2;
 /** struct nfgenmsg. */
 const FAMILY_HEADER = 4;
 
-/** The number of the present generation of all tables. */
+/** Reads the current ruleset generation. */
 export function readGeneration(socket: Netlink): number {
   const message = new MessageWriter(GETGEN, NLM_F_REQUEST).u8(0).u8(0).u16(0).finish();
-  const tried = () => "ask for the generation of the rule set";
+  const tried = () => "read the nftables ruleset generation";
   return socket.get({ message, tried }, generationIn);
 }
 
-/** The generation of which a message tells; 0 when it says none. */
+/** Returns the generation in a message, or 0 if it has none. */
 export function generationIn(message: Message): number {
   return numberAt(attributesOf(message), GENERATION) ?? 0;
 }
 
-/** The name of the table that a message about any object is about. */
+/** Returns the table name in a message of any object type. */
 export function tableIn(message: Message): string {
   return textAt(attributesOf(message), TABLE);
 }
 
-/** What a table consists of, without the elements of its sets. Throws a NetError with errno ENOENT when it is
- *  missing. */
+/** Reads a table's structure without its set elements. Throws ENOENT if the table is missing. */
 export function readOutline(socket: Netlink, family: number, table: string): NftOutline {
   const message = (type: number) =>
     new MessageWriter(type, NLM_F_REQUEST).u8(family).u8(0).u16(0).attributeText(TABLE, table).finish();
@@ -72,10 +71,10 @@ function ruleOf(rule: Attributes): { readonly chain: string; readonly comment: s
   return { chain: textAt(rule, RULE_CHAIN), comment: ruleComment(rule) };
 }
 
-/** The comment that nft has given to a rule. */
+/** Returns a rule's nft comment, if any. */
 export function ruleComment(rule: Attributes): string | undefined {
   const userdata = rule.get(RULE_USERDATA);
-  // Runs of type, length and value (libnftnl udata.h); type 0 is the comment, and nft writes it first.
+  // User data is a TLV list (libnftnl udata.h). The comment has type 0, and nft writes it first.
   const comment = userdata !== undefined && userdata.length > 2 && readU8(userdata) === 0 ? userdata : undefined;
   return comment && fromCString(comment.subarray(2));
 }

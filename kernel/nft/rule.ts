@@ -3,8 +3,8 @@ import { expression, NESTED, REG_1, REG32_FIRST, u32, type Write } from "./expre
 import { IFNAME_BYTES, parseIfname } from "./fields.ts";
 import { loads, NETWORK_PROTOCOL, registersOf, type Selector, takeSelectors, takeWords } from "./selector.ts";
 
-// Rules of a small part of nft's language as expressions of nf_tables, with the numbers of linux/netfilter/nf_tables.h.
-// What is written here is what libnftables makes of the same text.
+// Compiles a subset of nft rule syntax to the same nf_tables expressions as libnftables. Constants are from
+// linux/netfilter/nf_tables.h.
 
 const REG_VERDICT = 0;
 const CMP_EQ = 0;
@@ -22,19 +22,18 @@ const DYNSET_UPDATE = 1;
 const NFPROTO = { ip: 2, ip6: 10 } as const;
 const L4PROTO: Readonly<Record<string, number>> = { tcp: 6, udp: 17 };
 
-/** Code of each verdict; jumps have negative ones (linux/netfilter.h, nf_tables.h). */
+/** Verdict codes. Control flow verdicts are negative (linux/netfilter.h, nf_tables.h). */
 export const VERDICT_CODE: Readonly<Record<string, number>> = { drop: 0, accept: 1, jump: -3, goto: -4, return: -5 };
 
-/** A rule that is being taken apart. */
+/** Parser state for one rule. */
 interface Sentence {
   readonly words: string[];
   readonly family: string;
-  /** In a table of both families: the one that the packet is known to have. */
+  /** In an inet table, the address family that the rule has already matched. */
   known: "ip" | "ip6" | undefined;
 }
 
-/** Expressions of a rule in a table of `family`; undefined when the rule uses more of the language than is known
- *  here. */
+/** Compiles a rule for a table of `family`. Returns undefined if the rule uses unsupported syntax. */
 export function ruleExpressions(rule: string, family: string): Write[] | undefined {
   const sentence: Sentence = { words: rule.split(" "), family, known: undefined };
   const expressions: Write[] = [];
@@ -46,7 +45,7 @@ export function ruleExpressions(rule: string, family: string): Write[] | undefin
   return expressions;
 }
 
-/** Takes the words of one statement off the front. */
+/** Consumes and compiles the next statement. */
 function takeStatement(sentence: Sentence): Write[] | undefined {
   const { words } = sentence;
   if (takeWords(words, "masquerade")) return [expression("masq", () => undefined)];
@@ -67,7 +66,7 @@ function takeVerdict(words: string[]): Write | undefined {
   return verdict(word, word === "goto" || word === "jump" ? words.shift() : undefined);
 }
 
-/** Selectors with what makes sure, in a table of both families, that the packet has the addresses that they look at. */
+/** Consumes a key's selectors. In an inet table, also returns a guard that checks the packet's address family. */
 function takeKey(sentence: Sentence): { readonly key: readonly Selector[]; readonly guard: Write[] } | undefined {
   const key = takeSelectors(sentence.words, sentence.family);
   if (key === undefined) return undefined;
@@ -77,7 +76,7 @@ function takeKey(sentence: Sentence): { readonly key: readonly Selector[]; reado
   return { key, guard: [NETWORK_PROTOCOL.load(REG_1), compare(CMP_EQ, new Uint8Array([NFPROTO[own]]))] };
 }
 
-/** `dnat ip to KEY map @NAME`, where the map gives an address and a port. */
+/** Compiles `dnat ip to KEY map @NAME`. The map yields an address and a port. */
 function takeNat(sentence: Sentence, own: "ip" | "ip6"): Write[] | undefined {
   if (sentence.family !== "inet" && sentence.family !== own) return undefined;
   const taken = takeKey(sentence);
@@ -97,7 +96,7 @@ function takeNat(sentence: Sentence, own: "ip" | "ip6"): Write[] | undefined {
   ];
 }
 
-/** `update @NAME { KEY timeout Ns : DATA }`: writes down what is known of this packet. */
+/** Compiles `update @NAME { KEY timeout Ns : DATA }`, which stores packet fields in a map. */
 function takeUpdate(sentence: Sentence): Write[] | undefined {
   const { words } = sentence;
   words.shift();
@@ -118,7 +117,7 @@ function takeUpdate(sentence: Sentence): Write[] | undefined {
   return [...taken.guard, ...loads(taken.key), ...loads(data, dataRegister), update];
 }
 
-/** A comparison, or a look-up in a set or verdict map. */
+/** Compiles a comparison, set lookup or verdict map lookup. */
 function takeMatch(sentence: Sentence): Write[] | undefined {
   const { words } = sentence;
   const taken = takeKey(sentence);
@@ -143,7 +142,7 @@ function lookedUp(
   return set === undefined ? undefined : [...guard, ...loads(key), lookup(set, target, inverted)];
 }
 
-/** Against a transport protocol, the name of an interface or a prefix in an address. */
+/** Compiles a comparison with a transport protocol, interface name or address prefix. */
 function comparison({ bytes }: Selector, value: string, operator: number): Write[] | undefined {
   if (bytes === 1) {
     const number = L4PROTO[value];
@@ -220,7 +219,7 @@ function immediate(value: Write): Write {
   });
 }
 
-/** A verdict as data, of a rule or of an element. */
+/** Encodes a verdict for a rule or map element. */
 export function verdict(word: string, chain?: string): Write {
   return (writer) =>
     writer.nest(2 | NESTED, (each) => {

@@ -1,6 +1,6 @@
 import { expression, numbers, REG_1, REG32_FIRST, REG32_LAST, u32, type Write } from "./expression.ts";
 
-// What a rule can look at, with the numbers of linux/netfilter/nf_tables.h.
+// Packet and connection fields that rules can match. Constants are from linux/netfilter/nf_tables.h.
 
 const BASE_LINK = 0;
 const BASE_NETWORK = 1;
@@ -18,11 +18,11 @@ const DIRECTION = { original: 0, reply: 1 } as const;
 const NUMGEN_RANDOM = 1;
 const HASH_JENKINS = 0;
 
-/** What a rule can look at: its length in bytes, and how it gets into a register. */
+/** A field's size and the expression that loads it into a register. */
 export interface Selector {
   readonly bytes: number;
   readonly load: (register: number) => Write;
-  /** Of an address in a table of both families: the one that packets must have. */
+  /** The address family that a rule in an inet table must check before loading this field. */
   readonly of?: "ip" | "ip6";
 }
 
@@ -50,7 +50,7 @@ const SELECTORS: Readonly<Record<string, Selector & { readonly families: readonl
 };
 const WORDS_MAX = 4;
 
-/** A number of chance, or one that follows from the packet. */
+/** Selectors that generate a random number or a packet hash. */
 const NUMBERS: readonly (readonly [pattern: RegExp, selector: (parts: readonly string[]) => Selector])[] = [
   [/^numgen random mod (\d+)$/, ([, size]) => ({ bytes: 4, load: randomNumber(Number(size)) })],
   [
@@ -58,11 +58,10 @@ const NUMBERS: readonly (readonly [pattern: RegExp, selector: (parts: readonly s
     ([, of, size, seed]) => ({ bytes: 4, load: addressHash(of === "ip6", Number(size), Number(seed)) }),
   ],
 ];
-/** What comes behind a selector. */
+/** Tokens that end a selector. */
 const ENDS = new Set([".", "map"]);
 
-/** Takes selectors that are joined by dots off the front of `words`; undefined when one isn't known for tables of
- *  `family`. */
+/** Consumes a dot-separated concatenation of selectors. Returns undefined if any is unsupported for `family`. */
 export function takeSelectors(words: string[], family: string): Selector[] | undefined {
   const selectors: Selector[] = [];
   do {
@@ -95,7 +94,7 @@ function takeNumber(words: string[]): Selector | undefined {
   return undefined;
 }
 
-/** Takes these words off the front; false when others stand there. */
+/** Consumes `phrase` if `words` starts with it, and returns whether it did. */
 export function takeWords(words: string[], phrase: string): boolean {
   const expected = phrase.split(" ");
   if (expected.some((word, index) => words[index] !== word)) return false;
@@ -103,7 +102,7 @@ export function takeWords(words: string[], phrase: string): boolean {
   return true;
 }
 
-/** A key of several fields fills registers of four bytes, one after the other, from `start` on. */
+/** Loads a key's fields into consecutive 4-byte registers, beginning at `start`. */
 export function loads(key: readonly Selector[], start = REG32_FIRST): Write[] {
   let register = start;
   return key.map(({ bytes, load }) => {
@@ -113,7 +112,7 @@ export function loads(key: readonly Selector[], start = REG32_FIRST): Write[] {
   });
 }
 
-/** Registers of four bytes that a key takes. */
+/** Counts the 4-byte registers that a key occupies. */
 export function registersOf(key: readonly Selector[]): number {
   return key.reduce((sum, { bytes }) => sum + ((bytes + 3) >> 2), 0);
 }
@@ -133,7 +132,7 @@ function meta(key: number): Selector["load"] {
     });
 }
 
-/** A field of the addresses and ports by which a connection is tracked. */
+/** Loads a field of the conntrack tuple. */
 function tuple(key: number, direction: keyof typeof DIRECTION): Selector["load"] {
   return (register) =>
     expression("ct", (data) => {
@@ -147,7 +146,7 @@ function randomNumber(size: number): Selector["load"] {
   return (register) => numbers("numgen", [register, size, NUMGEN_RANDOM, 0]);
 }
 
-/** The address waits in the last registers, which no key that ends in this number reaches. */
+/** Loads the source address into the last registers, where it cannot overlap the key that ends with this hash. */
 function addressHash(wide: boolean, size: number, seed: number): Selector["load"] {
   const bytes = wide ? 16 : 4;
   const source = REG32_LAST + 1 - bytes / 4;

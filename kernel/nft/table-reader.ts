@@ -1,8 +1,10 @@
 import { memoLast } from "../../lib/memo.ts";
 import type { Kernel } from "../kernel.ts";
 
-/** Reads how nft lists a table of the family inet, for those who ask again and again: anew only when the rule set has
- *  changed. Not for tables that packets write to. */
+/**
+ * Returns a function that lists an inet table, caching the result until the ruleset generation changes. Do not use it
+ * for tables whose sets are updated by traffic.
+ */
 export function tableReader(kernel: Kernel, table: string): () => string | undefined {
   const at = memoLast((_generation: number) => kernel.nftables.table("inet", table));
   return () => at(kernel.nftables.generation());

@@ -3,11 +3,13 @@ import { type Message, NETLINK_NETFILTER, Netlink } from "../netlink.ts";
 import type { NftWatch } from "./nftables.ts";
 import { generationIn, NEWGEN, tableIn } from "./outline.ts";
 
-/** The multicast group of nf_tables as a bit: the number of NFNLGRP_NFTABLES less one (linux/netfilter/nfnetlink.h). */
+/** Bit mask for the NFNLGRP_NFTABLES multicast group (linux/netfilter/nfnetlink.h). */
 const GROUP = 0x40;
 
-/** A `Nftables.watch` in the calling thread's namespace. The kernel reports every object of a transaction, and then of
- *  the generation that the transaction has made. */
+/**
+ * Implements `Nftables.watch` in the current namespace. For each transaction, the kernel sends one notification per
+ * object, followed by the new generation.
+ */
 export function openTableWatch(family: number, table: string): NftWatch {
   const socket = Netlink.open(NETLINK_NETFILTER, GROUP);
   let isTouched = false;

@@ -58,5 +58,5 @@ plant() {
   cp -L "$library" libnftables.so.1
   run unshare --mount sh -c 'mount --bind /dev/null "$(readlink -f "$1")"; exec "$2" lab up --nodes 1' sh "$library" "$PROGRAM"
   [ "$status" -eq 1 ]
-  [[ "$output" == *"install it (Debian: libnftables1, Fedora: nftables)"* ]]
+  [[ "$output" == *"install the library (Debian: libnftables1, Fedora: nftables)"* ]]
 }

@@ -129,7 +129,7 @@ export class FakeDisk {
       stat: step("stat", (path: string) => this.#stat(path)),
       touch: step("touch", (path: string, modifiedNs: bigint) => {
         const entry = this.#find(path);
-        if (entry === undefined) throw errnoError(ENOENT, { tried: `set the time of ${path}` });
+        if (entry === undefined) throw errnoError(ENOENT, { tried: `set the modification time of ${path}` });
         entry.modified = Number(modifiedNs);
       }),
       lock: step("lock", (path: string) => this.#lock(path)),
@@ -141,7 +141,7 @@ export class FakeDisk {
     const file = this.#find(path);
     if (file === undefined || isFolder(file)) return undefined;
     if (file.content.length <= limit) return file.content.slice();
-    throw new NetError("invalid", { tried: `read ${path}`, said: `it is larger than ${limit} bytes` });
+    throw new NetError("invalid", { tried: `read ${path}`, said: `the content is larger than ${limit} bytes` });
   }
 
   #stat(path: string): FileStat | undefined {
@@ -166,7 +166,8 @@ export class FakeDisk {
   /** Never waits: its holder lives in the same process as the waiter. */
   #lock(path: string, part = ""): FileLock {
     const name = `${path} ${part}`;
-    if (this.#locks.has(name)) throw new NetError("busy", { tried: `lock ${path}`, said: "another process has it" });
+    if (this.#locks.has(name))
+      throw new NetError("busy", { tried: `lock ${path}`, said: "another process holds the lock" });
     if (this.#find(path) === undefined) this.#put(path, this.#newFile(undefined, new Uint8Array(0)));
     this.#locks.add(name);
     return { release: () => void this.#locks.delete(name) };
@@ -196,7 +197,7 @@ export class FakeDisk {
     for (let count = 1; count <= parts.length; count++) {
       const above = `/${parts.slice(0, count).join("/")}`;
       const entry = this.#find(above);
-      if (entry !== undefined && !isFolder(entry)) throw errnoError(EEXIST, { tried: `make directory ${above}` });
+      if (entry !== undefined && !isFolder(entry)) throw errnoError(EEXIST, { tried: `create directory ${above}` });
       if (entry === undefined) this.#put(above, this.#newFolder());
     }
   }

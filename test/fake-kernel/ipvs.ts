@@ -75,7 +75,7 @@ export class FakeIpvs {
 
   private demand(): void {
     if (this.schedulers.length > 0) return;
-    throw namedErrnoError("EOPNOTSUPP", { tried: "use IPVS", said: "this kernel has none" });
+    throw namedErrnoError("EOPNOTSUPP", { tried: "use IPVS", said: "the kernel does not support this family" });
   }
 
   private check(service: IpvsService): void {

@@ -198,7 +198,7 @@ export class FakeKernel implements Kernel {
     if (!path.startsWith("net/")) throw new Error(`sysctl ${path} is not below net/`);
     const present = this.sysctl(path);
     if (present === undefined) {
-      const said = "this kernel has none of that name";
+      const said = "the kernel has no such sysctl";
       throw new NetError("unsupported", { tried: tried(), said, errno: "ENOENT" });
     }
     if (present === value) return;

@@ -114,7 +114,7 @@ describe("eBPF of the kernel", () => {
     map.set(key(11), value(1));
     map.setMany(elements(0, 12), (index, error) => {
       indexes.push(index);
-      expect(error.message).to.match(/test_hash.*full with 10/);
+      expect(error.message).to.match(/test_hash.*full \(10 elements/);
     });
     expect(indexes, "the last one is there already").to.deep.equal([9, 10]);
     expect(map.get(key(11))).to.deep.equal(value(33));
@@ -204,7 +204,7 @@ describe("eBPF of the kernel", () => {
       withPlainProgram("connect4", (program) => CgroupLink.attach(program, folder, "connect4")),
     );
     closeFolder(folder);
-    expect(error.message).to.include("attach a BPF program to connect4");
+    expect(error.message).to.include("attach a BPF program to cgroup hook connect4");
   });
 
   it("finds the control groups among the mounts, and mounts them where no one has", () => {

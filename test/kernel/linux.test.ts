@@ -98,7 +98,7 @@ describe("the kernel of this machine", () => {
       kernel.setSysctl("net/ipv6/conf/default/disable_ipv6", "1");
       kernel.apply([bridge("br0"), ...many]);
       expect(read(3)).to.deep.equal({ addresses: many.length, readings: 4 });
-      expect(() => read(Number.POSITIVE_INFINITY)).to.throw("the table changed during each of 10 readings");
+      expect(() => read(Number.POSITIVE_INFINITY)).to.throw("the table changed during each of 10 dump attempts");
     } finally {
       socket.close();
       close();

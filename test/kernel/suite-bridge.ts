@@ -268,7 +268,7 @@ export function bridgeSuite(open: () => Fixture): void {
         lockByte: (path, offset) => bench.files.lockByte(path, offset, 0),
       };
       const refusal = bench.fail("DEL", config, {}, impatient);
-      expect(refusal.msg).to.include("another process has held it");
+      expect(refusal.msg).to.include("another process has held the lock");
       expect(bench.leases()).to.deep.equal(["10.1.0.2"]);
       bench.succeed("DEL", config, { CNI_IFNAME: "eth1" }, impatient);
       held.release();

@@ -443,7 +443,7 @@ describe("virtual IPs at the system calls of sockets", () => {
   it("where somebody keeps a hook to himself, it says so and leaves nothing half done", async () => {
     plane.remove();
     withExclusiveProgram(place.cgroup, "connect6", () => {
-      expect(() => plane.prepare()).to.throw(/connect6 of a control group: EPERM .*has this hook for itself/);
+      expect(() => plane.prepare()).to.throw(/cgroup hook connect6: EPERM .*is attached exclusively/);
     });
     expect(existsSync(place.pins)).to.equal(false);
     expect(programsOf(place.cgroup, "connect4")).to.deep.equal([]);

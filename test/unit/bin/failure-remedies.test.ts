@@ -67,35 +67,35 @@ const CASES: readonly Remedied[] = [
     title: "a trailing comma",
     files: { "c.json": '{\n  "dns": "off",\n}\n' },
     command: "--config @/c.json config show",
-    remedy: /nothing follows this comma: remove it/,
+    remedy: /trailing comma: remove it/,
     apply: edit("c.json", (rest) => rest.slice(1)),
   },
   {
     title: "a missing comma",
     files: { "c.json": '{\n  "dns": "off"\n  "docker": "on"\n}\n' },
     command: "--config @/c.json config show",
-    remedy: /a comma is missing after this/,
+    remedy: /missing comma after this value/,
     apply: edit("c.json", (rest) => `${rest.slice(0, 1)},${rest.slice(1)}`),
   },
   {
     title: "a comment in JSON",
     files: { "c.json": '{\n  "dns": "off" // no names here\n}\n' },
     command: "--config @/c.json config show",
-    remedy: /JSON has no comments: remove this one/,
+    remedy: /JSON does not allow comments: remove this comment/,
     apply: edit("c.json", () => ""),
   },
   {
     title: "an unescaped backslash",
     files: { "c.json": '{"node": "a\\d"}' },
     command: "--config @/c.json config show",
-    remedy: /a backslash in text is written twice/,
+    remedy: /write a backslash as/,
     apply: edit("c.json", (rest) => rest.replace("\\", "\\\\")),
   },
   {
     title: "YAML in a .json file",
     files: { "c.json": "dns: off\njoin: [10.0.0.1]\n" },
     command: "--config @/c.json config show",
-    remedy: /give the file a name that ends in \.yaml/,
+    remedy: /change its extension to \.yaml/,
     apply: (directory) => {
       renameSync(join(directory, "c.json"), join(directory, "c.yaml"));
       return "--config @/c.yaml config show";

@@ -130,7 +130,7 @@ describe("serve", () => {
         "an input that is too large",
         { stdin: `{"name":"n"${" ".repeat(STDIN_LIMIT)}}` },
         5,
-        "cannot read standard input: it is larger than 1048576 bytes",
+        "cannot read standard input: the content is larger than 1048576 bytes",
       ],
       [
         "a log file that is no absolute path",

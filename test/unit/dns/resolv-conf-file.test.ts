@@ -53,10 +53,10 @@ describe("the host's resolv.conf", () => {
 
   it("is rejected if reading it would never end or would block", () => {
     symlinkSync("/dev/zero", path);
-    expect(() => file.before()).to.throw("it is a device");
+    expect(() => file.before()).to.throw("the path is a device");
     rmSync(path);
     expect(Bun.spawnSync(["mkfifo", path]).exitCode).to.equal(0);
-    expect(() => file.apply("nameserver 198.51.100.1")).to.throw("it is a named pipe");
+    expect(() => file.apply("nameserver 198.51.100.1")).to.throw("the path is a named pipe");
     rmSync(path);
     writeFileSync(path, "#".repeat(2 << 20));
     expect(() => file.text()).to.throw("larger than");

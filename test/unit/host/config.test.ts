@@ -78,7 +78,7 @@ describe("the configuration", () => {
   });
 
   it("rejects a file that is not a JSON object", () => {
-    expect(refusal('{"node": "a",\n}')).to.include(`${FILE}, line 1, column 13: nothing follows this comma`);
+    expect(refusal('{"node": "a",\n}')).to.include(`${FILE}, line 1, column 13: trailing comma`);
     for (const content of ["[]", "3", "null", '"text"']) expect(refusal(content)).to.include("must be a JSON object");
   });
 
@@ -121,7 +121,7 @@ describe("the configuration", () => {
       env: {},
     });
     expect([config.dns_port, problems]).to.deep.equal([2, []]);
-    expect(oddities.join()).to.match(/line 2, column 1: "dns_port" is given in line 1, too/);
+    expect(oddities.join()).to.match(/line 2, column 1: "dns_port" is already defined on line 1/);
   });
 
   it("ignores unrelated environment variables", () => {

@@ -14,14 +14,14 @@ describe("ipam/allocate", () => {
   });
   afterEach(() => scratch.remove());
 
-  /** A directory as others left it: taken addresses and the marker of range set 0. */
+  /** Prepares a directory with existing leases and a marker for range set 0. */
   function given(taken: readonly string[], last: string): void {
     mkdirSync(scratch.path, { recursive: true });
     for (const address of taken) writeFileSync(join(scratch.path, address), "other\r\neth0");
     if (last !== "") writeFileSync(join(scratch.path, "last_reserved_ip.0"), last);
   }
 
-  describe("hands out the address that the reference would", () => {
+  describe("allocates the same address as the reference plugin", () => {
     for (const { subnets, taken, last, next } of [
       { subnets: ["10.0.0.0/29"], taken: [], last: "", next: "10.0.0.2/29" },
       { subnets: ["2001:db8:1::/64"], taken: [], last: "", next: "2001:db8:1::2/64" },
@@ -47,14 +47,14 @@ describe("ipam/allocate", () => {
       { subnets: ["10.0.0.9/32"], taken: [], last: "", next: "10.0.0.9/32" },
       { subnets: ["fd01::8/127"], taken: ["fd01::8"], last: "", next: "fd01::9/127" },
     ]) {
-      it(`of ${subnets.join(", ")} after ${last || "nothing"} with ${taken.join(", ") || "none"} taken: ${next}`, () => {
+      it(`from ${subnets.join(", ")} after ${last || "nothing"} with ${taken.join(", ") || "none"} taken: ${next}`, () => {
         given(taken, last);
         expect(addresses(allocate(scratch.store(), rangeSets(subnets), eth0("a")))).to.deep.equal([next]);
       });
     }
   });
 
-  it("never hands out the broadcast address and reuses a released address only after a full lap", () => {
+  it("skips the broadcast address and reuses a released address only after wrapping around", () => {
     const sets = rangeSets(["10.0.0.0/29"]);
     const order: string[] = [];
     for (let turn = 0; turn < 10; turn++) {
@@ -65,13 +65,13 @@ describe("ipam/allocate", () => {
     expect(order).to.deep.equal([...lap, ...lap]);
   });
 
-  it("skips a gateway that lies in another range of the set", () => {
+  it("skips a gateway in another range of the set", () => {
     const sets = rangeSets(["10.0.0.0/24 10.0.0.10-10.0.0.10 via 10.0.0.20", "10.0.0.0/24 10.0.0.20-10.0.0.21"]);
     expect(addresses(allocate(scratch.store(), sets, eth0("a")))).to.deep.equal(["10.0.0.10/24"]);
     expect(addresses(allocate(scratch.store(), sets, eth0("b")))).to.deep.equal(["10.0.0.21/24"]);
   });
 
-  it("gives one address of each range set, with prefix length, gateway and place", () => {
+  it("allocates one address per range set, with prefix length, gateway and set index", () => {
     const leases = allocate(scratch.store(), rangeSets(["10.0.0.0/24"], ["fd01::/64 via fd01::ffff"]), eth0("a"));
     expect(addresses(leases)).to.deep.equal(["10.0.0.2/24", "fd01::1/64"]);
     expect(leases.map(({ gateway }) => gateway && formatIp(gateway))).to.deep.equal(["10.0.0.1", "fd01::ffff"]);
@@ -79,7 +79,7 @@ describe("ipam/allocate", () => {
     expect(held(scratch.store(), eth0("a")).map(formatIp)).to.deep.equal(["10.0.0.2", "fd01::1"]);
   });
 
-  it("gives nothing at all when one range set has no address left, and leaves the markers where they were", () => {
+  it("allocates nothing and keeps the markers if any range set is exhausted", () => {
     const sets = rangeSets(["10.0.0.0/24"], ["fd01::1/128"]);
     allocate(scratch.store(), sets, eth0("a"));
     const before = scratch.leases();
@@ -88,7 +88,7 @@ describe("ipam/allocate", () => {
     expect(readFileSync(join(scratch.path, "last_reserved_ip.0"), "utf8")).to.equal("10.0.0.2");
   });
 
-  it("keeps the interfaces of one container apart", () => {
+  it("tracks a container's interfaces separately", () => {
     const sets = rangeSets(["10.0.0.0/24"]);
     allocate(scratch.store(), sets, { id: "a", ifname: "eth0" });
     allocate(scratch.store(), sets, { id: "a", ifname: "eth1" });
@@ -108,7 +108,7 @@ describe("ipam/allocate", () => {
     expect(Object.keys(scratch.leases())).to.deep.equal(["10.0.0.4"]);
   });
 
-  it("releases an unknown container, and one of a network never used, without a trace", () => {
+  it("changes nothing when releasing an unknown container or network", () => {
     expect(release(scratch.store(), eth0("a"))).to.deep.equal([]);
     expect(held(scratch.store(), eth0("a"))).to.deep.equal([]);
     expect(() => readFileSync(join(scratch.path, "lock"))).to.throw("ENOENT");
@@ -116,7 +116,7 @@ describe("ipam/allocate", () => {
     expect(release(scratch.store(), eth0("a"))).to.deep.equal([]);
   });
 
-  it("refuses a second address for the same interface with the reference's words", () => {
+  it("rejects a second address for an interface with the reference plugin's message", () => {
     const sets = rangeSets(["10.0.0.0/24"]);
     allocate(scratch.store(), sets, eth0("a"));
     for (const requested of [[], [parseIp("10.0.0.77")]]) {
@@ -129,7 +129,7 @@ describe("ipam/allocate", () => {
     expect(Object.keys(scratch.leases())).to.deep.equal(["10.0.0.2"]);
   });
 
-  it("refuses an owner that a lease file could not tell apart", () => {
+  it("rejects an owner that the lease format cannot represent", () => {
     for (const owner of [
       { id: "", ifname: "eth0" },
       { id: "a\r\nb", ifname: "eth0" },
@@ -144,17 +144,17 @@ describe("ipam/allocate", () => {
   describe("with requested addresses", () => {
     const sets = rangeSets(["10.0.0.0/24 10.0.0.1-10.0.0.99"], ["fd01::/64"]);
 
-    it("gives each range set the first request that lies in it", () => {
+    it("uses the first requested address within each range set", () => {
       const leases = allocate(scratch.store(), sets, eth0("a"), [parseIp("fd01::55"), parseIp("10.0.0.44")]);
       expect(addresses(leases)).to.deep.equal(["10.0.0.44/24", "fd01::55/64"]);
     });
 
-    it("goes on in round-robin order after the requested address", () => {
+    it("continues in round-robin order after the requested address", () => {
       allocate(scratch.store(), sets, eth0("a"), [parseIp("10.0.0.44")]);
       expect(addresses(allocate(scratch.store(), sets, eth0("b")))).to.deep.equal(["10.0.0.45/24", "fd01::3/64"]);
     });
 
-    it("counts an address that is asked for twice once", () => {
+    it("ignores duplicate requests", () => {
       const twice = [parseIp("10.0.0.44"), parseIp("10.0.0.44")];
       expect(addresses(allocate(scratch.store(), sets, eth0("a"), twice))[0]).to.equal("10.0.0.44/24");
     });
@@ -191,7 +191,7 @@ describe("ipam/allocate", () => {
       ],
       ["one of another family than any", "a", ["::ffff:10.0.0.5"], "invalid", "failed to allocate all requested IPs"],
     ] as const) {
-      it(`refuses ${why} and gives nothing`, () => {
+      it(`rejects ${why} and allocates nothing`, () => {
         given(["10.0.0.9"], "");
         writeFileSync(join(scratch.path, "fd01::9"), "z\r\neth0");
         const before = scratch.leases();
@@ -219,17 +219,17 @@ describe("ipam/allocate", () => {
       expect(error.remedy).to.contain("dcos-net ipam show");
     });
 
-    it("names the three oldest where each container holds one", () => {
+    it("reports the three oldest holders if every container has one address", () => {
       const sets = rangeSets(["10.0.0.0/29"]);
       for (const id of ["e", "d", "c", "b", "a"]) {
         allocate(scratch.store(), sets, eth0(id));
         Bun.sleepSync(6);
       }
       const { said } = netErrorOf(() => allocate(scratch.store(), sets, eth0("late")));
-      expect(said).to.contain("(network net, 5 addresses; each container holds one, the oldest: e, d, c)");
+      expect(said).to.contain("(network net, 5 addresses; one address per container, oldest holders: e, d, c)");
     });
 
-    it("has an address again as soon as one is released", () => {
+    it("allocates again as soon as an address is released", () => {
       const sets = rangeSets(["10.0.0.0/30"]);
       allocate(scratch.store(), sets, eth0("a"));
       netErrorOf(() => allocate(scratch.store(), sets, eth0("b")));

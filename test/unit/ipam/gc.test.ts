@@ -16,7 +16,7 @@ describe("ipam/gc", () => {
   });
   afterEach(() => scratch.remove());
 
-  it("releases exactly the leases of attachments that are not listed, all their addresses", () => {
+  it("releases all leases of unlisted attachments and no others", () => {
     for (const [id, ifname] of [
       ["a", "eth0"],
       ["a", "eth1"],
@@ -31,7 +31,7 @@ describe("ipam/gc", () => {
     expect(readFileSync(join(scratch.path, "last_reserved_ip.0"), "utf8")).to.equal("10.0.0.4");
   });
 
-  it("keeps a lease of the old format as long as its container has any valid attachment", () => {
+  it("keeps a legacy lease if its container has any valid attachment", () => {
     mkdirSync(scratch.path);
     writeFileSync(join(scratch.path, "10.0.0.2"), "a");
     writeFileSync(join(scratch.path, "10.0.0.3"), "b");
@@ -40,14 +40,14 @@ describe("ipam/gc", () => {
     expect(scratch.leases()).to.deep.equal({ "10.0.0.2": "a" });
   });
 
-  it("releases everything for an empty list, and does nothing in a network never used", () => {
+  it("releases everything for an empty list and ignores an unused network", () => {
     expect(collectGarbage(scratch.store(), [])).to.deep.equal({ released: [], failures: [] });
     allocate(scratch.store(), sets, { id: "a", ifname: "eth0" });
     expect(collectGarbage(scratch.store(), []).released).to.have.length(2);
     expect(scratch.leases()).to.deep.equal({});
   });
 
-  it("goes on after a lease that can't be removed and reports it", () => {
+  it("reports a lease that cannot be removed and continues", () => {
     for (const id of ["a", "b", "c"]) allocate(scratch.store(), sets, { id, ifname: "eth0" });
     const broken = new Error("input/output error");
     const files = {

@@ -18,7 +18,7 @@ const header = fc.record({
 });
 
 describe("ipam/index-file", () => {
-  it("reads back what it wrote", () => {
+  it("round-trips its content", () => {
     fc.assert(
       fc.property(leases, header, (rows, head) => {
         expect(decodeLeases(utf8.encode(encodeLeases(rows)))).to.deep.equal(rows);
@@ -27,7 +27,7 @@ describe("ipam/index-file", () => {
     );
   });
 
-  it("takes no cut, changed or strange file for a list of leases", () => {
+  it("rejects truncated, modified and unrelated files", () => {
     fc.assert(
       fc.property(leases, fc.nat(), fc.integer({ min: 1, max: 255 }), (rows, at, change) => {
         const bytes = utf8.encode(encodeLeases(rows));
@@ -45,7 +45,7 @@ describe("ipam/index-file", () => {
     );
   });
 
-  it("takes rows of another shape for damage, even with the right checksum", () => {
+  it("rejects malformed rows even if the checksum is valid", () => {
     for (const body of ['[["10.0.0.2","a"]]', '[["nowhere","a",null]]', '[["10.0.0.2",1,null]]', '["x"]', '{"a":1}']) {
       const file = utf8.encode(`${Bun.hash.crc32(body).toString(16)}\n${body}`);
       expect(decodeLeases(file), body).to.equal(undefined);

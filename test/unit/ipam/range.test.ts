@@ -11,14 +11,14 @@ function only(...ranges: string[]): RangeSet {
 }
 
 describe("ipam/range", () => {
-  describe("fills in the defaults of the reference", () => {
+  describe("applies the reference plugin's defaults", () => {
     for (const [subnet, text, gateway, size] of [
       ["10.1.0.0/24", "10.1.0.1-10.1.0.254", "10.1.0.1", 253n],
       ["10.1.0.0/30", "10.1.0.1-10.1.0.2", "10.1.0.1", 1n],
       ["fd01::/64", "fd01::1-fd01::ffff:ffff:ffff:ffff", "fd01::1", 2n ** 64n - 2n],
       ["fd01::/126", "fd01::1-fd01::3", "fd01::1", 2n],
     ] as const) {
-      it(`${subnet}: ${text} behind ${gateway}`, () => {
+      it(`${subnet}: ${text} with gateway ${gateway}`, () => {
         const set = only(subnet);
         expect(formatSet(set)).to.equal(text);
         expect(set[0].gateway && formatIp(set[0].gateway)).to.equal(gateway);
@@ -42,19 +42,19 @@ describe("ipam/range", () => {
       });
     }
 
-    it("leaves out a gateway that is given", () => {
+    it("excludes a configured gateway", () => {
       expect(sizeOfSet(only("10.1.0.4/31 via 10.1.0.4"))).to.equal(1n);
     });
   });
 
-  it("never gives away the network's and the broadcast address, though a range has them", () => {
+  it("excludes the network and broadcast addresses from an explicit range", () => {
     expect(formatSet(only("10.1.0.0/24 10.1.0.252-10.1.0.255"))).to.equal("10.1.0.252-10.1.0.254");
     expect(formatSet(only("10.1.0.0/24 10.1.0.0-10.1.0.5"))).to.equal("10.1.0.1-10.1.0.5");
     expect(formatSet(only("fd01::/120 fd01::f0-fd01::ff"))).to.equal("fd01::f0-fd01::ff");
     expect(() => only("10.1.0.0/24 10.1.0.255-10.1.0.255")).to.throw("has no address that a container can use");
   });
 
-  describe("refuses with the reference's words", () => {
+  describe("rejects invalid ranges with the reference plugin's message", () => {
     for (const [sets, words] of [
       [[], "no IP ranges specified"],
       [[[]], "invalid range set 0: empty range set"],
@@ -79,18 +79,18 @@ describe("ipam/range", () => {
     }
   });
 
-  it("accepts ranges of one subnet that share no address", () => {
+  it("accepts disjoint ranges in one subnet", () => {
     expect(formatSet(only("10.1.0.0/24 10.1.0.10-10.1.0.20", "10.1.0.0/24 10.1.0.30-10.1.0.40"))).to.equal(
       "10.1.0.10-10.1.0.20,10.1.0.30-10.1.0.40",
     );
   });
 
-  it("counts a gateway once that lies in another range of the set", () => {
+  it("counts a gateway in another range of the set only once", () => {
     const set = only("10.1.0.0/24 10.1.0.10-10.1.0.19 via 10.1.0.35", "10.1.0.0/24 10.1.0.30-10.1.0.39 via 10.1.0.35");
     expect(sizeOfSet(set)).to.equal(19n);
   });
 
-  describe("goes round robin", () => {
+  describe("round-robin order", () => {
     const set = only("10.0.0.0/30 10.0.0.1-10.0.0.2", "10.0.1.0/30 10.0.1.1-10.0.1.2");
     for (const [last, spans] of [
       [undefined, "10.0.0.1-10.0.0.2 10.0.1.1-10.0.1.2"],
@@ -105,7 +105,7 @@ describe("ipam/range", () => {
       });
     }
 
-    it("names every address exactly once, the last one at the end, whatever the ranges", () => {
+    it("visits every address once and ends with the last allocated address", () => {
       const lengths = fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 4 });
       fc.assert(
         fc.property(lengths, fc.integer({ min: 0, max: 40 }), (sizes, lastByte) => {
@@ -129,7 +129,7 @@ describe("ipam/range", () => {
     });
   });
 
-  it("holds an IPv6 space up to its very last address", () => {
+  it("supports a range that ends at the highest IPv6 address", () => {
     const set = only("ffff:ffff:ffff:ffff:ffff:ffff:ffff:fffc/126");
     const order = spansAfter(set, parseIp("ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff"));
     expect(order).to.have.length(1);

@@ -9,8 +9,10 @@ import { addresses, makeScratch, rangeSets, type Scratch } from "../../support/i
 const sets = rangeSets(["10.0.0.0/29"]);
 const eth0 = (id: string) => ({ id, ifname: "eth0" });
 
-/** Files of a process that dies in its `last`th file operation: after it, or, when it writes, also between creating the
- *  file and writing to it. A dead process does nothing more; its lock goes with it. */
+/**
+ * Simulates a crash at file operation number `last`, either after the operation or between creating and writing a file.
+ * The crashed process releases its lock and makes no further changes.
+ */
 function dyingFiles(last: number, halfWritten: boolean): { files: Files; died: () => boolean } {
   let calls = 0;
   let dead = false;
@@ -42,7 +44,7 @@ function dyingFiles(last: number, halfWritten: boolean): { files: Files; died: (
   return { files, died: () => dead };
 }
 
-describe("ipam, when a process dies at any file operation", () => {
+describe("ipam crash recovery", () => {
   let scratch: Scratch;
   beforeEach(() => {
     scratch = makeScratch();
@@ -79,7 +81,7 @@ describe("ipam, when a process dies at any file operation", () => {
 
   for (const [what, { before, dying }] of Object.entries(steps)) {
     for (const halfWritten of [false, true]) {
-      it(`${halfWritten ? "half way through" : "right after"} it in ${what}, nothing is lost or given twice`, () => {
+      it(`loses and duplicates no address after a crash ${halfWritten ? "during" : "after"} any file operation in ${what}`, () => {
         let last = 0;
         for (let died = true; died; ) {
           scratch.remove();
@@ -99,7 +101,7 @@ describe("ipam, when a process dies at any file operation", () => {
     }
   }
 
-  it("in the first allocation after a reboot, leases of the new boot stay and those of the old one go", () => {
+  it("keeps new leases and releases old ones after a crash in the first allocation of a boot", () => {
     for (let last = 1, died = true; died; last++) {
       scratch.remove();
       scratch = makeScratch();
@@ -119,7 +121,7 @@ describe("ipam, when a process dies at any file operation", () => {
   });
 });
 
-/** What the runtime does after a crash (DEL), then every address of the pool given out once and only once. */
+/** Runs DEL as a runtime would after a crash, then checks that each address can be allocated exactly once. */
 function expectWhole(scratch: Scratch, last: number): void {
   const message = `died at operation ${last}`;
   release(scratch.store(), eth0("victim"));

@@ -37,7 +37,7 @@ const operation: fc.Arbitrary<Operation> = fc.oneof(
 );
 const hiddenDelete = fc.record({ do: fc.constant("hidden delete" as const), ip });
 
-/** The slow, obviously right allocator: addresses in a map, a cursor, and a walk. */
+/** A simple model allocator: a map of addresses, a cursor and a linear search. */
 class Model {
   readonly holders = new Map<string, string>();
   /** Leases that the store has seen in this boot. */
@@ -59,7 +59,7 @@ class Model {
   }
 }
 
-/** One store and one model side by side. */
+/** Runs the store and the model in lockstep. */
 class Twins {
   readonly scratch: Scratch;
   readonly model = new Model();
@@ -141,7 +141,7 @@ class Twins {
     if (expected === free) this.model.take(free, id);
   }
 
-  /** The address, or the code of the error. */
+  /** Returns the address or the error code. */
   #allocate(id: string, requested: string | undefined): string {
     try {
       const wishes = requested === undefined ? [] : [parseIp(requested)];
@@ -153,7 +153,7 @@ class Twins {
     }
   }
 
-  /** The first operation of the new boot gives back what the store had seen in the old one. */
+  /** The first operation after a reboot releases the leases that were indexed before it. */
   #reboot(): void {
     this.#boot++;
     for (const key of this.model.seen) {
@@ -183,7 +183,7 @@ class Twins {
 }
 
 describe("ipam against a model", () => {
-  it("gives, refuses and releases the same addresses, whatever befalls the directory and the index in between", () => {
+  it("matches the model despite external changes to the directory and index", () => {
     fc.assert(
       fc.property(fc.array(operation, { maxLength: 40 }), (operations) => {
         const scratch = makeScratch();
@@ -201,7 +201,7 @@ describe("ipam against a model", () => {
     );
   });
 
-  it("never gives an address twice nor loses one when files vanish without a change of the directory's time", () => {
+  it("neither duplicates nor leaks addresses if files vanish without an mtime change", () => {
     const requestsAndLosses = fc.array(fc.oneof(request, hiddenDelete), { maxLength: 40 });
     fc.assert(
       fc.property(requestsAndLosses, (operations) => {

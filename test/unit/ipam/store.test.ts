@@ -22,7 +22,7 @@ describe("ipam/store", () => {
   const take = (id: string) => addresses(allocate(scratch.store(), sets, eth0(id)));
   const give = (id: string) => release(scratch.store(), eth0(id)).map(formatIp);
 
-  it("writes the files of the reference's layout and nothing else into the network's directory", () => {
+  it("writes only the reference plugin's files to the network directory", () => {
     allocate(scratch.store(), rangeSets(["10.0.0.0/24"], ["fd01::/64"]), eth0("c1"));
     expect(readdirSync(scratch.path).sort()).to.deep.equal([
       "10.0.0.2",
@@ -40,14 +40,14 @@ describe("ipam/store", () => {
     expect(readFileSync(file("lock"), "utf8")).to.equal("");
   });
 
-  it("refuses a network name that is no plain file name", () => {
+  it("rejects a network name that is not a plain file name", () => {
     for (const network of ["", ".dcos-net", "../x", "a/b", "a".repeat(256)]) {
       const options = { dataDir: scratch.dataDir, network, bootId: "boot-1", lockWaitMs: 0 };
       expect(netErrorOf(() => openStore(linuxFiles, options)).code).to.equal("invalid");
     }
   });
 
-  it("says busy when another process keeps the lock", () => {
+  it("throws busy if another process holds the lock", () => {
     take("a");
     const lock = linuxFiles.lock(file("lock"), 0);
     const options = { dataDir: scratch.dataDir, network: NETWORK, bootId: "boot-1", lockWaitMs: 5 };
@@ -59,10 +59,10 @@ describe("ipam/store", () => {
     expect(take("b")).to.deep.equal(["10.0.0.3/24"]);
   });
 
-  describe("takes over what others left", () => {
+  describe("with existing files", () => {
     beforeEach(() => mkdirSync(scratch.path));
 
-    it("gives back the address of an empty file, which a crash between create and write leaves", () => {
+    it("releases an empty lease file left by a crash", () => {
       writeFileSync(file("10.0.0.2"), "");
       expect(take("a")).to.deep.equal(["10.0.0.2/24"]);
       expect(scratch.leases()).to.deep.equal({ "10.0.0.2": "a\r\neth0" });
@@ -70,7 +70,7 @@ describe("ipam/store", () => {
 
     for (const requested of [[], [parseIp("10.0.0.3")]]) {
       const how = requested.length > 0 ? " on request" : "";
-      it(`gives back an empty file that appears while the index seems right${how}`, () => {
+      it(`releases an empty lease file that appears while the index looks current${how}`, () => {
         take("a");
         const { mtimeNs } = statSync(scratch.path, { bigint: true });
         writeFileSync(file("10.0.0.3"), "");
@@ -79,7 +79,7 @@ describe("ipam/store", () => {
       });
     }
 
-    it("honours leases of the old format, which hold the container id only", () => {
+    it("honors legacy leases that contain only a container ID", () => {
       writeFileSync(file("10.0.0.2"), "old\n");
       expect(held(scratch.store(), eth0("old")).map(formatIp)).to.deep.equal(["10.0.0.2"]);
       expect(netErrorOf(() => take("old")).message).to.contain("10.0.0.2 has been allocated to old");
@@ -87,14 +87,14 @@ describe("ipam/store", () => {
       expect(scratch.leases()).to.deep.equal({});
     });
 
-    it("releases an interface's own lease before one of the old format", () => {
+    it("releases an interface's own lease in preference to a legacy lease", () => {
       writeFileSync(file("10.0.0.2"), "mixed");
       writeFileSync(file("10.0.0.3"), "mixed\r\neth0");
       expect(give("mixed")).to.deep.equal(["10.0.0.3"]);
       expect(give("mixed")).to.deep.equal(["10.0.0.2"]);
     });
 
-    it("lets an id that looks like an address harm nothing", () => {
+    it("handles a container ID that looks like an address", () => {
       take("10.0.0.3");
       take("b");
       expect(readFileSync(file("last_reserved_ip.0"), "utf8")).to.equal("10.0.0.3");
@@ -105,7 +105,7 @@ describe("ipam/store", () => {
       expect(scratch.leases()).to.deep.equal({ "10.0.0.3": "b\r\neth0" });
     });
 
-    it("leaves alone what has an address for a name but is no lease, and what has none", () => {
+    it("ignores entries that are not leases, even if named after an address", () => {
       mkdirSync(file("10.0.0.2"));
       writeFileSync(file("10.0.0.3"), "x".repeat(5000));
       writeFileSync(file("010.0.0.4"), "a\r\neth0");
@@ -122,29 +122,29 @@ describe("ipam/store", () => {
       ]);
     });
 
-    it("starts afresh after the directory was wiped", () => {
+    it("recovers after the directory is wiped", () => {
       take("a");
       rmSync(scratch.path, { recursive: true });
       expect(take("a")).to.deep.equal(["10.0.0.2/24"]);
     });
   });
 
-  describe("sees changes that were made without it", () => {
-    it("a lease file added by somebody else", () => {
+  describe("after external changes", () => {
+    it("detects an added lease file", () => {
       take("a");
       writeFileSync(file("10.0.0.3"), "x\r\neth0");
       expect(take("b")).to.deep.equal(["10.0.0.4/24"]);
       expect(give("x")).to.deep.equal(["10.0.0.3"]);
     });
 
-    it("a lease file removed by somebody else", () => {
+    it("detects a removed lease file", () => {
       take("a");
       rmSync(file("10.0.0.2"));
       expect(give("a")).to.deep.equal([]);
       expect(take("a")).to.deep.equal(["10.0.0.3/24"]);
     });
 
-    it("a lease file given to somebody else: it is not released for its old holder", () => {
+    it("does not release a reassigned lease for its previous holder", () => {
       take("a");
       writeFileSync(file("10.0.0.2"), "thief\r\neth0");
       expect(give("a")).to.deep.equal([]);
@@ -152,7 +152,7 @@ describe("ipam/store", () => {
       expect(give("thief")).to.deep.equal(["10.0.0.2"]);
     });
 
-    it("the last free address, freed so quickly that the directory's time did not move", () => {
+    it("finds the last free address even if the directory's mtime did not change", () => {
       const pair = rangeSets(["10.0.0.0/31"]);
       allocate(scratch.store(), pair, eth0("a"));
       allocate(scratch.store(), pair, eth0("b"));
@@ -163,7 +163,7 @@ describe("ipam/store", () => {
     });
   });
 
-  describe("uses its index only while it is whole", () => {
+  describe("with a damaged index", () => {
     const damage: Readonly<Record<string, (path: string) => void>> = {
       "removed header": (path) => rmSync(join(path, "header")),
       "removed owners": (path) => each(path, "owners-", (name) => rmSync(name)),
@@ -188,7 +188,7 @@ describe("ipam/store", () => {
     }
 
     for (const [what, harm] of Object.entries(damage)) {
-      it(`${what}: nothing is given twice and everything can be released`, () => {
+      it(`${what}: allocates no address twice and can release all leases`, () => {
         const small = rangeSets(["10.0.0.0/29"]);
         for (const id of ["a", "b", "c", "d"]) allocate(scratch.store(), small, eth0(id));
         harm(scratch.indexPath);
@@ -202,7 +202,7 @@ describe("ipam/store", () => {
       });
     }
 
-    it("a lost index is made again, and a lease costs the same few file operations at 10 and at 400 leases", () => {
+    it("rebuilds a lost index and needs as few file operations for 400 leases as for 10", () => {
       const wide = rangeSets(["10.0.0.0/16"]);
       const costAt = (held: number): number => {
         for (let n = 0; n < held; n++) allocate(scratch.store(), wide, { id: `c${n}`, ifname: `eth${held}` });
@@ -219,7 +219,7 @@ describe("ipam/store", () => {
   });
 
   describe("after a reboot", () => {
-    it("gives back the leases of the boot before at the first allocation", () => {
+    it("releases the previous boot's leases on the first allocation", () => {
       take("a");
       take("b");
       const next = scratch.store({ bootId: "boot-2" });
@@ -227,14 +227,14 @@ describe("ipam/store", () => {
       expect(scratch.leases()).to.deep.equal({ "10.0.0.4": "a\r\neth0" });
     });
 
-    it("keeps leases that the index never saw: they may be of this boot", () => {
+    it("keeps unindexed leases, which may belong to the current boot", () => {
       take("a");
       writeFileSync(file("10.0.0.9"), "reference\r\neth0");
       allocate(scratch.store({ bootId: "boot-2" }), sets, eth0("b"));
       expect(scratch.leases()).to.deep.equal({ "10.0.0.9": "reference\r\neth0", "10.0.0.3": "b\r\neth0" });
     });
 
-    it("knows leases that somebody else wrote once an operation has seen them", () => {
+    it("recognizes another program's leases once they have been indexed", () => {
       take("a");
       writeFileSync(file("10.0.0.9"), "reference\r\neth0");
       held(scratch.store(), eth0("a"));
@@ -242,7 +242,7 @@ describe("ipam/store", () => {
       expect(Object.keys(scratch.leases())).to.deep.equal(["10.0.0.3"]);
     });
 
-    it("keeps a lease that was written again since, for the same container", () => {
+    it("keeps a lease that was rewritten for the same container", () => {
       take("a");
       rmSync(file("10.0.0.2"));
       writeFileSync(file("10.0.0.2"), "a\r\neth0");
@@ -251,7 +251,7 @@ describe("ipam/store", () => {
       expect(held(scratch.store({ bootId: "boot-2" }), eth0("a")).map(formatIp)).to.deep.equal(["10.0.0.2"]);
     });
 
-    it("recognises each lease once: a second operation of the new boot finds its own leases in order", () => {
+    it("keeps the current boot's leases on subsequent operations", () => {
       take("a");
       const single = { bootId: "boot-2" };
       allocate(scratch.store(single), sets, eth0("a"));
@@ -259,7 +259,7 @@ describe("ipam/store", () => {
       expect(release(scratch.store(single), eth0("a")).map(formatIp)).to.deep.equal(["10.0.0.3"]);
     });
 
-    it("does not hand out an address while the end of the earlier boot could not be recorded", () => {
+    it("fails the allocation if the new boot cannot be recorded", () => {
       take("a");
       const fixed = rangeSets(["10.0.0.2/32"]);
       const readOnlyIndex: Files = {
@@ -278,7 +278,7 @@ describe("ipam/store", () => {
   });
 });
 
-/** The machine's files, reporting each operation. */
+/** Wraps the real file system and reports each operation. */
 function countingFiles(count: () => void): Files {
   const counted = <A extends readonly unknown[], R>(operation: (...args: A) => R) => {
     return (...args: A): R => {

@@ -71,14 +71,14 @@ describe("ipam/usage", () => {
     expect(time()).to.equal(before);
   });
 
-  it("leaves a gateway that somebody leased out of the count, as it is out of the size", () => {
+  it("excludes a leased gateway from both the count and the size", () => {
     mkdirSync(scratch.path);
     for (const address of ["10.2.0.1", "10.2.0.2"]) writeFileSync(join(scratch.path, address), `${address}\r\neth0`);
     const [only] = usage(scratch.store(), rangeSets(["10.2.0.0/30"])).sets;
     expect(only?.free).to.equal(0n);
   });
 
-  it("lists the networks that are there, without the index's own directory or stray files", () => {
+  it("lists networks, excluding the index directory and stray files", () => {
     allocate(scratch.store(), sets, { id: "a", ifname: "eth0" });
     mkdirSync(join(scratch.dataDir, "another"));
     writeFileSync(join(scratch.dataDir, "stray"), "");

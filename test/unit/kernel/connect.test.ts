@@ -14,9 +14,9 @@ async function outcomeOf(connecting: Connecting): Promise<string> {
   }
 }
 
-describe("a connection that is tried", () => {
+describe("TCP connection attempt", () => {
   for (const address of ["127.0.0.1", "::1"]) {
-    it(`stands where somebody listens, and is refused where nobody does, at ${address}`, async () => {
+    it(`connects to an open port and is refused by a closed port on ${address}`, async () => {
       const server = Bun.listen({ hostname: address, port: 0, socket: { data() {} } });
       const { port } = server;
       expect(await outcomeOf(beginConnect(parseIp(address), port))).to.equal("connected");
@@ -25,7 +25,7 @@ describe("a connection that is tried", () => {
     });
   }
 
-  it("fails at once with the kernel's word where there is no way", async () => {
+  it("fails immediately with the errno name if the destination is unreachable", async () => {
     expect(await outcomeOf(beginConnect(parseIp("255.255.255.255"), 80))).to.match(/^E[A-Z]+$/);
   });
 });

@@ -5,7 +5,7 @@ import { parseIp } from "../../../lib/address.ts";
 
 const WAIT_MS = 900;
 
-describe("waiting for datagrams", () => {
+describe("DatagramPoll", () => {
   const fds: number[] = [];
   const poll = new DatagramPoll(3);
   let client: Bun.udp.Socket<"buffer">;
@@ -28,11 +28,11 @@ describe("waiting for datagrams", () => {
     return fds.map((_, index) => poll.hasSome(index));
   }
 
-  it("is in vain as long as none comes", () => {
+  it("times out if no datagram arrives", () => {
     expect(poll.wait(1)).to.equal(false);
   });
 
-  it("tells which sockets have one, until it was taken", () => {
+  it("reports a socket as readable until its datagram is read", () => {
     const batch = new DatagramBatch(4, 64);
     const send = (index: number) => client.send("x", portOf(fds[index] ?? -1), "127.0.0.1");
     send(2);

@@ -11,17 +11,16 @@ const NLM_F_REQUEST_ACK = 0x5;
 const LINK = 16;
 const VETH_PEER = "18/2/1";
 
-/** Length of the fixed part behind nlmsghdr, by rtnetlink noun: ifinfomsg, ifaddrmsg, rtmsg, ndmsg, fib_rule_hdr. */
+/** Length of the struct after nlmsghdr for each object type: ifinfomsg, ifaddrmsg, rtmsg, ndmsg or fib_rule_hdr. */
 const FIXED: Readonly<Record<number, number>> = { 16: 16, 20: 8, 24: 12, 28: 12, 32: 12 };
 
-/** Attributes that hold attributes, by noun and path of attribute numbers: IFLA_LINKINFO with its data, IFLA_AF_SPEC,
- *  RTA_METRICS. */
+/** Nested attributes by object type and attribute path: IFLA_LINKINFO and its data, IFLA_AF_SPEC and RTA_METRICS. */
 const NESTED: Readonly<Record<number, readonly string[]>> = {
   16: ["18", "18/2", VETH_PEER, "18/5", "26"],
   24: ["8"],
 };
 
-/** What a message says, in an order of its own: one line for the header, one for each attribute. */
+/** Formats a message in canonical order, with one line for the header and one per attribute. */
 function linesOf(message: Uint8Array): string[] {
   const view = new DataView(message.buffer, message.byteOffset, message.length);
   expect(view.getUint32(0, true), "the length in the header").to.equal(message.length);
@@ -36,7 +35,7 @@ function linesOf(message: Uint8Array): string[] {
 
 function payloadLines(noun: number, path: string, payload: Uint8Array): string[] {
   if (!NESTED[noun]?.includes(path)) return [`${path} = ${toHex(payload)}`];
-  // The peer of a veth pair comes with a header of its own; the same number means a VXLAN identifier of four bytes.
+  // A veth peer has its own header. For VXLAN, the same attribute type is the 4-byte VNI.
   if (path === VETH_PEER && payload.length === 4) return [`${path} = ${toHex(payload)}`];
   const start = path === VETH_PEER ? (FIXED[LINK] ?? 0) : 0;
   const head = start === 0 ? [] : [`${path} = ${toHex(payload.subarray(0, start))} …`];
@@ -44,7 +43,7 @@ function payloadLines(noun: number, path: string, payload: Uint8Array): string[]
   return [...head, ...attributeLines(`${path}/`, payload.subarray(start), say)];
 }
 
-/** Lines that only one side is meant to have. */
+/** Intended differences between the two encodings. */
 interface Difference {
   readonly reason: string;
   readonly command: RegExp;
@@ -108,7 +107,7 @@ const INTENDED: readonly Difference[] = [
   },
 ];
 
-/** Lines of `lines` that are neither in `others` nor meant to be there. */
+/** Returns the lines that are missing from `others`, excluding intended differences. */
 function unexplained(
   command: string,
   lines: readonly string[],
@@ -119,7 +118,7 @@ function unexplained(
   return lines.filter((line) => !others.includes(line) && !explained.some((each) => each[side]?.test(line) === true));
 }
 
-describe("messages for the kernel, beside those of iproute2", () => {
+describe("netlink encoding compared with iproute2", () => {
   const { recordings, links }: Recordings = JSON.parse(readFileSync(FILE, "utf8"));
   const resolve = (dev: string) => {
     const index = links[dev];
@@ -143,7 +142,7 @@ describe("messages for the kernel, beside those of iproute2", () => {
     });
   }
 
-  it("every intended difference is there", () => {
+  it("produces every intended difference", () => {
     for (const { reason, command, ours, theirs } of INTENDED) {
       const found = CASES.filter((each) => command.test(each.command)).some((each) => {
         const lines = bothSides(each);
@@ -156,11 +155,11 @@ describe("messages for the kernel, beside those of iproute2", () => {
     }
   });
 
-  it("every recording has its case", () => {
+  it("covers every recording", () => {
     expect(recordings.map(({ command }) => command)).to.have.members(CASES.map(({ command }) => command));
   });
 
-  it("every operation has a case", () => {
+  it("covers every operation", () => {
     const verbs = [
       ...["link.add", "link.set", "link.delete", "port.set", "vlan.add", "vlan.delete"],
       ...["address.add", "address.replace", "address.delete"],

@@ -11,10 +11,10 @@ const FILE = new URL("../../golden/ipvsadm.json", import.meta.url);
 const HEADERS = 20;
 const NLM_F_REQUEST_ACK = 0x5;
 
-/** The service and the destination. */
+/** The nested attributes: service and destination. */
 const NESTED = new Set(["1", "2"]);
 
-/** What a message says, in an order of its own. The number of the family is the kernel's choice. */
+/** Formats a message in canonical order, ignoring the dynamically assigned family ID. */
 function linesOf(message: Uint8Array): string[] {
   const view = new DataView(message.buffer, message.byteOffset, message.length);
   expect(view.getUint32(0, true), "the length in the header").to.equal(message.length);
@@ -27,7 +27,7 @@ function payloadLines(path: string, payload: Uint8Array): string[] {
   return NESTED.has(path) ? attributeLines(`${path}/`, payload, payloadLines) : [`${path} = ${toHex(payload)}`];
 }
 
-/** What only the tool says, and why we don't. */
+/** Attributes that only ipvsadm sends, with the reason for omitting each. */
 const LEFT_OUT: readonly { readonly reason: string; readonly command: RegExp; readonly theirs: RegExp }[] = [
   {
     reason: "a service that is only named needs no settings",
@@ -46,7 +46,7 @@ const LEFT_OUT: readonly { readonly reason: string; readonly command: RegExp; re
   },
 ];
 
-describe("IPVS messages, beside those of ipvsadm", () => {
+describe("IPVS encoding compared with ipvsadm", () => {
   const { recordings, replies }: IpvsRecordings = JSON.parse(readFileSync(FILE, "utf8"));
 
   for (const { command, operation } of IPVS_CASES) {
@@ -65,7 +65,7 @@ describe("IPVS messages, beside those of ipvsadm", () => {
     });
   }
 
-  it("what the kernel lists is read", () => {
+  it("decodes the kernel's dumps", () => {
     const messages = replies.flatMap((hex) => decodeMessages(fromHex(hex)));
     const services = messages.filter(({ payload }) => payload[0] === 1).map(decodeIpvsService);
     expect(services.map(({ counters: _, ...service }) => textOf(service)).sort()).to.deep.equal([
@@ -83,7 +83,7 @@ describe("IPVS messages, beside those of ipvsadm", () => {
     ]);
   });
 
-  it("every recording has its case, and every operation has one", () => {
+  it("covers every recording and operation", () => {
     expect(recordings.map(({ command }) => command)).to.have.members(IPVS_CASES.map(({ command }) => command));
     const verbs = ["service", "destination"].flatMap((noun) =>
       ["add", "set", "delete"].map((verb) => `${noun}.${verb}`),

@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { mountsIn } from "../../../kernel/mounts.ts";
 
-describe("mounts", () => {
-  it("are read with path and type, however many optional fields there are", () => {
+describe("mountinfo parser", () => {
+  it("reads the path and type with any number of optional fields", () => {
     const text = [
       "29 23 0:26 / /sys/fs/cgroup/unified rw,relatime shared:9 - cgroup2 cgroup2 rw",
       "31 23 0:27 / /sys/fs/bpf rw,nosuid shared:10 master:2 - bpf none rw,mode=700",
@@ -20,7 +20,7 @@ describe("mounts", () => {
     ]);
   });
 
-  it("lines that say nothing are passed over", () => {
+  it("skips incomplete lines", () => {
     expect(mountsIn("what is this\n- -\n")).to.deep.equal([]);
   });
 });

@@ -5,9 +5,9 @@ import { parseIp } from "../../../lib/address.ts";
 import { REPLY_MS, until } from "../../support/wait.ts";
 
 const SOL_SOCKET = 1;
-/** Datagrams without checksums, which the kernel doesn't make of segments. */
+/** Disables UDP checksums, which makes the kernel reject segmentation. */
 const SO_NO_CHECK = 11;
-/** Lengths of what each client sends, and gets back: equal ones, a single one, and some too long to be joined. */
+/** Datagram lengths for each client: some equal, one unique and some too large to combine. */
 const LENGTHS = [20, 20, 33, 20, 512, 512, 33, 33, 700, 700, 20, 1];
 
 interface Client {
@@ -24,10 +24,10 @@ async function clientOf(hostname: string): Promise<Client> {
   return { socket, got };
 }
 
-/** Text that only this datagram of this client has. */
+/** Returns a payload that is unique to the client and datagram. */
 const content = (client: number, index: number, length: number) => Buffer.alloc(length, client * 16 + index);
 
-/** Echoes everything that `count` clients send, in batches, and gives what each of them got. */
+/** Echoes the datagrams of `count` clients in batches and returns each client's replies. */
 async function echoed(hostname: string, prepare: (fd: number) => void = () => {}): Promise<string[][]> {
   const fd = openDatagram({ ip: parseIp(hostname), port: 0, receiveBytes: 1 << 20, waitMs: REPLY_MS });
   const clients = await Promise.all([1, 2, 3].map(() => clientOf(hostname)));
@@ -62,14 +62,14 @@ const wanted = [0, 1, 2].map((client) =>
   LENGTHS.map((length, index) => content(client, index, length).toString("hex")).sort(),
 );
 
-describe("replies that go out together", () => {
+describe("batched replies", () => {
   for (const hostname of ["127.0.0.1", "::1"]) {
-    it(`reach whom they are for, each as a datagram of its own, from ${hostname}`, async () => {
+    it(`reach the right clients as separate datagrams from ${hostname}`, async () => {
       expect(await echoed(hostname)).to.deep.equal(wanted);
     });
   }
 
-  it("reach them also where the kernel makes no segments", async () => {
+  it("are delivered even if the kernel rejects segmentation", async () => {
     const withoutChecksums = (fd: number) => {
       const on = new Uint8Array(Int32Array.of(1).buffer);
       systemCall("switch checksums off", "setsockopt", fd, SOL_SOCKET, SO_NO_CHECK, on, on.length);

@@ -7,8 +7,10 @@ import { toHex } from "../../../lib/bytes.ts";
 const JUMP = 1;
 const DESTINATION = 8;
 
-/** What the kernel does with a filter (net/ipv4/inet_diag.c, inet_diag_bc_run): goes on by `yes` or `no`, and accepts
- *  who arrives exactly at the end. */
+/**
+ * Interprets a filter like inet_diag_bc_run (net/ipv4/inet_diag.c): advances by `yes` or `no`, and accepts the socket
+ * if execution lands exactly at the end.
+ */
 function accepts(filter: Uint8Array, peer: Destination): boolean {
   const view = new DataView(filter.buffer);
   const wanted = toHex(destinationFilter([peer]).subarray(4));
@@ -28,9 +30,9 @@ const destination: fc.Arbitrary<Destination> = fc.record({
   port: fc.constantFrom(80, 8080),
 });
 
-describe("filter of sockets by peer", () => {
-  it("is what ss sends for one destination", () => {
-    // ss -tn dst 10.0.0.1:80, its attribute INET_DIAG_REQ_BYTECODE.
+describe("socket destination filter", () => {
+  it("matches the bytecode that ss sends for one destination", () => {
+    // The INET_DIAG_REQ_BYTECODE attribute of `ss -tn dst 10.0.0.1:80`.
     expect(toHex(destinationFilter([{ ip: parseIp("10.0.0.1"), port: 80 }]))).to.equal(
       "08101400" + "02200000" + "50000000" + "0a000001",
     );

@@ -37,7 +37,7 @@ const ips: fc.Arbitrary<Ip> = families.chain((family) =>
 const prefixes: fc.Arbitrary<Prefix> = ips.chain((ip) =>
   fc.integer({ min: 0, max: widthOf(ip.family) }).map((length) => ({ ip, length })),
 );
-/** A prefix with an address that is near it more often than chance would have it. */
+/** Generates a prefix and an address that is biased to be near it. */
 const pairs = prefixes.chain((prefix) =>
   fc.oneof(
     fc.bigInt(-2n, sizeOf(prefix) + 1n).map((steps) => ({ prefix, ip: offsetIp(firstOf(prefix), steps) ?? prefix.ip })),
@@ -45,7 +45,7 @@ const pairs = prefixes.chain((prefix) =>
   ),
 );
 
-/** The covered numbers, computed without shifts. */
+/** Computes a prefix's numeric range without bit shifts. */
 function span(prefix: Prefix): { family: Family; first: bigint; last: bigint } {
   const size = 2n ** BigInt(widthOf(prefix.ip.family) - prefix.length);
   const first = (prefix.ip.value / size) * size;
@@ -53,7 +53,7 @@ function span(prefix: Prefix): { family: Family; first: bigint; last: bigint } {
 }
 
 describe("IP addresses", () => {
-  it("come back unchanged from their text", () => {
+  it("round-trip through text", () => {
     fc.assert(
       fc.property(ips, (ip) => {
         expect(parseIp(formatIp(ip))).to.deep.equal(ip);
@@ -61,7 +61,7 @@ describe("IP addresses", () => {
     );
   });
 
-  it("come back unchanged from their bytes", () => {
+  it("round-trip through bytes", () => {
     fc.assert(
       fc.property(ips, (ip) => {
         expect(ipFromBytes(ipBytes(ip))).to.deep.equal(ip);
@@ -88,7 +88,7 @@ describe("IP addresses", () => {
     ["1.2.3.4", "1.2.3.4"],
   ];
   for (const [text, expected] of canonical) {
-    it(`write ${text} as ${expected}`, () => expect(formatIp(parseIp(text))).to.equal(expected));
+    it(`format ${text} as ${expected}`, () => expect(formatIp(parseIp(text))).to.equal(expected));
   }
 
   const refused = [
@@ -120,7 +120,7 @@ describe("IP addresses", () => {
     ":1:2:3:4:5:6:7",
   ];
   for (const text of refused) {
-    it(`are not read out of ${JSON.stringify(text)}`, () => {
+    it(`reject ${JSON.stringify(text)}`, () => {
       expect(tryParseIp(text)).to.equal(undefined);
       expect(() => parseIp(text))
         .to.throw(NetError, JSON.stringify(text))
@@ -128,7 +128,7 @@ describe("IP addresses", () => {
     });
   }
 
-  it("are never made of text that isn't one, and reading never throws", () => {
+  it("reject arbitrary invalid text without throwing", () => {
     const characters = fc.constantFrom(..."0123456789abcdefABCDEF:./% gx-");
     fc.assert(
       fc.property(fc.string({ unit: characters, maxLength: 45 }), (text) => {
@@ -139,11 +139,11 @@ describe("IP addresses", () => {
     );
   });
 
-  it("are refused in any other number of bytes", () => {
+  it("reject byte lengths other than 4 and 16", () => {
     for (const length of [0, 3, 5, 15, 17]) expect(() => ipFromBytes(new Uint8Array(length))).to.throw(NetError);
   });
 
-  it("have a next one until the address space ends", () => {
+  it("can be incremented up to the end of the address space", () => {
     expect(offsetIp(parseIp("9.0.0.255"), 1)).to.deep.equal(parseIp("9.0.1.0"));
     expect(offsetIp(parseIp("fd01:b::ff:ffff:ffff:ffff"), 1)).to.deep.equal(parseIp("fd01:b::100:0:0:0"));
     expect(offsetIp(parseIp("255.255.255.255"), 1)).to.equal(undefined);
@@ -164,7 +164,7 @@ describe("IP addresses", () => {
 });
 
 describe("prefixes", () => {
-  it("come back unchanged from their text, host bits included", () => {
+  it("round-trip through text, including host bits", () => {
     fc.assert(
       fc.property(prefixes, (prefix) => {
         expect(parsePrefix(formatPrefix(prefix))).to.deep.equal(prefix);
@@ -182,7 +182,7 @@ describe("prefixes", () => {
     "10.0.0.0/8/8",
     "/8",
   ]) {
-    it(`are not read out of ${JSON.stringify(text)}`, () => {
+    it(`reject ${JSON.stringify(text)}`, () => {
       expect(tryParsePrefix(text)).to.equal(undefined);
       expect(() => parsePrefix(text))
         .to.throw(NetError)
@@ -190,7 +190,7 @@ describe("prefixes", () => {
     });
   }
 
-  it("cover what the numbers between first and last say", () => {
+  it("contain exactly the addresses from first to last", () => {
     fc.assert(
       fc.property(pairs, ({ prefix, ip }) => {
         const { family, first, last } = span(prefix);
@@ -204,7 +204,7 @@ describe("prefixes", () => {
     );
   });
 
-  it("overlap exactly when their numbers do", () => {
+  it("overlap if and only if their numeric ranges overlap", () => {
     const near = pairs.chain(({ prefix, ip }) =>
       fc.integer({ min: 0, max: widthOf(ip.family) }).map((length) => [prefix, { ip, length }] as const),
     );
@@ -235,7 +235,7 @@ describe("prefixes", () => {
     ]);
   });
 
-  it("cover any range of addresses, each once, and no other", () => {
+  it("cover any address range exactly, without overlap", () => {
     const texts = (first: string, last: string) => prefixesBetween(parseIp(first), parseIp(last)).map(formatPrefix);
     expect(texts("11.0.0.0", "11.255.255.255")).to.deep.equal(["11.0.0.0/8"]);
     expect(texts("fd01:c::", "fd01:c::ffff:ffff:ffff:ffff")).to.deep.equal(["fd01:c::/64"]);
@@ -255,7 +255,7 @@ describe("prefixes", () => {
     );
   });
 
-  it("are cut into two halves that cover them and nothing else", () => {
+  it("split into two halves that cover the same range", () => {
     fc.assert(
       fc.property(prefixes, (prefix) => {
         fc.pre(prefix.length < widthOf(prefix.ip.family));
@@ -272,7 +272,7 @@ describe("prefixes", () => {
     ]);
   });
 
-  it("of a single address can't be halved", () => {
+  it("cannot be split if they contain a single address", () => {
     expect(() => halves(hostPrefix(parseIp("9.0.0.1"))))
       .to.throw(NetError, "9.0.0.1/32")
       .with.property("code", "invalid");

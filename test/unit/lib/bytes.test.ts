@@ -2,8 +2,8 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { cString, equalBytes, fromCString, fromHex, toHex } from "../../../lib/bytes.ts";
 
-describe("bytes", () => {
-  it("come back unchanged from hexadecimal digits", () => {
+describe("byte helpers", () => {
+  it("round-trip through hexadecimal", () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         expect(fromHex(toHex(bytes))).to.deep.equal(bytes);
@@ -11,11 +11,11 @@ describe("bytes", () => {
     );
   });
 
-  it("are refused when the digits are odd in number or no digits", () => {
+  it("reject odd-length or non-hexadecimal input", () => {
     for (const text of ["0", "0g", "zz", "00 11"]) expect(() => fromHex(text)).to.throw(SyntaxError);
   });
 
-  it("of a C string end with a zero, and reading stops there", () => {
+  it("terminate C strings with NUL and stop reading at NUL", () => {
     expect(cString("eth0")).to.deep.equal(Uint8Array.of(101, 116, 104, 48, 0));
     expect(fromCString(Uint8Array.of(101, 0, 116))).to.equal("e");
     expect(fromCString(Uint8Array.of(101, 116))).to.equal("et");
@@ -27,7 +27,7 @@ describe("bytes", () => {
     );
   });
 
-  it("are equal when length and content are", () => {
+  it("compare length and content", () => {
     fc.assert(
       fc.property(fc.uint8Array(), fc.uint8Array(), (a, b) => {
         expect(equalBytes(a, b)).to.equal(toHex(a) === toHex(b));

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { systemClock } from "../../../lib/clock.ts";
 
 describe("the system clock", () => {
-  it("never goes back and tells the same time as the machine", () => {
+  it("provides monotonic time and the system's wall time", () => {
     const before = systemClock.monotonic();
     expect(systemClock.monotonic()).to.be.at.least(before);
     expect(Math.abs(systemClock.now() - Date.now())).to.be.below(60_000);
@@ -19,7 +19,7 @@ describe("the system clock", () => {
     expect(runs).to.equal(1);
   });
 
-  it("doesn't run an action that was called off, also when called off twice", async () => {
+  it("does not run a canceled action and tolerates a second cancellation", async () => {
     let ran = false;
     const cancel = systemClock.schedule(1, () => {
       ran = true;

@@ -4,8 +4,8 @@ import { decodeReply, encodeCall, MAX_MESSAGE, messageLength } from "../../../li
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
 const bytes = (text: string) => new Uint8Array(Buffer.from(text.replaceAll(/\s/g, ""), "hex"));
 
-describe("D-Bus messages", () => {
-  it("of a call has its length, its serial number and its arguments in it", () => {
+describe("D-Bus codec", () => {
+  it("encodes a call's length, serial number and arguments", () => {
     const call = {
       destination: "org.example",
       path: "/a",
@@ -20,19 +20,19 @@ describe("D-Bus messages", () => {
     expect(decodeReply(message)).to.equal(undefined);
   });
 
-  it("of an answer are read in either byte order", () => {
+  it("decodes replies in either byte order", () => {
     const plain = bytes("6c020101 05000000 02000000 0f000000 05017500 07000000 08016700 01730000 00000000 00");
     expect(decodeReply(plain)).to.deep.equal({ serial: 7, error: undefined, values: [""] });
     const big = bytes("42020101 00000005 00000002 0000000f 05017500 00000007 08016700 01730000 00000000 00");
     expect(decodeReply(big)).to.deep.equal({ serial: 7, error: undefined, values: [""] });
   });
 
-  it("that are none, too long, or cut off are refused", () => {
-    expect(() => messageLength(new Uint8Array(16))).to.throw("no message");
+  it("rejects invalid, oversized and truncated messages", () => {
+    expect(() => messageLength(new Uint8Array(16))).to.throw("invalid D-Bus message header");
     const long = bytes("6c020101 ffffff7f 02000000 00000000");
     expect(() => messageLength(long)).to.throw(String(0x7fffffff + 16));
     expect(MAX_MESSAGE).to.be.lessThan(0x7fffffff);
     const cut = bytes("6c020101 05000000 02000000 0f000000 05017500 07000000 08016700 01730000 09000000 41");
-    expect(() => decodeReply(cut)).to.throw("ends too early");
+    expect(() => decodeReply(cut)).to.throw("truncated D-Bus message");
   });
 });

@@ -4,7 +4,7 @@ import { dcosFragment, dcosLabel } from "../../../lib/dcos-label.ts";
 
 const LONG = "fd%gsf---gs7-f$gs--d7fddg123456789012345678901234567890123456789-123";
 
-describe("the label of DC/OS", () => {
+describe("dcosLabel", () => {
   const EXAMPLES: readonly [string, string][] = [
     ["myapp.mygroup", "myapp-mygroup"],
     ["Foo_Bar.baz", "foo-bar-baz"],
@@ -15,12 +15,12 @@ describe("the label of DC/OS", () => {
     ["日本", ""],
   ];
   for (const [text, label] of EXAMPLES) {
-    it(`of ${JSON.stringify(text.slice(0, 30))} is ${label.slice(0, 30)}`, () => {
+    it(`converts ${JSON.stringify(text.slice(0, 30))} to ${label.slice(0, 30)}`, () => {
       expect(dcosLabel(text)).to.equal(label);
     });
   }
 
-  it("is always a label, or empty", () => {
+  it("always returns a valid label or an empty string", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 200 }), (text) => {
         expect(dcosLabel(text)).to.match(/^$|^[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?$/);

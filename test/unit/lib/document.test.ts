@@ -7,7 +7,7 @@ const FILE = '{\n  "name": "café",\n  "ports": [80, 443]\n}\n';
 const VALUE = { name: "café", ports: [80, 443] };
 const YAML = "name: café\nports:\n  - 80\n  - 443\n";
 
-/** A text as an editor of another system saves it. */
+/** Encodes text as an editor on another operating system would. */
 function utf16(text: string, order: "le" | "be", mark: boolean): Uint8Array {
   const units = [...(mark ? "\uFEFF" : ""), ...text].map((unit) => unit.charCodeAt(0));
   return Uint8Array.from(units.flatMap((unit) => (order === "le" ? [unit & 255, unit >> 8] : [unit >> 8, unit & 255])));
@@ -24,7 +24,7 @@ function mistakeIn(content: Uint8Array | string, syntax: "json" | "yaml" = "json
   throw new Error("it was accepted");
 }
 
-describe("a document that somebody wrote", () => {
+describe("document parser", () => {
   const SAVED: readonly (readonly [string, (text: string) => Uint8Array])[] = [
     ["UTF-8", utf8],
     ["UTF-8 with a byte-order mark", (text) => utf8(`\uFEFF${text}`)],
@@ -38,25 +38,25 @@ describe("a document that somebody wrote", () => {
     ["tabs instead of spaces", (text) => utf8(text.replaceAll("  ", "\t"))],
   ];
   for (const [title, save] of SAVED) {
-    it(`is read in ${title}`, () => {
+    it(`reads ${title}`, () => {
       expect(readDocument(save(FILE), "json").value).to.deep.equal(VALUE);
       expect(readDocument(save(FILE), "yaml").value).to.deep.equal(VALUE);
       expect(readDocument(save(YAML), "yaml").value).to.deep.equal(VALUE);
     });
   }
 
-  it("names keys that JSON has twice, of which the last counts, and refuses YAML for them", () => {
+  it("warns about duplicate keys in JSON and rejects them in YAML", () => {
     const text = '{\n "a": 1, "b": {"a": ":"},\n "a": 2,\n "c": [{"d": 1,\n  "d": 2}]}';
     expect(readDocument(text, "json").value).to.deep.include({ a: 2 });
     expect(repeatedKeys(text, "/x.json")).to.deep.equal([
-      '/x.json, line 3, column 2: "a" is given in line 2, too; this one counts',
-      '/x.json, line 5, column 3: "d" is given in line 4, too; this one counts',
+      '/x.json, line 3, column 2: "a" is already defined on line 2; the last value is used',
+      '/x.json, line 5, column 3: "d" is already defined on line 4; the last value is used',
     ]);
     expect(repeatedKeys(FILE, "/x.json")).to.deep.equal([]);
     expect(mistakeIn("a: 1\na: 2\n", "yaml").place).to.deep.equal({ line: 2, column: 1 });
   });
 
-  it("is YAML by its name, in whatever letters", () => {
+  it("detects YAML by file extension, ignoring case", () => {
     expect(["a.yaml", "a.YML", "A.Yaml", "a.json", "yaml", "a.yaml.bak"].map(syntaxOf)).to.deep.equal([
       "yaml",
       "yaml",
@@ -68,58 +68,58 @@ describe("a document that somebody wrote", () => {
   });
 
   const MISTAKES: readonly (readonly [string, string | Uint8Array, number, number, RegExp])[] = [
-    ["a comma after the last entry", '{\n "a": 1,\n "b": 2,\n}', 3, 8, /nothing follows this comma/],
-    ["a comma after the last element", '{"a": [1,\n 2 , ]}', 2, 4, /nothing follows this comma/],
-    ["a missing comma", '{\n "a": 1\n "b": 2\n}', 2, 7, /comma is missing/],
-    ["a missing colon", '{ "a" 1 }', 1, 5, /colon is missing/],
-    ["a comment at the end of a line", '{\n "a": 1 // one\n}', 2, 9, /no comments/],
-    ["a comment before it", "/* mine */ {}", 1, 1, /no comments/],
-    ["a comment as in YAML", '{\n# mine\n"a": 1}', 2, 1, /no comments/],
-    ["a key without quotes", "{ node: 1 }", 1, 3, /put the key node into double quotes/],
+    ["a comma after the last entry", '{\n "a": 1,\n "b": 2,\n}', 3, 8, /trailing comma/],
+    ["a comma after the last element", '{"a": [1,\n 2 , ]}', 2, 4, /trailing comma/],
+    ["a missing comma", '{\n "a": 1\n "b": 2\n}', 2, 7, /missing comma/],
+    ["a missing colon", '{ "a" 1 }', 1, 5, /missing colon/],
+    ["a comment at the end of a line", '{\n "a": 1 // one\n}', 2, 9, /does not allow comments/],
+    ["a comment before it", "/* mine */ {}", 1, 1, /does not allow comments/],
+    ["a comment as in YAML", '{\n# mine\n"a": 1}', 2, 1, /does not allow comments/],
+    ["a key without quotes", "{ node: 1 }", 1, 3, /enclose the key node in double quotes/],
     ["single quotes", "{ 'a': 1 }", 1, 3, /double quotes/],
     ["quotes of a word processor", "{ “a”: 1 }", 1, 3, /typographic quote/],
     ["a no-break space", '{\u00a0"a": 1 }', 1, 2, /U\+00A0/],
-    ["a value without quotes", '{ "a": on }', 1, 8, /on is no value/],
-    ["another spelling of true", '{ "a": True }', 1, 8, /written true/],
-    ["a quote that is missing", '{ "a": "b\n}', 1, 8, /quote is missing/],
+    ["a value without quotes", '{ "a": on }', 1, 8, /on is not a valid value/],
+    ["another spelling of true", '{ "a": True }', 1, 8, /written as true/],
+    ["a quote that is missing", '{ "a": "b\n}', 1, 8, /unterminated string/],
     ["a path of Windows", '{ "a": "C:\\data" }', 1, 8, /backslash/],
-    ["a file that was cut", '{ "a": [1, 2', 1, 13, /ends too early/],
-    ["a bracket too many", '{ "a": 1 }}', 1, 11, /document ends before this/],
+    ["a file that was cut", '{ "a": [1, 2', 1, 13, /unexpected end of file/],
+    ["a bracket too many", '{ "a": 1 }}', 1, 11, /after the end of the document/],
     ["an empty file", "", 1, 1, /empty/],
     ["a page of HTML", "<!doctype html>", 1, 1, /HTML/],
     ["YAML", "# mine\nnode: a\nrole: master\n", 2, 1, /YAML.*\.yaml/],
     ["an INI file", "[node]\nname = a\n", 1, 1, /INI/],
     ["lines of variables", "NODE=a\n", 1, 1, /KEY=VALUE/],
-    ["the frame of a copied example", '\n```json\n{ "a": 1 }\n```\n', 2, 1, /remove it/],
-    ["a code page", Uint8Array.of(0x7b, 0x0a, 0x22, 0xe9, 0x22), 2, 2, /not UTF-8/],
+    ["the frame of a copied example", '\n```json\n{ "a": 1 }\n```\n', 2, 1, /remove this line/],
+    ["a code page", Uint8Array.of(0x7b, 0x0a, 0x22, 0xe9, 0x22), 2, 2, /invalid UTF-8/],
     ["an archive", Uint8Array.of(0x1f, 0x8b, 8, 0), 1, 1, /gzip/],
     ["UTF-32", Uint8Array.of(0xff, 0xfe, 0, 0, 0x7b, 0, 0, 0), 1, 1, /UTF-32/],
   ];
   for (const [title, content, line, column, said] of MISTAKES) {
-    it(`is refused for ${title}, with place and cause`, () => {
+    it(`rejects ${title} with the position and cause`, () => {
       const mistake = mistakeIn(content);
       expect(mistake.said).to.match(said);
       expect(mistake.place).to.deep.equal({ line, column });
     });
   }
 
-  it("tells mistakes of JSON also where YAML is taken", () => {
+  it("reports JSON syntax errors for JSON content in a YAML file", () => {
     expect(mistakeIn('{ "a": 1, // one\n "b": 2 }', "yaml").message).to.match(
-      /^line 1, column 11: JSON has no comments/,
+      /^line 1, column 11: JSON does not allow comments/,
     );
   });
 
-  it("refuses tabs in YAML where it can't be known how wide they are, and a second document", () => {
+  it("rejects ambiguous tabs and multiple documents in YAML", () => {
     expect(mistakeIn("a:\n  - b: 1\n\t  c: 2\n", "yaml").message).to.match(/^line 3, .*tab/);
     expect(mistakeIn("a: 1\n---\nb: 2\n", "yaml").message).to.match(/second document/);
   });
 
-  it("names an invisible character that breaks YAML, and leaves one in text alone", () => {
+  it("reports an invisible character that breaks YAML but preserves one inside a string", () => {
     expect(mistakeIn("a:\u00a01\nb: 2\n", "yaml").message).to.match(/^line 1, column 3: .*U\+00A0/);
     expect(readDocument("a: b\u00a0c\n", "yaml").value).to.deep.equal({ a: "b\u00a0c" });
   });
 
-  it("says where a key stands, or what is there of it", () => {
+  it("locates a key or its nearest existing ancestor", () => {
     for (const [text, syntax] of [
       ['{"a": 1,\n "b": [1, {\n "c": 2}]}', "json"],
       ["a: 1\nb: [1, {\n c: 2}]", "yaml"],
@@ -131,7 +131,7 @@ describe("a document that somebody wrote", () => {
     }
   });
 
-  it("gives what JSON.parse gives, or a mistake within the text, whatever stands there", () => {
+  it("matches JSON.parse or reports a position within the text for any input", () => {
     const json = fc
       .json()
       .chain((text) => fc.nat(text.length).map((cut) => [text, text.slice(0, cut) + text.slice(cut + 1)]));

@@ -6,16 +6,16 @@ import { linuxFiles } from "../../../kernel/file.ts";
 import { replaceDurably } from "../../../lib/durable.ts";
 import { rejectionOf } from "../overlay/leader/fixture.ts";
 
-// What a power cut leaves is tested in test/sim/power.test.ts.
+// test/sim/power.test.ts covers power failures.
 
-describe("a file replaced durably", () => {
+describe("replaceDurably", () => {
   let folder: string;
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), "dcos-net-durable-"));
   });
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  it("has the new content and mode, in folders made for it, and leaves nothing beside it", async () => {
+  it("sets the content and mode, creates parent directories and leaves no temporary file", async () => {
     const path = join(folder, "deep/er/state");
     await replaceDurably(linuxFiles, path, "old", 0o644);
     writeFileSync(`${path}.part`, "left by a process that was killed");
@@ -25,7 +25,7 @@ describe("a file replaced durably", () => {
     expect(readdirSync(join(folder, "deep/er"))).to.deep.equal(["state"]);
   });
 
-  it("stays as it is when it can't be replaced", async () => {
+  it("leaves the target unchanged on failure", async () => {
     mkdirSync(join(folder, "state/sub"), { recursive: true });
     const refusal = await rejectionOf(replaceDurably(linuxFiles, join(folder, "state"), "new"));
     expect(refusal.errno).to.equal("EISDIR");
@@ -34,7 +34,7 @@ describe("a file replaced durably", () => {
 });
 
 describe("flushing to the disk", () => {
-  it("says what can't be flushed", async () => {
+  it("reports the path on failure", async () => {
     const refusal = await rejectionOf(linuxFiles.flush("/no/such/file"));
     expect(refusal.message).to.equal("cannot flush /no/such/file: ENOENT");
   });

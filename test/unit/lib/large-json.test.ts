@@ -4,7 +4,7 @@ import { parseLargeJson } from "../../../lib/large-json.ts";
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** What came of it: the value, or that there is none. */
+/** Returns the parsed value, or a marker for a syntax error. */
 async function outcomeOf(parse: () => unknown): Promise<unknown> {
   try {
     return { value: await parse() };
@@ -13,8 +13,8 @@ async function outcomeOf(parse: () => unknown): Promise<unknown> {
   }
 }
 
-describe("a large JSON document", () => {
-  it("is read as JSON.parse does, whatever the size of its parts", async () => {
+describe("parseLargeJson", () => {
+  it("matches JSON.parse for any chunk size", async () => {
     const spaced = fc.tuple(fc.json(), fc.constantFrom(undefined, 1, "\t"));
     const pieces = fc.integer({ min: 1, max: 40 });
     await fc.assert(
@@ -25,7 +25,7 @@ describe("a large JSON document", () => {
     );
   });
 
-  it("is refused where JSON.parse refuses it", async () => {
+  it("rejects the same input as JSON.parse", async () => {
     const broken = fc.tuple(fc.json(), fc.nat(), fc.constantFrom("", ",", "]", "}", '"', ":", "x", "\\", " "));
     await fc.assert(
       fc.asyncProperty(broken, async ([text, place, other]) => {
@@ -39,7 +39,7 @@ describe("a large JSON document", () => {
     );
   });
 
-  it("is read and refused so in pieces of the usual size, too", async () => {
+  it("matches JSON.parse with the default chunk size", async () => {
     const long = Array.from({ length: 100_000 }, (_, index) => index).join(",");
     for (const text of [`[${long}]`, `{"a":{"__proto__":[${long}]},"b":[1,"]"],"\\u0061":[${long}]} `]) {
       expect(JSON.stringify(await parseLargeJson(encode(text)))).to.equal(JSON.stringify(JSON.parse(text)));
@@ -49,7 +49,7 @@ describe("a large JSON document", () => {
     }
   });
 
-  it("may be nested deeply, and may name what every object has", async () => {
+  it("handles deep nesting and keys named after Object.prototype properties", async () => {
     const deep = `${"[".repeat(500)}${"]".repeat(500)}`;
     expect(await parseLargeJson(encode(deep), 4)).to.deep.equal(JSON.parse(deep));
     const odd = '{"__proto__": {"a": 1}, "constructor": [2]}';

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { type LoopOptions, startLoop } from "../../../lib/loop.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
-/** A loop on a fake clock that writes down when its passes start. */
+/** Starts a loop on a fake clock and records the start time of each pass. */
 function loopUnderTest(options: Partial<LoopOptions> = {}) {
   const clock = fakeClock();
   const starts: number[] = [];
@@ -30,13 +30,13 @@ function failing(): never {
 }
 
 describe("the reconcile loop", () => {
-  it("starts its first pass without being asked", async () => {
+  it("starts the first pass without a request", async () => {
     const { clock, starts } = loopUnderTest();
     await clock.advance(0);
     expect(starts).to.deep.equal([0]);
   });
 
-  it("makes one pass of many requests", async () => {
+  it("coalesces requests into one pass", async () => {
     const { clock, loop, starts } = loopUnderTest();
     await clock.advance(1_000);
     for (let count = 0; count < 50; count++) loop.request();
@@ -44,7 +44,7 @@ describe("the reconcile loop", () => {
     expect(starts).to.deep.equal([0, 1_000]);
   });
 
-  it("keeps the least gap between starts however often it is asked", async () => {
+  it("enforces the minimum interval under frequent requests", async () => {
     const { clock, loop, starts } = loopUnderTest();
     for (let step = 0; step < 100; step++) {
       loop.request();
@@ -54,13 +54,13 @@ describe("the reconcile loop", () => {
     expect(starts.length).to.be.within(10, 11);
   });
 
-  it("makes a pass after the longest gap without a request", async () => {
+  it("runs a pass after the maximum idle interval", async () => {
     const { clock, starts } = loopUnderTest();
     await clock.advance(61_000);
     expect(starts).to.deep.equal([0, 30_000, 60_000]);
   });
 
-  it("makes another pass for a request that came during one, and never two at once", async () => {
+  it("runs another pass, without overlap, for a request made during a pass", async () => {
     let finish = () => {};
     let running = 0;
     const run = () => {
@@ -83,7 +83,7 @@ describe("the reconcile loop", () => {
     expect(starts).to.deep.equal([0, 500]);
   });
 
-  it("never makes two passes at once, also when a pass asks for another in its first step", async () => {
+  it("does not overlap passes if a pass synchronously requests another", async () => {
     let [running, most] = [0, 0];
     const { clock, loop } = loopUnderTest({
       run() {
@@ -98,7 +98,7 @@ describe("the reconcile loop", () => {
     expect(most).to.equal(1);
   });
 
-  it("waits longer after each failure, up to the limit, and is prompt again after a success", async () => {
+  it("backs off up to the limit and resets the backoff after a success", async () => {
     let broken = true;
     const { clock, loop, starts, waits } = loopUnderTest({ run: () => (broken ? failing() : undefined) });
     await clock.advance(6_000);
@@ -112,7 +112,7 @@ describe("the reconcile loop", () => {
     expect(starts.at(-1)).to.equal(8_600);
   });
 
-  it("does not shorten the wait after a failure because of requests", async () => {
+  it("does not shorten the retry delay for requests", async () => {
     const { clock, loop, starts } = loopUnderTest({ run: failing });
     await clock.advance(0);
     for (let step = 0; step < 4; step++) {
@@ -137,7 +137,7 @@ describe("the reconcile loop", () => {
     });
   });
 
-  it("starts no pass after stop, whatever was asked", async () => {
+  it("ignores requests after stop", async () => {
     const { clock, loop, starts } = loopUnderTest();
     await clock.advance(0);
     loop.request();
@@ -148,7 +148,7 @@ describe("the reconcile loop", () => {
     expect(clock.pending()).to.equal(0);
   });
 
-  it("lets stop wait for the pass under way", async () => {
+  it("waits for the running pass when stopping", async () => {
     let finish = () => {};
     const { clock, loop } = loopUnderTest({ run: () => new Promise<void>((resolve) => (finish = resolve)) });
     await clock.advance(0);
@@ -163,7 +163,7 @@ describe("the reconcile loop", () => {
     expect(loop.status().running).to.equal(false);
   });
 
-  it("tells the wall clock of the last success and the length of the last pass", async () => {
+  it("reports the time of the last success and the duration of the last pass", async () => {
     let finish = () => {};
     const { clock, loop } = loopUnderTest({ run: () => new Promise<void>((resolve) => (finish = resolve)) });
     await clock.advance(0);
@@ -174,7 +174,7 @@ describe("the reconcile loop", () => {
     expect(loop.status()).to.include({ lastSuccess: 5_000, lastDurationMs: 40, runs: 1 });
   });
 
-  it("keeps its promises for any pattern of requests, failures and durations", async () => {
+  it("meets its guarantees for any pattern of requests, failures and durations", async () => {
     const event = fc.record({
       wait: fc.integer({ min: 0, max: 400 }),
       request: fc.boolean(),
@@ -198,7 +198,7 @@ describe("the reconcile loop", () => {
           }
           for (const [index, start] of starts.entries()) {
             const gap = index === 0 ? 100 : start - (starts[index - 1] ?? 0);
-            // Jitter makes fractions of milliseconds, whose sums are rounded.
+            // Jitter produces fractional milliseconds, so allow for rounding errors.
             expect(gap).to.be.at.least(100 - 1e-6);
             expect(gap).to.be.at.most(5_000);
           }

@@ -3,11 +3,11 @@ import { Retries } from "../../../lib/retries.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 import { quiet } from "../overlay/leader/fixture.ts";
 
-describe("what failed and is tried again", () => {
+describe("Retries", () => {
   const clock = fakeClock(1_000_000);
   const retries = new Retries(clock, quiet);
 
-  it("is known with its problem until it is done, after waits that double", async () => {
+  it("lists a failure and retries with exponential backoff until it succeeds", async () => {
     const attempts: number[] = [];
     const begin = clock.monotonic();
     await retries.attempt("open the door", () => {
@@ -21,7 +21,7 @@ describe("what failed and is tried again", () => {
     expect([retries.list(), clock.pending()]).to.deep.equal([[], 0]);
   });
 
-  it("gives way to a later attempt of the same", async () => {
+  it("replaces a pending retry with a newer attempt of the same operation", async () => {
     let former = 0;
     await retries.attempt("read", () => {
       former += 1;
@@ -32,7 +32,7 @@ describe("what failed and is tried again", () => {
     expect([former, retries.list()]).to.deep.equal([1, []]);
   });
 
-  it("is left alone after the end", async () => {
+  it("does not retry after stop", async () => {
     await retries.attempt("read", () => Promise.reject(new Error("no")));
     retries.stop();
     expect(clock.pending()).to.equal(0);

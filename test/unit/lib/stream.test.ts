@@ -3,21 +3,21 @@ import { readStart, readWhole } from "../../../lib/stream.ts";
 
 const text = (bytes: Uint8Array | undefined) => bytes && new TextDecoder().decode(bytes);
 
-describe("a stream", () => {
-  /** Pieces of the stream that were asked for. */
+describe("stream readers", () => {
+  /** Tracks the chunks pulled from the stream. */
   let asked = 0;
   async function* letters(count: number) {
     for (asked = 0; asked < count; asked++) yield new TextEncoder().encode("ab");
   }
 
-  it("is read whole up to a limit, and not on beyond it", async () => {
+  it("read a whole stream but stop at the limit", async () => {
     expect(text(await readWhole(letters(3), 6))).to.equal("ababab");
     expect(await readWhole(letters(1000), 6)).to.equal(undefined);
     expect(asked).to.equal(3);
     expect(text(await readWhole(null, 6))).to.equal("");
   });
 
-  it("gives its beginning, and is read to its end", async () => {
+  it("return the start of a stream and drain the rest", async () => {
     expect(await readStart(letters(1000), 5)).to.equal("ababa");
     expect(asked).to.equal(1000);
   });

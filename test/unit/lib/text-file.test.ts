@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { readLastLines, readTextFile } from "../../../lib/text-file.ts";
 
-describe("reading a file that somebody wrote", () => {
+describe("text file reader", () => {
   let directory: string;
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), "text-file-"));
@@ -13,7 +13,7 @@ describe("reading a file that somebody wrote", () => {
   const path = (name: string) => join(directory, name);
   const textOf = (name: string, limit?: number) => readTextFile(path(name), limit)?.toString();
 
-  it("gives its content, also through a link, and nothing when there is none", () => {
+  it("follows symbolic links and returns undefined for a missing file", () => {
     writeFileSync(path("a"), "x".repeat(200_000));
     symlinkSync("a", path("link"));
     expect(textOf("link")).to.equal("x".repeat(200_000));
@@ -21,27 +21,27 @@ describe("reading a file that somebody wrote", () => {
     expect(textOf("a/none")).to.equal(undefined);
   });
 
-  it("gives the last lines of a log of any length", () => {
+  it("returns the last lines of a log of any length", () => {
     writeFileSync(path("log"), `${"line\n".repeat(100_000)}last but one\nlast\n`);
     expect(readLastLines(path("log"), 2)).to.deep.equal(["last but one", "last"]);
     expect(readLastLines(path("none"), 2)).to.equal(undefined);
   });
 
-  it("refuses what is too large", () => {
+  it("rejects an oversized file", () => {
     writeFileSync(path("a"), "12345");
     expect(textOf("a", 5)).to.equal("12345");
     expect(() => textOf("a", 4)).to.throw("larger than 4 bytes");
   });
 
-  it("refuses a directory, a device and a named pipe that nobody writes into", () => {
+  it("rejects a directory, a device and a named pipe without a writer", () => {
     mkdirSync(path("folder"));
     expect(Bun.spawnSync(["mkfifo", path("pipe")]).exitCode).to.equal(0);
-    expect(() => textOf("folder")).to.throw("it is a directory; name a file");
-    expect(() => textOf("pipe")).to.throw("it is a named pipe; name a file");
-    expect(() => readTextFile("/dev/zero")).to.throw("it is a device; name a file");
+    expect(() => textOf("folder")).to.throw("the path is a directory; specify a regular file");
+    expect(() => textOf("pipe")).to.throw("the path is a named pipe; specify a regular file");
+    expect(() => readTextFile("/dev/zero")).to.throw("the path is a device; specify a regular file");
   });
 
-  it("reads what a shell hands over as the output of a command", async () => {
+  it("reads a shell process substitution", async () => {
     const module = new URL("../../../lib/text-file.ts", import.meta.url).pathname;
     const script = `console.log(String((await import("${module}")).readTextFile(process.argv[1])))`;
     // The writer begins after the reader.

@@ -1,25 +1,25 @@
 import { expect } from "chai";
 import { inTurns } from "../../../lib/turns.ts";
 
-/** Works for so many milliseconds of the machine's clock. */
+/** Busy-waits for the given number of milliseconds. */
 function work(ms: number): void {
   const end = performance.now() + ms;
   while (performance.now() < end);
 }
 
-describe("long work in turns", () => {
-  it("is done whole and in order", async () => {
+describe("time slicing", () => {
+  it("processes all items in order", async () => {
     const done: number[] = [];
     await inTurns(Array(1000).keys(), (item) => done.push(item));
     expect(done).to.deep.equal([...Array(1000).keys()]);
   });
 
-  it("lets what is due come between any two turns, however many works there are", async () => {
+  it("yields to the event loop between slices for any number of jobs", async () => {
     const order: string[] = [];
     const busy = ["a", "b", "c"].map((name) =>
       inTurns(Array(4).keys(), () => {
         order.push(name);
-        // One step takes a whole turn.
+        // Each step uses a full time slice.
         work(9);
         setTimeout(() => order.push("due"), 0);
       }),
@@ -29,7 +29,7 @@ describe("long work in turns", () => {
     expect(order.join(" ")).not.to.match(/[abc] [abc] [abc]/);
   });
 
-  it("goes on with the others when one fails", async () => {
+  it("continues other jobs if one fails", async () => {
     const done: number[] = [];
     const failed = inTurns([1], () => {
       throw new Error("no");

@@ -2,22 +2,22 @@ import { expect } from "chai";
 import { ZooKeeperSession } from "../../../lib/zookeeper-session.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
-/** A frame of 32-bit numbers. */
+/** Encodes a frame of 32-bit integers. */
 function frame(...words: number[]): Buffer {
   const bytes = Buffer.alloc(4 + 4 * words.length);
   for (const [index, word] of [4 * words.length, ...words].entries()) bytes.writeInt32BE(word, 4 * index);
   return bytes;
 }
 
-/** Version, time limit, session and password. */
+/** Protocol version, timeout, session ID and password. */
 const ADMITTED = frame(0, 60_000, 0, 1, 16, 0, 0, 0, 0);
 
-describe("a session with a ZooKeeper that breaks down", () => {
+describe("ZooKeeper session with a faulty server", () => {
   let server: Bun.TCPSocketListener<undefined>;
   const clock = fakeClock();
   afterEach(() => server.stop(true));
 
-  /** `answer` gets each request with its number, counted over all connections. */
+  /** Calls `answer` with each request and its index across all connections. */
   function open(answer: (socket: Bun.Socket, number: number) => void, signal = new AbortController().signal) {
     let requests = 0;
     server = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data: (socket) => answer(socket, ++requests) } });
@@ -27,7 +27,7 @@ describe("a session with a ZooKeeper that breaks down", () => {
 
   const close = (session: ZooKeeperSession) => Promise.all([session.close(), clock.advance(60_000)]);
 
-  it("connects anew after an answer that can't be read, and the request fails", async () => {
+  it("fails the request and reconnects after a malformed response", async () => {
     const again = Promise.withResolvers<void>();
     const session = await open((socket, number) => {
       socket.write(number === 2 ? frame(0, 0, 0, 123_456) : ADMITTED);
@@ -39,7 +39,7 @@ describe("a session with a ZooKeeper that breaks down", () => {
     expect(await outcome).to.equal("unavailable");
   });
 
-  it("forgets half an answer with its connection", async () => {
+  it("discards a partial response when the connection closes", async () => {
     let requests = 0;
     const session = await open((socket, number) => {
       requests = number;

@@ -5,29 +5,33 @@ import { parseZooKeeperUrl, withoutPasswords } from "../../../lib/zookeeper-url.
 
 const RULES = { tried: "use it", remedy: "write another", segment: /^[a-z]+$/, host: /^[a-z.]+$/ };
 
-describe("a ZooKeeper URL", () => {
-  it("keeps its caller's rules for hosts and for the parts of the path", () => {
+describe("ZooKeeper URL parser", () => {
+  it("applies the caller's rules for hosts and path segments", () => {
     expect(parseZooKeeperUrl(" zk://a.b, c:1/x/y// ", RULES)).to.deep.equal({
       servers: ["a.b:2181", "c:1"],
       path: "/x/y",
       credentials: undefined,
     });
-    expect(() => parseZooKeeperUrl("zk://h/x1", RULES)).to.throw("cannot use it: it needs a path; write another");
-    expect(() => parseZooKeeperUrl("zk://h1/x", RULES)).to.throw('cannot use it: "h1" isn\'t host:port');
+    expect(() => parseZooKeeperUrl("zk://h/x1", RULES)).to.throw(
+      "cannot use it: the URL path is missing or invalid; write another",
+    );
+    expect(() => parseZooKeeperUrl("zk://h1/x", RULES)).to.throw('cannot use it: "h1" must have the form host:port');
     expect(parseZooKeeperUrl("zk://h/x1", { ...RULES, segment: /./ }).path).to.equal("/x1");
     for (const path of ["/.", "/x/../y", "/x//y", "", "/"]) {
-      expect(() => parseZooKeeperUrl(`zk://h${path}`, { ...RULES, segment: /./ }), path).to.throw("it needs a path");
+      expect(() => parseZooKeeperUrl(`zk://h${path}`, { ...RULES, segment: /./ }), path).to.throw(
+        "the URL path is missing or invalid",
+      );
     }
   });
 
-  it("may have an @ in its password, which is shown nowhere", () => {
+  it("accepts and redacts a password that contains @", () => {
     const url = "zk://ops:s3@cr@et@h/x";
     expect(parseZooKeeperUrl(url, RULES)).to.deep.include({ servers: ["h:2181"], credentials: "ops:s3@cr@et" });
     expect(withoutPasswords(url)).to.equal("zk://ops:***@h/x");
     expect(withoutPasswords("http://u:p@a:1, http://b:2")).to.equal("http://u:***@a:1, http://b:2");
   });
 
-  it("is read, or refused without its password, whatever it is", () => {
+  it("never includes the password in an error", () => {
     const piece = fc.constantFrom("zk://", "@", ":", "/", ",", "h", "2181", "..", "?", " ");
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => {

@@ -29,9 +29,9 @@ describe("dcos-net ipam with foreign files in the lease directory", () => {
     expect(status).to.equal(0);
     expect(JSON.parse(output).map(({ network }: { network: string }) => network)).to.deep.equal(["shop", "zoo"]);
     for (const name of ["b c", "-x", "näh", "out of order "])
-      expect(notes).to.include(`skipped: network ${JSON.stringify(name)}: a network's name is`);
-    expect(notes).to.match(/comma\.conf: line 2, column 13: nothing follows this comma/);
-    expect(notes).to.match(/pipe\.conf: .*it is a named pipe/);
+      expect(notes).to.include(`skipped: network ${JSON.stringify(name)}: a network name must`);
+    expect(notes).to.match(/comma\.conf: line 2, column 13: trailing comma/);
+    expect(notes).to.match(/pipe\.conf: .*the path is a named pipe/);
   });
 
   it("checks the readable networks and exits 1 if any were skipped", async () => {

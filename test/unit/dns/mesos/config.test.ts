@@ -40,7 +40,7 @@ describe("a Mesos-DNS configuration file", () => {
     const said = refused('{\n "MASTERS": ["10.0.0.5:5050"],\n "Port": "53",\n "ttl": -1\n}');
     expect(said).to.include('line 3, column 2: Port can\'t be "53"').and.include("line 4, column 2: TTL can't be -1");
     expect(refused('{\n "masters": ["10.0.0.5:5050"], // ours\n}')).to.include(
-      "line 2, column 32: JSON has no comments",
+      "line 2, column 32: JSON does not allow comments",
     );
   });
 

@@ -102,7 +102,13 @@ tasks:
   const REFUSED: readonly (readonly [string, string, number, string, RegExp])[] = [
     ["text that isn't YAML", "tasks:\n  - name: [a\n", 3, "", /flow|Flow|]/],
     ["an empty file", "", 1, "", /expected an object, got null/],
-    ["an unknown key", "tasks:\n  - name: a\n    port: 1\n", 3, "tasks[0].port", /not a known key; known are id, name/],
+    [
+      "an unknown key",
+      "tasks:\n  - name: a\n    port: 1\n",
+      3,
+      "tasks[0].port",
+      /not a known key; expected one of id, name/,
+    ],
     ["a key twice", "tasks: []\ntasks: []\n", 2, "", /[Uu]nique/],
     ["a missing name", "tasks:\n  - id: a\n", 2, "tasks[0].name", /is missing/],
     ["a name that is a number", "tasks:\n  - name: 1\n", 2, "tasks[0].name", /expected text, got number/],
@@ -149,7 +155,7 @@ tasks:
 
   it("is refused when it isn't UTF-8, or grows without bounds through aliases", () => {
     const bytes = readDefinitions(new Uint8Array([0xff]), "x", AGENT);
-    const said = "this character is not UTF-8: save the file in that encoding";
+    const said = "invalid UTF-8 character: save the file as UTF-8";
     expect(bytes).to.deep.equal({ problem: { line: 1, column: 1, key: "", said } });
     const levels = Array.from(
       { length: 12 },

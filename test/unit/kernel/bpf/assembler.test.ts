@@ -2,16 +2,16 @@ import { expect } from "chai";
 import { BpfAssembler } from "../../../../kernel/bpf/assembler.ts";
 import { toHex } from "../../../../lib/bytes.ts";
 
-/** The instructions of a program, each as hexadecimal digits. */
+/** Returns each instruction of a program in hexadecimal. */
 function encoded(write: (assembler: BpfAssembler) => BpfAssembler): string[] {
   const bytes = write(new BpfAssembler()).finish();
   return Array.from({ length: bytes.length / 8 }, (_, index) => toHex(bytes.subarray(index * 8, index * 8 + 8)));
 }
 
-// The encodings are those that llvm-mc 14 (-triple bpfel) gives for the text beside them; those of `%=`, of stores of
-// numbers, and of atomic operations that fetch, which it doesn't take, follow RFC 9669.
-describe("assembler for eBPF", () => {
-  it("encodes arithmetic on 64 and 32 bits, with registers and numbers", () => {
+// The expected encodings come from llvm-mc 14 (-triple bpfel). It does not support `%=`, immediate stores or atomic
+// fetch operations, so these follow RFC 9669.
+describe("eBPF assembler", () => {
+  it("encodes 64-bit and 32-bit arithmetic with registers and immediates", () => {
     expect(
       encoded(
         (a) =>
@@ -81,13 +81,13 @@ describe("assembler for eBPF", () => {
     ]);
   });
 
-  it("encodes numbers of 64 bits and maps in two instructions", () => {
+  it("encodes 64-bit immediates and map references as two instructions", () => {
     expect(
       encoded((a) => a.constant("r1", 0xbf58476d1ce4e5b9n).map("r1", 7)), // r1 = 0xbf58… ll
     ).to.deep.equal(["18010000b9e5e41c", "000000006d4758bf", "1811000007000000", "0000000000000000"]);
   });
 
-  it("encodes calls, the end, and jumps forwards and backwards by their distance", () => {
+  it("encodes calls, exit, and forward and backward jumps", () => {
     expect(
       encoded(
         (a) =>
@@ -125,10 +125,10 @@ describe("assembler for eBPF", () => {
     ]);
   });
 
-  it("refuses labels that are missing or there twice, and numbers that don't fit", () => {
-    expect(() => new BpfAssembler().jump("nowhere").finish()).to.throw(/no label nowhere/);
-    expect(() => new BpfAssembler().label("a").label("a")).to.throw(/twice/);
-    expect(() => new BpfAssembler().move("r1", 2 ** 31)).to.throw(/32 bits/);
+  it("rejects undefined labels, duplicate labels and out-of-range values", () => {
+    expect(() => new BpfAssembler().jump("nowhere").finish()).to.throw(/undefined label nowhere/);
+    expect(() => new BpfAssembler().label("a").label("a")).to.throw(/duplicate label/);
+    expect(() => new BpfAssembler().move("r1", 2 ** 31)).to.throw(/32-bit/);
     expect(() => new BpfAssembler().load(4, "r1", "r2", 2 ** 15).finish()).to.throw(/16 bits/);
   });
 });

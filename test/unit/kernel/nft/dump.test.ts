@@ -9,14 +9,14 @@ function attribute(type: number, payload: readonly number[]): number[] {
   return [4 + payload.length, 0, type, 0, ...payload];
 }
 
-/** One message of a dump: nfgenmsg, then the list of elements, each with its key. */
+/** Builds a dump message: nfgenmsg followed by a list of element keys. */
 function answer(...keys: readonly (readonly number[])[]): Message {
   const elements = keys.flatMap((key) => attribute(1, attribute(1, attribute(1, key))));
   return { type: 0, flags: 0, sequence: 0, payload: Uint8Array.from([0, 0, 0, 0, ...attribute(3, elements)]) };
 }
 
-describe("the elements of a set", () => {
-  it("come once each, though the kernel's dump came by some twice", () => {
+describe("reading set elements", () => {
+  it("removes duplicates from the kernel's dump", () => {
     const answers = [answer([10, 0, 0, 1], [10, 0, 0, 2]), answer([10, 0, 0, 2], [10, 0, 0, 3])];
     const socket = {
       dump: <T>(_request: Request, decode: (message: Message) => T) => answers.map(decode),
@@ -26,14 +26,14 @@ describe("the elements of a set", () => {
   });
 });
 
-describe("a dump of a set that the kernel resizes meanwhile", () => {
+describe("dumping a set during a resize", () => {
   const read = (...dumps: string[]) => steadyDump(() => [...(dumps.shift() ?? "")], String).join("");
 
-  it("is repeated, since each double stands for an element that was skipped", () => {
+  it("retries, because a duplicate implies a skipped element", () => {
     expect(read("abca", "dcba", "never asked for")).to.equal("dcba");
   });
 
-  it("gives all that was seen when the set never rests", () => {
+  it("returns the union of all attempts if the set never stabilizes", () => {
     expect(read("aa", "bb", "cc", "dd", "ee")).to.equal("abcd");
   });
 });

@@ -64,7 +64,7 @@ describe("IPVS data plane on the fake kernel", () => {
 
   it("fails before creating anything if the kernel lacks IPVS", () => {
     const { kernel, plane } = open({ schedulers: [] });
-    expect(() => plane.prepare()).to.throw(NetError, "this kernel has none");
+    expect(() => plane.prepare()).to.throw(NetError, "the kernel does not support this family");
     expect(kernel.link("minuteman")).to.equal(undefined);
   });
 
