@@ -9,11 +9,13 @@ import type { Call, CallRecord, Host, Plugin } from "./protocol.ts";
 import { formatResult } from "./result.ts";
 import { negotiateVersion, requireVerb, type Verb } from "./version.ts";
 
-/** Largest standard input accepted, in bytes. A configuration has a few hundred; GC lists about 120 for each
- *  attachment, so that eight thousand containers on one node fit. */
+/**
+ * Maximum size of stdin in bytes. A configuration takes a few hundred bytes, and GC adds about 120 per attachment, so
+ * the limit allows 8,000 containers per node.
+ */
 export const STDIN_LIMIT = 1 << 20;
 
-/** Carries out a call other than VERSION and returns what belongs on standard output. */
+/** Executes any verb except VERSION and returns the text for stdout. */
 export function answer(plugin: Plugin, environment: Environment, host: Host, record: CallRecord): string {
   const call = readCall(environment, host, record);
   const netns = call.netnsPath === "" || !usesNetns(call.verb) ? undefined : host.kernel().openNetns(call.netnsPath);
@@ -29,7 +31,7 @@ function usesNetns(verb: Verb): boolean {
   return verb === "ADD" || verb === "DEL" || verb === "CHECK";
 }
 
-/** Reads and judges standard input. Nothing has been changed when it throws. */
+/** Reads and validates stdin without changing the host. */
 function readCall(environment: Environment, host: Host, record: CallRecord): Omit<Call, "netns"> {
   const { text, config } = parseConfig(readStdin(host));
   const network = optional(config, "name", orUndecodable(asText)) ?? "";
@@ -53,8 +55,7 @@ function readStdin(host: Host): Uint8Array {
   }
 }
 
-/** A `name` or `cniVersion` of the wrong type is a decoding error (code 6) for the Go skeleton, and libcni's users
- *  know it so. */
+/** Maps parse failures to code 6, which the Go skeleton returns if `name` or `cniVersion` has the wrong type. */
 function orUndecodable<T>(decode: Parser<T>): Parser<T> {
   return (value, at) => {
     try {
@@ -71,8 +72,10 @@ const asAbsolutePath: Parser<string> = (value, at) => {
   return path;
 };
 
-/** Throws code 8 when the container's namespace is the one that the runtime lives in, where ADD and DEL would change
- *  the host's own interfaces. The Go library looks only after the plugin has done so. */
+/**
+ * Throws code 8 if CNI_NETNS is the runtime's namespace, where ADD and DEL would modify host interfaces. The Go library
+ * checks this only after the plugin has run.
+ */
 function refuseOwnNetns(call: Omit<Call, "netns">, netns: Netns | undefined, host: Host): void {
   if (netns === undefined || call.netnsOverride || call.verb === "CHECK") return;
   const own = host.kernel().netns();
@@ -98,7 +101,7 @@ function dispatch(plugin: Plugin, call: Call, host: Host): string {
       break;
     case "GC":
       if (call.attachments === undefined)
-        call.note("the runtime gave no list of valid attachments: nothing was removed");
+        call.note("the runtime sent no list of valid attachments: nothing was removed");
       else plugin.gc?.(call, host);
       break;
     case "STATUS":

@@ -1,10 +1,11 @@
 import { CNI_ERROR, CniError } from "./error.ts";
 
-/** Parses CNI_ARGS, `KEY=VALUE;KEY=VALUE`, with the strictness of the Go library's LoadArgs: keys are
- *  case-sensitive, a pair has exactly one `=`, and a key outside of `known` is an error unless `IgnoreUnknown=1` or
- *  `=true` stands anywhere (Kubernetes always sends it). Of a repeated key the last counts. The convention is
- *  deprecated: `args` of the configuration wins over it. Only plugins that use arguments call this; the others
- *  ignore whatever the variable holds. Throws code 4. */
+/**
+ * Parses CNI_ARGS (`KEY=VALUE;KEY=VALUE`) as strictly as the Go library's LoadArgs. Keys are case-sensitive, each pair
+ * has exactly one `=`, and the last duplicate wins. A key outside `known` is an error unless `IgnoreUnknown` is 1 or
+ * true, which Kubernetes always sends. Throws code 4.
+ * CNI_ARGS is deprecated, and `args` in the configuration overrides it. Plugins without arguments never parse it.
+ */
 export function parseArguments(text: string, known: readonly string[]): ReadonlyMap<string, string> {
   const values = new Map<string, string>();
   const unknown: string[] = [];

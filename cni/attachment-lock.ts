@@ -4,17 +4,18 @@ import { attachmentNumber, type NetworkAttachment } from "./container-link.ts";
 
 const LOCK_DIRECTORY = "/run/dcos-net";
 const LOCK = `${LOCK_DIRECTORY}/attachments.lock`;
-/** Milliseconds. An ADD that waits for duplicate address detection takes seconds. */
+/** Allows for an ADD that spends several seconds on duplicate address detection. */
 const LOCK_WAIT_MS = 30_000;
 
-/** Makes the calls for one attachment wait for each other: a runtime that gives up on an ADD sends the DEL while the
- *  ADD still runs, and what is made after the DEL has looked would stay forever. Throws `busy` when the other call
- *  doesn't end. */
+/**
+ * Serializes calls for one attachment. A runtime that abandons an ADD may send DEL while the ADD is still running,
+ * which would leak any resources created afterwards. Throws `busy` on timeout.
+ */
 export function lockAttachment(files: Files, attachment: NetworkAttachment): FileLock {
   return lockNumber(files, attachmentNumber(attachment), LOCK_WAIT_MS);
 }
 
-/** True when no call is at work on the attachment whose {@link attachmentNumber} this is. */
+/** Returns true if no call holds the lock for this {@link attachmentNumber}. */
 export function isAttachmentIdle(files: Files, number: number): boolean {
   try {
     lockNumber(files, number, 0).release();

@@ -1,18 +1,20 @@
 import type { Parser } from "../lib/shape.ts";
 import { arrayOf, asObject, asText, type ConfigObject, unexpected } from "./config.ts";
 
-/** One interface of one container, as GC lists them. */
+/** A container interface in the attachment list of a GC call. */
 export interface Attachment {
   readonly containerId: string;
   readonly ifname: string;
 }
 
-/** libcni writes the list under both names: the second is what an early draft called it (cni issue 1101). */
+/** libcni writes the list under both keys. The second comes from an early draft (cni issue 1101). */
 const KEYS = ["cni.dev/valid-attachments", "cni.dev/attachments"];
 
-/** Reads the attachments that GC must keep. Undefined, when there is no key, means that the runtime named none; a
- *  list, even an empty one, is the whole truth. `null` is an empty list: so Go prints the list of a runtime without
- *  containers. Anything else throws `invalid`. These keys must be spelled exactly, for a guess here deletes. */
+/**
+ * Returns the attachments that GC must keep, or undefined if the runtime sent no list. Any list is authoritative,
+ * including `null`, which is how Go encodes an empty one. Other values throw `invalid`. Keys are case-sensitive here
+ * because a wrong match would delete resources.
+ */
 export function readAttachments({ fields }: ConfigObject): readonly Attachment[] | undefined {
   const key = KEYS.find((candidate) => Object.hasOwn(fields, candidate));
   if (key === undefined) return undefined;

@@ -4,13 +4,15 @@ import { asInteger, type ConfigObject, optional } from "./config.ts";
 import type { Result } from "./result.ts";
 
 const asBits = asInteger(0, Number.MAX_SAFE_INTEGER);
-/** Ethernet's, with a VLAN tag. */
+/** Ethernet header with a VLAN tag. */
 const HEADER_BYTES = 18;
-/** Where no burst is given, what passes in this time may come at once, seconds. */
+/** Default burst size, in seconds of traffic at the configured rate. */
 const BURST_S = 0.1;
 
-/** Reads the capability `bandwidth`, and gives what puts it into force for the result of a bridge plugin. Each
- *  direction is limited at the end of the pair that sends, so that the limits go with the pair. Throws `invalid`. */
+/**
+ * Parses the `bandwidth` capability and returns a function that applies it to a bridge result. Each direction is
+ * limited at the sending end of the veth pair, so deleting the pair removes the limits. Throws `invalid`.
+ */
 export function readBandwidth(section: ConfigObject): (host: Kernel, container: Kernel, result: Result) => void {
   const [ingress, egress] = [limiterOf(section, "ingress"), limiterOf(section, "egress")];
   return (host, container, { interfaces: [, outside, inside] }) => {

@@ -15,9 +15,10 @@ import type { Result } from "./result.ts";
 import { readPrevResult } from "./result-reader.ts";
 import { inSandbox, requireNetns } from "./sandbox.ts";
 
-/** CHECK of the bridge plugins: compares what ADD answered with what is there, and names the first thing that isn't.
- *  What later plugins of the chain added is not looked at. `ports` are the host ports that this plugin itself
- *  serves. */
+/**
+ * Implements CHECK for the bridge plugins. Compares the ADD result with the kernel and throws on the first mismatch.
+ * Ignores resources added by later plugins in the chain. `ports` lists the host ports that this plugin manages.
+ */
 export function checkBridge(call: Call, host: Host, ports: FirewallRequest["ports"]): void {
   const config = readBridgeConfig(call.config, readRuntimeRequest(call.config), call.args);
   const result = readPrevResult(call.config, call.version);
@@ -34,11 +35,12 @@ function checkBridgeLink(kernel: Kernel, config: BridgeConfig, result: Result): 
   const bridge = kernel.link(config.bridge);
   if (bridge === undefined) throw missing(`bridge ${config.bridge}`);
   const recorded = result.interfaces.find(({ name, sandbox }) => name === config.bridge && sandbox === undefined);
-  if (bridge.kind !== "bridge") throw wrong(`link ${config.bridge}`, "it is not a bridge");
+  if (bridge.kind !== "bridge") throw wrong(`link ${config.bridge}`, "the link is not a bridge");
   if (recorded?.mac !== undefined && recorded.mac.toLowerCase() !== bridge.mac) {
-    throw wrong(`bridge ${config.bridge}`, `its hardware address is ${bridge.mac} and was ${recorded.mac}`);
+    throw wrong(`bridge ${config.bridge}`, `the MAC address is ${bridge.mac}, expected ${recorded.mac}`);
   }
-  if (config.promiscMode && !bridge.promiscuous) throw wrong(`bridge ${config.bridge}`, "it is not promiscuous");
+  if (config.promiscMode && !bridge.promiscuous)
+    throw wrong(`bridge ${config.bridge}`, "the bridge is not promiscuous");
   return bridge;
 }
 
@@ -47,10 +49,13 @@ function checkInside(container: Kernel, call: Call, result: Result): Link {
   if (link === undefined) throw missing(`interface ${call.ifname} in ${call.netnsPath}`);
   const recorded = result.interfaces.find(({ name, sandbox }) => name === call.ifname && sandbox !== undefined);
   if (recorded?.sandbox !== undefined && recorded.sandbox !== call.netnsPath) {
-    throw wrong(`interface ${call.ifname}`, `it was made in ${recorded.sandbox}, CNI_NETNS is ${call.netnsPath}`);
+    throw wrong(
+      `interface ${call.ifname}`,
+      `the interface was created in ${recorded.sandbox}, but CNI_NETNS is ${call.netnsPath}`,
+    );
   }
   if (recorded?.mac !== undefined && recorded.mac.toLowerCase() !== link.mac) {
-    throw wrong(`interface ${call.ifname}`, `its hardware address is ${link.mac} and was ${recorded.mac}`);
+    throw wrong(`interface ${call.ifname}`, `the MAC address is ${link.mac}, expected ${recorded.mac}`);
   }
   const own = result.ips.filter(({ interface: at }) => at === undefined || result.interfaces[at]?.name === call.ifname);
   checkAddressing(container, call, { ...result, ips: own });
@@ -82,12 +87,12 @@ function checkAddressing(container: Kernel, call: Call, result: Result): void {
 
 function checkHostEnd(kernel: Kernel, inside: Link, bridge: Link, config: BridgeConfig): void {
   const end = inside.peer === undefined ? undefined : kernel.linkAt(inside.peer);
-  if (end === undefined) throw missing(`the host's end of ${inside.name}`);
-  if (end.master !== bridge.index) throw wrong(`link ${end.name}`, `it is not a port of ${config.bridge}`);
+  if (end === undefined) throw missing(`the host-side veth of ${inside.name}`);
+  if (end.master !== bridge.index) throw wrong(`link ${end.name}`, `the link is not a port of ${config.bridge}`);
   if (config.hairpinMode && end.bridgePort?.hairpin !== true)
     throw wrong(`bridge port ${end.name}`, "hairpin mode is off");
   if (config.portIsolation && end.bridgePort?.isolated !== true)
-    throw wrong(`bridge port ${end.name}`, "it is not isolated");
+    throw wrong(`bridge port ${end.name}`, "the port is not isolated");
 }
 
 function checkGateways(kernel: Kernel, config: BridgeConfig, result: Result): void {
@@ -100,11 +105,15 @@ function checkGateways(kernel: Kernel, config: BridgeConfig, result: Result): vo
 function missing(what: string): NetError {
   return new NetError("not-found", {
     tried: `find ${what}`,
-    said: "it is missing",
-    remedy: "DEL and ADD the container",
+    said: "the resource is missing",
+    remedy: "run CNI DEL and then ADD for the container",
   });
 }
 
 function wrong(what: string, said: string): NetError {
-  return new NetError("conflict", { tried: `check ${what}`, said, remedy: "DEL and ADD the container" });
+  return new NetError("conflict", {
+    tried: `check ${what}`,
+    said,
+    remedy: "run CNI DEL and then ADD for the container",
+  });
 }

@@ -21,24 +21,24 @@ import type { RuntimeRequest } from "./request.ts";
 import type { ResultDns } from "./result.ts";
 import { asDns } from "./result-dns.ts";
 
-/** Configuration of the bridge plugin: the keys of the reference plugin (cni.dev, "bridge") and one of ours. */
+/** Bridge plugin configuration: the reference plugin's keys (cni.dev, "bridge") plus `ipMasqExclude`. */
 export interface BridgeConfig {
   /** Name of the bridge; created when missing. */
   readonly bridge: string;
-  /** The bridge gets the gateway's address and the host forwards. */
+  /** Assigns the gateway address to the bridge and enables IP forwarding. */
   readonly isGateway: boolean;
-  /** The container's default route leads to the gateway; implies isGateway. */
+  /** Adds a default route via the gateway in the container. Implies isGateway. */
   readonly isDefaultGateway: boolean;
-  /** A different address on the bridge is replaced instead of refused. */
+  /** Replaces a conflicting bridge address instead of failing. */
   readonly forceAddress: boolean;
   readonly ipMasq: boolean;
-  /** Ours: destinations that see the container's own address although ipMasq is set, as the other overlays do. */
+  /** dcos-net extension: destinations that are exempt from ipMasq, such as other overlays. */
   readonly ipMasqExclude: readonly Prefix[];
-  /** Bytes; undefined takes the bridge's, which is the kernel's default when the bridge is new. */
+  /** Defaults to the bridge's MTU, which is the kernel default for a new bridge. */
   readonly mtu: number | undefined;
   readonly hairpinMode: boolean;
   readonly promiscMode: boolean;
-  /** 0 is none. */
+  /** 0 disables VLAN tagging. */
   readonly vlan: number;
   readonly vlanTrunk: readonly number[];
   readonly preserveDefaultVlan: boolean;
@@ -46,11 +46,11 @@ export interface BridgeConfig {
   readonly enabledad: boolean;
   readonly disableContainerInterface: boolean;
   readonly portIsolation: boolean;
-  /** Hardware address of the container's interface; the kernel chooses when undefined. */
+  /** MAC address of the container interface. Generated if undefined. */
   readonly mac: string | undefined;
-  /** undefined: no addresses, layer 2 only. */
+  /** If undefined, the attachment is layer 2 only. */
   readonly ipam: { readonly type: string; readonly section: ConfigObject } | undefined;
-  /** Replaces what IPAM says of DNS when any of its keys is there, even an empty list. */
+  /** Overrides the IPAM plugin's DNS settings if any key is present, even with an empty list. */
   readonly dns: ResultDns | undefined;
 }
 
@@ -58,13 +58,12 @@ const asMtu = asInteger(0, 65535);
 const asVlan = asInteger(0, 4094);
 const asTrunkVlan = asInteger(1, 4094);
 
-/** Reads and validates the whole configuration before anything is changed. `args` is CNI_ARGS. Throws `invalid` or a
- *  CniError. */
+/** Parses and validates the entire configuration. `args` is CNI_ARGS. Throws `invalid` or a CniError. */
 export function readBridgeConfig(config: ConfigObject, request: RuntimeRequest, args: string): BridgeConfig {
   const flag = (key: string) => optional(config, key, asFlag) ?? false;
   const bridge = optional(config, "bridge", asText) ?? "cni0";
   checkBridgeName(bridge);
-  // Masquerading is done with nftables whichever back end is asked for: both words of the reference are accepted.
+  // Accept both of the reference plugin's backends, although masquerading always uses nftables.
   optional(config, "ipMasqBackend", asWord(["iptables", "nftables"]));
   const isDefaultGateway = flag("isDefaultGateway");
   const mac = request.mac ?? parseMac(parseArguments(args, ["MAC", "IP", "GATEWAY"]).get("MAC"));
@@ -111,14 +110,14 @@ function checkBridgeName(name: string): void {
   }
 }
 
-/** An `ipam` object without a type is no IPAM, as for the reference. */
+/** As in the reference plugin, an `ipam` object without a type disables IPAM. */
 function readIpam(config: ConfigObject): BridgeConfig["ipam"] {
   const section = optional(config, "ipam", asObject);
   const type = section === undefined ? undefined : optional(section, "type", asText);
   return section === undefined || type === undefined ? undefined : { type, section };
 }
 
-/** `{id}`, `{minID, maxID}`, or both in one. */
+/** Accepts `{id}`, `{minID, maxID}` or an object with all three keys. */
 const asTrunk: Parser<readonly number[]> = (value, at) => {
   const trunk = asObject(value, at);
   const id = optional(trunk, "id", asTrunkVlan);

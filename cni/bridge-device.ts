@@ -4,9 +4,10 @@ import { broadcastOf, equalIp, equalPrefix, formatPrefix, overlaps, type Prefix 
 import { hasErrno, NetError } from "../lib/error.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
 
-/** Returns the bridge of the configuration, up; creates it when missing. A link of that name that isn't a bridge is
- *  refused, and so is one that can't filter VLANs when VLANs are asked for: switching that on would change the other
- *  ports. An existing bridge gets the configured MTU. */
+/**
+ * Creates the bridge if necessary, brings it up and applies the configured MTU. Rejects an existing link that is not a
+ * bridge or lacks required VLAN filtering. Enabling filtering would affect the bridge's other ports.
+ */
 export function ensureBridge(host: Kernel, config: BridgeConfig): Link {
   const wantsVlans = config.vlan !== 0 || config.vlanTrunk.length > 0;
   const present = host.link(config.bridge) ?? createBridge(host, config, wantsVlans);
@@ -14,14 +15,14 @@ export function ensureBridge(host: Kernel, config: BridgeConfig): Link {
     throw new NetError("conflict", {
       tried: `use ${config.bridge} as the bridge`,
       said: `${JSON.stringify(config.bridge)} already exists but is not a bridge`,
-      remedy: "choose another name for the key bridge, or remove that link",
+      remedy: "set the bridge key to a different name, or remove the existing link",
     });
   }
   if (wantsVlans && present.bridge?.vlanFiltering !== true) {
     throw new NetError("unsupported", {
       tried: `use VLANs on bridge ${config.bridge}`,
-      said: "it was created without VLAN filtering",
-      remedy: `remove the bridge, and the next container creates it, or: ip link set ${config.bridge} type bridge vlan_filtering 1`,
+      said: "the bridge was created without VLAN filtering",
+      remedy: `remove the bridge so that the next ADD recreates it, or run: ip link set ${config.bridge} type bridge vlan_filtering 1`,
     });
   }
   const set = {
@@ -34,8 +35,10 @@ export function ensureBridge(host: Kernel, config: BridgeConfig): Link {
   return { ...present, ...set };
 }
 
-/** The hardware address is set by us, because a bridge whose address the kernel chose takes on that of its lowest port,
- *  and every container would have to learn it again. */
+/**
+ * Sets an explicit MAC address. Otherwise the bridge adopts the lowest MAC address of its ports, and every change
+ * invalidates the containers' neighbor caches.
+ */
 function createBridge(host: Kernel, config: BridgeConfig, vlanFiltering: boolean): Link {
   const { bridge: name, mtu } = config;
   const link = {
@@ -47,22 +50,25 @@ function createBridge(host: Kernel, config: BridgeConfig, vlanFiltering: boolean
     ...(mtu === undefined ? {} : { mtu }),
   } as const;
   const [error] = host.attempt([{ do: "link.add", link }]);
-  // EEXIST: another ADD of the same network has just made it.
+  // EEXIST means that a concurrent ADD created the bridge.
   if (error !== undefined && !hasErrno(error, "EEXIST")) throw error;
   prepareGatewayLink(host, name);
   const created = host.link(name);
   if (created === undefined)
-    throw new NetError("not-found", { tried: `create bridge ${name}`, said: "it is gone again" });
+    throw new NetError("not-found", {
+      tried: `create bridge ${name}`,
+      said: "the bridge was deleted immediately after creation",
+    });
   return created;
 }
 
-/** Settings of IPv6 for a link on which the host meets containers. */
+/** Sets the IPv6 sysctls of a host interface that faces containers. */
 export function prepareGatewayLink(host: Kernel, name: string): void {
   if (host.sysctl(`net/ipv6/conf/${name}/accept_ra`) !== undefined) {
-    // A container must not be able to give the host a default route by a router advertisement.
+    // Prevent containers from installing a default route on the host through router advertisements.
     host.setSysctl(`net/ipv6/conf/${name}/accept_ra`, "0");
-    // No other host can have the bridge's own link-local address, and while its detection runs, for the first second
-    // after the first port came, the host doesn't answer its containers' neighbour solicitations.
+    // The bridge's link-local address cannot be a duplicate. Detection would make the host ignore neighbor
+    // solicitations for a second after the first port is added.
     host.setSysctl(`net/ipv6/conf/${name}/accept_dad`, "0");
   }
 }
@@ -74,8 +80,10 @@ function randomMac(): string {
   return formatMac(bytes);
 }
 
-/** Puts the gateways' addresses on `dev` and switches forwarding on. A different IPv4 address, or an IPv6 address whose
- *  network overlaps, is refused unless `force`, which removes it. */
+/**
+ * Assigns the gateway addresses to `dev` and enables forwarding. Any other IPv4 address or overlapping IPv6 prefix is a
+ * conflict. `force` removes conflicting addresses instead of failing.
+ */
 export function ensureGateways(host: Kernel, dev: string, gateways: readonly Prefix[], force: boolean): void {
   const present = host.addresses(dev);
   const operations = gateways.flatMap((gateway) => gatewayOperations(dev, gateway, present, force));
@@ -87,8 +95,10 @@ export function ensureGateways(host: Kernel, dev: string, gateways: readonly Pre
   }
 }
 
-/** A forwarding host ignores router advertisements unless told otherwise (accept_ra 2), and the kernel drops the
- *  default route that it has learned when forwarding goes on. So links that accept them now are told first. */
+/**
+ * Enabling forwarding makes the kernel ignore router advertisements and drop the learned default route, unless
+ * accept_ra is 2. Set that value first on every link that currently accepts advertisements.
+ */
 function forwardIpv6(host: Kernel): void {
   const forwarding = "net/ipv6/conf/all/forwarding";
   if (host.sysctl(forwarding) === "1") return;
@@ -106,7 +116,7 @@ function gatewayOperations(dev: string, gateway: Prefix, present: readonly LinkA
   if (rival !== undefined && !force) {
     const wanted = formatPrefix(gateway);
     throw new NetError("conflict", {
-      tried: `give ${dev} the gateway address ${wanted}`,
+      tried: `assign gateway address ${wanted} to ${dev}`,
       said: `${JSON.stringify(dev)} already has an IP address different from ${wanted}: ${formatPrefix(rival.address)}`,
       remedy: "set forceAddress to replace it, or use another bridge for this network",
     });
@@ -117,13 +127,13 @@ function gatewayOperations(dev: string, gateway: Prefix, present: readonly LinkA
   return [...removals, { do: "address.add", address }];
 }
 
-/** Several IPv6 networks may share a bridge; link-local addresses are the kernel's own. */
+/** Several IPv6 prefixes may share a bridge. Link-local addresses belong to the kernel and never conflict. */
 function isRival(address: Prefix, scope: LinkAddress["scope"], gateway: Prefix): boolean {
   if (address.ip.family !== gateway.ip.family) return false;
   return gateway.ip.family === 4 || (scope === "global" && overlaps(address, gateway));
 }
 
-/** Says which gateway addresses are missing on `dev`: what CHECK asks. */
+/** Returns the gateway addresses that are missing from `dev`. */
 export function missingGateways(host: Kernel, dev: string, gateways: readonly Prefix[]): Prefix[] {
   const present = host.addresses(dev);
   return gateways.filter((gateway) => !present.some(({ address }) => equalPrefix(address, gateway)));

@@ -10,19 +10,18 @@ import type { NetworkAttachment } from "./container-link.ts";
 import type { Call, Host } from "./protocol.ts";
 import type { Result } from "./result.ts";
 
-/** What an attachment needs of the firewall. */
+/** The inputs that determine an attachment's firewall entries. */
 export interface FirewallRequest {
   readonly attachment: NetworkAttachment;
   readonly config: BridgeConfig;
   readonly ports: readonly PortMapping[];
-  /** The attachment's own result: bridge, host's end and container's interface, in that order. */
+  /** The ADD result. Its interfaces are the bridge, the host-side veth and the container interface, in that order. */
   readonly result: Result;
 }
 
 const TABLES = [MASQUERADE[4], MASQUERADE[6], HOST_PORTS[4], HOST_PORTS[6], MAC_SPOOF];
 
-/** Makes masquerading, host ports and the guard against spoofed hardware addresses, as far as asked for, in one
- *  transaction. */
+/** Installs the requested masquerading, host ports and MAC spoofing protection in one transaction. */
 export function protect(host: Host, request: FirewallRequest): void {
   const entries = entriesOf(request);
   if (entries.length === 0) return;
@@ -35,19 +34,18 @@ export function protect(host: Host, request: FirewallRequest): void {
   if (entries.some(({ table }) => table === HOST_PORTS[4])) allowLoopback(kernel, request.config.bridge);
 }
 
-/** Removes whatever the attachment has, which the entries themselves know: neither configuration nor namespace is
- *  needed. */
+/** Removes the attachment's entries. They record their owner, so no configuration or namespace is needed. */
 export function unprotect(host: Host, { network, containerId, ifname }: NetworkAttachment): void {
   const kernel = host.kernel();
   forgetUdpFlows(kernel, removeFirewall(kernel, host.files, TABLES, { network, containerId, ifname }));
 }
 
-/** Throws naming the first entry that is missing. */
+/** Throws an error that identifies the first missing entry. */
 export function verify(host: Host, request: FirewallRequest): void {
   checkFirewall(host.kernel(), entriesOf(request));
 }
 
-/** Removes what belongs to no valid attachment of the call's network. */
+/** Removes the network's entries that have no valid attachment. */
 export function collect(host: Host, { network, attachments }: Call): void {
   if (attachments === undefined) return;
   const kernel = host.kernel();

@@ -10,8 +10,10 @@ import { ipamGc } from "./ipam.ts";
 import type { Call, Host } from "./protocol.ts";
 import { readRuntimeRequest } from "./request.ts";
 
-/** GC of the bridge plugins: removes links, firewall entries and leases of this network that no valid attachment has.
- *  Goes on after a failure and reports all of them. */
+/**
+ * Implements GC for the bridge plugins. Removes the network's links, firewall entries and leases that have no valid
+ * attachment. Continues after a failure and reports all errors.
+ */
 export function collectBridge(call: Call, host: Host): void {
   const { ipam } = readBridgeConfig(call.config, readRuntimeRequest(call.config), call.args);
   inTurn([
@@ -21,8 +23,10 @@ export function collectBridge(call: Call, host: Host): void {
   ]);
 }
 
-/** Host ends of pairs whose alias names this network and no valid attachment, and those of ADDs that were killed before
- *  they could set one. Deleting one end deletes the other, wherever it is. */
+/**
+ * Deletes the network's stale host-side veths, and veths whose ADD was killed before it set an alias. The kernel
+ * deletes each peer, in any namespace.
+ */
 function collectLinks(call: Call, host: Host): void {
   const { network, attachments } = call;
   if (attachments === undefined) return;
@@ -32,7 +36,7 @@ function collectLinks(call: Call, host: Host): void {
     .links()
     .filter((link) => isAbandoned(link, host.files) || isStale(link, network, valid));
   const outcome = host.kernel().attempt(stale.map(({ name }) => ({ do: "link.delete", dev: name })));
-  // The kernel itself removes the links of a namespace that has ended, in its own time.
+  // The kernel removes a deleted namespace's links asynchronously, so some may already be gone.
   const failure = outcome.find((error) => error !== undefined && !hasErrno(error, "ENODEV"));
   if (failure !== undefined) throw failure;
 }

@@ -6,19 +6,21 @@ import { attachmentNumber, vlanOperations } from "./container-link.ts";
 
 const NAME_BYTES = 15;
 
-/** The link that has the gateway's addresses: the bridge, or inside a VLAN `<bridge>.<vlan>`, as with the reference. */
+/** Returns the gateway interface: the bridge, or `<bridge>.<vlan>` for a VLAN, as in the reference plugin. */
 export function gatewayLinkOf({ bridge, vlan }: BridgeConfig): string {
   return vlan === 0 ? bridge : `${bridge}.${vlan}`;
 }
 
-/** Gives the host a link into the VLAN: a pair whose other end is a port of the bridge. Each call takes every step, so
- *  it finishes what one that was killed has begun. Returns the link's name. */
+/**
+ * Connects the host to the VLAN through a veth pair and returns the host interface's name. Every call repeats all
+ * steps, which completes the work of an interrupted call.
+ */
 export function ensureVlanGateway(host: Kernel, config: BridgeConfig): string {
   const name = gatewayLinkOf(config);
   if (name.length > NAME_BYTES) {
-    const said = `a link's name has at most ${NAME_BYTES} characters`;
+    const said = `interface names are limited to ${NAME_BYTES} characters`;
     throw new NetError("invalid", {
-      tried: `make the gateway ${name}`,
+      tried: `create gateway interface ${name}`,
       said,
       remedy: "give the bridge a shorter name",
     });
@@ -27,7 +29,7 @@ export function ensureVlanGateway(host: Kernel, config: BridgeConfig): string {
   const mtu = config.mtu ?? host.link(config.bridge)?.mtu ?? 1500;
   const [error] = host.attempt([{ do: "link.add", link: { kind: "veth", name, mtu, peer: { name: port, mtu } } }]);
   if (error !== undefined && !hasErrno(error, "EEXIST")) throw error;
-  // The reference plugin has made it, or the operator.
+  // The reference plugin or the operator created this interface.
   if (host.link(port) === undefined) return name;
   prepareGatewayLink(host, name);
   host.apply([{ do: "link.set", dev: port, set: { master: config.bridge, up: true, alias: "dcos-net-gateway" } }]);

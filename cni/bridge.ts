@@ -26,8 +26,10 @@ import { requireNetns } from "./sandbox.ts";
 
 const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
 
-/** A bridge plugin. One that `isWhole` also serves port mappings and the capability `bandwidth`; otherwise it leaves
- *  them to plugins later in the chain, as the reference bridge does: both would map the same port twice. */
+/**
+ * Creates a bridge plugin. With `isAllInOne`, it also handles port mappings and the `bandwidth` capability. Otherwise
+ * it leaves both to chained plugins, like the reference plugin, so that no port is mapped twice.
+ */
 export function bridgePlugin(name: string, about: string, isWhole: boolean): Plugin {
   return {
     name,
@@ -40,7 +42,7 @@ export function bridgePlugin(name: string, about: string, isWhole: boolean): Plu
   };
 }
 
-/** Steps that take back what an ADD has done so far, newest last. */
+/** Rollback steps for an ADD in progress, oldest first. */
 type Undo = (() => void)[];
 
 function add(call: Call, host: Host, isWhole: boolean): Result {
@@ -70,8 +72,10 @@ function add(call: Call, host: Host, isWhole: boolean): Result {
   }
 }
 
-/** Everything but the firewall: addresses first, because a full pool is the likeliest refusal and costs nothing to find
- *  out; but a program that gives addresses finds the link in place. */
+/**
+ * Sets up everything except the firewall. Built-in IPAM runs first, because an exhausted pool is the most likely
+ * failure and is cheap to detect. External IPAM plugins run after the interface exists.
+ */
 function attach(call: Call, host: Host, container: Kernel, config: BridgeConfig, undo: Undo): Result {
   const kernel = host.kernel();
   const address = () => withGateways(lease(call, host, config, undo), config);
@@ -102,7 +106,7 @@ function attach(call: Call, host: Host, container: Kernel, config: BridgeConfig,
   };
 }
 
-/** A refused lease has left nothing behind, so only one that was given is taken back. */
+/** A failed allocation leaves no state, so the rollback step is registered only on success. */
 function lease(call: Call, host: Host, { ipam }: BridgeConfig, undo: Undo): Result {
   if (ipam === undefined) {
     checkConvertible(call.version, []);
@@ -129,8 +133,10 @@ function wantedPorts(call: Call): FirewallRequest["ports"] {
   return [...readRuntimeRequest(call.config).portMappings, ...(readMesosNetworkInfo(call.config)?.portMappings ?? [])];
 }
 
-/** Fills in what the configuration derives: the gateway of an address is the first of its network when there has to be
- *  one, and with isDefaultGateway each family has a default route. */
+/**
+ * Applies defaults. With isGateway, the gateway defaults to the subnet's first address. With isDefaultGateway, each
+ * address family gets a default route.
+ */
 function withGateways(leased: Result, config: BridgeConfig): Result {
   const ips = leased.ips.map((ip) => {
     const first = offsetIp(networkOf(ip.address).ip, 1);
@@ -146,7 +152,7 @@ function withGateways(leased: Result, config: BridgeConfig): Result {
   return { ...leased, ips, routes: config.isDefaultGateway ? [...leased.routes, ...defaults] : leased.routes };
 }
 
-/** Place of the container's interface in the result: after the bridge and the host's end. */
+/** Index of the container interface in the result, after the bridge and the host-side veth. */
 const CONTAINER_INTERFACE = 2;
 const DEFAULT_ROUTE = { 4: parsePrefix("0.0.0.0/0"), 6: parsePrefix("::/0") } as const;
 
@@ -159,13 +165,15 @@ function takeBack(undo: Undo, call: Call): void {
     try {
       step();
     } catch (error) {
-      call.note(`not taken back: ${messageOf(error)}`);
+      call.note(`rollback failed: ${messageOf(error)}`);
     }
   }
 }
 
-/** Interface first, then its firewall entries, then its addresses: an address must not be leased again while it still
- *  answers. Each part is tried even when one before it fails. */
+/**
+ * Removes the interface and firewall entries before releasing built-in IPAM leases, so that an address is never
+ * reallocated while in use. Every step runs even if an earlier one fails.
+ */
 function del(call: Call, host: Host): void {
   const config = readConfig(call);
   const lock = lockAttachment(host.files, call);
@@ -190,7 +198,7 @@ function del(call: Call, host: Host): void {
 
 function status(call: Call, host: Host): void {
   const config = readConfig(call);
-  // Asking for any table shows whether nftables works here.
+  // Querying any table verifies that nftables works.
   if (config.ipMasq) host.kernel().nftables.chains("ip", "dcos_masquerade");
   const link = host.kernel().link(config.bridge);
   if (link !== undefined && link.kind !== "bridge") ensureBridge(host.kernel(), config);

@@ -4,11 +4,10 @@ import type { Files } from "../lib/files.ts";
 import { jsonLog } from "../lib/log.ts";
 import type { CniError } from "./error.ts";
 
-/** Where the line of each call goes unless the configuration says otherwise (`dcosNet.logFile`). Mesos gives plugins no
- *  environment of the operator's, so a default must do. */
+/** Default for `dcosNet.logFile`. Mesos does not pass the operator's environment variables to plugins. */
 export const DEFAULT_LOG_FILE = "/var/log/dcos-net/cni.log";
 
-/** What the line of one call says; what was not known when the call ended is left out. */
+/** The log fields of one call. Fields that were still unknown when the call ended are omitted. */
 export interface CallLine {
   readonly plugin: string;
   readonly via?: "server" | undefined;
@@ -16,19 +15,18 @@ export interface CallLine {
   readonly container: string | undefined;
   readonly network: string | undefined;
   readonly ifname: string | undefined;
-  /** Microseconds. */
   readonly durationUs: number;
-  /** What went wrong without making the call fail. */
+  /** Non-fatal problems. */
   readonly notes: readonly string[];
 }
 
-/** Longest text in a line, in characters: messages may quote what another program printed, and the environment is
- *  not yet checked when it is what the call fails for. */
+/** Maximum characters per field. Fields may contain another program's output or unvalidated environment variables. */
 const TEXT_LIMIT = 2000;
 
-/** Appends the one line that a call leaves, in a single write and without reading anything. The directory is made
- *  when the first append misses it. Only root and its group may read: lines name containers. Throws what `files`
- *  throws. */
+/**
+ * Appends the call's log line with a single write, creating the directory on demand. The log identifies containers, so
+ * only root and its group can read it. File errors propagate.
+ */
 export function logCall(
   files: Files,
   clock: Pick<Clock, "now">,

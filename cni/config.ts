@@ -4,31 +4,31 @@ import { isObject } from "../lib/object.ts";
 import type { Parser } from "../lib/shape.ts";
 import { CNI_ERROR, CniError } from "./error.ts";
 
-/** A JSON object of the configuration with the place where it stands, so that every complaint can name its key.
- *
- *  Keys are looked up as the reference plugins do, whose JSON decoder ignores case: an exact spelling wins,
- *  otherwise the last key that differs only in case. (The reference lets the last of all spellings win; runtimes
- *  re-sort keys, so that order says nothing.) `null` counts as absent, and so does an empty string: Go programs
- *  can't tell the two apart. Unknown keys are kept and ignored. */
+/**
+ * A JSON object in the configuration, with its path for error messages.
+ * Key lookup ignores case, like Go's JSON decoder. An exact match wins, followed by the last case-insensitive match.
+ * (Go always takes the last match, but runtimes reorder keys.) `null` and the empty string count as absent because Go
+ * plugins cannot distinguish them. Unknown keys are preserved and ignored.
+ */
 export interface ConfigObject {
-  /** Path from the top, empty for the whole configuration: `ipam.ranges[0][1]`. */
+  /** Path such as `ipam.ranges[0][1]`. Empty for the root object. */
   readonly at: string;
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-/** Deepest nesting accepted: real configurations have about eight levels. Bounds every walk over them. */
+/** Bounds recursion. Real configurations are about eight levels deep. */
 const DEPTH_LIMIT = 32;
-/** Longest part of a bad value that a message repeats, in characters. */
+/** Maximum characters of an invalid value to quote in an error. */
 const SHOWN_LIMIT = 100;
 const utf8 = new TextDecoder();
 
-/** Parses the bytes of standard input; throws code 6 when they aren't one JSON object or are nested too deep. */
+/** Parses stdin. Throws code 6 if the input is not a single JSON object or is nested too deeply. */
 export function parseConfig(bytes: Uint8Array): { readonly text: string; readonly config: ConfigObject } {
   const text = utf8.decode(bytes);
   return { text, config: { at: "", fields: parseObject(text, "network config") } };
 }
 
-/** Parses text that must be one JSON object; `what` names it in the code 6 that is thrown otherwise. */
+/** Parses a JSON object. Throws code 6 on failure, using `what` to identify the input. */
 export function parseObject(text: string, what: string): Readonly<Record<string, unknown>> {
   let value: unknown;
   try {
@@ -39,17 +39,20 @@ export function parseObject(text: string, what: string): Readonly<Record<string,
   if (!isObject(value))
     throw new CniError(CNI_ERROR.decoding, `cannot decode ${what}: ${show(value)} is not an object`);
   if (isDeeper(value, DEPTH_LIMIT)) {
-    throw new CniError(CNI_ERROR.decoding, `cannot decode ${what}: it is nested deeper than ${DEPTH_LIMIT} levels`);
+    throw new CniError(
+      CNI_ERROR.decoding,
+      `cannot decode ${what}: the JSON is nested deeper than ${DEPTH_LIMIT} levels`,
+    );
   }
   return value;
 }
 
-/** Where `key` of `section` stands, for messages. */
+/** Returns the full path of a key for error messages. */
 export function placeOf(section: ConfigObject, key: string): string {
   return section.at === "" ? key : `${section.at}.${key}`;
 }
 
-/** The raw value of a key by the rules of {@link ConfigObject}; undefined when absent. */
+/** Returns a key's raw value, or undefined if absent. See {@link ConfigObject} for the lookup rules. */
 export function field(section: ConfigObject, key: string): unknown {
   const { fields } = section;
   const spelling = Object.hasOwn(fields, key) ? key : foldedKey(fields, key);
@@ -74,11 +77,11 @@ export function required<T>(section: ConfigObject, key: string, decode: Parser<T
   if (value !== undefined) return value;
   throw new NetError("invalid", {
     tried: `read ${placeOf(section, key)}`,
-    said: "it is missing",
+    said: "the key is missing",
   });
 }
 
-/** The object of a key, which is empty when the key is absent. */
+/** Returns a nested object, or an empty one if the key is absent. */
 export function child(section: ConfigObject, key: string): ConfigObject {
   return optional(section, key, asObject) ?? { at: placeOf(section, key), fields: {} };
 }
@@ -108,13 +111,13 @@ export const asText: Parser<string> = (value, at) => {
   return value;
 };
 
-/** Decodes a boolean; as Go, not its name in a string. */
+/** Decodes a boolean. Like Go, rejects the strings "true" and "false". */
 export const asFlag: Parser<boolean> = (value, at) => {
   if (typeof value !== "boolean") throw unexpected(value, at, "true or false");
   return value;
 };
 
-/** Decodes a whole number from `least` to `most`, both included. */
+/** Decodes an integer from `min` to `max`, inclusive. */
 export function asInteger(least: number, most: number): Parser<number> {
   return (value, at) => {
     if (typeof value === "number" && Number.isInteger(value) && value >= least && value <= most) return value;
@@ -122,7 +125,7 @@ export function asInteger(least: number, most: number): Parser<number> {
   };
 }
 
-/** Decodes one of a few words, in any case; the answer is in the case of `words`. */
+/** Decodes a case-insensitive keyword and returns its spelling from `words`. */
 export function asWord<const W extends string>(words: readonly W[]): Parser<W> {
   return (value, at) => {
     const folded = asText(value, at).toLowerCase();
@@ -146,28 +149,27 @@ export const asPrefix: Parser<Prefix> = (value, at) => {
   return prefix;
 };
 
-/** Decodes an address whose prefix length, if given, is of no interest. */
+/** Decodes an address and discards any prefix length. */
 export const asIpOrPrefix: Parser<Ip> = (value, at) => {
   const ip = typeof value === "string" ? (tryParsePrefix(value)?.ip ?? tryParseIp(value)) : undefined;
   if (ip === undefined) throw unexpected(value, at, "an IP address, with or without its prefix length");
   return ip;
 };
 
-/** Decodes the hardware address of one interface: six bytes, neither multicast nor zero, which the kernel would refuse.
- *  The answer is colon-separated and in lower case. */
+/** Decodes a MAC address into lowercase, colon-separated form. Like the kernel, rejects multicast and zero. */
 export const asMac: Parser<string> = (value, at) => {
   const mac = typeof value === "string" ? value.toLowerCase().replaceAll("-", ":") : "";
   const valid = /^[0-9a-f][02468ace](:[0-9a-f]{2}){5}$/.test(mac) && mac !== "00:00:00:00:00:00";
-  if (!valid) throw unexpected(value, at, "a unicast hardware address such as 02:42:0a:01:00:05");
+  if (!valid) throw unexpected(value, at, "a unicast MAC address such as 02:42:0a:01:00:05");
   return mac;
 };
 
-/** The error for a value of the wrong kind: names the key, the value and what is expected. */
+/** Builds an error that reports the key, its invalid value and the expected format. */
 export function unexpected(value: unknown, at: string, expected: string): NetError {
   return new NetError("invalid", {
     tried: `read ${at}`,
-    said: `it is ${show(value)}`,
-    remedy: `give ${expected}`,
+    said: `the value is ${show(value)}`,
+    remedy: `specify ${expected}`,
   });
 }
 

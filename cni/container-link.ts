@@ -12,53 +12,55 @@ export interface NetworkAttachment extends Attachment {
   readonly network: string;
 }
 
-/** How often another name is tried for the host's end when one is taken: names are 32-bit hashes, so twice is already
- *  unlikely. */
+/** Maximum attempts to find a free host-side veth name. Names are 32-bit hashes, so collisions are rare. */
 const NAME_TRIES = 10;
 /** IFALIASZ is 256 with the terminating zero. */
 const ALIAS_BYTES = 255;
 
-/** Text by which the host's end of a pair names its container: `ip link` shows it, DEL without a namespace and GC find
- *  it. */
+/** Returns the alias that identifies a host-side veth's container to `ip link`, GC, and DEL without a namespace. */
 export function aliasOf({ network, containerId, ifname }: NetworkAttachment): string {
   return `${networkAlias(network)}${containerId} ${ifname}`.slice(0, ALIAS_BYTES);
 }
 
-/** How the aliases of all host ends of a network begin, and no others. */
+/** Returns the alias prefix that is unique to a network's host-side veths. */
 export function networkAlias(network: string): string {
   return `dcos-net ${network} `;
 }
 
-/** A number from 0 to 2^32−1 that follows from the attachment. */
+/** Returns an unsigned 32-bit hash of the attachment. */
 export function attachmentNumber({ network, containerId, ifname }: NetworkAttachment): number {
   return Number(Bun.hash.wyhash(`${network}\0${containerId}\0${ifname}`) & 0xffffffffn);
 }
 
-/** Name of the host's end: `veth` and the {@link attachmentNumber} in eight hexadecimal digits, so that it is found
- *  again without any record. `attempt` gives other names when that one is taken. */
+/**
+ * Returns the host-side veth name: `veth` followed by the {@link attachmentNumber} as eight hex digits. Deriving the
+ * name avoids stored state. Increase `attempt` after a collision.
+ */
 export function hostLinkName(attachment: NetworkAttachment, attempt = 0): string {
   const number = (attachmentNumber(attachment) + attempt) % 2 ** 32;
   return `veth${number.toString(16).padStart(8, "0")}`;
 }
 
-/** The {@link attachmentNumber} behind the name of a host's end that got no label, because whoever made it was killed
- *  in between; undefined for every other link. */
+/**
+ * Returns the {@link attachmentNumber} of a host-side veth whose ADD was killed before setting the alias, or undefined
+ * for any other link.
+ */
 export function unlabelledNumber({ name, kind, mac, alias }: Link): number | undefined {
   if (kind !== "veth" || alias !== undefined || mac !== hostMac(name)) return undefined;
   return Number.parseInt(name.slice(4), 16);
 }
 
-/** The two ends of a pair. Their hardware addresses are chosen by us, so that nothing has to be read back for the
- *  result. */
+/** A veth pair. The plugin chooses both MAC addresses so that it need not read them back for the result. */
 export interface Pair {
   readonly name: string;
   readonly mac: string;
   readonly containerMac: string;
 }
 
-/** Makes the pair: one end in the container under the name that the runtime wants, the other in the host. Refuses an
- *  interface name that the container has already. `now` (milliseconds since 1970) makes the container's hardware
- *  address differ from that of a container of the same name on another host. */
+/**
+ * Creates the veth pair between the host and the container. Fails if the container already has the requested interface.
+ * `now` (Unix time in ms) gives identically named containers on different hosts distinct MAC addresses.
+ */
 export function connect(
   host: Kernel,
   container: Kernel,
@@ -85,19 +87,20 @@ export function connect(
   }
 }
 
-/** EEXIST doesn't say which of the two names is taken. */
+/** EEXIST does not indicate which end's name is taken. */
 function refuseTakenName(container: Kernel, netns: Netns, ifname: string): void {
   if (container.link(ifname) === undefined) return;
   throw new NetError("already-exists", {
     tried: `add interface ${ifname} to ${netns.path}`,
     said: `container veth name (${JSON.stringify(ifname)}) already exists`,
-    remedy: "DEL the earlier attachment first",
+    remedy: "run CNI DEL for the existing attachment first",
   });
 }
 
-/** Labels the host's end, joins it to the bridge with the port settings of the configuration, and brings it up. A
- *  bridge without working ports is given the hardware address that it has: otherwise it would take on that of its first
- *  port. */
+/**
+ * Sets the host-side veth's alias, attaches it to the bridge, applies the port settings and brings it up. If the bridge
+ * has no active ports, pins its MAC address first so that it does not adopt the new port's address.
+ */
 export function joinBridge(
   host: Kernel,
   dev: string,
@@ -118,7 +121,7 @@ export function joinBridge(
   if (config.vlan !== 0 || config.vlanTrunk.length > 0) host.apply(vlanOperations(host, dev, config));
 }
 
-/** For a link that is a port already: only then it has the default VLAN, which may have to go. */
+/** `dev` must already be a bridge port. Only then does it have the default VLAN, which may need to be removed. */
 export function vlanOperations(host: Kernel, dev: string, config: BridgeConfig): Operation[] {
   const { vlan, vlanTrunk, preserveDefaultVlan } = config;
   const removals = preserveDefaultVlan
@@ -128,13 +131,15 @@ export function vlanOperations(host: Kernel, dev: string, config: BridgeConfig):
         .filter(({ vid }) => vid !== vlan)
         .map(({ vid }) => ({ do: "vlan.delete", dev, vid }) as const);
   const tagged = vlanTrunk.map((vid) => ({ do: "vlan.add", dev, vid, pvid: false, untagged: false }) as const);
-  // With trunks only, frames without a tag belong to VLAN 1, as with the reference.
+  // As in the reference plugin, untagged frames on a trunk-only port belong to VLAN 1.
   const own = { do: "vlan.add", dev, vid: vlan === 0 ? 1 : vlan, pvid: true, untagged: true } as const;
   return [...removals, ...tagged, own];
 }
 
-/** Gives the container's interface its addresses and routes (appended: another network's default route may be there),
- *  and brings it up. */
+/**
+ * Adds addresses and routes to the container interface and brings it up. Routes are appended because another network
+ * may have installed a default route.
+ */
 export function configure(container: Kernel, dev: string, result: Result, config: BridgeConfig): void {
   const families = new Set(result.ips.map(({ address }) => address.ip.family));
   if (families.has(6)) enableIpv6(container, dev, config);
@@ -157,20 +162,23 @@ export function configure(container: Kernel, dev: string, result: Result, config
   container.apply(routes);
 }
 
-/** Lets the kernel announce the addresses, so that neighbours stop sending to a former holder. It is heard only once
- *  the bridge forwards for the port: before that the host would go on for many seconds with the hardware address that
- *  it knows. A packet socket of ours could announce as well, but closing it waits 10 ms and more until the kernel
- *  forgets it. `mac` is what the interface has; setting it again is what makes the kernel announce. */
+/**
+ * Makes the kernel announce the interface's addresses by setting its current MAC address again. Call this only after
+ * the bridge port is forwarding, or neighbors miss the announcement and keep sending to the previous holder for many
+ * seconds. A packet socket would also work, but closing one blocks for at least 10 ms.
+ */
 export function announce(container: Kernel, dev: string, mac: string): void {
   container.apply([{ do: "link.set", dev, set: { mac } }]);
 }
 
-/** Some runtimes switch IPv6 off in new namespaces. With ndisc_notify the kernel sends unsolicited neighbour
- *  advertisements (RFC 4861 section 7.2.6) as it does ARP announcements. */
+/**
+ * Some runtimes disable IPv6 in new namespaces. ndisc_notify enables unsolicited neighbor advertisements (RFC 4861
+ * section 7.2.6), the equivalent of gratuitous ARP.
+ */
 function enableIpv6(container: Kernel, dev: string, config: BridgeConfig): void {
   for (const link of ["lo", dev]) container.setSysctl(`net/ipv6/conf/${link}/disable_ipv6`, "0");
   container.setSysctl(`net/ipv6/conf/${dev}/ndisc_notify`, "1");
-  // Otherwise the addresses go when an operator takes the link down for a moment.
+  // Keep the addresses if an operator briefly sets the link down.
   container.setSysctl(`net/ipv6/conf/${dev}/keep_addr_on_down`, "1");
   if (config.enabledad) container.setSysctl(`net/ipv6/conf/${dev}/enhanced_dad`, "1");
 }
@@ -178,7 +186,7 @@ function enableIpv6(container: Kernel, dev: string, config: BridgeConfig): void 
 const DAD_POLL_MS = 20;
 const DAD_WAIT_MS = 5000;
 
-/** Waits until duplicate address detection is over (RFC 4862 section 5.4); throws when another host has the address. */
+/** Waits for duplicate address detection (RFC 4862 section 5.4). Throws if another host has the address. */
 function awaitDad(container: Kernel, dev: string): void {
   for (let waited = 0; ; waited += DAD_POLL_MS) {
     const addresses = container.addresses(dev).filter(({ address }) => address.ip.family === 6);
@@ -186,12 +194,16 @@ function awaitDad(container: Kernel, dev: string): void {
     const tried = `finish duplicate address detection on ${dev}`;
     if (duplicate !== undefined) {
       const said = `another host has ${formatPrefix(duplicate.address)}`;
-      throw new NetError("conflict", { tried, said, remedy: "take it out of the ranges, or from that host" });
+      throw new NetError("conflict", {
+        tried,
+        said,
+        remedy: "remove the address from the IPAM ranges or from the other host",
+      });
     }
     if (!addresses.some(({ tentative }) => tentative)) return;
     if (waited >= DAD_WAIT_MS) {
       const said = `an address is still tentative after ${DAD_WAIT_MS} ms`;
-      throw new NetError("timeout", { tried, said, remedy: "is the bridge up? `ip -6 address` shows the address" });
+      throw new NetError("timeout", { tried, said, remedy: "check that the bridge is up and inspect `ip -6 address`" });
     }
     Bun.sleepSync(DAD_POLL_MS);
   }
@@ -199,8 +211,10 @@ function awaitDad(container: Kernel, dev: string): void {
 
 const SCOPES: Readonly<Record<number, NonNullable<Route["scope"]>>> = { 0: "global", 253: "link", 254: "host" };
 
-/** A route without a gateway leads to the first gateway of its family; one whose gateway is outside of the container's
- *  own networks (addresses of /32) needs the kernel to believe that it is on the link. */
+/**
+ * The gateway defaults to the first one of the route's family. A gateway outside the container's subnets, as with a /32
+ * address, requires the onlink flag.
+ */
 function routeOf(route: ResultRoute, dev: string, { ips }: Result): Route {
   const gateway = route.gw ?? (route.scope === 253 ? undefined : gatewayFor(route.dst.ip.family, ips));
   const scope = route.scope === undefined ? undefined : SCOPES[route.scope];
@@ -225,24 +239,26 @@ export function gatewayFor(family: Family, ips: Result["ips"]): Ip | undefined {
 
 const PORT_WAITS_MS = [1, 2, 5, 10, 50, 100, 500, 1000, 1000];
 
-/** Waits until the bridge forwards for the port, which is at once unless spanning tree or a slow host delays it; throws
- *  when the port stays down. */
+/** Waits until the bridge port is forwarding, which STP or a slow host can delay. Throws on timeout. */
 export function awaitForwarding(host: Kernel, dev: string): void {
   for (const wait of [...PORT_WAITS_MS, 0]) {
     const link = host.link(dev);
-    if (link === undefined) throw new NetError("not-found", { tried: `find bridge port ${dev}`, said: "it is gone" });
+    if (link === undefined)
+      throw new NetError("not-found", { tried: `find bridge port ${dev}`, said: "the port was deleted" });
     if (link.bridgePort?.forwarding === true) return;
     if (wait > 0) Bun.sleepSync(wait);
   }
   throw new NetError("timeout", {
     tried: `bring bridge port ${dev} into forwarding state`,
-    said: "it stays blocked",
-    remedy: "see bridge link show; spanning tree on the bridge delays new ports",
+    said: "the port is still blocked",
+    remedy: "check `bridge link show`; spanning tree on the bridge delays new ports",
   });
 }
 
-/** Removes the container's interface, from inside its namespace when there still is one, otherwise by the host's end.
- *  Neither being there is fine: DEL may come twice, or without an ADD. */
+/**
+ * Deletes the container interface, or the host-side veth if the namespace is gone. Succeeds if neither exists, because
+ * DEL may be repeated or arrive without an ADD.
+ */
 export function disconnect(host: Host, container: Kernel | undefined, attachment: NetworkAttachment): void {
   const kernel = container ?? host.kernel();
   const dev = container === undefined ? findHostEnd(kernel, attachment) : attachment.ifname;
@@ -263,7 +279,7 @@ function findHostEnd(host: Kernel, attachment: NetworkAttachment): string | unde
   return undefined;
 }
 
-/** The prefixes that a gateway address has on the bridge: the gateway with the length of the network it serves. */
+/** Returns each gateway address with the prefix length of its subnet. */
 export function gatewayPrefixes(ips: Result["ips"]): Prefix[] {
   return ips.flatMap(({ address, gateway }) =>
     gateway === undefined ? [] : [{ ip: gateway, length: address.length }],

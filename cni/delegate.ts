@@ -7,29 +7,28 @@ import type { Result } from "./result.ts";
 import { readResult } from "./result-reader.ts";
 import type { Verb } from "./version.ts";
 
-/** How a delegated plugin is run. */
 export interface DelegateOptions {
-  /** What the plugin gets on standard input: the caller's whole configuration, unchanged, when absent. */
+  /** The plugin's stdin. Defaults to the caller's unmodified configuration. */
   readonly stdin?: string;
-  /** Longest run, in milliseconds; {@link TIME_LIMIT_MS} when absent. */
+  /** Defaults to {@link TIME_LIMIT_MS}. */
   readonly timeLimitMs?: number;
 }
 
-/** Longest run of a delegated plugin. Mesos waits for us without any limit and the kubelet two minutes; below one
- *  minute there is time left to undo the ADD and to say why it failed. */
+/** Leaves time to roll back a failed ADD and report the error. The kubelet waits two minutes; Mesos waits forever. */
 const TIME_LIMIT_MS = 55_000;
 
-/** Most output of a delegated plugin, in bytes of each stream: a result has a few hundred. */
+/** Maximum bytes per output stream. A typical result takes a few hundred. */
 const OUTPUT_LIMIT = 1 << 20;
 
-/** Longest part of a plugin's standard error that becomes an error message, in characters. */
+/** Maximum characters of a plugin's stderr to quote in an error. */
 const QUOTE_LIMIT = 1000;
 
 const utf8 = new TextDecoder();
 
-/** Runs ADD of the plugin `type` (specification section 4, delegated plugins) and returns its result. When the plugin
- *  fails its DEL is run before the error is thrown, as the specification asks, because half an ADD may have happened.
- *  The plugin's own error keeps its code. */
+/**
+ * Runs ADD on a delegated plugin (CNI specification, section 4) and returns its result. On failure, runs DEL to clean
+ * up, as the specification requires, and rethrows the error with the plugin's code.
+ */
 export function delegateAdd(call: Call, host: Host, type: string, options: DelegateOptions = {}): Result {
   const program = findPlugin(host.files, type, call.path);
   try {
@@ -43,13 +42,13 @@ export function delegateAdd(call: Call, host: Host, type: string, options: Deleg
     try {
       run(program, "DEL", call, host, options);
     } catch (cause) {
-      call.note(`DEL of ${type} after its failed ADD failed too: ${messageOf(cause)}`);
+      call.note(`DEL of ${type} failed while rolling back its ADD: ${messageOf(cause)}`);
     }
     throw error;
   }
 }
 
-/** Runs a verb that answers nothing. */
+/** Runs a verb that produces no result. */
 export function delegate(
   verb: Exclude<Verb, "ADD" | "VERSION">,
   call: Call,
@@ -60,9 +59,10 @@ export function delegate(
   run(findPlugin(host.files, type, call.path), verb, call, host, options);
 }
 
-/** The file of the plugin `type` in the directories of CNI_PATH, searched in order. As the reference, it doesn't
- *  look at the permission to execute: a file without it is an error, not a reason to search on. A symbolic link will
- *  do. */
+/**
+ * Searches CNI_PATH in order for a file or symlink named `type`. Like the reference implementation, ignores the execute
+ * permission, so a non-executable match fails later instead of being skipped.
+ */
 export function findPlugin(files: Files, type: string, path: readonly string[]): string {
   if (type === "") throw new CniError(CNI_ERROR.invalidConfig, "no plugin name provided");
   if (/[/\0]/.test(type)) throw new CniError(CNI_ERROR.invalidConfig, `invalid plugin name: ${JSON.stringify(type)}`);
@@ -72,12 +72,14 @@ export function findPlugin(files: Files, type: string, path: readonly string[]):
     if (kind === "file" || kind === "symlink") return candidate;
   }
   const message = `failed to find plugin ${JSON.stringify(type)} in path [${path.join(" ")}]`;
-  throw new CniError(OWN_ERROR.notFound, message, "install it in a directory of CNI_PATH");
+  throw new CniError(OWN_ERROR.notFound, message, "install the plugin in a directory listed in CNI_PATH");
 }
 
-/** Runs the program to its end and returns its standard output. Both output streams are pipes of ours, never our own
- *  streams: Mesos waits until every holder of those has closed them, and a plugin may leave a child behind. It gets
- *  a process group of its own so that such children die with it when it exceeds a limit. */
+/**
+ * Runs a plugin and returns its stdout. The plugin must not inherit our output streams: Mesos waits for every holder to
+ * close them, and a plugin may leave children running. A separate process group lets us kill those children if the
+ * plugin exceeds a limit.
+ */
 function run(program: string, verb: Verb, call: Call, host: Host, options: DelegateOptions): string {
   const { stdin = call.stdin, timeLimitMs = TIME_LIMIT_MS } = options;
   const child = spawn(program, { ...host.env, CNI_COMMAND: verb }, stdin, timeLimitMs);
@@ -89,12 +91,15 @@ function run(program: string, verb: Verb, call: Call, host: Host, options: Deleg
   killGroup(child.pid);
   const tried = `run ${verb} of the plugin ${program}`;
   if (child.exitedDueToTimeout) {
-    throw new NetError("timeout", { tried, said: `it did not end within ${timeLimitMs / 1000} s and was killed` });
+    throw new NetError("timeout", {
+      tried,
+      said: `the plugin did not exit within ${timeLimitMs / 1000} s and was killed`,
+    });
   }
   if (child.exitedDueToMaxBuffer) {
-    throw new NetError("io", { tried, said: `it printed more than ${OUTPUT_LIMIT} bytes and was killed` });
+    throw new NetError("io", { tried, said: `the plugin printed more than ${OUTPUT_LIMIT} bytes and was killed` });
   }
-  throw new NetError("io", { tried, said: `it was killed by ${child.signalCode}` });
+  throw new NetError("io", { tried, said: `the plugin was killed by ${child.signalCode}` });
 }
 
 function spawn(
@@ -127,8 +132,7 @@ function killGroup(leader: number): void {
   }
 }
 
-/** The error of a plugin that ended with a failure: its own document, or what it left on standard error (as libcni
- *  does). */
+/** Builds an error from a failed plugin's error document. Like libcni, falls back to stderr. */
 function pluginError(program: string, stdout: string, stderr: string): CniError {
   const quote = JSON.stringify(stderr.trim().slice(0, QUOTE_LIMIT));
   if (stdout.trim() === "") {

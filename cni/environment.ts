@@ -1,27 +1,29 @@
 import { CNI_ERROR, CniError } from "./error.ts";
 import { isVerb, type Verb } from "./version.ts";
 
-/** What the runtime said through the environment, checked. Text that the verb doesn't need may be empty. */
+/** The validated CNI environment variables. Values that the verb does not require may be empty. */
 export interface Environment {
   readonly verb: Verb;
   readonly containerId: string;
   /** Path of the container's network namespace. */
   readonly netnsPath: string;
   readonly ifname: string;
-  /** CNI_ARGS, not yet parsed: only plugins that use it judge it (`cni/arguments.ts`). */
+  /** Raw CNI_ARGS. Plugins that use arguments validate it with `cni/arguments.ts`. */
   readonly args: string;
-  /** Directories of CNI_PATH, in order, empty ones left out. */
+  /** The non-empty entries of CNI_PATH, in order. */
   readonly path: readonly string[];
   /** The caller allows CNI_NETNS to be the plugin's own namespace. */
   readonly netnsOverride: boolean;
 }
 
-/** Longest container id and network name, in characters. The specification and the reference know no limit, but both
- *  become names of files and directories here and in libcni's cache, and Linux ends those at 255 bytes (NAME_MAX): a
- *  longer one would fail half-way through an ADD. A Mesos container nested five deep has 221 characters. */
+/**
+ * Maximum length of a container ID or network name. CNI sets no limit, but both become file names here and in libcni's
+ * cache, so exceeding NAME_MAX would fail partway through ADD. The ID of a Mesos container nested five levels deep has
+ * 221 characters.
+ */
 export const NAME_LIMIT = 255;
 
-/** linux/if.h IFNAMSIZ less the terminating zero. */
+/** IFNAMSIZ (linux/if.h) without the terminating NUL. */
 const IFNAME_BYTES = 15;
 const LETTERS_AND_DIGITS = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
 const utf8 = new TextEncoder();
@@ -29,12 +31,14 @@ const utf8 = new TextEncoder();
 interface Variable {
   readonly name: string;
   readonly requiredFor: readonly Verb[];
-  /** Judges a value that the verb requires. */
+  /** Validates the value if the verb requires it. */
   readonly check?: (value: string) => void;
 }
 
-/** The only table of variables, in the order in which missing ones are reported. CNI_PATH is optional by the
- *  specification and required by the Go skeleton; all runtimes give it, and callers know the skeleton's answer. */
+/**
+ * Missing variables are reported in this order. The specification makes CNI_PATH optional, but we require it for
+ * compatibility with the Go skeleton. All runtimes set it.
+ */
 const VARIABLES = [
   { name: "CNI_COMMAND", requiredFor: [] },
   { name: "CNI_CONTAINERID", requiredFor: ["ADD", "DEL", "CHECK"], check: checkContainerId },
@@ -45,8 +49,10 @@ const VARIABLES = [
   { name: "CNI_NETNS_OVERRIDE", requiredFor: [] },
 ] as const satisfies readonly Variable[];
 
-/** Reads and checks the environment of a call; undefined when CNI_COMMAND is missing or empty. An empty value counts
- *  as missing. The verb is judged first, then all missing variables at once, then each value. Throws codes 3 and 4. */
+/**
+ * Parses the environment, or returns undefined without CNI_COMMAND. Empty values count as missing. Checks the verb
+ * first, then reports all missing variables together, then validates each value. Throws code 3 or 4.
+ */
 export function readEnvironment(env: Readonly<Record<string, string | undefined>>): Environment | undefined {
   const value = (name: (typeof VARIABLES)[number]["name"]) => env[name] ?? "";
   const verb = value("CNI_COMMAND");
@@ -77,7 +83,7 @@ function requireVariables(verb: Verb, env: Readonly<Record<string, string | unde
   }
 }
 
-/** Throws code 3 or 4 unless `id` is one that may name a file. */
+/** Throws code 3 or 4 unless `id` is safe to use as a file name. */
 export function checkContainerId(id: string): void {
   if (id === "") throw new CniError(CNI_ERROR.unknownContainer, "missing containerID");
   if (!isName(id)) throw invalid("invalid characters in containerID", id.slice(0, NAME_LIMIT));
@@ -85,7 +91,7 @@ export function checkContainerId(id: string): void {
     throw invalid("containerID is too long", `${id.length} characters, at most ${NAME_LIMIT}`);
 }
 
-/** Throws code 7 unless `name` is a network's name that may name a directory. */
+/** Throws code 7 unless `name` is safe to use as a directory name. */
 export function checkNetworkName(name: string): void {
   if (name === "") throw new CniError(CNI_ERROR.invalidConfig, "missing network name");
   if (!isName(name)) {
@@ -98,7 +104,7 @@ export function checkNetworkName(name: string): void {
   }
 }
 
-/** Throws code 4 unless Linux takes `name` as an interface name (net/core/dev.c dev_valid_name). */
+/** Throws code 4 unless `name` is a valid Linux interface name (dev_valid_name in net/core/dev.c). */
 export function checkInterfaceName(name: string): void {
   if (name === "") throw invalid("interface name is empty");
   if (isName(name) && name.length <= IFNAME_BYTES) return;
@@ -109,7 +115,7 @@ export function checkInterfaceName(name: string): void {
   if (/[\s\u0085/:]/u.test(name)) throw invalid("interface name contains / or : or whitespace characters");
 }
 
-/** `[a-zA-Z0-9][a-zA-Z0-9_.-]*`. A regular expression would have to be compiled first, for 40 µs of every call. */
+/** Matches `[a-zA-Z0-9][a-zA-Z0-9_.-]*`. Compiling a regular expression would add 40 µs to every call. */
 function isName(text: string): boolean {
   for (let at = 0; at < text.length; at++) {
     const character = text.charAt(at);

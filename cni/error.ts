@@ -1,9 +1,9 @@
 import { type ErrorCode, messageOf, NetError } from "../lib/error.ts";
 
-/** Error codes of CNI, specification 1.1.0 section "Error", and one of the Go library (8). */
+/** Error codes from the "Error" section of CNI specification 1.1.0, plus code 8 from the Go library. */
 export const CNI_ERROR = {
   incompatibleVersion: 1,
-  /** The message must hold the key and its value. */
+  /** The message must include the key and its value. */
   unsupportedField: 2,
   /** The runtime need not clean up. */
   unknownContainer: 3,
@@ -14,33 +14,34 @@ export const CNI_ERROR = {
   invalidConfig: 7,
   invalidNetns: 8,
   tryAgainLater: 11,
-  /** STATUS: ADD can't be served. */
+  /** Returned by STATUS if the plugin cannot serve ADD. */
   unavailable: 50,
 } as const;
 
-/** Codes of our own. The specification leaves 100 and up to plugins; ours begin at 110 because the
- *  mesos-cni-port-mapper of Mesos gave 100 to 104 meanings that operators may have written down. The list is closed. */
+/**
+ * The complete list of dcos-net error codes. The specification reserves 100 and above for plugins. Ours start at 110
+ * because mesos-cni-port-mapper already defines 100 to 104.
+ */
 export const OWN_ERROR = {
-  /** A mistake in this program. */
+  /** A bug in dcos-net. */
   internal: 110,
-  /** No free address, no free name. */
+  /** No address or name is available. */
   exhausted: 111,
-  /** Another holder has what was asked for: a host port, an address. */
+  /** The requested host port or address is in use. */
   conflict: 112,
-  /** The object to be made is there already: the interface, the lease. */
+  /** The interface or lease already exists. */
   alreadyExists: 113,
-  /** CHECK or an operation misses an object: an interface, an address, a rule, a plugin. */
+  /** A required interface, address, rule or plugin is missing. */
   notFound: 114,
-  /** The kernel refused for a reason not listed here. */
+  /** Any other kernel error. */
   kernel: 115,
-  /** Not root, or forbidden by the host. */
+  /** The caller is not root, or host policy denies the operation. */
   permission: 116,
-  /** A delegated plugin failed without the error document that it owes. */
+  /** A delegated plugin failed without printing a valid error document. */
   plugin: 117,
 } as const;
 
-/** A failure that already has its CNI code. Throw a NetError where none is prescribed: {@link toCniError} numbers
- *  it. */
+/** An error with a prescribed CNI code. In other cases, throw a NetError and let {@link toCniError} map it. */
 export class CniError extends Error {
   readonly code: number;
   readonly details: string | undefined;
@@ -69,12 +70,13 @@ const NUMBERS: Readonly<Record<ErrorCode, number>> = {
   unsupported: CNI_ERROR.unsupportedField,
 };
 
-/** What keeps a node from serving ADD: for STATUS all of it is code 50, whatever the call would have answered. */
+/** Errors that prevent a node from serving ADD. STATUS reports all of them as code 50. */
 const BLOCKS_ADD: readonly ErrorCode[] = ["busy", "exhausted", "timeout", "unavailable"];
 
-/** The CNI form of anything that can be thrown; the one place where a NetError gets its number. The remedy becomes
- *  the details: the Go library prints both, parted by a semicolon. Of several errors (an AggregateError) the first
- *  gives the code and all give the message. */
+/**
+ * Converts any thrown value to a CNI error. A NetError's remedy becomes `details`, which the Go library prints after a
+ * semicolon. An AggregateError gets the code of its first error and the messages of all.
+ */
 export function toCniError(error: unknown, verb: string): CniError {
   if (error instanceof CniError) return error;
   if (error instanceof NetError) {
@@ -90,7 +92,7 @@ export function toCniError(error: unknown, verb: string): CniError {
   return new CniError(OWN_ERROR.internal, `internal error: ${messageOf(error)}`);
 }
 
-/** The error document of the specification, which goes to standard output. */
+/** Formats the CNI error document for stdout. */
 export function formatError(error: CniError, cniVersion: string): string {
   const details = error.details === undefined || error.details === "" ? {} : { details: error.details };
   return JSON.stringify({ cniVersion, code: error.code, msg: error.message, ...details }, null, 4);

@@ -21,22 +21,21 @@ import { asRange, asRangeSet, readMesosNetworkInfo, readRuntimeRequest } from ".
 import type { ResultDns, ResultRoute } from "./result.ts";
 import { type CniVersion, isAtLeast } from "./version.ts";
 
-/** What the `ipam` object asks of host-local, complete with what the runtime wishes for the container. */
+/** The host-local `ipam` configuration, merged with the runtime's request for the container. */
 export interface HostLocalConfig {
   readonly dataDir: string;
   readonly sets: readonly RangeSet[];
   readonly routes: readonly ResultRoute[];
   /** Path of a resolv.conf that becomes the result's `dns`. */
   readonly resolvConf: string | undefined;
-  /** Addresses asked for: CNI_ARGS, `args.cni.ips`, `runtimeConfig.ips`, Mesos' `ip_addresses`. */
+  /** Addresses requested through CNI_ARGS, `args.cni.ips`, `runtimeConfig.ips` or Mesos' `ip_addresses`. */
   readonly requested: readonly Ip[];
 }
 
-/** The reference's default for leases. */
+/** The reference plugin's default lease directory. */
 const DEFAULT_DATA_DIR = "/var/lib/cni/networks";
 
-/** Reads the whole `ipam` object of `config`; throws `invalid` or a CniError with nothing changed. `args` is
- *  CNI_ARGS. */
+/** Parses and validates the `ipam` object. `args` is CNI_ARGS. Throws `invalid` or a CniError. */
 export function readHostLocalConfig(config: ConfigObject, version: CniVersion, args: string): HostLocalConfig {
   const ipam = required(config, "ipam", asObject);
   const request = readRuntimeRequest(config);
@@ -56,8 +55,7 @@ export function readHostLocalConfig(config: ConfigObject, version: CniVersion, a
   };
 }
 
-/** Where the leases of a configuration lie: all that DEL and GC need of it. A range that is no longer valid must not
- *  keep an address from being given back. */
+/** Returns the lease directory. DEL and GC parse only this key, so an invalid range cannot block a release. */
 export function readDataDir(ipam: ConfigObject): string {
   return optional(ipam, "dataDir", asDirectory) ?? DEFAULT_DATA_DIR;
 }
@@ -69,7 +67,7 @@ const asDirectory: Parser<string> = (value, at) => {
   return path.length > 1 && path.endsWith("/") ? path.slice(0, -1) : path;
 };
 
-/** One range may stand in the `ipam` object itself, as in configurations older than `ranges`. */
+/** Configurations that predate `ranges` define a single range directly in the `ipam` object. */
 function inlineRange(ipam: ConfigObject): RangeConfig | undefined {
   return optional(ipam, "subnet", asText) === undefined ? undefined : asRange(ipam.fields, ipam.at);
 }
@@ -92,7 +90,7 @@ function argumentIps(args: string): readonly Ip[] {
   return ip.split(",").map((text) => asIpOrPrefix(text, "CNI_ARGS IP"));
 }
 
-/** Decodes a route of the configuration, which has the form of a route of the result. */
+/** Decodes a configured route, which has the same format as a route in a result. */
 export const asRoute: Parser<ResultRoute> = (value, at) => {
   const route = asObject(value, at);
   const gw = optional(route, "gw", asIp);
@@ -112,11 +110,13 @@ const asCount: Parser<number> = (value, at) => {
   throw unexpected(value, at, "a whole number from 0 to 4294967295");
 };
 
-/** Largest resolv.conf read, bytes. */
+/** Maximum size of resolv.conf in bytes. */
 const RESOLV_CONF_LIMIT = 64 << 10;
 
-/** Reads a resolv.conf as the reference does (resolv.conf(5)): `nameserver`, `domain`, `search`, `options`; the rest is
- *  ignored. Throws code 7 when the file is missing. */
+/**
+ * Parses resolv.conf(5). Like the reference plugin, reads only `nameserver`, `domain`, `search` and `options`. Throws
+ * code 7 if the file is missing.
+ */
 export function readResolvConf(files: Files, path: string): ResultDns {
   const bytes = files.read(path, RESOLV_CONF_LIMIT);
   if (bytes === undefined)

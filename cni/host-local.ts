@@ -12,14 +12,13 @@ import type { Result } from "./result.ts";
 const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
 
 const BOOT_ID = "/proc/sys/kernel/random/boot_id";
-/** Longest wait for the lock of a network: it is held for less than a millisecond, so that a thousand callers fit
- *  before. */
+/** Each call holds the network lock for under a millisecond, so this easily allows for 1,000 queued callers. */
 const LOCK_WAIT_MS = 20_000;
 
-/** host-local (cni.dev) on our leases: the plugin `dcos-ipam`, and what the bridge plugin runs in its own process. */
+/** Implements host-local IPAM (cni.dev). Runs standalone as `dcos-ipam` and in-process for the bridge plugins. */
 export const hostLocal: Plugin = {
   name: "dcos-ipam",
-  about: "dcos-net host-local IPAM: addresses of this node's ranges, one file each",
+  about: "dcos-net host-local IPAM: allocates addresses from this node's ranges and stores one file per lease",
   add: (call, host) => leaseAddresses(call, host, readHostLocalConfig(call.config, call.version, call.args)),
   del: (call, host) => void releaseAddresses(call, host),
   check: checkAddresses,
@@ -27,8 +26,7 @@ export const hostLocal: Plugin = {
   status: checkFree,
 };
 
-/** Leases one address of each range set for the call's attachment, in the form of an IPAM result: no interface
- *  indexes. */
+/** Allocates one address from each range set. Returns an IPAM result, which has no interface indexes. */
 export function leaseAddresses(call: Call, host: Host, config: HostLocalConfig): Result {
   const dns = config.resolvConf === undefined ? {} : readResolvConf(host.files, config.resolvConf);
   const leases = allocate(storeOf(call, host.files, config.dataDir), config.sets, ownerOf(call), config.requested);
@@ -36,7 +34,7 @@ export function leaseAddresses(call: Call, host: Host, config: HostLocalConfig):
   return { interfaces: [], ips, routes: config.routes, dns };
 }
 
-/** Gives back what the call's attachment holds. */
+/** Releases the attachment's leases. */
 export function releaseAddresses(call: Call, host: Host): void {
   release(storeOf(call, host.files, readDataDir(ipamOf(call.config))), ownerOf(call));
 }
@@ -47,11 +45,11 @@ export function checkAddresses(call: Call, host: Host): void {
   throw new NetError("not-found", {
     tried: `find an address of container ${owner.id} interface ${owner.ifname} on network ${call.network}`,
     said: `host-local: Failed to find address added by container ${owner.id}`,
-    remedy: "the lease was removed behind the container's back: DEL and ADD it again",
+    remedy: "run CNI DEL and then ADD for the container to replace the deleted lease",
   });
 }
 
-/** Releases what no valid attachment holds. Goes on after a failure and reports all of them. */
+/** Releases leases that have no valid attachment. Continues after a failure and reports all errors. */
 export function collectAddresses(call: Call, host: Host): void {
   if (call.attachments === undefined) return;
   const valid = call.attachments.map(({ containerId, ifname }) => ({ id: containerId, ifname }));
@@ -59,7 +57,7 @@ export function collectAddresses(call: Call, host: Host): void {
   if (failures.length > 0) throw new AggregateError(failures, failures.map(messageOf).join("; "));
 }
 
-/** Fails when a range set has no address left, before a container has to find out. */
+/** Implements STATUS: fails if any range set is exhausted. */
 export function checkFree(call: Call, host: Host): void {
   const config = readHostLocalConfig(call.config, call.version, call.args);
   const { sets } = loadRare().usage(storeOf(call, host.files, config.dataDir), config.sets);
@@ -68,7 +66,7 @@ export function checkFree(call: Call, host: Host): void {
   throw new NetError("exhausted", {
     tried: `serve another container on network ${call.network}`,
     said: `all ${full.size} addresses of ${full.ranges} are in use`,
-    remedy: "remove containers, run dcos-net ipam show to see who holds them, or widen the range",
+    remedy: "remove containers or widen the range; dcos-net ipam show lists the lease holders",
   });
 }
 

@@ -1,6 +1,6 @@
 import { messageOf } from "../lib/error.ts";
 
-/** Takes every step, whatever becomes of the others, and then throws all that failed. */
+/** Runs every step even if some fail, then throws an AggregateError with all failures. */
 export function inTurn(steps: readonly (() => unknown)[]): void {
   const failures: unknown[] = [];
   for (const step of steps) {

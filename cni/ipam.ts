@@ -4,18 +4,17 @@ import { readHostLocalConfig } from "./host-local-config.ts";
 import type { Call, Host } from "./protocol.ts";
 import type { Result } from "./result.ts";
 
-/** IPAM plugins that run in this process: starting a second one would take longer than all the rest of an ADD. */
+/** IPAM plugins that run in-process. Spawning one would take longer than the rest of ADD. */
 const IN_PROCESS = ["host-local", "dcos-ipam"];
 
-/** True for a plugin that is another program. It may look at the link for which it gives addresses, as DHCP does, which
- *  asks through it. */
+/** Returns true for external IPAM plugins. Some of them, such as DHCP, need the container interface to exist. */
 export function isForeignIpam(type: string): boolean {
   return !IN_PROCESS.includes(type);
 }
 
 const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
 
-/** Addresses for the call's attachment from the IPAM plugin `type`. Throws when it gives none. */
+/** Allocates addresses through the IPAM plugin `type`. Throws if the plugin returns none. */
 export function ipamAdd(call: Call, host: Host, type: string): Result {
   if (IN_PROCESS.includes(type)) {
     return leaseAddresses(call, host, readHostLocalConfig(call.config, call.version, call.args));
@@ -25,7 +24,7 @@ export function ipamAdd(call: Call, host: Host, type: string): Result {
   return result;
 }
 
-/** Gives back what the attachment holds. */
+/** Releases the attachment's addresses. */
 export function ipamDel(call: Call, host: Host, type: string): void {
   if (IN_PROCESS.includes(type)) releaseAddresses(call, host);
   else loadRare().delegate("DEL", call, host, type);

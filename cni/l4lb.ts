@@ -17,22 +17,23 @@ const utf8 = new TextDecoder();
 
 interface Settings {
   readonly enabled: boolean;
-  /** Where the agent looks for namespaces. */
+  /** The directory in which namespaces are registered with the agent. */
   readonly directory: string;
 }
 
-/** Gives a container that has no way to its node virtual IPs of its own: it leaves the path of its namespace where the
- *  agent looks, which then keeps IPVS there. It takes the configuration of DC/OS' plugin, whose `delegate` connects the
- *  container, and can be chained after another plugin as well. Differences: the device is there before the agent
- *  knows; the loopback is up, without which IPVS takes no backends; a failed ADD leaves nothing; GC works; `spartan`, a
- *  separate way to the DNS server, is not supported, and asking for it is refused. `inProcess` gives the plugin for a
- *  delegate's type where it can run here. */
+/**
+ * Provides virtual IPs inside a container that has no route to its node. The plugin registers the namespace with the
+ * agent, which then programs IPVS in it. It accepts the DC/OS plugin's configuration and works either with a `delegate`
+ * or in a chain. `inProcess` looks up built-in delegates by type.
+ * Unlike the DC/OS plugin, it creates the device before registering, brings up loopback (IPVS rejects backends
+ * otherwise), rolls back a failed ADD and supports GC. It rejects `spartan`, the dedicated DNS interface.
+ */
 export function l4lbPlugin(inProcess: (type: string) => Plugin | undefined): Plugin {
   const readInner = (call: Call): MapperDelegate | undefined =>
     field(call.config, "delegate") === undefined ? undefined : readDelegate(call, inProcess);
   return {
     name: "dcos-l4lb",
-    about: "dcos-net l4lb plugin: virtual IPs inside a container that has no way to its node",
+    about: "dcos-net l4lb plugin: provides virtual IPs inside a container that has no route to its node",
 
     add(call, host) {
       refuseSpartan(call.config);
@@ -76,18 +77,18 @@ function requirePrevious(call: Call): Result {
   if (previous !== undefined) return previous;
   throw new CniError(
     CNI_ERROR.invalidConfig,
-    "nothing connects the container",
-    "give a delegate, or put the plugin behind another one in a chain",
+    "no plugin connects the container",
+    "configure a delegate, or chain this plugin after another one",
   );
 }
 
-/** Not when deleting: what was never made can be taken away. */
+/** DEL skips this check because it must also succeed after a rejected ADD. */
 function refuseSpartan(config: ConfigObject): void {
   if (optional(config, "spartan", asFlag) === true) {
     throw new CniError(
       CNI_ERROR.unsupportedField,
       "unsupported spartan true",
-      "there is no separate way to the DNS server; leave the key out or set it to false, and give the container a route to the node for DNS",
+      "a dedicated DNS interface is not supported; omit spartan or set it to false, and give the container a route to the node for DNS",
     );
   }
 }
@@ -118,7 +119,7 @@ function register(call: Call, host: Host, settings: Settings): void {
   host.files.replace(fileOf(call, settings), call.netnsPath, 0o644);
 }
 
-/** A bridge without ports serves where the kernel has no dummy device. */
+/** Falls back to an empty bridge if the kernel lacks the dummy driver. */
 function addDevice(kernel: Kernel): void {
   kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
   if (kernel.link(VIP_DEVICE) !== undefined) return;
@@ -147,20 +148,20 @@ function takeBack(call: Call, host: Host, settings: Settings, inner: MapperDeleg
   try {
     inTurn([() => unregister(call, host, settings), () => inner?.run("DEL", host)]);
   } catch (error) {
-    call.note(`not taken back: ${messageOf(error)}`);
+    call.note(`rollback failed: ${messageOf(error)}`);
   }
 }
 
 function checkRegistration(call: Call, host: Host, settings: Settings): void {
   const path = fileOf(call, settings);
   if (textOf(host.files, path) !== call.netnsPath) {
-    throw new CniError(OWN_ERROR.notFound, `${path} doesn't name the container's namespace`);
+    throw new CniError(OWN_ERROR.notFound, `${path} does not contain the path of the container's namespace`);
   }
   const up = inSandbox(host, requireNetns(call), (kernel) => kernel.link(VIP_DEVICE)?.up);
   if (up !== true) throw new CniError(OWN_ERROR.notFound, `interface ${VIP_DEVICE} is missing or down`);
 }
 
-/** The files don't say of which network they are, so what is removed is what names no namespace any more. */
+/** Registrations do not record their network, so GC removes only those whose namespace no longer exists. */
 function collect(host: Host, { directory }: Settings): void {
   for (const name of host.files.list(directory)) {
     if (name.startsWith(".") || TEMPORARY.test(name)) continue;

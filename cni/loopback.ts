@@ -6,12 +6,12 @@ import { checkConvertible, type Result } from "./result.ts";
 import { readPrevResult } from "./result-reader.ts";
 import { inSandbox, requireNetns } from "./sandbox.ts";
 
-/** Linux names it so in every namespace, therefore CNI_IFNAME is not looked at, as in the reference plugin. */
+/** The name is the same in every namespace, so CNI_IFNAME is ignored, as in the reference plugin. */
 const LOOPBACK = "lo";
 
 const LOOPBACK_NETWORKS = [parsePrefix("127.0.0.0/8"), parsePrefix("::1/128")];
 
-/** Brings the loopback interface of a container up. In a chain it passes the previous result on. */
+/** Brings up a container's loopback interface. In a chain, returns the previous result unchanged. */
 export const loopback: Plugin = {
   name: "loopback",
   about: "dcos-net loopback plugin: brings the loopback interface of a container up",
@@ -39,8 +39,7 @@ export const loopback: Plugin = {
   },
 };
 
-/** The first loopback address of each family. Other addresses that may be on the interface are not ours to
- *  report. */
+/** Reports the first loopback address of each family and ignores any other addresses on the interface. */
 function describeLoopback(kernel: Kernel, sandbox: string): Result {
   const addresses = kernel.addresses(LOOPBACK).map(({ address }) => address);
   const ips = LOOPBACK_NETWORKS.flatMap((network) => addresses.find(({ ip }) => contains(network, ip)) ?? []);

@@ -1,4 +1,4 @@
-/** Every name that the executable answers to as a plugin: ours, then those of the reference plugins. */
+/** The names under which the executable acts as a CNI plugin, including those of the plugins it can replace. */
 const PLUGIN_NAMES = [
   "dcos",
   "dcos-ipam",

@@ -10,8 +10,10 @@ export interface MapperDelegate {
   run(verb: "DEL" | "CHECK" | "GC" | "STATUS", host: Host): void;
 }
 
-/** What a delegate gets of the outer configuration besides its own object, unless it says otherwise there. Mesos'
- *  own mapper passes `args` only; the rest is what the verbs that it doesn't know need. */
+/**
+ * Keys that a delegate inherits from the outer configuration unless it overrides them. The Mesos port mapper passes
+ * only `args`. The other keys serve verbs that it does not implement.
+ */
 const PASSED_ON = [
   "args",
   "cniVersion",
@@ -21,8 +23,7 @@ const PASSED_ON = [
   "cni.dev/attachments",
 ];
 
-/** Reads the `delegate` object: run here if `inProcess` knows its type, else as a program of CNI_PATH. Throws
- *  `invalid`. */
+/** Parses `delegate`. Uses a built-in plugin if `inProcess` returns one, or else CNI_PATH. Throws `invalid`. */
 export function readDelegate(call: Call, inProcess: (type: string) => Plugin | undefined): MapperDelegate {
   const section = required(call.config, "delegate", asObject);
   const type = required(section, "type", asText);

@@ -16,23 +16,25 @@ import { readMesosNetworkInfo } from "./request.ts";
 import type { Result } from "./result.ts";
 import { readPrevResult } from "./result-reader.ts";
 
-/** Error codes of the port mapper that comes with Mesos (port_mapper.hpp). Its 100 (standard input) and 104
- *  (command) don't come up: the dispatcher answers those with the codes of the specification. */
+/**
+ * Error codes of the Mesos port mapper (port_mapper.hpp). Codes 100 (stdin) and 104 (command) are unused because the
+ * dispatcher reports those failures with standard CNI codes.
+ */
 const MAPPER_ERROR = { config: 101, delegate: 102, firewall: 103 } as const;
 
-/** What the configuration wants of host ports. */
 type Wish = Pick<HostPortsRequest, "mappings" | "excludeDevices">;
 
-/** The port mapper of Mesos: connects the container by another plugin, then leads host ports to it. `chain` is the
- *  name of its iptables chain, in which nothing is made any more; DEL removes what it has left there. `excludeDevices`
- *  are interfaces that host ports don't work from (all of them, where the reference heeds only the last), but a
- *  container always reaches its own. `inProcess` gives the plugin for a delegate's type where it can run here; it must
- *  leave host ports alone. */
+/**
+ * Replaces the Mesos port mapper: connects the container through a delegate, then forwards host ports to it.
+ * `chain` names the original plugin's iptables chain, which only DEL uses, to remove old rules. Host ports are
+ * unreachable from all `excludeDevices` (the original honors only the last), but a container can always reach its own
+ * ports. `inProcess` looks up built-in delegates, which must not map host ports themselves.
+ */
 export function portMapperPlugin(inProcess: (type: string) => Plugin | undefined): Plugin {
   const readInner = (call: Call) => numbered(MAPPER_ERROR.config, () => readDelegate(call, inProcess));
   return {
     name: "mesos-cni-port-mapper",
-    about: "dcos-net port mapper for Mesos: connects the container by a delegate and maps host ports to it",
+    about: "dcos-net port mapper for Mesos: connects the container through a delegate and maps host ports to it",
 
     add(call, host) {
       const inner = readInner(call);
@@ -86,7 +88,7 @@ function readWish(call: Call): Wish {
   });
 }
 
-/** `chain` is that of iptables in which Mesos' own port mapper has rules for the containers that it connected. */
+/** Removes the iptables rules that the original Mesos port mapper created for this container. */
 function removeFormer({ config, containerId }: Call, host: Host): void {
   const chain = field(config, "chain");
   if (typeof chain === "string" && /^[\w.-]{1,28}$/.test(chain)) {
@@ -94,7 +96,7 @@ function removeFormer({ config, containerId }: Call, host: Host): void {
   }
 }
 
-/** An interface's name that may stand between quotes in nft's language, without its wildcard. */
+/** Decodes an interface name that is safe to quote in nft syntax and contains no wildcard. */
 const asDevice: Parser<string> = (value, at) => {
   const name = asText(value, at);
   checkInterfaceName(name);
@@ -123,11 +125,11 @@ function takeBack(call: Call, host: Host, inner: MapperDelegate): void {
   try {
     inTurn([() => closeHostPorts(host.kernel(), host.files, ownerOf(call)), () => inner.run("DEL", host)]);
   } catch (error) {
-    call.note(`not taken back: ${messageOf(error)}`);
+    call.note(`rollback failed: ${messageOf(error)}`);
   }
 }
 
-/** Gives the failures of `action` a code of the mapper and leaves their words. */
+/** Rethrows errors from `action` with a port mapper code and the original message. */
 function numbered<T>(code: number, action: () => T): T {
   try {
     return action();

@@ -23,16 +23,18 @@ import { readRuntimeRequest } from "./request.ts";
 import { checkConvertible, type Result } from "./result.ts";
 import { readPrevResult } from "./result-reader.ts";
 
-/** What the configuration of portmap decides (cni.dev, "portmap"). */
+/** The portmap options (cni.dev, "portmap"). */
 type Settings = Pick<HostPortsRequest, "snat" | "masqAll" | "conditions">;
 
-/** Host ports for the container that the plugins before it in the chain have connected. It takes the reference
- *  plugin's configuration and does all with nftables. Differences: a port that another container holds is refused;
- *  DEL needs no portMappings; GC works; conditions hold for their own container only. */
+/**
+ * A chained plugin that publishes host ports with nftables. It accepts the reference plugin's configuration. Unlike
+ * that plugin, it rejects ports held by another container, needs no portMappings for DEL, supports GC and applies
+ * conditions per container.
+ */
 export function portmapPlugin(name: string): Plugin {
   return {
     name,
-    about: "dcos-net portmap plugin: host ports that lead to the container",
+    about: "dcos-net portmap plugin: forwards host ports to the container",
 
     add(call, host) {
       const previous = requirePrevious(call);
@@ -66,7 +68,7 @@ export function portmapPlugin(name: string): Plugin {
 function requirePrevious(call: Call): Result {
   const previous = readPrevResult(call.config, call.version);
   if (previous !== undefined) return previous;
-  throw new CniError(CNI_ERROR.invalidConfig, "must be called as chained plugin", "there is no prevResult");
+  throw new CniError(CNI_ERROR.invalidConfig, "must be called as chained plugin", "prevResult is missing");
 }
 
 function wantedEntries(call: Call, previous: Result): FirewallEntry[] {
@@ -77,11 +79,11 @@ function wantedEntries(call: Call, previous: Result): FirewallEntry[] {
   const owner = { network, containerId, ifname };
   const addresses = containerAddresses(previous, ifname);
   const entries = hostPortsEntries({ owner, addresses, mappings, ...settings, excludeDevices: [] });
-  if (entries.length === 0) call.note("no port mapping suits the container's addresses: nothing was mapped");
+  if (entries.length === 0) call.note("no port mapping matches the container's address families: nothing was mapped");
   return entries;
 }
 
-/** Addresses of the container's interface `ifname`, and those that say of no interface whose they are. */
+/** Returns the addresses of `ifname` and any addresses that have no interface index. */
 function containerAddresses({ ips, interfaces }: Result, ifname: string): readonly Prefix[] {
   const isOwn = (index: number | undefined) => {
     const link = index === undefined ? undefined : interfaces[index];
@@ -90,8 +92,10 @@ function containerAddresses({ ips, interfaces }: Result, ifname: string): readon
   return ips.filter((ip) => isOwn(ip.interface)).map(({ address }) => address);
 }
 
-/** Both back ends of the reference are accepted, for either word gives the same host ports. So is `markMasqBit`, but
- *  no packet is marked: a look-up of the addresses tells which ones to masquerade. */
+/**
+ * `backend` and `markMasqBit` are validated but have no effect. Both backends behave identically, and an address lookup
+ * selects the packets to masquerade instead of a mark.
+ */
 function readSettings(config: ConfigObject): Settings {
   optional(config, "backend", asWord(["iptables", "nftables"]));
   optional(config, "markMasqBit", asInteger(0, 31));
@@ -109,27 +113,26 @@ function refuseMarkChain(config: ConfigObject): void {
   throw new CniError(
     CNI_ERROR.unsupportedField,
     `unsupported externalSetMarkChain ${JSON.stringify(chain)}`,
-    "a chain of iptables can't be used from nftables; leave the key out and packets are masqueraded without marks",
+    "nftables cannot use an iptables chain; omit the key to masquerade packets without marks",
   );
 }
 
-/** The words of one condition in nft's language, joined. A first word that begins as an option does is iptables'
- *  language. */
+/** Joins the tokens of an nft match. Rejects iptables syntax, which starts with `-` or `!`. */
 function readConditions(config: ConfigObject, key: string): string | undefined {
   const words = optional(config, key, arrayOf(asConditionWord)) ?? [];
   if (/^[-!]/.test(words[0] ?? "")) {
     throw new CniError(
       CNI_ERROR.unsupportedField,
       `unsupported ${key} ${JSON.stringify(words)}`,
-      'these are matches of iptables; write them for nftables, such as ["ip","saddr","10.0.0.0/8"]',
+      'iptables matches are not supported; use nftables syntax, such as ["ip","saddr","10.0.0.0/8"]',
     );
   }
   return words.length === 0 ? undefined : words.join(" ");
 }
 
-/** A word that can't end the rule and begin another command. */
+/** Rejects tokens that could end the rule and inject another command. */
 const asConditionWord: Parser<string> = (value, at) => {
   const word = asText(value, at);
-  if (/[;#\\\s]/.test(word) || word === "") throw unexpected(value, at, "one word of nft's language");
+  if (/[;#\\\s]/.test(word) || word === "") throw unexpected(value, at, "a single nft token");
   return word;
 };

@@ -7,44 +7,44 @@ import type { Environment } from "./environment.ts";
 import type { Result } from "./result.ts";
 import type { CniVersion } from "./version.ts";
 
-/** Everything of the process and the machine that a call may use, handed in so that tests call `serve` as a function. */
+/** The process and host facilities available to a call. Injected so that tests can call `serve` directly. */
 export interface Host {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Reads standard input to its end; throws a NetError when it is larger than `limit` bytes. */
   readStdin(limit: number): Uint8Array;
   writeStdout(text: string): void;
   writeStderr(text: string): void;
-  /** The kernel, seen from the runtime's namespace; opened at the first call. */
+  /** Returns a kernel handle for the runtime's namespace, opening it on first use. */
   kernel(): Kernel;
-  /** A quicker way to delete a link, where the process has one. */
+  /** An optional fast path for deleting links. */
   readonly deleteLink?: (kernel: Kernel, dev: string) => void;
   readonly files: Files;
   readonly clock: Pick<Clock, "now" | "monotonic">;
 }
 
-/** One call with everything checked that does not depend on the plugin. */
+/** A CNI call that has passed all plugin-independent validation. */
 export interface Call extends Environment {
   /** The configuration's `name`. */
   readonly network: string;
   readonly version: CniVersion;
   readonly config: ConfigObject;
-  /** Standard input as it came: what a delegated plugin gets. */
+  /** Raw stdin, for delegated plugins. */
   readonly stdin: string;
-  /** CNI_NETNS opened; undefined when it is not given or no longer a namespace. The dispatcher closes it. */
+  /** Handle for CNI_NETNS. Undefined if the variable is unset or the namespace is gone. The dispatcher closes it. */
   readonly netns: Netns | undefined;
-  /** GC: what is still in use; undefined when the runtime gave no list, so that nothing is known to be unused. */
+  /** The attachments that GC must keep. If undefined, the runtime sent no list and nothing may be removed. */
   readonly attachments: readonly Attachment[] | undefined;
-  /** Adds a sentence to the call's log line: what went wrong without making the call fail. */
+  /** Records a non-fatal problem in the call's log line. */
   note(sentence: string): void;
 }
 
-/** A plugin: three to six functions. Each throws to fail; a verb that is absent succeeds without doing anything. */
+/** A CNI plugin. Methods report failure by throwing. Omitted verbs succeed as no-ops. */
 export interface Plugin {
-  /** The name it is called by. */
+  /** The executable name that selects this plugin. */
   readonly name: string;
-  /** One line on what it is, printed when it is run by hand. */
+  /** A one-line description, printed when the plugin is run manually. */
   readonly about: string;
-  /** Must undo what it did before it throws. */
+  /** Must roll back its changes before throwing. */
   add(call: Call, host: Host): Result;
   /** Must succeed when there is nothing to delete, and with `call.netns` undefined. */
   del(call: Call, host: Host): void;
@@ -53,7 +53,7 @@ export interface Plugin {
   status?(call: Call, host: Host): void;
 }
 
-/** What is known of the call so far, for the error document and for the log. */
+/** Call details collected so far, for the error document and the log. */
 export interface CallRecord {
   /** Milliseconds, monotonic. */
   readonly began: number;

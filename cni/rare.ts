@@ -1,5 +1,7 @@
-/** What a plain ADD and DEL of the bridge plugins don't need. It is one part of the executable, which those never load:
- *  each function that is loaded costs a call a microsecond, and each part of the executable fifty. */
+/**
+ * Code that a basic bridge ADD or DEL does not need, bundled as one lazily loaded chunk. Loading costs about 1 µs per
+ * function and 50 µs per chunk.
+ */
 export { removeFormerMasquerade } from "../firewall/former.ts";
 export { collectGarbage } from "../ipam/gc.ts";
 export { usage } from "../ipam/usage.ts";

@@ -20,25 +20,24 @@ import {
   required,
 } from "./config.ts";
 
-/** What the runtime wishes for this one container: the specification's conventions `runtimeConfig` and `args.cni`. */
+/** Per-container options from the CNI conventions `runtimeConfig` and `args.cni`. */
 export interface RuntimeRequest {
   readonly portMappings: readonly PortMapping[];
-  /** Wanted addresses of `args.cni.ips`, then of `runtimeConfig.ips`; prefix lengths are dropped. */
+  /** Addresses requested in `args.cni.ips`, followed by `runtimeConfig.ips`, without prefix lengths. */
   readonly ips: readonly Ip[];
-  /** Range sets that come before those of the configuration. */
+  /** Range sets to prepend to the configured ones. */
   readonly ipRanges: readonly (readonly RangeConfig[])[];
   /** `runtimeConfig.mac`, else `args.cni.mac`. */
   readonly mac: string | undefined;
 }
 
-/** `args."org.apache.mesos".network_info`: mesos.proto NetworkInfo as JSON, as Mesos hands it to every plugin. */
+/** NetworkInfo from mesos.proto, which Mesos passes to every plugin as `args."org.apache.mesos".network_info`. */
 export interface MesosNetworkInfo {
   readonly name: string | undefined;
   readonly groups: readonly string[];
   readonly labels: readonly { readonly key: string; readonly value: string | undefined }[];
   readonly portMappings: readonly PortMapping[];
-  /** Addresses that the framework asked for; entries that only name a protocol are left out, for they ask for
-   *  nothing. */
+  /** Addresses requested by the framework. Entries that specify only a protocol are skipped. */
   readonly ips: readonly Ip[];
 }
 
@@ -46,7 +45,7 @@ const NO_REQUEST: RuntimeRequest = { portMappings: [], ips: [], ipRanges: [], ma
 const asPort = asInteger(1, 65535);
 const asProtocol = asWord(["tcp", "udp", "sctp"]);
 
-/** Reads `runtimeConfig` and `args.cni`; everything is empty when neither is there. Throws `invalid`. */
+/** Parses `runtimeConfig` and `args.cni`, both of which are optional. Throws `invalid`. */
 export function readRuntimeRequest(config: ConfigObject): RuntimeRequest {
   if (field(config, "runtimeConfig") === undefined && field(config, "args") === undefined) return NO_REQUEST;
   const runtime = child(config, "runtimeConfig");
@@ -59,7 +58,7 @@ export function readRuntimeRequest(config: ConfigObject): RuntimeRequest {
   };
 }
 
-/** Reads what Mesos says of the network; undefined when another runtime calls. Throws `invalid`. */
+/** Parses the Mesos NetworkInfo, or returns undefined for other runtimes. Throws `invalid`. */
 export function readMesosNetworkInfo(config: ConfigObject): MesosNetworkInfo | undefined {
   if (field(config, "args") === undefined) return undefined;
   const info = optional(child(child(config, "args"), "org.apache.mesos"), "network_info", asObject);
@@ -87,11 +86,13 @@ export const asRange: Parser<RangeConfig> = (value, at) => {
   };
 };
 
-/** Decodes one range set: the pool of one address. */
+/** Decodes a range set. Each set supplies one address per attachment. */
 export const asRangeSet: Parser<readonly RangeConfig[]> = arrayOf(asRange);
 
-/** Decodes a port mapping; the runtimes differ only in the spelling of its keys. A protocol may be in upper case,
- *  and is TCP when absent: the reference passes any text on to iptables, which then fails. */
+/**
+ * Decodes a port mapping using the runtime's key names. The protocol is case-insensitive and defaults to TCP. The
+ * reference plugin does not validate it and fails later in iptables.
+ */
 function asPortMapping(hostKey: string, containerKey: string): Parser<PortMapping> {
   return (value, at) => {
     const mapping = asObject(value, at);

@@ -2,7 +2,7 @@ import type { Parser } from "../lib/shape.ts";
 import { arrayOf, asObject, asText, optional } from "./config.ts";
 import type { ResultDns } from "./result.ts";
 
-/** Decodes a `dns` object, of a result or of a configuration; a list that is absent stays absent. */
+/** Decodes the `dns` object of a result or configuration. Missing lists remain undefined. */
 export const asDns: Parser<ResultDns> = (value, at) => {
   const dns = asObject(value, at);
   return {

@@ -17,8 +17,10 @@ import { CNI_VERSIONS, type CniVersion, isAtLeast } from "./version.ts";
 
 const UINT32_MAX = 0xffffffff;
 
-/** The `prevResult` of a configuration; undefined when there is none. It may be of any released version: the
- *  reference insists on one of the same generation as the configuration. Throws code 7 `could not parse prevResult`. */
+/**
+ * Returns `prevResult`, if present. Accepts any released version, whereas the reference plugins require the same format
+ * generation as the configuration. Throws code 7.
+ */
 export function readPrevResult(config: ConfigObject, version: CniVersion): Result | undefined {
   try {
     return optional(config, "prevResult", (value, at) => readResult(asObject(value, at), version));
@@ -28,9 +30,10 @@ export function readPrevResult(config: ConfigObject, version: CniVersion): Resul
   }
 }
 
-/** Reads a result of any version; one that names none is of version `assumed`. Reads leniently: lists may be missing
- *  or null, an interface index that points nowhere (−1 from some runtimes) counts as absent, unknown keys are
- *  dropped. Throws `invalid`. */
+/**
+ * Parses a result of any version, defaulting to `assumed`. Lists may be missing or null. Unknown keys and out-of-range
+ * interface indexes (some runtimes send −1) are ignored. Throws `invalid`.
+ */
 export function readResult(document: ConfigObject, assumed: CniVersion): Result {
   const version = optional(document, "cniVersion", asVersion) ?? assumed;
   const dns = optional(document, "dns", asDns) ?? {};
@@ -59,7 +62,7 @@ const asVersion: Parser<CniVersion> = (value, at) => {
   if (version !== undefined) return version;
   throw new CniError(
     CNI_ERROR.decoding,
-    `${at} is ${JSON.stringify(text.slice(0, 100))}, which is no released version`,
+    `${at} is ${JSON.stringify(text.slice(0, 100))}, which is not a released version`,
   );
 };
 

@@ -2,7 +2,7 @@ import { formatIp, formatPrefix, type Ip, type Prefix } from "../lib/address.ts"
 import { CNI_ERROR, CniError } from "./error.ts";
 import { type CniVersion, isAtLeast } from "./version.ts";
 
-/** What an ADD made, in the form of specification 1.1.0, of which every older form is a part. */
+/** An ADD result in the CNI 1.1.0 format, a superset of all older formats. */
 export interface Result {
   readonly interfaces: readonly ResultInterface[];
   readonly ips: readonly ResultIp[];
@@ -10,7 +10,7 @@ export interface Result {
   readonly dns: ResultDns;
 }
 
-/** An interface that the ADD made or moved. */
+/** An interface that ADD created or moved. */
 export interface ResultInterface {
   readonly name: string;
   readonly mac?: string | undefined;
@@ -22,7 +22,7 @@ export interface ResultInterface {
   readonly pciID?: string | undefined;
 }
 
-/** An address given to the container. */
+/** An address assigned to the container. */
 export interface ResultIp {
   /** Address with the prefix length of its subnet. */
   readonly address: Prefix;
@@ -41,11 +41,11 @@ export interface ResultRoute {
   readonly advmss?: number | undefined;
   readonly priority?: number | undefined;
   readonly table?: number | undefined;
-  /** rtnetlink's number: 0 global, 253 link, 254 host. */
+  /** The rtnetlink scope: 0 global, 253 link, 254 host. */
   readonly scope?: number | undefined;
 }
 
-/** What the container should know of DNS, as resolv.conf(5) has it. */
+/** The container's DNS settings, as defined in resolv.conf(5). */
 export interface ResultDns {
   readonly nameservers?: readonly string[] | undefined;
   readonly domain?: string | undefined;
@@ -53,24 +53,26 @@ export interface ResultDns {
   readonly options?: readonly string[] | undefined;
 }
 
-/** A result that says nothing: where plugins start from. */
 export const EMPTY_RESULT: Result = { interfaces: [], ips: [], routes: [], dns: {} };
 
-/** Throws code 7 when a result with these addresses has no form in `version`: before 0.3.0 there must be an address.
- *  Plugins call it as soon as they know their addresses, before they touch the kernel; the reference notices only
- *  after it has made the interface. */
+/**
+ * Throws code 7 if `version` cannot represent the result: formats before 0.3.0 require an address. Call this before
+ * modifying the kernel. The reference plugins detect the problem only after creating the interface.
+ */
 export function checkConvertible(version: CniVersion, ips: readonly unknown[]): void {
   if (ips.length > 0 || isAtLeast(version, "0.3.0")) return;
   throw new CniError(
     CNI_ERROR.invalidConfig,
     "cannot convert: no valid IP addresses",
-    `results of version ${version} need an address; give an ipam section or a cniVersion of at least 0.3.0`,
+    `results of version ${version} need an address; specify an ipam section or a cniVersion of at least 0.3.0`,
   );
 }
 
-/** The result as the JSON document that a configuration of `version` gets: four spaces of indentation and no final
- *  newline, as the reference prints. Down to 0.2.0 only the first address of each family survives, each with the
- *  routes of its family. Throws as {@link checkConvertible}. */
+/**
+ * Serializes a result for `version` like the reference plugins, with four-space indentation and no final newline.
+ * Versions up to 0.2.0 keep only the first address of each family and that family's routes. Throws under the same
+ * conditions as {@link checkConvertible}.
+ */
 export function formatResult(result: Result, version: CniVersion): string {
   checkConvertible(version, result.ips);
   const document = isAtLeast(version, "0.3.0") ? listForm(result, version) : familyForm(result, version);
@@ -125,7 +127,7 @@ function formatFamily(result: Result, family: 4 | 6): object | undefined {
   };
 }
 
-/** An empty object is printed up to 0.4.0, where the schema had it as mandatory, and left out later. */
+/** Versions up to 0.4.0 require `dns` even if it is empty. Later versions omit it in that case. */
 function formatDns(
   { nameservers = [], domain, search = [], options = [] }: ResultDns,
   always: boolean,

@@ -2,13 +2,13 @@ import type { Kernel, Netns } from "../kernel/kernel.ts";
 import { CNI_ERROR, CniError } from "./error.ts";
 import type { Call, Host } from "./protocol.ts";
 
-/** The container's namespace, for verbs that can't do without; throws code 8 when CNI_NETNS is none. */
+/** Returns the container's namespace. Throws code 8 if CNI_NETNS is not a network namespace. */
 export function requireNetns(call: Call): Netns {
   if (call.netns !== undefined) return call.netns;
   throw new CniError(
     CNI_ERROR.invalidNetns,
     `CNI_NETNS ${JSON.stringify(call.netnsPath)} is not a network namespace`,
-    "the path is missing or is another kind of file; has the container gone?",
+    "the path does not exist or is another type of file; check that the container is still running",
   );
 }
 

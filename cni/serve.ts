@@ -6,11 +6,11 @@ import { type CniError, formatError, OWN_ERROR, toCniError } from "./error.ts";
 import type { CallRecord, Host, Plugin } from "./protocol.ts";
 import { CNI_VERSIONS, NEWEST_VERSION, versionAnswer } from "./version.ts";
 
-/** A plugin whose code is loaded by its first verb: VERSION needs none of it, nor of what reads configurations. */
+/** A lazily loaded plugin. VERSION needs neither the plugin's code nor the configuration parser. */
 export interface Program {
-  /** The name it is called by. */
+  /** The executable name that selects this plugin. */
   readonly name: string;
-  /** Set where the call came through the relay, for the log. */
+  /** Marks relayed calls in the log. */
   readonly via?: "server";
   load(): { readonly plugin: Plugin; readonly answer: typeof answer };
 }
@@ -39,14 +39,13 @@ function carryOut(program: Program, environment: Environment, host: Host, record
   return answer(plugin, environment, host, record);
 }
 
-/** Without CNI_COMMAND the plugin is run by hand; the Go skeleton answers so, with success. */
+/** A missing CNI_COMMAND means that the plugin was run manually. Like the Go skeleton, describe it and succeed. */
 function introduce(program: Program, host: Host): number {
   tell(host, `${program.load().plugin.about}\nCNI protocol versions supported: ${CNI_VERSIONS.join(", ")}`);
   return 0;
 }
 
-/** Prints the error document; of a mistake of ours also where it happened. A closed standard output leaves only the
- *  exit code. */
+/** Prints the error document, plus a stack trace for internal errors. Tolerates a closed stdout. */
 function reportFailure(host: Host, record: CallRecord, failure: CniError, error: unknown): void {
   try {
     host.writeStdout(formatError(failure, record.version ?? NEWEST_VERSION));
@@ -57,7 +56,7 @@ function reportFailure(host: Host, record: CallRecord, failure: CniError, error:
   if (mistake && error instanceof Error) tell(host, error.stack ?? error.message);
 }
 
-/** A call never fails because it could not be logged. */
+/** Logging errors never fail the call. */
 function leaveLine({ name, via }: Program, host: Host, record: CallRecord, failure: CniError | undefined): void {
   const line = {
     plugin: name,
@@ -76,7 +75,7 @@ function leaveLine({ name, via }: Program, host: Host, record: CallRecord, failu
   }
 }
 
-/** Standard error is free text to runtimes. When it is closed there is nowhere left to write. */
+/** Runtimes treat stderr as free text. Write errors are ignored because they cannot be reported anywhere. */
 function tell(host: Host, text: string): void {
   try {
     host.writeStderr(`${text}\n`);

@@ -1,15 +1,15 @@
 import { CNI_ERROR, CniError } from "./error.ts";
 
-/** Released versions of the specification, oldest first; all are served. */
+/** All released CNI versions, oldest first. Every one is supported. */
 export const CNI_VERSIONS = ["0.1.0", "0.2.0", "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0"] as const;
 
 /** One of {@link CNI_VERSIONS}. */
 export type CniVersion = (typeof CNI_VERSIONS)[number];
 
-/** What VERSION answers, and errors that come before the version is known. */
+/** Used in the VERSION response and in errors that occur before version negotiation. */
 export const NEWEST_VERSION: CniVersion = "1.1.0";
 
-/** The verbs, each with the version that brought it. */
+/** The CNI version that introduced each verb. */
 const SINCE = {
   ADD: "0.1.0",
   DEL: "0.1.0",
@@ -22,13 +22,15 @@ const SINCE = {
 /** A value of CNI_COMMAND. */
 export type Verb = keyof typeof SINCE;
 
-/** True for the verbs, which are upper-case. */
+/** Verbs must be uppercase. */
 export function isVerb(text: string): text is Verb {
   return Object.hasOwn(SINCE, text);
 }
 
-/** The version of a configuration, which must equal a released one: there is no range logic on the plugin's side. A
- *  configuration without a version is of 0.1.0, as for the Go skeleton; Mesos leaves it out. Throws code 1. */
+/**
+ * Returns the configured version, which must exactly match a released one, or throws code 1. Like the Go skeleton,
+ * defaults to 0.1.0, because Mesos omits the version.
+ */
 export function negotiateVersion(configured: string | undefined): CniVersion {
   if (configured === undefined) return "0.1.0";
   const version = CNI_VERSIONS.find((candidate) => candidate === configured);
@@ -41,7 +43,7 @@ export function negotiateVersion(configured: string | undefined): CniVersion {
   );
 }
 
-/** True when `version` is `least` or newer. */
+/** Returns true if `version` is `min` or newer. */
 export function isAtLeast(version: CniVersion, least: CniVersion): boolean {
   return CNI_VERSIONS.indexOf(version) >= CNI_VERSIONS.indexOf(least);
 }
@@ -52,12 +54,11 @@ export function requireVerb(verb: Verb, version: CniVersion): void {
   throw new CniError(
     CNI_ERROR.incompatibleVersion,
     `config version does not allow ${verb}`,
-    `config is ${JSON.stringify(version)}, ${verb} came with ${JSON.stringify(SINCE[verb])}`,
+    `config is ${JSON.stringify(version)}, ${verb} requires ${JSON.stringify(SINCE[verb])}`,
   );
 }
 
-/** The answer to VERSION. It names the newest version that we know rather than echoing the caller's, as the Go
- *  library does, so that VERSION need not read its input. */
+/** Returns the VERSION response. Like the Go library, reports the newest version, so stdin need not be read. */
 export function versionAnswer(): string {
   return `${JSON.stringify({ cniVersion: NEWEST_VERSION, supportedVersions: CNI_VERSIONS })}\n`;
 }

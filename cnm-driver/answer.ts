@@ -5,17 +5,17 @@ import type { Method } from "./method.ts";
 import type { DockerOverlay } from "./overlay.ts";
 import type { Ready } from "./ready.ts";
 
-/** The answer to one call. */
 export interface Answer {
   /** HTTP status. */
   readonly status: number;
-  /** Becomes JSON. */
+  /** Serialized as JSON. */
   readonly body: object;
 }
 
-/** Answers the call of method `name` with `text` as its body. Never throws. Success is 200 with an object; a refusal is
- *  400 when the request is at fault, 404 for a method that doesn't exist, otherwise 500, and always says why under both
- *  names that Docker reads: `Err` for network drivers, `Error` for IPAM drivers. */
+/**
+ * Dispatches a plugin call. Never throws. Returns 200 on success, 400 for an invalid request, 404 for an unknown method
+ * and 500 otherwise. Errors set both `Err` (read for network drivers) and `Error` (read for IPAM drivers).
+ */
 export async function answerCall(
   methods: ReadonlyMap<string, Method>,
   overlays: Ready<readonly DockerOverlay[]>,
@@ -35,17 +35,17 @@ export async function answerCall(
   }
 }
 
-/** Docker repeats a call whose connection broke with the rest of its body, which is nothing. */
+/** After a connection failure, Docker retries with the already consumed request stream, so the body is empty. */
 function withoutBody(method: Method, name: string): Answer {
   if (method.needs === "body" && method.withoutBody !== undefined) return { status: 200, body: method.withoutBody };
   throw new NetError("invalid", {
-    tried: `carry out ${name}`,
-    said: "it came without its body, as when Docker repeats a call during which the agent ended",
-    remedy: "do it again",
+    tried: `handle ${name}`,
+    said: "the request has no body, which happens when Docker retries a call after the agent exits",
+    remedy: "retry the operation",
   });
 }
 
-/** A refusal in Docker's form. */
+/** Builds an error response in Docker's format. */
 export function failed(status: number, message: string): Answer {
   return { status, body: { Err: message, Error: message } };
 }

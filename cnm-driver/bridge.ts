@@ -3,7 +3,7 @@ import { broadcastOf, equalPrefix, type Prefix } from "../lib/address.ts";
 import { bridgeMac } from "../lib/bridge-mac.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 
-/** The bridge that an overlay's Docker containers of this node are on. */
+/** The desired state of an overlay's Docker bridge on this node. */
 export interface BridgeWish {
   readonly name: string;
   readonly overlay: string;
@@ -13,8 +13,10 @@ export interface BridgeWish {
   readonly gateways: readonly Prefix[];
 }
 
-/** Makes the bridge, or adds what is missing on it. A link of that name that isn't ours is refused: on nodes that
- *  come from DC/OS it may be a bridge of Docker's own with containers on it. Returns true when something was done. */
+/**
+ * Creates or repairs the bridge and returns true if anything changed. Rejects an unmanaged link with the same name,
+ * which on a migrated DC/OS node may be an active Docker bridge.
+ */
 export function ensureBridge(kernel: Kernel, wish: BridgeWish): boolean {
   const { name, mtu } = wish;
   const link = kernel.link(name);
@@ -22,7 +24,7 @@ export function ensureBridge(kernel: Kernel, wish: BridgeWish): boolean {
   const operations: Operation[] = link === undefined ? [creation(wish)] : [];
   if (link?.alias === undefined) operations.push({ do: "link.set", dev: name, set: { alias: aliasOf(wish.overlay) } });
   const set = { ...(link?.mtu === mtu ? {} : { mtu }), ...(link?.up === false ? { up: true } : {}) };
-  // A bridge follows the smallest MTU of its ports until one is set on it, and the one of its creation doesn't count.
+  // A bridge tracks the lowest MTU of its ports unless an MTU is set after creation.
   if (Object.keys(set).length > 0) operations.push({ do: "link.set", dev: name, set });
   if (operations.length > 0) kernel.apply(operations);
   const settings = setSysctls(kernel, wish);
@@ -31,7 +33,7 @@ export function ensureBridge(kernel: Kernel, wish: BridgeWish): boolean {
   return operations.length + missing.length > 0 || settings;
 }
 
-/** Removes the bridge, if it is ours. Nothing to remove is fine. */
+/** Removes the bridge if it exists and this driver created it. */
 export function removeBridge(kernel: Kernel, wish: BridgeWish): void {
   const link = kernel.link(wish.name);
   if (link === undefined || !isOurs(link, wish)) return;
@@ -39,13 +41,12 @@ export function removeBridge(kernel: Kernel, wish: BridgeWish): void {
   if (error !== undefined && !hasErrno(error, "ENODEV")) throw error;
 }
 
-/** The mark of our bridges. It must not begin as the aliases of the overlay's own links do, which its loop removes. */
+/** The ownership alias. It must not use the overlay reconciler's prefix, or that reconciler would delete the bridge. */
 function aliasOf(overlay: string): string {
   return `dcos-net docker bridge ${overlay}`;
 }
 
-/** By its mark; or by the hardware address that we give, when there is no mark: a link gets one only after it is there,
- *  and an agent that was killed in between leaves one without. */
+/** Falls back to the derived MAC address, because the agent may have been killed before it set the alias. */
 function isOurs({ kind, alias, mac }: Link, { overlay, gateways: [first] }: BridgeWish): boolean {
   if (alias !== undefined) return alias === aliasOf(overlay);
   return kind === "bridge" && first !== undefined && mac === bridgeMac(first.ip);
@@ -56,8 +57,10 @@ function creation({ name, gateways: [first] }: BridgeWish): Operation {
   return { do: "link.add", link: { kind: "bridge", name, ...mac, up: true } };
 }
 
-/** A container must not be able to give the host a default route, and no other host can have the bridge's own
- *  link-local address, so that looking for a duplicate would only make the first container wait. */
+/**
+ * Prevents containers from advertising a default route to the host. Also disables duplicate address detection, which
+ * would only delay the first container: the bridge's link-local address cannot be a duplicate.
+ */
 function setSysctls(kernel: Kernel, { name, gateways }: BridgeWish): boolean {
   const settings = { accept_ra: "0", accept_dad: "0", disable_ipv6: "0" };
   if (!gateways.some(({ ip }) => ip.family === 6)) return false;
@@ -85,10 +88,10 @@ function addAddresses(kernel: Kernel, addresses: readonly AddressSpec[]): void {
 
 function foreign({ name, overlay }: BridgeWish, kind: string | undefined): NetError {
   return new NetError("conflict", {
-    tried: `make bridge ${name} for the Docker containers of overlay ${overlay}`,
-    said: `there is a link (${kind ?? "hardware"}) of this name that this driver didn't make`,
+    tried: `create bridge ${name} for the Docker containers of overlay ${overlay}`,
+    said: `a link (${kind ?? "hardware"}) with this name exists and was not created by this driver`,
     remedy:
-      "if it belongs to an older Docker network of the overlay, remove that network first; otherwise name another " +
+      "if the link belongs to an older Docker network, remove that network first; otherwise choose another " +
       "bridge with -o com.docker.network.bridge.name",
   });
 }

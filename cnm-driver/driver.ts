@@ -11,21 +11,21 @@ import type { DockerOverlay } from "./overlay.ts";
 import { type Ready, readyLater } from "./ready.ts";
 import { DockerStore } from "./store.ts";
 
-/** How long a call waits for what it needs, milliseconds. */
+/** How long a call waits for the node's overlays. */
 const WAIT_MS = 5000;
 
 export interface DriverParts extends PortPlace {
   readonly files: Files;
   readonly clock: Clock;
   readonly log: Log;
-  /** Directory of the records of networks and endpoints. */
+  /** Directory for network and endpoint records. */
   readonly stateDir: string;
-  /** Directory of the leases, CNI's too. */
+  /** Lease directory, shared with CNI. */
   readonly dataDir: string;
   readonly bootId: string;
 }
 
-/** Both drivers on one state: what the socket serves, and what repair works on. */
+/** The network driver, the IPAM driver and their shared state. Used by the plugin socket and the repair loop. */
 export class DockerDriver {
   readonly store: DockerStore;
   readonly network: NetworkDriver;
@@ -54,7 +54,7 @@ export class DockerDriver {
     this.#methods = pluginMethods(this.network, this.ipam);
   }
 
-  /** Answers one call of Docker; never rejects. */
+  /** Handles one call from Docker. Never rejects. */
   answer(method: string, text: string): Promise<Answer> {
     return answerCall(this.#methods, this.overlays, method, text);
   }
@@ -70,8 +70,7 @@ export class DockerDriver {
       );
   }
 
-  /** Docker gives an address back when it has removed the endpoint. After an unclean stop it doesn't tell the network
-   *  driver of that, only the IPAM driver. */
+  /** Removes the endpoint that held a released address. After a crash, Docker notifies only the IPAM driver. */
   #released(overlay: string, ip: Ip): void {
     for (const network of this.store.networks()) {
       if (network.overlay !== overlay) continue;

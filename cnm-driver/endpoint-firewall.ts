@@ -11,7 +11,7 @@ import type { Files } from "../lib/files.ts";
 import { leaseNetwork } from "./lease.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 
-/** An endpoint, its network, and the addresses of all overlays, which are never masqueraded. */
+/** The inputs for an endpoint's firewall entries. `inside` lists overlay ranges, which are exempt from masquerading. */
 export interface Protected {
   readonly network: NetworkRecord;
   readonly endpoint: EndpointRecord;
@@ -20,8 +20,7 @@ export interface Protected {
 
 const TABLES = [MASQUERADE[4], MASQUERADE[6], HOST_PORTS[4], HOST_PORTS[6]];
 
-/** Makes masquerading and host ports of a joined endpoint as recorded, in place of what it had. Throws `conflict` naming
- *  the holder when another container has one of the host ports. */
+/** Replaces a joined endpoint's masquerading and host ports. Throws `conflict` if another container holds a port. */
 export function protect(kernel: Kernel, files: Files, wish: Protected): void {
   const entries = entriesOf(wish);
   addFirewall(kernel, files, entries);
@@ -32,7 +31,7 @@ export function protect(kernel: Kernel, files: Files, wish: Protected): void {
   if (entries.some(({ table }) => table === HOST_PORTS[4])) allowLoopback(kernel, wish.network.bridge);
 }
 
-/** True when everything that {@link protect} makes is there. */
+/** Returns true if all of the endpoint's firewall entries exist. */
 export function isProtected(kernel: Kernel, wish: Protected): boolean {
   try {
     checkFirewall(kernel, entriesOf(wish));
@@ -43,7 +42,7 @@ export function isProtected(kernel: Kernel, wish: Protected): boolean {
   }
 }
 
-/** Removes masquerading and host ports of an endpoint, whatever it has. */
+/** Removes the endpoint's masquerading and host ports. */
 export function unprotect(kernel: Kernel, files: Files, overlay: string, endpoint: string): void {
   forgetUdpFlows(kernel, removeFirewall(kernel, files, TABLES, ownerOf(overlay, endpoint)));
 }
@@ -53,7 +52,7 @@ export function closePorts(kernel: Kernel, files: Files, overlay: string, endpoi
   closeHostPorts(kernel, files, ownerOf(overlay, endpoint));
 }
 
-/** Not the overlay's name as network: a CNI runtime that collects garbage there doesn't know our endpoints. */
+/** Uses a separate network name so that CNI GC on the overlay does not remove Docker's entries. */
 function ownerOf(overlay: string, endpoint: string): Owner {
   return { network: leaseNetwork(overlay, 4), containerId: endpoint, ifname: "docker" };
 }

@@ -3,32 +3,34 @@ import type { Kernel, Mac, Operation } from "../kernel/kernel.ts";
 import type { Prefix } from "../lib/address.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 
-/** Hexadecimal digits of an endpoint's id in the names of its links: 44 bits. */
+/** Number of hex digits of the endpoint ID used in link names (44 bits). */
 const ID_DIGITS = 11;
 
-/** What an endpoint's pair of links is made from. */
+/** The desired state of an endpoint's veth pair. */
 export interface PairWish {
   readonly endpoint: string;
   readonly bridge: string;
   readonly mac: Mac;
   /** Bytes. */
   readonly mtu: number;
-  /** The containers of the bridge don't reach each other. */
+  /** Blocks traffic between containers on the bridge. */
   readonly isolated: boolean;
 }
 
-/** Name of the end on the bridge. It follows from the endpoint's id, so that it is found without any record. */
+/** Derives the host-side veth name from the endpoint ID, so that cleanup needs no record. */
 function hostEnd(endpoint: string): string {
   return `veth${endpoint.slice(0, ID_DIGITS)}`;
 }
 
-/** Name of the container's end until Docker has moved it into the container, and after Docker has moved it back. */
+/** Returns the name that the container-side veth has while it is in the host namespace. */
 export function containerEnd(endpoint: string): string {
   return `vcon${endpoint.slice(0, ID_DIGITS)}`;
 }
 
-/** Makes the pair, with one end on the bridge; what an interrupted call has left of it is replaced. A pair that is
- *  complete stays, also when its other end is in a container already. Returns true when something was done. */
+/**
+ * Creates the veth pair and attaches it to the bridge. Replaces a partially created pair, but keeps a complete one even
+ * if its peer is already in a container. Returns true if anything changed.
+ */
 export function ensurePair(kernel: Kernel, wish: PairWish): boolean {
   const name = hostEnd(wish.endpoint);
   const [error] = kernel.attempt([creation(wish)]);
@@ -44,12 +46,12 @@ export function ensurePair(kernel: Kernel, wish: PairWish): boolean {
   return true;
 }
 
-/** True when the pair is there, wherever its other end is. */
+/** Returns true if the pair exists, regardless of the peer's namespace. */
 export function hasPair(kernel: Kernel, endpoint: string): boolean {
   return kernel.link(hostEnd(endpoint))?.alias === aliasOf(endpoint);
 }
 
-/** Removes the pair, wherever its other end is. Nothing to remove is fine. */
+/** Removes the pair if it exists, regardless of the peer's namespace. */
 export function removePair(kernel: Kernel, endpoint: string): void {
   const name = hostEnd(endpoint);
   const link = kernel.link(name);
@@ -58,14 +60,16 @@ export function removePair(kernel: Kernel, endpoint: string): void {
   if (error !== undefined && !hasErrno(error, "ENODEV")) throw error;
 }
 
-/** A hardware address that follows from the first address of the container: whoever gets the address next has the same
- *  one, and neighbours that remember it are still right. Docker before release 28 announces nothing. */
+/**
+ * Derives a MAC address from the container's first IP address, so that neighbor caches stay valid when the address is
+ * reused. Docker versions before 28 do not announce addresses.
+ */
 export function macFor(addresses: readonly Prefix[]): Mac {
   const low = Number((addresses[0]?.ip.value ?? 0n) & 0xffff_ffffn);
   return `02:42:${[24, 16, 8, 0].map((shift) => ((low >>> shift) & 0xff).toString(16).padStart(2, "0")).join(":")}`;
 }
 
-/** Not `dcos-net docker …`: so begin the links of CNI containers on a network that is called docker. */
+/** Avoids the prefix `dcos-net docker`, which would collide with a CNI network named docker. */
 function aliasOf(endpoint: string): string {
   return `dcos-net-docker ${endpoint}`;
 }
@@ -79,7 +83,7 @@ function creation({ endpoint, mac, mtu }: PairWish): Operation {
 function plug(kernel: Kernel, dev: string, { endpoint, bridge, isolated }: PairWish): void {
   kernel.apply([
     { do: "link.set", dev, set: { alias: aliasOf(endpoint), master: bridge, up: true } },
-    // A container reaches itself through its own host port.
+    // Hairpin mode lets a container reach its own host ports.
     { do: "port.set", dev, set: { hairpin: true, isolated } },
   ]);
 }
@@ -91,8 +95,8 @@ function isUnlabelled(name: string, mac: Mac, alias: string | undefined): boolea
 function removeUnlabelled(kernel: Kernel, name: string, mac: Mac, alias: string | undefined): void {
   if (!isUnlabelled(name, mac, alias)) {
     throw new NetError("conflict", {
-      tried: `make link ${name}`,
-      said: `there is one of this name already (${alias ?? "without alias"})`,
+      tried: `create link ${name}`,
+      said: `a link with this name already exists (${alias ?? "without alias"})`,
       remedy: "remove that link if it isn't needed",
     });
   }

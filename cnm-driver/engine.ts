@@ -2,7 +2,7 @@ import type Docker from "dockerode";
 import { openDockerClient } from "../lib/docker-client.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 
-/** A network as the engine knows it. */
+/** A network as reported by Docker. */
 export interface EngineNetwork {
   readonly id: string;
   readonly name: string;
@@ -12,26 +12,26 @@ export interface EngineNetwork {
   readonly labels: Readonly<Record<string, string>>;
   /** Driver options. */
   readonly options: Readonly<Record<string, string>>;
-  /** `9.0.1.128/25`, with its gateway, which may have a prefix length. */
+  /** Subnets such as `9.0.1.128/25`. The gateway may include a prefix length. */
   readonly pools: readonly {
     readonly subnet: string;
     readonly gateway: string | undefined;
     readonly aux: Readonly<Record<string, string>>;
   }[];
-  /** Ids of all endpoints; asked for networks of our driver only. */
+  /** All endpoint IDs. Fetched only for networks that use this driver. */
   readonly endpoints: readonly string[];
-  /** Those that have no running container: one that just comes or goes, or that Docker keeps by mistake. */
+  /** Endpoints whose container is starting or stopping, or that Docker has leaked. */
   readonly idle: readonly IdleEndpoint[];
 }
 
 /** An endpoint without a running container. */
 export interface IdleEndpoint {
   readonly id: string;
-  /** That of its container. */
+  /** The container's name. */
   readonly name: string;
 }
 
-/** A network to be made. */
+/** A network to create. */
 export interface NetworkSpec {
   readonly name: string;
   readonly overlay: string;
@@ -40,30 +40,33 @@ export interface NetworkSpec {
   readonly ipv6: boolean;
 }
 
-/** What we ask of the Docker engine. Each call rejects with `unavailable` when the engine can't be reached, and with
- *  `timeout` when it doesn't answer. */
+/** The Docker API client. Calls reject with `unavailable` if Docker is unreachable, or `timeout` if it hangs. */
 export interface Engine {
   networks(): Promise<readonly EngineNetwork[]>;
-  /** Version of its API, such as 1.41. */
+  /** Returns the API version, such as 1.41. */
   apiVersion(): Promise<string>;
   create(spec: NetworkSpec): Promise<void>;
   remove(id: string): Promise<void>;
-  /** Removes an endpoint whose container is gone. Gives false, and does nothing, where there is a container whose name
-   *  or id begins so: Docker would take it off the network instead. */
+  /**
+   * Removes an orphaned endpoint. Returns false without changes if its name matches a container's name or ID prefix,
+   * because Docker would disconnect that container instead.
+   */
   removeEndpoint(network: string, endpoint: IdleEndpoint): Promise<boolean>;
-  /** Puts containers on a network that were on a former one of its name: Docker keeps the id of the one that is gone,
-   *  and can't start them. Gives their names. */
+  /**
+   * Reconnects stopped containers to a recreated network and returns their names. They cannot start while they refer to
+   * the old network ID.
+   */
   reconnect(network: Pick<EngineNetwork, "id" | "name">): Promise<readonly string[]>;
 }
 
 export const DRIVER = "dcos";
-/** The label of networks that the agent makes, and may remove. */
+/** Marks networks that the agent created and may remove. */
 export const MANAGED = "dcos-net.managed";
 
-/** Longest wait for one answer, milliseconds: the engine takes locks that it may hold while it waits for us. */
+/** Request timeout. Docker may hold locks that block its API while it waits for this driver. */
 const ANSWER_LIMIT_MS = 10_000;
 
-/** The engine that listens on a unix socket. Its client is loaded with the first call. */
+/** Connects to Docker on a Unix socket. The client library is loaded on first use. */
 export function dockerEngine(socketPath: string, timeoutMs = ANSWER_LIMIT_MS): Engine {
   let client: Promise<Docker> | undefined;
   const ask = async <T>(tried: string, question: (docker: Docker, abortSignal: AbortSignal) => Promise<T>) => {
@@ -82,13 +85,13 @@ export function dockerEngine(socketPath: string, timeoutMs = ANSWER_LIMIT_MS): E
     networks: () =>
       ask("list Docker networks", async (docker, abortSignal) => {
         const listed = await docker.listNetworks({ abortSignal });
-        // The list doesn't have the containers, and a network may go meanwhile.
+        // The list omits containers, so inspect each network. It may have been deleted since.
         const full = listed.map((network) =>
           network.Driver === DRIVER ? unlessMissing(docker.getNetwork(network.Id).inspect()) : network,
         );
         return (await Promise.all(full)).flatMap((network) => (network === undefined ? [] : decode(network)));
       }),
-    apiVersion: () => ask("ask Docker for its version", async (docker) => (await docker.version()).ApiVersion),
+    apiVersion: () => ask("query the Docker version", async (docker) => (await docker.version()).ApiVersion),
     create: (spec) =>
       ask(`create Docker network ${spec.name}`, async (docker, abortSignal) => {
         await docker.createNetwork({ ...encode(spec), abortSignal });
@@ -104,7 +107,7 @@ export function dockerEngine(socketPath: string, timeoutMs = ANSWER_LIMIT_MS): E
         return true;
       }),
     reconnect: ({ id, name }) =>
-      ask(`put containers back on Docker network ${name}`, async (docker) => {
+      ask(`reconnect containers to Docker network ${name}`, async (docker) => {
         const filters = { network: [name], status: ["created", "exited", "dead"] };
         const names: string[] = [];
         for (const { Id, Names, NetworkSettings } of await docker.listContainers({ all: true, filters })) {
@@ -118,7 +121,7 @@ export function dockerEngine(socketPath: string, timeoutMs = ANSWER_LIMIT_MS): E
   };
 }
 
-/** What the operator chose for the container stays: its address, aliases and options. */
+/** Preserves the container's configured address, aliases and options. */
 async function reconnect(docker: Docker, container: string, { id, name }: Pick<EngineNetwork, "id" | "name">) {
   const { NetworkSettings } = await docker.getContainer(container).inspect();
   const former: Docker.EndpointSettings = NetworkSettings.Networks[name] ?? {};
@@ -128,7 +131,7 @@ async function reconnect(docker: Docker, container: string, { id, name }: Pick<E
   await network.connect({ Container: container, EndpointConfig: { IPAMConfig, Aliases, DriverOpts, Links } });
 }
 
-/** What the engine answers; undefined when what was asked for isn't there. */
+/** Converts a 404 response to undefined. */
 async function unlessMissing<T>(answer: Promise<T>): Promise<T | undefined> {
   try {
     return await answer;
@@ -138,13 +141,13 @@ async function unlessMissing<T>(answer: Promise<T>): Promise<T | undefined> {
   }
 }
 
-/** HTTP status of the engine's refusal; undefined when it didn't come to one. */
+/** Returns the error's HTTP status, or undefined if no response arrived. */
 function statusOf(error: unknown): unknown {
   return typeof error === "object" && error !== null && "statusCode" in error ? error.statusCode : undefined;
 }
 
 function failure(tried: string, error: unknown, timedOut: boolean): NetError {
-  if (timedOut) return new NetError("timeout", { tried, said: "no answer in time", cause: error });
+  if (timedOut) return new NetError("timeout", { tried, said: "the request timed out", cause: error });
   const code = statusOf(error) === undefined ? "unavailable" : "conflict";
   return new NetError(code, { tried, said: messageOf(error), cause: error });
 }
@@ -166,7 +169,7 @@ function decode(network: Docker.NetworkInspectInfo): EngineNetwork {
       return [{ subnet: Subnet, gateway: typeof Gateway === "string" ? Gateway : undefined, aux }];
     }),
     endpoints: Object.values(Containers ?? {}).map(({ EndpointID }) => EndpointID),
-    // In place of the container's id they have their own.
+    // Endpoints without a container are keyed by `ep-<endpoint ID>`.
     idle: Object.entries(Containers ?? {})
       .filter(([key]) => key.startsWith("ep-"))
       .map(([, endpoint]) => ({ id: endpoint.EndpointID, name: endpoint.Name })),
@@ -181,8 +184,8 @@ function encode({ name, overlay, pools, ipv4, ipv6 }: NetworkSpec): Docker.Netwo
     ...(ipv4 ? {} : { EnableIPv4: false }),
     EnableIPv6: ipv6,
     Attachable: true,
-    // Of an IPAM driver that is a plugin, an engine that boots waits for the answer, 15 s a network. It doesn't for a
-    // network driver. The leases are written all the same.
+    // At startup, Docker waits 15 s per network for an unavailable IPAM plugin, but not for a network driver. Use
+    // built-in IPAM and let the network driver record the leases.
     IPAM: {
       Driver: "default",
       Config: pools.map(({ subnet, gateway }) => ({ Subnet: subnet, Gateway: gateway })),

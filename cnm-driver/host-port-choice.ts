@@ -6,23 +6,25 @@ import { NetError } from "../lib/error.ts";
 import type { RecordedPort } from "./record.ts";
 import type { WantedPort } from "./request.ts";
 
-/** The kernel's own range for local ports, where it says nothing else. */
+/** The kernel's default ephemeral port range. */
 const DEFAULT_RANGE = [32768, 60999] as const;
 const RANGE_SYSCTL = "net/ipv4/ip_local_port_range";
 
-/** What looks at the ports of this host. */
+/** Sources of information about host port usage. */
 export interface PortPlace {
   readonly kernel: Kernel;
-  /** The sockets of this host's processes that wait for clients; none are looked at when undefined. */
+  /** Lists the host's listening sockets. If undefined, listeners are not checked. */
   readonly listeners?: (() => readonly WaitingSocket[]) | undefined;
-  /** The program that listens on a port of an address, in words. */
+  /** Describes the process that listens on an address and port. */
   readonly portHolder?: ((address: string, port: number) => string | undefined) | undefined;
 }
 
-/** Settles the host port of every wish. A single port is refused when a process of the host listens on it, whose
- *  clients would come to the container; the firewall refuses one that another container has. Of a range, or of the
- *  kernel's local ports when none was named, it is the first that neither has. `binding`: address for wishes that name
- *  none. Throws `conflict` naming the process, and `exhausted` when no port is left. */
+/**
+ * Selects a host port for each request. A fixed port that a host process listens on throws `conflict`, because
+ * publishing it would divert that process's clients. The firewall detects conflicts with other containers.
+ * Other requests get the first free port in their range, or in the ephemeral range by default. Throws `exhausted` if
+ * none is free. `binding` is the default host address.
+ */
 export function chooseHostPorts(
   place: PortPlace,
   wanted: readonly WantedPort[],
@@ -50,10 +52,10 @@ function refuseListener(place: PortPlace, wish: WantedPort, sockets: readonly Wa
     return of === protocol && port === hostPort && isMeant;
   });
   if (other === undefined) return;
-  const holder = place.portHolder?.(formatIp(other.ip), hostPort) ?? "a process of this host";
+  const holder = place.portHolder?.(formatIp(other.ip), hostPort) ?? "a process on this host";
   throw new NetError("conflict", {
-    tried: `publish ${protocol} port ${hostPort} of this host`,
-    said: `address already in use: ${holder} listens on ${isAny(other.ip) ? "it" : formatIp(other.ip)}`,
+    tried: `publish ${protocol} port ${hostPort} on this host`,
+    said: `address already in use: ${holder} listens on ${isAny(other.ip) ? "this port" : formatIp(other.ip)}`,
     remedy: "publish another port, or stop that program",
   });
 }
@@ -71,9 +73,9 @@ function firstFree(kernel: Kernel, { protocol, hostPort, hostPortEnd }: WantedPo
   const [from, to] = hostPort === 0 ? localRange(kernel) : [hostPort, hostPortEnd];
   for (let port = from; port <= to; port++) if (!used.has(`${protocol} ${port}`)) return port;
   throw new NetError("exhausted", {
-    tried: `choose a ${protocol} port of the host from ${from} to ${to}`,
-    said: "all are in use",
-    remedy: "stop a container that has one, or name a wider range",
+    tried: `choose a ${protocol} host port from ${from} to ${to}`,
+    said: "all ports in the range are in use",
+    remedy: "stop a container that uses one of the ports, or specify a wider range",
   });
 }
 
@@ -82,7 +84,7 @@ function localRange(kernel: Kernel): readonly [number, number] {
   return from === undefined || to === undefined || !(from > 0 && to >= from) ? DEFAULT_RANGE : [from, to];
 }
 
-/** `tcp 8080` for every port that leads to a container or that a process listens on. */
+/** Returns all published and listening ports in the form `tcp 8080`. */
 function usedPorts(kernel: Kernel, sockets: readonly WaitingSocket[]): Set<string> {
   const used = new Set(sockets.map(({ protocol, port }) => `${protocol} ${port}`));
   for (const { family, name } of [HOST_PORTS[4], HOST_PORTS[6]]) {

@@ -15,29 +15,29 @@ import {
   readRequestPool,
 } from "./request.ts";
 
-/** The only pools that Docker doesn't compare with the host's routes. The network driver knows the real one by its
- *  gateway. */
+/** Placeholder pools that bypass Docker's route overlap check. The gateway address identifies the real pool. */
 const EVERYTHING = { 4: "0.0.0.0/0", 6: "::/0" } as const;
-/** A pool that Docker has just been given and asks for again was refused by Docker, which would ask forever. */
+/** A repeated request within this window means that Docker rejected the pool and would retry forever. */
 const ASKED_AGAIN_MS = 5000;
-/** A lease that no endpoint has is left from a call that was broken off: Docker makes the endpoint in the same
- *  second. */
+/** Age at which a lease without an endpoint is abandoned. Docker normally creates the endpoint within a second. */
 const ABANDONED_MS = 15_000;
 
 export interface IpamParts {
   readonly place: LeasePlace;
   readonly clock: Clock;
-  /** True when a running container, or a network as reserved, has the address. */
+  /** Returns true if a running container uses the address or a network reserves it. */
   readonly isKept: (overlay: string, ip: Ip) => boolean;
-  /** Told of each address that Docker gives back. */
+  /** Called for each address that Docker releases. */
   readonly onRelease: (overlay: string, ip: Ip) => void;
 }
 
-/** Docker's IPAM driver protocol on our leases. A pool is this node's upper half of one overlay; nothing else can be
- *  had, because the other nodes send nothing else here. */
+/**
+ * Implements Docker's IPAM driver protocol on the lease store. Each pool is the upper half of this node's overlay
+ * subnet. No other pool is allowed, because other nodes would not route it here.
+ */
 export class IpamDriver {
   readonly #parts: IpamParts;
-  /** When a pool was last given out without having been named, monotonic milliseconds, by pool id. */
+  /** When each pool ID was last selected automatically, in monotonic milliseconds. */
   readonly #given = new Map<string, number>();
 
   constructor(parts: IpamParts) {
@@ -46,7 +46,7 @@ export class IpamDriver {
 
   requestPool(body: ConfigObject, overlays: readonly DockerOverlay[]): object {
     const asked = readRequestPool(body);
-    // Docker gives back what it was given when it starts again.
+    // After a restart, Docker requests the placeholder pool that it received earlier.
     const isEverything = asked.pool?.length === 0;
     const request = isEverything ? { ...asked, pool: undefined } : asked;
     const overlay = overlayFor(overlays, request);
@@ -58,7 +58,7 @@ export class IpamDriver {
     return { PoolID: formatPoolId(name), Pool: pool, Data: {} };
   }
 
-  /** Nothing is kept of a pool but that Docker may not have liked it. */
+  /** The only per-pool state is the timestamp that detects rejection by Docker. */
   releasePool(body: ConfigObject): object {
     this.#given.delete(formatPoolId(parsePoolId(readPoolId(body))));
     return {};
@@ -80,7 +80,7 @@ export class IpamDriver {
     return {};
   }
 
-  /** Reserves an address that no container is to get, and whose lease may have been lost, as it is at a boot. */
+  /** Restores the lease of a reserved address if it was lost, for example in a reboot. */
   keep(overlay: string, pool: DockerPool, address: Ip): void {
     const store = leasesOf(this.#parts.place, overlay, address.family);
     if (store.writtenAt(address) !== undefined) return;
@@ -89,26 +89,26 @@ export class IpamDriver {
     ]);
   }
 
-  /** Records that `holder` has an address that another IPAM driver gave it. Throws `conflict` when it is leased. */
+  /** Records a lease for an address allocated by another IPAM driver. Throws `conflict` if the address is in use. */
   hold(overlay: string, address: Ip, holder: string): void {
     const { place, isKept } = this.#parts;
     const taken = leasesOf(place, overlay, address.family).locked((leases) => {
       const owner = { id: heldBy(holder), ifname: "docker" };
       if (leases.of(owner.id).some(({ ip }) => equalIp(ip, address)) || leases.reserve(address, owner)) return false;
       if (isKept(overlay, address)) return true;
-      // No container has it: it is left from before the engine or this machine went down.
+      // No container uses the address, so the lease is left over from a Docker or host crash.
       for (const lease of leases.all()) if (equalIp(lease.ip, address)) leases.release(lease);
       return !leases.reserve(address, owner);
     });
     if (!taken) return;
     throw new NetError("conflict", {
-      tried: `give ${formatIp(address)} of overlay ${overlay} to endpoint ${holder.slice(0, 12)}`,
-      said: "another container has it",
-      remedy: "start the container again, or remove the other one",
+      tried: `assign ${formatIp(address)} of overlay ${overlay} to endpoint ${holder.slice(0, 12)}`,
+      said: "another container has the address",
+      remedy: "start the container again, or remove the conflicting container",
     });
   }
 
-  /** Gives back what {@link hold} has written down for `holder`; nothing to give back is fine. */
+  /** Releases the lease recorded by {@link hold}, if any. */
   drop(overlay: string, address: Ip, holder: string): void {
     leasesOf(this.#parts.place, overlay, address.family).lockedIfPresent((leases) => {
       const own = leases.of(heldBy(holder)).filter(({ ip }) => equalIp(ip, address));
@@ -116,8 +116,7 @@ export class IpamDriver {
     });
   }
 
-  /** Gives back leases of `overlay` that nothing is known of and that are much older than Docker takes to start a
-   *  container. Returns them. */
+  /** Releases and returns unused leases that are too old to belong to a starting container. */
   collect(overlay: string): Ip[] {
     const { place, clock, isKept } = this.#parts;
     return ([4, 6] as const).flatMap((family) => {
@@ -140,11 +139,11 @@ export class IpamDriver {
     const owner = { id: ownerId(container), ifname: "docker" };
     const sets = rangeSetOf(pool, address === undefined ? name.sub : undefined);
     const [lease] = allocate(store, sets, owner, address === undefined ? [] : [address]);
-    if (lease === undefined) throw new Error("one range set gives one lease");
+    if (lease === undefined) throw new Error("expected one lease per range set");
     return lease.address.ip;
   }
 
-  /** A wished address that a broken-off call has left leased is free. */
+  /** Frees a requested address if an interrupted call left it leased. */
   #takeBack(overlay: string, address: Ip): void {
     const { place, clock, isKept } = this.#parts;
     const written = leasesOf(place, overlay, address.family).writtenAt(address);
@@ -158,8 +157,10 @@ export class IpamDriver {
     });
   }
 
-  /** Docker compares a pool that wasn't named with the host's routes, and asks for another while they overlap, as they
-   *  do for the overlay's second network. There is no other. */
+  /**
+   * Detects Docker's retry loop. Docker requests another pool while an automatically selected one overlaps a host
+   * route, as it does for an overlay's second network. No alternative pool exists.
+   */
   #isRefused(name: PoolName): boolean {
     const id = formatPoolId(name);
     const now = this.#parts.clock.monotonic();
@@ -178,11 +179,11 @@ function overlayFor(overlays: readonly DockerOverlay[], request: RequestPoolRequ
   );
   const [only, ...others] = fitting;
   if (only !== undefined && others.length === 0) return only;
-  const named = pool === undefined ? `some IPv${family} addresses` : formatPrefix(pool);
+  const named = pool === undefined ? `IPv${family} addresses` : formatPrefix(pool);
   throw new NetError("invalid", {
-    tried: `give a network ${named}`,
+    tried: `allocate ${named} to a network`,
     said: `this node has ${overlays.map((each) => `${each.name} (${describePools(each)})`).join(", ") || "no overlay"}`,
-    remedy: "name the overlay with --ipam-opt overlay=NAME, or one of these subnets with --subnet",
+    remedy: "specify the overlay with --ipam-opt overlay=NAME, or one of these subnets with --subnet",
   });
 }
 
@@ -191,13 +192,13 @@ function poolFor(overlay: DockerOverlay, { pool, v6 }: RequestPoolRequest): Dock
   const own = overlay.pools.find((candidate) => candidate.pool.ip.family === family);
   if (own !== undefined && (pool === undefined || equalPrefix(own.pool, pool))) return own;
   throw new NetError("invalid", {
-    tried: `give a network ${pool === undefined ? `IPv${family} addresses` : formatPrefix(pool)} of ${overlay.name}`,
-    said: `this node's Docker containers have ${describePools(overlay)} of it`,
-    remedy: own === undefined ? "create the network without this family" : `give --subnet ${formatPrefix(own.pool)}`,
+    tried: `allocate ${pool === undefined ? `IPv${family} addresses` : formatPrefix(pool)} from overlay ${overlay.name}`,
+    said: `this node's Docker containers must use ${describePools(overlay)}`,
+    remedy: own === undefined ? "create the network without this family" : `specify --subnet ${formatPrefix(own.pool)}`,
   });
 }
 
-/** The pool of an id, as long as it is still this node's. */
+/** Resolves a pool ID. Throws if the pool is no longer assigned to this node. */
 function presentPool(overlays: readonly DockerOverlay[], { overlay, pool }: PoolName): DockerPool {
   return poolFor(overlayNamed(overlays, overlay), {
     overlay,
@@ -211,8 +212,8 @@ function gatewayOf({ pool, gateway }: DockerPool, wish: Ip | undefined): Ip {
   if (wish === undefined || equalIp(wish, gateway)) return gateway;
   throw new NetError("invalid", {
     tried: `make ${formatIp(wish)} the gateway of ${formatPrefix(pool)}`,
-    said: `the bridge of all its networks has ${formatIp(gateway)}`,
-    remedy: "leave --gateway out",
+    said: `all networks in this pool share the gateway ${formatIp(gateway)}`,
+    remedy: "omit --gateway",
   });
 }
 
@@ -220,12 +221,12 @@ function answer(ip: Ip, pool: Prefix): object {
   return { Address: formatPrefix({ ip, length: pool.length }), Data: {} };
 }
 
-/** The holder of a lease by its endpoint's id. */
+/** Returns the lease owner ID for an endpoint. */
 function heldBy(endpoint: string): string {
   return `docker-${endpoint}`;
 }
 
-/** Who holds a lease: the container's name, as far as Docker tells it, and what makes it the only one. */
+/** Builds a unique lease owner ID that includes the container name if Docker provides it. */
 function ownerId(container: string | undefined): string {
   const name = (container ?? "").replaceAll(/[^\w.-]/g, "_").slice(0, 64);
   const unique = crypto.randomUUID().slice(0, 13);

@@ -5,27 +5,28 @@ import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { DockerPool } from "./overlay.ts";
 
-/** Name of the pools of our IPAM driver, by which the network driver knows them. */
+/** The address space by which the network driver recognizes pools from the dcos IPAM driver. */
 export const ADDRESS_SPACE = "dcos-local";
-/** Longest wait for the lock of a pool's leases, milliseconds: it is held for less than one. */
+/** The lease lock is normally held for less than a millisecond. */
 const LOCK_WAIT_MS = 5000;
 
-/** Where leases are. */
 export interface LeasePlace {
   readonly files: Files;
-  /** The directory that CNI keeps its leases in, too. */
+  /** Lease directory, shared with CNI. */
   readonly dataDir: string;
   readonly bootId: string;
 }
 
-/** The directory of an overlay's Docker leases beside the one of its CNI leases. They are apart because a CNI runtime
- *  that collects garbage gives back every lease of its network that isn't of one of its own containers; the families
- *  because each has its own round-robin marker. An overlay's name has no dot. */
+/**
+ * Returns the directory name for an overlay's Docker leases. They are stored separately because CNI GC releases every
+ * lease that its runtime does not own. Each family has its own directory and round-robin marker. The suffix cannot
+ * collide because overlay names contain no dots.
+ */
 export function leaseNetwork(overlay: string, family: 4 | 6): string {
   return family === 4 ? `${overlay}.docker` : `${overlay}.docker6`;
 }
 
-/** The leases of an overlay's Docker containers of one family. */
+/** Opens an overlay's Docker lease store for one address family. */
 export function leasesOf(place: LeasePlace, overlay: string, family: 4 | 6): LeaseStore {
   const { dataDir, bootId } = place;
   return openStore(place.files, {
@@ -36,15 +37,16 @@ export function leasesOf(place: LeasePlace, overlay: string, family: 4 | 6): Lea
   });
 }
 
-/** The addresses of a pool that containers may get, `sub` only when it is given (`--ip-range`). Throws `invalid` when
- *  `sub` isn't inside. */
+/**
+ * Returns a pool's allocatable range, limited to `sub` (`--ip-range`). Throws `invalid` if `sub` is outside the pool.
+ */
 export function rangeSetOf({ pool, gateway }: DockerPool, sub: Prefix | undefined): readonly RangeSet[] {
   const whole = completeRangeSets([[{ subnet: pool, gateway }]]);
   if (sub === undefined) return whole;
   if (sub.length < pool.length || !contains(pool, sub.ip)) {
     throw new NetError("invalid", {
-      tried: `take addresses from ${formatPrefix(sub)}`,
-      said: `it is not inside ${formatPrefix(pool)}`,
+      tried: `allocate addresses from ${formatPrefix(sub)}`,
+      said: `the range is not inside ${formatPrefix(pool)}`,
     });
   }
   const first = firstOf(sub);

@@ -7,7 +7,7 @@ import { readNetworkId } from "./request.ts";
 
 type Reply = object | Promise<object>;
 
-/** One method of the plugin protocol. `withoutBody` is the reply to a call that has lost its body. */
+/** A plugin protocol method. `withoutBody` is the response to a retried call with an empty body. */
 export type Method =
   | { readonly needs: "nothing"; readonly run: () => object }
   | { readonly needs: "body"; readonly run: (body: ConfigObject) => Reply; readonly withoutBody?: object }
@@ -21,11 +21,12 @@ const overlays = (run: (body: ConfigObject, overlays: readonly DockerOverlay[]) 
   run,
 });
 
-/** The methods of Docker's remote network and IPAM drivers (docs.docker.com/engine/extend), by the last part of their
- *  path. Whatever removes needs no overlays, so that it always works.
- *
- *  Scope `local`: every node's agent makes the networks of the cluster itself, and Docker's swarm mode doesn't take
- *  drivers of this kind. Connectivity scope `global`: containers of all nodes reach each other. */
+/**
+ * Maps request paths to Docker's remote network and IPAM driver methods (docs.docker.com/engine/extend). Removal
+ * methods do not wait for overlays, so they always work.
+ * The scope is `local` because each agent creates its own networks and Swarm mode does not accept this type of driver.
+ * The connectivity scope is `global` because containers can communicate across nodes.
+ */
 export function pluginMethods(network: NetworkDriver, ipam: IpamDriver): ReadonlyMap<string, Method> {
   return new Map<string, Method>([
     ["Plugin.Activate", nothing({ Implements: ["NetworkDriver", "IpamDriver"] })],
@@ -36,17 +37,17 @@ export function pluginMethods(network: NetworkDriver, ipam: IpamDriver): Readonl
     ["NetworkDriver.DeleteEndpoint", body((request) => network.deleteEndpoint(request))],
     [
       "NetworkDriver.EndpointOperInfo",
-      // Docker makes nothing of the reply, but a start fails that gets none.
+      // Docker ignores the content, but fails the container start on an error.
       { needs: "body", run: (request) => network.endpointInfo(request), withoutBody: { Value: {} } },
     ],
     ["NetworkDriver.Join", overlays((request, known) => network.join(request, known))],
     ["NetworkDriver.Leave", body((request) => network.leave(request))],
     ["NetworkDriver.ProgramExternalConnectivity", overlays((request, known) => network.program(request, known))],
     ["NetworkDriver.RevokeExternalConnectivity", body((request) => network.revoke(request))],
-    // The cluster tells us of other nodes better than Docker can.
+    // Node discovery comes from the cluster, so Docker's notifications are ignored.
     ["NetworkDriver.DiscoverNew", body(() => ({}))],
     ["NetworkDriver.DiscoverDelete", body(() => ({}))],
-    // Asked by swarm managers only; a network needs nothing from there.
+    // Only Swarm managers call these methods. Networks need no global allocation.
     ["NetworkDriver.AllocateNetwork", body((request) => checked(request, { Options: {} }))],
     ["NetworkDriver.FreeNetwork", body((request) => checked(request, {}))],
     ["IpamDriver.GetCapabilities", nothing({ RequiresMACAddress: false, RequiresRequestReplay: false })],
@@ -61,7 +62,7 @@ export function pluginMethods(network: NetworkDriver, ipam: IpamDriver): Readonl
   ]);
 }
 
-/** The reply to a call that names a network and wants nothing done. */
+/** Validates the network ID of a no-op call and returns `reply`. */
 function checked(request: ConfigObject, reply: object): object {
   readNetworkId(request);
   return reply;

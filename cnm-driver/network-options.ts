@@ -10,13 +10,13 @@ export interface NetworkOptions {
   readonly bridge: string | undefined;
   readonly isolated: boolean;
   readonly masquerade: boolean;
-  /** How interfaces in containers begin. */
+  /** Name prefix for container interfaces. */
   readonly ifacePrefix: string | undefined;
-  /** Address of the host on which ports are published that name none. */
+  /** Default host address for published ports. */
   readonly hostBinding: string | undefined;
 }
 
-/** Where Docker puts the user's options. */
+/** The key under which Docker passes user options. */
 const GENERIC = "com.docker.network.generic";
 const OVERLAY = "overlay";
 const ISOLATED = "isolated";
@@ -27,18 +27,20 @@ const MASQUERADE = "com.docker.network.bridge.enable_ip_masquerade";
 const IFACE_PREFIX = "com.docker.network.container_iface_prefix";
 const HOST_BINDING = "com.docker.network.bridge.host_binding_ipv4";
 const KNOWN = [OVERLAY, ISOLATED, MTU, BRIDGE, ICC, MASQUERADE, IFACE_PREFIX, HOST_BINDING];
-/** What Docker's own tools put here and say in another way, too: by the subnets. */
+/** Options set by Docker's tools that are ignored because the subnets already imply them. */
 const SAID_OTHERWISE = ["com.docker.network.enable_ipv4", "com.docker.network.enable_ipv6"];
 
 const INTERNAL = "com.docker.network.internal";
 
-/** Reads the driver options out of `Options` of CreateNetwork. The names are those of Docker's bridge driver where it
- *  has the same setting. Throws `invalid` naming an option that doesn't exist or the value that doesn't fit. */
+/**
+ * Parses the driver options of CreateNetwork. Names match Docker's bridge driver where it has an equivalent. Throws
+ * `invalid` for an unknown option or invalid value.
+ */
 export function readNetworkOptions(options: ConfigObject): NetworkOptions {
   const generic = options.fields[GENERIC];
   const given = generic === undefined || generic === null ? {} : asObject(generic, GENERIC).fields;
   const unknown = Object.keys(given).find((key) => ![...KNOWN, ...SAID_OTHERWISE].includes(key));
-  if (unknown !== undefined) throw refuse(unknown, "this driver has no such option", `it has ${KNOWN.join(", ")}`);
+  if (unknown !== undefined) throw refuse(unknown, "this driver has no such option", `use one of ${KNOWN.join(", ")}`);
   const read = (key: string) => (given[key] === undefined ? undefined : asText(given[key], key));
   const flag = (key: string) => readFlag(key, read(key));
   return {
@@ -58,37 +60,49 @@ export function isInternal(options: ConfigObject): boolean {
   return value === true || value === "true";
 }
 
-/** As Docker's own drivers read them (Go's strconv.ParseBool). */
+/** Accepts the same values as Docker's built-in drivers (Go's strconv.ParseBool). */
 function readFlag(key: string, value: string | undefined): boolean | undefined {
   if (value === undefined) return undefined;
   if (["1", "t", "T", "true", "TRUE", "True"].includes(value)) return true;
   if (["0", "f", "F", "false", "FALSE", "False"].includes(value)) return false;
-  throw refuse(key, `${JSON.stringify(value.slice(0, 50))} is no truth value`, "give true or false");
+  throw refuse(key, `${JSON.stringify(value.slice(0, 50))} is not a boolean`, "specify true or false");
 }
 
 function readMtu(value: string | undefined): number | undefined {
   if (value === undefined || value === "0") return undefined;
   const mtu = /^\d{1,5}$/.test(value) ? Number(value) : 0;
   if (mtu >= 68 && mtu <= 65535) return mtu;
-  throw refuse(MTU, `${JSON.stringify(value.slice(0, 50))} is no MTU`, "give bytes from 68 to 65535");
+  throw refuse(MTU, `${JSON.stringify(value.slice(0, 50))} is not a valid MTU`, "specify a value from 68 to 65535");
 }
 
 function readBridge(value: string | undefined): string | undefined {
   if (value === undefined || (/^[\w.-]{1,15}$/.test(value) && !/^\.{1,2}$/.test(value))) return value;
-  throw refuse(BRIDGE, `${JSON.stringify(value.slice(0, 50))} is no name of a link`, "give 1 to 15 letters and digits");
+  throw refuse(
+    BRIDGE,
+    `${JSON.stringify(value.slice(0, 50))} is not a valid interface name`,
+    "use 1 to 15 letters and digits",
+  );
 }
 
-/** Docker adds a number, and names of links have 15 characters. */
+/** Leaves room for Docker's numeric suffix within the 15-character limit on interface names. */
 function readPrefix(value: string | undefined): string | undefined {
   if (value === undefined || /^[A-Za-z][\w.-]{0,11}$/.test(value)) return value;
-  throw refuse(IFACE_PREFIX, `${JSON.stringify(value.slice(0, 50))} begins no name of a link`, "give 1 to 12 letters");
+  throw refuse(
+    IFACE_PREFIX,
+    `${JSON.stringify(value.slice(0, 50))} is not a valid interface name prefix`,
+    "use 1 to 12 letters",
+  );
 }
 
 function readBinding(value: string | undefined): string | undefined {
   const ip = value === undefined ? undefined : tryParseIp(value);
   if (value === undefined || value === "0.0.0.0") return undefined;
   if (ip?.family === 4) return formatIp(ip);
-  throw refuse(HOST_BINDING, `${JSON.stringify(value.slice(0, 50))} is no IPv4 address`, "give one of this host's");
+  throw refuse(
+    HOST_BINDING,
+    `${JSON.stringify(value.slice(0, 50))} is not an IPv4 address`,
+    "specify one of this host's addresses",
+  );
 }
 
 function refuse(key: string, said: string, remedy: string): NetError {

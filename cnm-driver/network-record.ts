@@ -17,8 +17,7 @@ import { type DockerOverlay, describePools, overlayNamed } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 import type { CreateEndpointRequest, CreateNetworkRequest, PoolData } from "./request.ts";
 
-/** What a network of these options and pools is. Throws `invalid` when the pools aren't this node's part of an
- *  overlay. */
+/** Builds a network record. Throws `invalid` if an overlay network's pools are not assigned to this node. */
 export function networkRecord(
   { network: id, options, pools }: CreateNetworkRequest,
   overlays: readonly DockerOverlay[],
@@ -45,16 +44,18 @@ export function networkRecord(
   if (own.length === 0 || own.length !== new Set(pools.map(({ pool }) => pool.ip.family)).size) {
     throw new NetError("invalid", {
       tried: `create network ${id.slice(0, 12)} on overlay ${overlay.name}`,
-      said: `it has ${pools.length} subnets`,
-      remedy: "give one subnet of each family, or none",
+      said: `the network has ${pools.length} subnets`,
+      remedy: "specify at most one subnet per address family",
     });
   }
   const foreignIpam = pools.some(({ addressSpace }) => addressSpace !== ADDRESS_SPACE);
   return { ...common, overlay: overlay.name, bridge: bridge ?? overlay.bridge, foreignIpam, pools: own };
 }
 
-/** True for subnets that Docker has chosen itself, as it does where nobody names an IPAM driver. Those inside of an
- *  overlay would lead to other nodes. */
+/**
+ * Returns true if all subnets come from another IPAM driver, such as Docker's default, and lie outside the overlays. A
+ * subnet inside an overlay would be routed to other nodes.
+ */
 function isForeign(overlays: readonly DockerOverlay[], pools: readonly PoolData[]): boolean {
   const ranges = overlays.flatMap((overlay) => overlay.pools.map(({ range }) => range));
   return (
@@ -79,7 +80,7 @@ function overlayOf(overlays: readonly DockerOverlay[], pools: readonly PoolData[
   throw new NetError("invalid", {
     tried: `find the overlay of ${pools.map(({ pool }) => formatPrefix(pool)).join(" and ") || "a network"}`,
     said: `this node has ${known === "" ? "no overlay" : known}`,
-    remedy: "create the network with --ipam-driver dcos, or name the overlay with -o overlay=NAME",
+    remedy: "create the network with --ipam-driver dcos, or specify the overlay with -o overlay=NAME",
   });
 }
 
@@ -89,16 +90,16 @@ function recordedPool(overlay: DockerOverlay, { pool, gateway, aux }: PoolData):
     new NetError("invalid", {
       tried: `create a network with ${formatPrefix(pool)} on overlay ${overlay.name}`,
       said,
-      remedy: "create it with --ipam-driver dcos and without --subnet and --gateway",
+      remedy: "create the network with --ipam-driver dcos and without --subnet and --gateway",
     });
-  if (own === undefined) throw refuse(`this node's Docker containers have ${describePools(overlay)} of it`);
+  if (own === undefined) throw refuse(`this node's Docker containers must use ${describePools(overlay)}`);
   if (gateway !== undefined && !equalIp(gateway, own.gateway)) {
-    throw refuse(`its gateway is ${formatIp(own.gateway)}, not ${formatIp(gateway)}`);
+    throw refuse(`the subnet's gateway is ${formatIp(own.gateway)}, not ${formatIp(gateway)}`);
   }
   return { pool: formatPrefix(own.pool), gateway: formatIp(own.gateway), aux: aux.map(formatIp) };
 }
 
-/** Two bridges with the same addresses would both be the way to them. */
+/** Two bridges with the same subnet would create conflicting routes. */
 function refuseSecondBridge(networks: readonly NetworkRecord[], { overlay, bridge }: NetworkRecord): void {
   const other = networks.find((known) => known.overlay === overlay && known.bridge !== bridge);
   const foreign = networks.find((known) => known.overlay !== overlay && known.bridge === bridge);
@@ -107,22 +108,23 @@ function refuseSecondBridge(networks: readonly NetworkRecord[], { overlay, bridg
     tried: `use bridge ${bridge} for overlay ${overlay}`,
     said:
       other === undefined
-        ? `it is the bridge of overlay ${foreign?.overlay}`
+        ? `the bridge belongs to overlay ${foreign?.overlay}`
         : `network ${other.id.slice(0, 12)} has the overlay's addresses on bridge ${other.bridge}`,
-    remedy: "leave com.docker.network.bridge.name out",
+    remedy: "omit com.docker.network.bridge.name",
   });
 }
 
-/** What an endpoint of the network is. Throws `invalid` when its addresses aren't the network's. */
+/** Builds an endpoint record. Throws `invalid` if an address is outside the network. */
 export function endpointRecord(request: CreateEndpointRequest, network: NetworkRecord, now: number): EndpointRecord {
   const { endpoint: id, addresses } = request;
   const pools = network.pools.map(({ pool }) => parsePrefix(pool));
   const outside = addresses.find(({ ip }) => !pools.some((pool) => contains(pool, ip)));
   if (outside !== undefined || addresses.length === 0) {
     throw new NetError("invalid", {
-      tried: `make endpoint ${id.slice(0, 12)}`,
-      said: outside === undefined ? "it has no address" : `${formatPrefix(outside)} is outside of the network`,
-      remedy: `use an IPAM driver that gives addresses of ${network.pools.map(({ pool }) => pool).join(" and ")}`,
+      tried: `create endpoint ${id.slice(0, 12)}`,
+      said:
+        outside === undefined ? "the endpoint has no address" : `${formatPrefix(outside)} is outside of the network`,
+      remedy: `use an IPAM driver that allocates addresses from ${network.pools.map(({ pool }) => pool).join(" and ")}`,
     });
   }
   return {
@@ -136,26 +138,26 @@ export function endpointRecord(request: CreateEndpointRequest, network: NetworkR
   };
 }
 
-/** Throws `conflict` when a network of this id, or another one, stands against `wish`. */
+/** Throws `conflict` if the ID exists with different settings, or if the bridge conflicts with another network. */
 export function refuseOtherNetwork(networks: readonly NetworkRecord[], wish: NetworkRecord): void {
   const known = networks.find(({ id }) => id === wish.id);
   if (known !== undefined && !sameNetwork(known, wish)) {
     throw new NetError("conflict", {
       tried: `create network ${wish.id.slice(0, 12)}`,
-      said: `there is one of this id on overlay ${known.overlay}, with other settings`,
+      said: `a network with this ID exists on overlay ${known.overlay} with different settings`,
     });
   }
   refuseSecondBridge(networks, wish);
 }
 
-/** Throws `conflict` when the endpoint of this id is not the one that is asked for. */
+/** Throws `conflict` if the existing endpoint differs from the request. */
 export function refuseOtherEndpoint(known: EndpointRecord, request: CreateEndpointRequest): void {
   const { network, addresses, mac } = request;
   const same = known.addresses.join() === addresses.map(formatPrefix).join();
   if (same && known.network === network && (mac === undefined || mac === known.mac)) return;
   throw new NetError("conflict", {
-    tried: `make endpoint ${known.id.slice(0, 12)}`,
-    said: `there is one of this id with ${known.addresses.join(" and ")}`,
+    tried: `create endpoint ${known.id.slice(0, 12)}`,
+    said: `an endpoint with this ID already has ${known.addresses.join(" and ")}`,
   });
 }
 

@@ -25,13 +25,15 @@ export interface NetworkParts extends PortPlace {
   readonly files: Files;
   readonly clock: Clock;
   readonly store: DockerStore;
-  /** Leases of networks whose addresses another IPAM driver gives. */
+  /** Records leases for networks that use another IPAM driver. */
   readonly leases: Pick<IpamDriver, "hold" | "drop">;
 }
 
-/** Docker's network driver protocol. Every method may be called twice, after a restart, and for what was never or is no
- *  longer there: a call that creates gives the same answer again, a call that removes succeeds. What is made is
- *  written down before it is made, so that whoever is killed in between leaves nothing without a record. */
+/**
+ * Implements Docker's network driver protocol. All methods are idempotent, including across restarts: repeated creation
+ * returns the same response, and removing a missing object succeeds. Records are written before kernel objects are
+ * created, so a crash leaves no untracked resources.
+ */
 export class NetworkDriver {
   readonly #parts: NetworkParts;
 
@@ -64,7 +66,7 @@ export class NetworkDriver {
     if (record === undefined) return {};
     const isShared = store.networks().some((other) => other.id !== id && other.bridge === record.bridge);
     if (!isShared) removeBridge(kernel, bridgeWish(record, 0));
-    // Last: whoever is killed before this is asked again, and knows what to remove.
+    // Remove the record last, so that a retry after a crash can finish the cleanup.
     store.removeNetwork(id);
     return {};
   }
@@ -78,7 +80,7 @@ export class NetworkDriver {
     refuseOtherEndpoint(record, request);
     const mtu = network.mtu ?? placeOf(overlays, network).mtu;
     try {
-      // Before the record, which would make an abandoned lease of the address look alive.
+      // Take the lease first. The record would make an abandoned lease for this address appear to be in use.
       this.#hold(network, record);
       store.putEndpoint(record);
       this.#connect(record, network, mtu);
@@ -86,7 +88,7 @@ export class NetworkDriver {
       if (known === undefined) this.forget(record);
       throw error;
     }
-    // Only what was left open may be answered: Docker refuses even an equal value for what it has set itself.
+    // Return only fields that Docker left unset. It rejects any others, even with identical values.
     return request.mac === undefined ? { Interface: { MacAddress: record.mac } } : {};
   }
 
@@ -99,7 +101,7 @@ export class NetworkDriver {
     return {};
   }
 
-  /** Docker shows nothing of this to anybody; it is for whoever asks the socket. */
+  /** Docker does not display this data. It is available by querying the plugin socket directly. */
   endpointInfo(body: ConfigObject): object {
     const { store } = this.#parts;
     const endpoint = store.endpoint(readEndpointRequest(body).endpoint);
@@ -127,7 +129,7 @@ export class NetworkDriver {
       ...(network.internal
         ? { StaticRoutes: routesInside(network, endpoint, overlay) }
         : gatewaysOf(network, endpoint)),
-      // Docker must not add an interface on a bridge of its own.
+      // Prevent Docker from attaching the container to its own gateway bridge.
       DisableGatewayService: true,
     };
   }
@@ -168,31 +170,33 @@ export class NetworkDriver {
     return {};
   }
 
-  /** Removes an endpoint with all that it has. */
+  /** Removes an endpoint and all its resources. */
   forget(endpoint: EndpointRecord): void {
     const { store, kernel, files } = this.#parts;
     removePair(kernel, endpoint.id);
     const overlay = store.network(endpoint.network)?.overlay;
-    // What has left has nothing there any more.
+    // Leave has already removed the firewall entries of an endpoint that is not joined.
     if (overlay !== undefined && endpoint.joined) unprotect(kernel, files, overlay, endpoint.id);
     this.#drop(store.network(endpoint.network), endpoint);
     store.removeEndpoint(endpoint.id);
   }
 
-  /** A network's IPAM driver gives an address once. Whoever else has it there went with an engine that was killed: of
-   *  such endpoints Docker doesn't tell us. */
+  /**
+   * Records leases from another IPAM driver. That driver never allocates an address twice, so any other endpoint with
+   * the same address is left over from a Docker crash and is removed.
+   */
   #hold(network: NetworkRecord, { id, addresses }: EndpointRecord): void {
     if (!network.foreignIpam) return;
     const former = this.#parts.store
       .endpoints(network.id)
       .filter((endpoint) => endpoint.id !== id && endpoint.addresses.some((address) => addresses.includes(address)));
     for (const endpoint of former) this.forget(endpoint);
-    // Nobody but Docker gives addresses of such a network.
+    // Only Docker allocates addresses on a host-local network, so no lease is needed.
     if (network.isLocal === true) return;
     for (const address of addresses) this.#parts.leases.hold(network.overlay, parsePrefix(address).ip, id);
   }
 
-  /** What our own IPAM driver has given, Docker gives back to it; then it may have another holder already. */
+  /** Skips leases from the dcos IPAM driver. Docker releases them itself, and they may already be reallocated. */
   #drop(network: NetworkRecord | undefined, { id, addresses }: EndpointRecord): void {
     if (network?.foreignIpam !== true || network.isLocal === true) return;
     for (const address of addresses) this.#parts.leases.drop(network.overlay, parsePrefix(address).ip, id);
@@ -201,7 +205,7 @@ export class NetworkDriver {
   #connect(endpoint: EndpointRecord, network: NetworkRecord, mtu: number): void {
     const { kernel } = this.#parts;
     const { bridge, isolated } = network;
-    // Addresses and settings are looked after by the repair: every question here waits for the kernel's one lock.
+    // Leave addresses and sysctls to the repair loop, because every query here waits for the kernel's RTNL lock.
     if (kernel.link(bridge)?.up !== true) ensureBridge(kernel, bridgeWish(network, mtu));
     ensurePair(kernel, { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu, isolated });
   }
@@ -211,8 +215,8 @@ export class NetworkDriver {
     if (record !== undefined) return record;
     throw new NetError("not-found", {
       tried: `use network ${network.slice(0, 12)}`,
-      said: "this driver has no record of it",
-      remedy: "remove the network and create it again; the agent does so by itself for the networks that it made",
+      said: "this driver has no record of the network",
+      remedy: "remove and recreate the network; the agent does this automatically for networks that it created",
     });
   }
 
@@ -221,13 +225,13 @@ export class NetworkDriver {
     if (record !== undefined) return record;
     throw new NetError("not-found", {
       tried: `use endpoint ${endpoint.slice(0, 12)}`,
-      said: "this driver has no record of it",
+      said: "this driver has no record of the endpoint",
       remedy: "start the container again",
     });
   }
 }
 
-/** What a network's bridge must be like. `overlayMtu` in bytes counts where the network has no MTU of its own. */
+/** Returns the desired bridge state. `overlayMtu` applies unless the network sets its own MTU. */
 export function bridgeWish(network: NetworkRecord, overlayMtu: number): Parameters<typeof ensureBridge>[1] {
   return {
     name: network.bridge,
@@ -237,7 +241,7 @@ export function bridgeWish(network: NetworkRecord, overlayMtu: number): Paramete
   };
 }
 
-/** Addresses of all overlays; none when this node no longer knows the network's. */
+/** Returns all overlay ranges, or an empty list if the network's overlay no longer exists on this node. */
 function insideOf(overlays: readonly DockerOverlay[], network: NetworkRecord): readonly Prefix[] {
   if (network.isLocal === true) return placeOf(overlays, network).inside;
   return overlays.find(({ name }) => name === network.overlay)?.inside ?? [];
@@ -256,10 +260,10 @@ function gatewaysOf({ pools }: NetworkRecord, { addresses }: EndpointRecord): ob
   };
 }
 
-/** A next hop must be inside the container's own network, which it is on the bridge. */
+/** Docker's route type for a next hop. The hop must be in the container's subnet, as the bridge address is. */
 const NEXT_HOP = 0;
 
-/** The way to the overlay's containers on other nodes, without a way to anywhere else. */
+/** Returns routes to the rest of the overlay for an internal network, which has no default route. */
 function routesInside(network: NetworkRecord, { addresses }: EndpointRecord, { pools }: DockerOverlay): object[] {
   if (network.isLocal === true) return [];
   const served = new Set(servedPools(network.pools, addresses).map(({ pool }) => pool));
@@ -272,7 +276,7 @@ function routesInside(network: NetworkRecord, { addresses }: EndpointRecord, { p
     }));
 }
 
-/** The pools that the endpoint has an address of. */
+/** Returns the pools in which the endpoint has an address. */
 function servedPools(pools: NetworkRecord["pools"], addresses: readonly string[]): NetworkRecord["pools"] {
   return pools.filter(({ pool }) => addresses.some((address) => contains(parsePrefix(pool), parsePrefix(address).ip)));
 }

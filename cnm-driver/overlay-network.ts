@@ -2,21 +2,22 @@ import { equalPrefix, formatIp, formatPrefix, tryParsePrefix } from "../lib/addr
 import { DRIVER, type EngineNetwork, MANAGED, type NetworkSpec } from "./engine.ts";
 import { type DockerOverlay, describePools } from "./overlay.ts";
 
-/** What is to be done so that every overlay has its Docker network. */
+/** The changes needed to give every overlay a Docker network. */
 export interface NetworkPlan {
-  /** Ids; before anything is created, because a network may have to be made again under its name. */
+  /** Network IDs. Remove these first, because a new network may reuse a name. */
   readonly remove: readonly string[];
   readonly create: readonly NetworkSpec[];
-  /** What stands in the way and is not ours to touch, in sentences. */
+  /** Descriptions of conflicts that the operator must resolve. */
   readonly conflicts: readonly string[];
 }
 
-/** First API version whose networks may do without IPv4 (Docker 28). */
+/** The first API version that supports IPv6-only networks (Docker 28). */
 const IPV4_OPTIONAL = [1, 48] as const;
 
-/** The plan for these overlays and the engine's present networks. Pure. Only networks with the label {@link MANAGED}
- *  are ever removed, and only while no container is on them: those of overlays that are gone, and those whose addresses
- *  are no longer this node's. */
+/**
+ * Plans network changes without side effects. A network is removed only if it has the {@link MANAGED} label, has no
+ * containers, and its overlay or subnets are no longer assigned to this node.
+ */
 export function planNetworks(
   overlays: readonly DockerOverlay[],
   networks: readonly EngineNetwork[],
@@ -40,7 +41,7 @@ export function planNetworks(
   for (const network of networks.filter(isManaged)) {
     if (overlays.some(({ name }) => name === network.name)) continue;
     if (network.endpoints.length === 0) remove.push(network.id);
-    else conflicts.push(`network ${network.name} stays without its overlay: containers are still on it`);
+    else conflicts.push(`network ${network.name} belongs to a deleted overlay but still has containers`);
   }
   return { remove, create, conflicts };
 }
@@ -61,10 +62,10 @@ function fits({ driver, pools }: EngineNetwork, overlay: DockerOverlay): boolean
 function obstacleOf(network: EngineNetwork, overlay: DockerOverlay): string | undefined {
   const { name, driver, endpoints } = network;
   if (!isManaged(network)) {
-    return `network ${name} (driver ${driver}) has the name of an overlay and wasn't made by this agent: remove it`;
+    return `network ${name} (driver ${driver}) has the name of an overlay and was not created by this agent: remove the network`;
   }
   if (endpoints.length === 0) return undefined;
-  return `network ${name} doesn't have the present addresses ${describePools(overlay)}: containers are still on it`;
+  return `network ${name} must be recreated with ${describePools(overlay)} but still has containers`;
 }
 
 function withoutIpv4Problem({ name, pools }: DockerOverlay, apiVersion: string): string | undefined {
@@ -72,7 +73,7 @@ function withoutIpv4Problem({ name, pools }: DockerOverlay, apiVersion: string):
   const [major = 0, minor = 0] = apiVersion.split(".").map(Number);
   const [needed, andMinor] = IPV4_OPTIONAL;
   if (major > needed || (major === needed && minor >= andMinor)) return undefined;
-  return `overlay ${name} has no IPv4, and this Docker (API ${apiVersion}) makes no network without: use 28 or later`;
+  return `overlay ${name} is IPv6-only, which this Docker (API ${apiVersion}) does not support: use 28 or later`;
 }
 
 function specOf({ name, pools }: DockerOverlay): NetworkSpec {

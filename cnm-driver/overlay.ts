@@ -2,34 +2,34 @@ import { formatPrefix, type Ip, type Prefix, parseIp, parsePrefix } from "../lib
 import { NetError } from "../lib/error.ts";
 import type { NetworkRecord } from "./record.ts";
 
-/** Of most links, bytes. */
+/** The standard Ethernet MTU. */
 const USUAL_MTU = 1500;
 
-/** This node's part of one overlay, as Docker containers are to be attached to it. */
+/** An overlay's Docker configuration on this node. */
 export interface DockerOverlay {
   readonly name: string;
-  /** `d-<name>`, shortened as the overlay shortens its own. */
+  /** `d-<name>`, truncated in the same way as the CNI bridge name. */
   readonly bridge: string;
-  /** The bridge of the CNI containers of the same overlay. */
+  /** The same overlay's CNI bridge. */
   readonly cniBridge: string;
   /** Bytes. */
   readonly mtu: number;
-  /** One of each family that this node serves. */
+  /** One pool per address family. */
   readonly pools: readonly DockerPool[];
-  /** Every overlay's addresses: packets to them keep their source address. */
+  /** All overlay ranges. Traffic to them is not masqueraded. */
   readonly inside: readonly Prefix[];
 }
 
-/** The addresses of one family that Docker containers of this node have: the upper half of the node's subnet. */
+/** The Docker address pool for one family: the upper half of the node's subnet. */
 export interface DockerPool {
   readonly pool: Prefix;
   /** First address of the pool, on the bridge. */
   readonly gateway: Ip;
-  /** The overlay's whole range: where containers of an internal network may go. */
+  /** The overlay's entire range, which containers on an internal network can reach. */
   readonly range: Prefix;
 }
 
-/** The overlay called `name`. Throws `not-found` naming those that there are. */
+/** Finds an overlay by name. Throws `not-found` with a list of available overlays. */
 export function overlayNamed(overlays: readonly DockerOverlay[], name: string): DockerOverlay {
   const found = overlays.find((overlay) => overlay.name === name);
   if (found !== undefined) return found;
@@ -37,12 +37,14 @@ export function overlayNamed(overlays: readonly DockerOverlay[], name: string): 
   throw new NetError("not-found", {
     tried: `find overlay ${JSON.stringify(name)} on this node`,
     said: names === "" ? "this node has no overlay" : `this node has ${names}`,
-    remedy: "name one of them with the option overlay, or add it to the cluster",
+    remedy: "set the overlay option to an existing overlay, or add the overlay to the cluster",
   });
 }
 
-/** What the containers of a network are attached to: its overlay, or for a network of this host alone its own subnets,
- *  from which overlays are reached under the host's address. Throws `not-found` when the overlay is gone. */
+/**
+ * Returns the network's overlay, or throws `not-found`. For a host-local network, synthesizes one from its subnets, so
+ * that traffic to real overlays is masqueraded.
+ */
 export function placeOf(overlays: readonly DockerOverlay[], network: NetworkRecord): DockerOverlay {
   if (network.isLocal !== true) return overlayNamed(overlays, network.overlay);
   const { overlay: name, bridge } = network;

@@ -1,8 +1,7 @@
 import { formatPrefix, type Prefix, tryParsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 
-/** What a pool's id says, so that no table of pools has to be kept: Docker may ask about a pool years and many restarts
- *  after it was given out. */
+/** The fields encoded in a pool ID. Self-contained IDs stay valid across restarts without a stored pool table. */
 export interface PoolName {
   readonly overlay: string;
   readonly pool: Prefix;
@@ -15,7 +14,7 @@ export function formatPoolId({ overlay, pool, sub }: PoolName): string {
   return [overlay, formatPrefix(pool), ...(sub === undefined ? [] : [formatPrefix(sub)])].join(",");
 }
 
-/** Throws `invalid` for an id that {@link formatPoolId} can't have made. */
+/** Reverses {@link formatPoolId}. Throws `invalid` for a malformed ID. */
 export function parsePoolId(id: string): PoolName {
   const [overlay = "", pool = "", sub, ...rest] = id.split(",");
   const prefix = tryParsePrefix(pool);
@@ -24,6 +23,6 @@ export function parsePoolId(id: string): PoolName {
     return { overlay, pool: prefix, sub: part };
   throw new NetError("invalid", {
     tried: `read pool id ${JSON.stringify(id)}`,
-    said: "it isn't one of this driver's, such as dcos,9.0.1.128/25",
+    said: "the ID was not issued by this driver (expected a value such as dcos,9.0.1.128/25)",
   });
 }

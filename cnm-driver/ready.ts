@@ -1,18 +1,19 @@
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 
-/** A value that is not there yet when the first calls arrive. */
+/** A value that may become available only after the first calls arrive. */
 export interface Ready<T> {
-  /** Gives the value to everybody who waits, and to all later ones; the last one given counts. */
+  /** Sets or replaces the value and wakes all waiters. */
   set(value: T): void;
   current(): T | undefined;
-  /** The value as soon as there is one. Rejects with `unavailable`, naming what is missing, after the limit. */
+  /** Resolves once the value is set. Rejects with `unavailable` on timeout. */
   wait(): Promise<T>;
 }
 
-/** `what` names the value in errors: `the overlays of this node`. A Docker engine holds locks while it waits for us, and
- *  sets no limit of its own, so `limitMs` must be well below the 15 s after which it gives up on a driver that is not
- *  there at all. */
+/**
+ * `what` describes the value in errors. Docker holds locks during driver calls and never times out, so keep `limitMs`
+ * well below the 15 s that it waits for an unavailable driver.
+ */
 export function readyLater<T>(clock: Clock, what: string, limitMs: number): Ready<T> {
   let value: T | undefined;
   const waiting = new Set<(value: T) => void>();
@@ -34,9 +35,9 @@ export function readyLater<T>(clock: Clock, what: string, limitMs: number): Read
           waiting.delete(finish);
           reject(
             new NetError("unavailable", {
-              tried: `learn ${what}`,
-              said: `nothing is known after ${limitMs} ms`,
-              remedy: "see `dcos-net status` for what the agent waits for",
+              tried: `load ${what}`,
+              said: `timed out after ${limitMs} ms`,
+              remedy: "run `dcos-net status` to see why the agent is not ready",
             }),
           );
         });

@@ -6,10 +6,10 @@ import { ADDRESS_SPACE } from "./lease.ts";
 import type { DockerOverlay } from "./overlay.ts";
 import { planNetworks } from "./overlay-network.ts";
 
-/** What Docker doesn't know of, or doesn't know yet: it writes a network or an endpoint down after it has told us. */
+/** Grace period for new records. Docker lists a network or endpoint only after the driver call has returned. */
 const GRACE_MS = 60_000;
 
-/** Keeps the engine's networks as the overlays demand, and our records as the engine's networks demand. */
+/** Reconciles Docker's networks with the overlays, and the driver's records with Docker's networks. */
 export class Reconciler {
   readonly #engine: Engine;
   readonly #driver: DockerDriver;
@@ -18,7 +18,7 @@ export class Reconciler {
   /** Ids of the endpoints that had no running container at the last pass. */
   #idle: ReadonlySet<string> = new Set();
   #isReachable = true;
-  /** A network may have been made in the place of one that containers were on. */
+  /** Set if a network may have been recreated, leaving stopped containers with a stale network ID. */
   #isRemade = true;
 
   constructor(engine: Engine, driver: DockerDriver, log: Log) {
@@ -27,13 +27,14 @@ export class Reconciler {
     this.#log = log;
   }
 
-  /** What is in the way of the networks, as of the last pass; undefined when nothing is. */
+  /** Conflicts found in the last pass, if any. */
   get conflicts(): string | undefined {
     return this.#conflicts === "" ? undefined : this.#conflicts;
   }
 
-  /** One pass; `now` in milliseconds since 1970. That the engine is away is no failure: it is logged once, and
-   *  everything waits. Other problems are thrown. */
+  /**
+   * Runs one pass. `now` is Unix time in ms. If Docker is unavailable, logs that once and returns. Other errors throw.
+   */
   async pass(overlays: readonly DockerOverlay[], now: number): Promise<void> {
     const networks = await this.#networks();
     if (networks === undefined) return;
@@ -53,7 +54,7 @@ export class Reconciler {
     if (this.#isRemade) await this.#reconnect();
   }
 
-  /** Containers that were stopped while `docker network prune` took their network can be started again. */
+  /** Lets stopped containers start again after `docker network prune` removed their network. */
   async #reconnect(): Promise<void> {
     for (const network of await this.#engine.networks()) {
       if (network.driver !== DRIVER) continue;
@@ -77,7 +78,7 @@ export class Reconciler {
     }
   }
 
-  /** Takes up networks of our driver that we have no record of: Docker announces a network only once. */
+  /** Rebuilds missing network records, because Docker never repeats CreateNetwork. */
   async #restore(networks: readonly EngineNetwork[], overlays: readonly DockerOverlay[]): Promise<void> {
     for (const network of networks) {
       if (network.driver !== DRIVER || this.#driver.store.network(network.id) !== undefined) continue;
@@ -85,12 +86,12 @@ export class Reconciler {
         await this.#driver.network.createNetwork({ at: "", fields: creationOf(network) }, overlays);
         this.#log.warn("record of a Docker network restored", { network: network.name });
       } catch (error) {
-        this.#tell([`network ${network.name} can't be served: ${messageOf(error)}`]);
+        this.#tell([`network ${network.name} cannot be restored: ${messageOf(error)}`]);
       }
     }
   }
 
-  /** Removes what Docker no longer knows of: its calls may have come while no agent ran, or never. */
+  /** Removes resources that Docker no longer lists. Its delete calls may have been missed or never sent. */
   #collect(networks: readonly EngineNetwork[], overlays: readonly DockerOverlay[], now: number): void {
     const { store, network: driver, ipam } = this.#driver;
     const known = new Map(networks.map(({ id, endpoints }) => [id, new Set(endpoints)]));
@@ -105,7 +106,7 @@ export class Reconciler {
       driver.deleteNetwork({ at: "", fields: { NetworkID: network.id } });
       this.#log.warn("Docker network forgotten", { network: network.id.slice(0, 12) });
     }
-    // The addresses that another driver has from us are known only to that driver.
+    // If another network driver uses our IPAM driver, we cannot determine which leases are in use.
     if (networks.some(({ driver: name, ipamDriver }) => ipamDriver === DRIVER && name !== DRIVER)) return;
     for (const { name } of overlays) {
       const freed = ipam.collect(name);
@@ -113,9 +114,11 @@ export class Reconciler {
     }
   }
 
-  /** Removes the endpoints that Docker keeps of containers that are gone. It keeps them when they end after it was
-   *  started and before it has found us, and then nothing of the same name can start. What merely comes or goes isn't
-   *  idle at two passes. Gives what can't be removed, in sentences. */
+  /**
+   * Removes endpoints that Docker leaked and returns a message for each one that remains. Docker leaks an endpoint if
+   * its container exits before Docker has loaded this driver, and the endpoint then blocks the container's name. An
+   * endpoint must be idle for two passes, which excludes containers that are starting or stopping.
+   */
   async #release(networks: readonly EngineNetwork[]): Promise<string[]> {
     const kept: string[] = [];
     const before = this.#idle;
@@ -125,14 +128,14 @@ export class Reconciler {
         if (await this.#engine.removeEndpoint(network, endpoint)) {
           this.#log.warn("Docker endpoint without container removed", { network: name, container: endpoint.name });
         } else {
-          kept.push(`container ${endpoint.name} can't start: Docker keeps its former endpoint, so restart Docker`);
+          kept.push(`container ${endpoint.name} cannot start because of a stale endpoint: restart Docker`);
         }
       }
     }
     return kept;
   }
 
-  /** Says what is in the way when it changes. */
+  /** Logs the conflicts when they change. */
   #tell(conflicts: readonly string[]): void {
     const text = conflicts.join("; ");
     if (text !== "" && text !== this.#conflicts) this.#log.warn("Docker networks", { problems: conflicts });
@@ -140,7 +143,7 @@ export class Reconciler {
   }
 }
 
-/** The CreateNetwork call that Docker made for the network. */
+/** Reconstructs the network's original CreateNetwork request. */
 function creationOf({ id, internal, options, pools, ipamDriver }: EngineNetwork): Readonly<Record<string, unknown>> {
   const data = pools.map(({ subnet, gateway, aux }) => {
     const length = subnet.slice(subnet.indexOf("/"));

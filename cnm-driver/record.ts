@@ -1,40 +1,39 @@
-/** One family of a network, addresses as text. */
+/** A network's pool for one address family. */
 export interface RecordedPool {
   /** `9.0.1.128/25`. */
   readonly pool: string;
   readonly gateway: string;
-  /** `--aux-address`: addresses that Docker has reserved and no container gets. */
+  /** Addresses reserved with `--aux-address`. */
   readonly aux: readonly string[];
 }
 
-/** What we remember of a Docker network. Docker tells a driver of a network once, when it is created, and asks about it
- *  for as long as it exists. */
+/** A stored Docker network. Docker sends the configuration only at creation, so the driver must persist it. */
 export interface NetworkRecord {
   /** Docker's id, 64 hexadecimal digits. */
   readonly id: string;
   readonly overlay: string;
-  /** On no overlay: Docker's own IPAM gave it addresses that only this host knows. `overlay` is a name for it then. */
+  /** Marks a host-local network with addresses from Docker's IPAM. `overlay` is then a synthetic name. */
   readonly isLocal?: true;
   readonly bridge: string;
-  /** Bytes; the overlay's when undefined. */
+  /** Defaults to the overlay's MTU. */
   readonly mtu?: number;
   /** `--internal`: containers reach their overlay and nothing else. */
   readonly internal: boolean;
-  /** Containers of the network don't reach each other on this node. */
+  /** Blocks traffic between the network's containers on this node. */
   readonly isolated: boolean;
   readonly masquerade: boolean;
-  /** How its interfaces in containers begin; `eth` when undefined. */
+  /** Name prefix for container interfaces. Defaults to `eth`. */
   readonly ifacePrefix?: string;
-  /** Address of the host on which ports are published that name none. */
+  /** Default host address for published ports. */
   readonly hostBinding?: string;
-  /** The addresses come from another IPAM driver than ours: leases are ours to write, so that they are in one place. */
+  /** Another IPAM driver allocates the addresses. The network driver copies them into the shared lease store. */
   readonly foreignIpam: boolean;
   readonly pools: readonly RecordedPool[];
-  /** Milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly createdAt: number;
 }
 
-/** A host port of an endpoint, as chosen. */
+/** A host port allocated to an endpoint. */
 export interface RecordedPort {
   readonly protocol: "tcp" | "udp" | "sctp";
   readonly hostPort: number;
@@ -43,9 +42,9 @@ export interface RecordedPort {
   readonly hostIp?: string;
 }
 
-/** What we remember of an endpoint: one container on one network, for as long as it runs. */
+/** A stored endpoint: one running container on one network. */
 export interface EndpointRecord {
-  /** Docker's id, 64 hexadecimal digits; every start of a container has a new one. */
+  /** Docker's ID (64 hex digits), which changes each time the container starts. */
   readonly id: string;
   readonly network: string;
   /** `9.0.1.130/25`, at most one of each family. */
@@ -54,6 +53,6 @@ export interface EndpointRecord {
   /** Between Join and Leave. */
   readonly joined: boolean;
   readonly ports: readonly RecordedPort[];
-  /** Milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly createdAt: number;
 }

@@ -18,18 +18,17 @@ export interface RepairParts {
   readonly driver: DockerDriver;
 }
 
-/** Puts back what another program removed of the networks and endpoints on record: bridges and their addresses,
- *  containers' places on them, masquerading, host ports. */
+/** Repairs drift in recorded networks and endpoints: bridges, addresses, bridge ports, masquerading and host ports. */
 export class Repairer {
   readonly #parts: RepairParts;
-  /** The overlays' addresses that the masquerading in force spares. */
+  /** The overlay ranges that are currently exempt from masquerading. */
   #inside = "";
 
   constructor(parts: RepairParts) {
     this.#parts = parts;
   }
 
-  /** One pass. Everything is tried, and then the first problem is thrown. */
+  /** Attempts every repair, then throws the first error. */
   pass(overlays: readonly DockerOverlay[]): void {
     const { driver } = this.#parts;
     const problems: string[] = [];
@@ -50,7 +49,7 @@ export class Repairer {
         );
       }
     }
-    // A change counts until every endpoint has taken it.
+    // Keep a range change pending until it has been applied to every endpoint.
     if (problems.length > 0) throw new Error(`${problems[0]}${more(problems.length - 1)}`);
     this.#inside = inside;
   }
@@ -76,7 +75,7 @@ export class Repairer {
   ): void {
     const { kernel, log } = this.#parts;
     const { mtu, inside } = placeOf(overlays, network);
-    // A pair that is gone went with its container; a new one would be no use to anybody.
+    // A missing veth pair means that the container is gone, so do not recreate it.
     if (!hasPair(kernel, endpoint.id)) return;
     const { bridge, isolated } = network;
     const wish = { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu: network.mtu ?? mtu, isolated };

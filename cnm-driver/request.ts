@@ -21,7 +21,7 @@ export interface PoolData {
   readonly pool: Prefix;
   readonly gateway: Ip | undefined;
   readonly aux: readonly Ip[];
-  /** The IPAM driver's name for the whole of its pools. */
+  /** The IPAM address space that contains the pool. */
   readonly addressSpace: string | undefined;
 }
 
@@ -38,18 +38,18 @@ export interface EndpointRequest {
 
 export interface CreateEndpointRequest extends EndpointRequest {
   readonly addresses: readonly Prefix[];
-  /** Undefined when the driver is to choose. */
+  /** If undefined, the driver chooses the address. */
   readonly mac: string | undefined;
 }
 
-/** A host port as `docker run -p` wishes it. */
+/** A host port requested with `docker run -p`. */
 export interface WantedPort {
   readonly protocol: "tcp" | "udp" | "sctp";
   readonly containerPort: number;
   readonly hostIp: Ip | undefined;
-  /** The first that may be taken; 0 leaves the choice to us. */
+  /** Start of the allowed range. 0 lets the driver choose. */
   readonly hostPort: number;
-  /** The last that may be taken. */
+  /** End of the allowed range, inclusive. */
   readonly hostPortEnd: number;
 }
 
@@ -65,17 +65,17 @@ export interface RequestAddressRequest {
   readonly address: Ip | undefined;
   /** The address is for the network's gateway, not for a container. */
   readonly forGateway: boolean;
-  /** Name of the container, which releases of Docker after 28 tell. */
+  /** The container name. Sent only by Docker versions after 28. */
   readonly name: string | undefined;
 }
 
 const PORT_MAP = "com.docker.network.portmap";
 const ENDPOINT_NAME = "com.docker.network.endpoint.name";
 const PROTOCOLS: Readonly<Record<number, WantedPort["protocol"]>> = { 6: "tcp", 17: "udp", 132: "sctp" };
-/** Longest pool id that is looked at, characters. */
+/** Maximum pool ID length in characters. */
 const POOL_ID_LIMIT = 300;
 
-/** Docker's ids become names of files, so nothing else is let through. */
+/** IDs are validated strictly because they become file names. */
 const asId: Parser<string> = (value, at) => {
   const id = asText(value, at);
   if (!/^[0-9a-f]{64}$/.test(id)) throw unexpected(value, at, "an id of 64 hexadecimal digits");
@@ -88,8 +88,10 @@ const asPoolId: Parser<string> = (value, at) => {
   return id;
 };
 
-/** The readers of request bodies, one for each shape of the remote driver protocol (Docker's
- *  daemon/libnetwork/drivers/remote/api and ipams/remote/api). Each throws `invalid` naming the field. */
+/**
+ * The following functions parse remote driver requests (see Docker's daemon/libnetwork/drivers/remote/api and
+ * ipams/remote/api). Each throws `invalid` with the name of the offending field.
+ */
 export function readNetworkId(body: ConfigObject): string {
   return required(body, "NetworkID", asId);
 }
@@ -162,7 +164,7 @@ function asPoolData(family: 4 | 6): Parser<PoolData> {
     const pool = required(data, "Pool", asFamily(family));
     const gateway = optional(data, "Gateway", asFamily(family));
     return {
-      // What our IPAM driver hides from Docker shows in the gateway.
+      // If the IPAM driver returned a /0 placeholder, recover the real pool from the gateway.
       pool: pool.length === 0 && gateway !== undefined ? networkOf(gateway) : pool,
       gateway: gateway?.ip,
       addressSpace: optional(data, "AddressSpace", asText),

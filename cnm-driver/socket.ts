@@ -2,17 +2,15 @@ import { messageOf } from "../lib/error.ts";
 import { listenAt } from "../lib/socket-file.ts";
 import { type Answer, failed } from "./answer.ts";
 
-/** Largest body, bytes. A request with a thousand port mappings has a tenth of it. */
+/** Maximum body size in bytes, about ten times the size of a request with 1,000 port mappings. */
 const BODY_LIMIT = 1 << 20;
-/** What plugins of Docker answer with. */
 const CONTENT_TYPE = "application/vnd.docker.plugins.v1.2+json";
 
-/** Answers the method of a path. */
+/** Handles a plugin method call. */
 export type AnswerCall = (method: string, text: string) => Promise<Answer>;
 
-/** A plugin socket that listens. */
 export interface PluginSocket {
-  /** Ends it and removes its file, which a later process may have replaced by its own. */
+  /** Stops listening and removes the socket file, unless a newer process has replaced it. */
   close(): Promise<void>;
 }
 
@@ -21,7 +19,7 @@ export function openPluginSocket(path: string, answer: AnswerCall): PluginSocket
   const { server, remove } = listenAt(path, (unix) =>
     Bun.serve({
       unix,
-      // Its error pages would show parts of the program.
+      // Development error pages would expose source code.
       development: false,
       maxRequestBodySize: BODY_LIMIT,
       fetch: async (request) => responseOf(await reply(request, answer)),
@@ -36,14 +34,13 @@ export function openPluginSocket(path: string, answer: AnswerCall): PluginSocket
   };
 }
 
-/** The path of a request's URL, when it is one word. The host before it is whatever the engine wrote there: 20.10
- *  writes the socket's own path, which no URL parser takes. */
+/** Extracts a single-segment path. A URL parser would fail because Docker 20.10 sends the socket path as the host. */
 const METHOD_PATH = /^(?:\w+:\/\/[^/]*)?\/([^/?#]+)$/;
 
 async function reply(request: Request, answer: AnswerCall): Promise<Answer> {
   const [, method] = METHOD_PATH.exec(request.url) ?? [];
   if (request.method === "POST" && method !== undefined) return answer(method, await request.text());
-  return failed(404, `there is nothing at ${request.method} ${request.url.slice(0, 200)}`);
+  return failed(404, `no handler for ${request.method} ${request.url.slice(0, 200)}`);
 }
 
 function responseOf({ status, body }: Answer): Response {

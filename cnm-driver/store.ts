@@ -5,33 +5,34 @@ import type { Log } from "../lib/log.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 
 const VERSION = 1;
-/** Largest record, bytes. */
+/** Maximum record size in bytes. */
 const RECORD_LIMIT = 1 << 20;
 const ID = /^[0-9a-f]{64}$/;
 const HALF_WRITTEN = /^(?:network|endpoint)-[0-9a-f]{64}\.json\.(?:\d+\.tmp|part)$/;
 const text = new TextDecoder();
 
-/** Networks and endpoints by Docker's id, in memory and on disk: one file for each, replaced as a whole, with a version
- *  and a checksum. Networks outlive a power cut, as they do in Docker; endpoints end with it, as their containers do. A
- *  file that can't be believed is reported, put aside as `<file>.damaged`, and not counted. Only one process at a time
- *  may have a directory. */
+/**
+ * Stores networks and endpoints by Docker ID, in memory and on disk. Each record is an atomically replaced file with a
+ * version and checksum. Only network records must survive power loss, since containers do not. Corrupt files are logged
+ * and moved to `<file>.damaged`. Only one process may use the directory at a time.
+ */
 export class DockerStore {
   readonly #files: Files;
   readonly #directory: string;
   readonly #log: Log;
   readonly #networks: Map<string, NetworkRecord>;
   readonly #endpoints: Map<string, EndpointRecord>;
-  /** One network after the other: Docker repeats a call that takes long. */
+  /** Serializes network writes, because Docker retries slow calls. */
   #writing: Promise<void> = Promise.resolve();
 
-  /** Reads everything below `directory`, making it when it is missing. */
+  /** Loads all records from `directory`, creating it if necessary. */
   constructor(files: Files, directory: string, log: Log) {
     this.#files = files;
     this.#directory = directory;
     this.#log = log;
     files.makeDirectory(directory, 0o700);
     const names = files.list(directory);
-    // A process that was killed while it replaced a record.
+    // Remove temporary files left by an interrupted write.
     for (const name of names) if (HALF_WRITTEN.test(name)) files.remove(`${directory}/${name}`);
     this.#networks = this.#load<NetworkRecord>("network", names);
     this.#endpoints = this.#load<EndpointRecord>("endpoint", names);
@@ -45,7 +46,7 @@ export class DockerStore {
     return [...this.#networks.values()];
   }
 
-  /** The network counts at once, so that calls which come meanwhile see it; it is on the disk when this resolves. */
+  /** The record is visible to concurrent calls immediately and is durable when the promise resolves. */
   async putNetwork(record: NetworkRecord): Promise<void> {
     this.#networks.set(record.id, record);
     const path = this.#path("network", record.id);
@@ -98,7 +99,7 @@ export class DockerStore {
     const bytes = this.#files.read(path, RECORD_LIMIT);
     if (bytes === undefined) return undefined;
     if (bytes.length === 0) {
-      // The power went before an endpoint's content was on the disk.
+      // Power was lost before the endpoint record reached the disk.
       this.#files.remove(path);
       return undefined;
     }
@@ -117,14 +118,14 @@ function envelopeOf(content: object): string {
   return `${JSON.stringify({ version: VERSION, sha256: checksum(content), content })}\n`;
 }
 
-/** What passes the checksum is what we wrote, so its shape needs no second look. */
+/** A valid checksum shows that this driver wrote the record, so its schema is not validated. */
 function decode<T extends { readonly id: string }>(json: string, path: string, id: string): T {
   const refuse = (said: string) => new NetError("io", { tried: `read ${path}`, said });
   const envelope = JSON.parse(json) as { version?: unknown; sha256?: unknown; content?: T } | null;
   const content = envelope?.content;
   if (envelope?.version !== VERSION) throw refuse(`version ${JSON.stringify(envelope?.version)} is not ${VERSION}`);
-  if (content === undefined || envelope.sha256 !== checksum(content)) throw refuse("the checksum doesn't fit");
-  if (content.id !== id) throw refuse(`it is of ${content.id}`);
+  if (content === undefined || envelope.sha256 !== checksum(content)) throw refuse("the checksum does not match");
+  if (content.id !== id) throw refuse(`the record belongs to ${content.id}`);
   return content;
 }
 

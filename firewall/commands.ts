@@ -1,21 +1,22 @@
 import type { NftElement } from "../kernel/nft/nftables.ts";
 import { networkComment, type Owner, ownerComment } from "./owner.ts";
 
-/** A table of ours. Packets pass a fixed number of rules that look up sets and maps, so that neither the way of a
- *  packet nor a change gets longer with the number of containers. The table is made with its first element and goes
- *  with its last. */
+/**
+ * A managed nftables table. A fixed set of rules looks up sets and maps, so packet processing and updates do not slow
+ * down as containers are added. The table is created with its first element and deleted with its last.
+ */
 export interface FirewallTable {
   readonly family: "ip" | "ip6" | "bridge";
   readonly name: string;
   readonly sets: readonly FirewallSet[];
-  /** In an order in which each leads only to ones before it. */
+  /** A chain may jump only to chains listed before it. */
   readonly chains: readonly {
     readonly name: string;
     /** `type … hook … priority …;` of a base chain. */
     readonly hook?: string;
     readonly rules: readonly string[];
   }[];
-  /** What an element is to an operator: `host port 8080/tcp`. */
+  /** Describes an element for messages, for example `host port 8080/tcp`. */
   readonly describe: (element: FirewallElement) => string;
 }
 
@@ -25,44 +26,47 @@ export interface FirewallSet {
   readonly kind: "set" | "map";
   /** nft's data types: `ipv4_addr : verdict`. */
   readonly type: string;
-  /** Elements exist only together with a chain whose name begins so; without one there is nothing to read. */
+  /** The set is empty, and need not be read, unless a chain with this name prefix exists. */
   readonly onlyWith?: string;
 }
 
-/** A chain that elements go to, shared by all containers with the same needs. It lives as long as an element refers to
- *  it. The name must end in a part with a `-`. */
+/**
+ * A verdict target shared by containers with identical rules. It exists while any element refers to it. The last
+ * dot-separated part of its name must contain `-`.
+ */
 export interface FirewallChain {
   readonly name: string;
-  /** A word for the rules, where those of one name may change: an empty chain `name.revision` tells which it has. */
+  /** Identifies the current rules if they can change. Stored as an empty marker chain named `name.revision`. */
   readonly revision?: string;
   readonly rules: readonly string[];
 }
 
-/** An element of one set or map: its fields as nft writes them, verdicts as `goto chain`. */
+/** A set or map element in nft syntax. Verdicts have the form `goto chain`. */
 export interface FirewallElement {
   readonly set: string;
   readonly key: readonly string[];
   readonly data: readonly string[];
 }
 
-/** An element that is in a table. */
+/** An element read from the kernel. */
 export type HeldElement = FirewallElement & Pick<NftElement, "comment">;
 
-/** What one container needs in one table. */
+/** One container's chains and elements in one table. */
 export interface FirewallEntry {
   readonly table: FirewallTable;
   readonly owner: Owner;
   readonly chains: readonly FirewallChain[];
   readonly elements: readonly FirewallElement[];
-  /** The container's own addresses. Whoever else still has an element with one of them is gone, for an address is given
-   *  once. */
+  /** The container's addresses. Addresses are unique, so any other owner's elements that contain them are stale. */
   readonly addresses: readonly string[];
-  /** Elements that exclude this entry although no key is equal: those of `set` whose key ends in `suffix`. */
+  /** Additional conflicts beyond equal keys: elements of `set` whose key ends in `suffix`. */
   readonly rivals: readonly { readonly set: string; readonly suffix: readonly string[] }[];
 }
 
-/** Commands that make one entry, given the names of the chains that the table has (undefined without the table). In one
- *  transaction they fail as a whole, with EEXIST, when another container holds one of the keys. */
+/**
+ * Returns the commands that add an entry. `present` lists the existing chains, or is undefined if the table is missing.
+ * The transaction fails with EEXIST if another container holds one of the keys.
+ */
 export function additionCommands(entry: FirewallEntry, present: readonly string[] | undefined): string[] {
   const place = placeOf(entry.table);
   const comment = ownerComment(entry.owner);
@@ -76,15 +80,16 @@ export function additionCommands(entry: FirewallEntry, present: readonly string[
   ];
 }
 
-/** How elements are removed, and what that leaves. */
 export interface Removal {
   readonly commands: readonly string[];
-  /** Names of the chains that the table then has; undefined when it is gone. */
+  /** The remaining chains, or undefined if the table is deleted. */
   readonly left: readonly string[] | undefined;
 }
 
-/** Removes the held elements that `isGone` accepts, then the chains that nothing refers to any more; the whole table
- *  when no other element is left. `present` are the names of the table's chains. */
+/**
+ * Plans the removal of elements that match `isGone` and of chains that become unused. Deletes the table if no elements
+ * remain. `present` lists the existing chains.
+ */
 export function removal(
   table: FirewallTable,
   held: readonly HeldElement[],
@@ -106,20 +111,20 @@ export function removal(
   };
 }
 
-/** Accepts the elements of `owner`. */
+/** Returns a predicate that matches the elements of `owner`. */
 export function belongsTo(owner: Owner): (element: HeldElement) => boolean {
   const comment = ownerComment(owner);
   return (element) => element.comment === comment;
 }
 
-/** Accepts the elements on `network` whose owner isn't among the `valid` ones. */
+/** Returns a predicate that matches elements on `network` whose owner is not in `valid`. */
 export function isStale(network: string, valid: readonly Omit<Owner, "network">[]): (element: HeldElement) => boolean {
   const beginning = networkComment(network);
   const comments = new Set(valid.map(({ containerId, ifname }) => ownerComment({ network, containerId, ifname })));
   return ({ comment }) => comment?.startsWith(beginning) === true && !comments.has(comment);
 }
 
-/** `family name`, as commands name a table. */
+/** Returns the table reference used in nft commands: `family name`. */
 export function placeOf(table: FirewallTable): string {
   return `${table.family} ${table.name}`;
 }
@@ -149,7 +154,7 @@ function chainCommands(place: string, chain: FirewallChain, present: readonly st
   ];
 }
 
-/** Every name of a chain ends in a part with a `-`, and a revision has none. */
+/** The last part of a chain name always contains `-`, and a revision never does. */
 function isRevisionOf(chain: string, name: string): boolean {
   return chain.startsWith(`${name}.`) && !chain.includes("-", name.length);
 }
@@ -159,7 +164,7 @@ function targetOf(element: HeldElement): string[] {
   return verdict.startsWith("goto ") ? [verdict.slice("goto ".length)] : [];
 }
 
-/** Names of interfaces are quoted, for they may be words of the language; verdicts must not be. */
+/** Quotes interface names, which may be nft keywords. Verdicts must remain unquoted. */
 function joined(fields: readonly string[]): string {
   return fields.map((field) => (PLAIN.test(field) ? field : `"${field}"`)).join(" . ");
 }

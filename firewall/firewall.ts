@@ -17,9 +17,11 @@ import { goneHolders } from "./holder.ts";
 import { withFirewallLock } from "./lock.ts";
 import { describeHolder, isSameContainer, type Owner, ownerComment } from "./owner.ts";
 
-/** Makes all entries, at most one of a table, in one transaction. Throws `conflict` naming the holder when another
- *  container has one of their keys, and changes nothing then; what the same owner, a former holder of its
- *  addresses, or a holder that is gone without DEL has left behind is replaced. */
+/**
+ * Adds the entries, at most one per table, in a single transaction. Throws `conflict` without changes if another
+ * container holds a key. Replaces stale elements left by the same owner, by a previous holder of its addresses, or by a
+ * container that disappeared without DEL.
+ */
 export function addFirewall(kernel: Kernel, files: Files, entries: readonly FirewallEntry[]): void {
   if (entries.length === 0) return;
   withFirewallLock(files, () => {
@@ -33,7 +35,7 @@ export function addFirewall(kernel: Kernel, files: Files, entries: readonly Fire
   });
 }
 
-/** Removes all that `owner` has in `tables` and returns it; that there is nothing is fine. */
+/** Removes and returns the owner's elements, if any. */
 export function removeFirewall(
   kernel: Kernel,
   files: Files,
@@ -43,7 +45,7 @@ export function removeFirewall(
   return removeWhere(kernel.nftables, files, tables, belongsTo(owner));
 }
 
-/** Removes from `tables` what belongs to an attachment to `network` that isn't `valid`, and returns it. */
+/** Removes and returns the elements on `network` whose owner is not in `valid`. */
 export function gcFirewall(
   kernel: Kernel,
   files: Files,
@@ -54,7 +56,7 @@ export function gcFirewall(
   return removeWhere(kernel.nftables, files, tables, isStale(network, valid));
 }
 
-/** Throws `not-found` naming the first thing of the entries that is missing or belongs to another. */
+/** Throws `not-found` for the first chain or element that is missing or has another owner. */
 export function checkFirewall(kernel: Kernel, entries: readonly FirewallEntry[]): void {
   for (const entry of entries) {
     const { table, owner, chains } = entry;
@@ -78,11 +80,11 @@ function missing({ table, owner }: FirewallEntry, what: string): NetError {
   return new NetError("not-found", {
     tried: `find the firewall entries of ${describeHolder(ownerComment(owner))}`,
     said: `table ${placeOf(table)} lacks ${what}`,
-    remedy: "another program has changed the table: restart the container",
+    remedy: "restart the container to restore the entries that another program changed",
   });
 }
 
-/** Commands for the usual case, that all keys are free. */
+/** Returns the commands for the common case in which all keys are free. */
 function creation(nft: Nftables, entry: FirewallEntry): string[] {
   return additionCommands(entry, nft.chains(entry.table.family, entry.table.name));
 }
@@ -94,8 +96,7 @@ function hasRivals(nft: Nftables, { table, rivals }: FirewallEntry): boolean {
   });
 }
 
-/** Commands that also remove what has been left behind. Throws `conflict` when one who may be alive stands against
- *  the entry. */
+/** Returns commands that also remove stale elements. Throws `conflict` if a conflicting owner may still be running. */
 function replacement(kernel: Kernel, entry: FirewallEntry): readonly string[] {
   const { table, owner, addresses } = entry;
   const nft = kernel.nftables;
@@ -118,8 +119,7 @@ function replacement(kernel: Kernel, entry: FirewallEntry): readonly string[] {
   return [...cleared.commands, ...additionCommands(wanted, cleared.left)];
 }
 
-/** A container on two networks gets its host ports by each of them: they lead to the first one, where it has them
- *  already. */
+/** A container on two networks requests its host ports on both. Keep forwarding them to the first network. */
 function without(entry: FirewallEntry, kept: readonly HeldElement[]): FirewallEntry {
   const isKept = ({ key }: FirewallElement) => kept.some((held) => endsWith(held.key, key) || endsWith(key, held.key));
   const elements = entry.elements.filter((element) => !isKept(element));
@@ -130,7 +130,7 @@ function split<T>(all: readonly T[], isFirst: (one: T) => boolean): [T[], T[]] {
   return [all.filter(isFirst), all.filter((one) => !isFirst(one))];
 }
 
-/** The elements that stand against the entry. */
+/** Returns the elements that conflict with the entry. */
 function holdersOf({ elements, rivals }: FirewallEntry, held: readonly HeldElement[]): HeldElement[] {
   const wanted = [...elements.map(({ set, key }) => ({ set, suffix: key })), ...rivals];
   return held.filter((element) =>
@@ -140,9 +140,9 @@ function holdersOf({ elements, rivals }: FirewallEntry, held: readonly HeldEleme
 
 function heldBy({ table, owner }: FirewallEntry, holder: HeldElement): NetError {
   return new NetError("conflict", {
-    tried: `give ${table.describe(holder)} to ${describeHolder(ownerComment(owner))}`,
+    tried: `assign ${table.describe(holder)} to ${describeHolder(ownerComment(owner))}`,
     said: `${describeHolder(holder.comment)} holds it`,
-    remedy: "stop that container or choose another; if it is gone already, run CNI DEL or GC for it",
+    remedy: "stop that container or choose another port or address; if the container is gone, run CNI DEL or GC for it",
   });
 }
 

@@ -3,33 +3,32 @@ import type { NftRule } from "../kernel/nft/nftables.ts";
 import { hasErrno } from "../lib/error.ts";
 import type { Owner } from "./owner.ts";
 
-// What the reference plugins, and the port mapper of Mesos, have made with iptables for a container that they connected
-// and that we disconnect. iptables keeps its rules in tables of nf_tables, which we read and change without it; those
-// of iptables-legacy are elsewhere in the kernel and stay.
+// Removes iptables rules for containers that were attached by the reference plugins or the Mesos port mapper.
+// iptables-nft stores its rules in nf_tables, where they can be edited directly. iptables-legacy rules are not removed.
 
 type Container = Pick<Owner, "network" | "containerId">;
 
 const FAMILIES = ["ip", "ip6"] as const;
 const TABLE = "nat";
-/** What iptables takes as a chain's name, and what the reference cuts its own to. */
+/** The iptables limit on chain names, to which the reference plugins truncate. */
 const CHAIN_LENGTH = 28;
-/** Chains with a rule for each container, and what begins the name of the chain to which it leads, after `CNI-`. */
+/** Maps each calling chain to the prefix that follows `CNI-` in the names of its per-container chains. */
 const MASQUERADE_CALLERS = { POSTROUTING: "" } as const;
 const HOST_PORT_CALLERS = { "CNI-HOSTPORT-DNAT": "DN-", "CNI-HOSTPORT-SNAT": "SN-" } as const;
-/** Others may change the same tables meanwhile, so that a rule is gone when we come to it. */
+/** Another program may delete a rule between listing and removal. */
 const TRIES = 5;
 
-/** Removes the masquerading that the reference bridge plugin has made for a container. */
+/** Removes a container's masquerade rules created by the reference bridge plugin. */
 export function removeFormerMasquerade(kernel: Kernel, container: Container): void {
   removeChains(kernel, container, MASQUERADE_CALLERS);
 }
 
-/** Removes the host ports that the reference portmap plugin has made for a container. */
+/** Removes a container's host ports created by the reference portmap plugin. */
 export function removeFormerHostPorts(kernel: Kernel, container: Container): void {
   removeChains(kernel, container, HOST_PORT_CALLERS);
 }
 
-/** Removes the host ports that Mesos' own port mapper has made for a container in `chain`. */
+/** Removes a container's host ports that the Mesos port mapper created in `chain`. */
 export function removeFormerMappings(kernel: Kernel, chain: string, containerId: string): void {
   const comment = `container_id: ${containerId}`;
   removeRules(kernel, () =>
@@ -53,7 +52,7 @@ function removeChains(kernel: Kernel, container: Container, callers: Readonly<Re
   }
 }
 
-/** The name that the reference gives to a container's chain (containernetworking/plugins, pkg/utils). */
+/** Computes the reference plugins' per-container chain name (containernetworking/plugins, pkg/utils). */
 function formerChain({ network, containerId }: Container, prefix: string): string {
   const hash = Bun.CryptoHasher.hash("sha512", network + containerId, "hex");
   return `CNI-${prefix}${hash}`.slice(0, CHAIN_LENGTH);

@@ -3,13 +3,13 @@ import { contains, type Ip, tryParseIp } from "../lib/address.ts";
 import type { HeldElement } from "./commands.ts";
 import { ownerComment } from "./owner.ts";
 
-/** Longest alias that the kernel keeps: a longer one is cut, and names no holder for sure. */
+/** The kernel's alias length limit. An alias of this length may be truncated and cannot reliably identify a holder. */
 const MAX_ALIAS = 255;
 
 /**
- * Tells which of a table's holders are gone without a DEL: the runtime has lost its memory, or the namespace went with
- * a crash. The host's end of a container names it, so a holder is gone when no link does, and none without a name, of
- * another plugin, could be his. In doubt he is alive.
+ * Returns a predicate for holders that disappeared without DEL, for example after the runtime crashed or lost its
+ * state. A holder is gone if no link alias identifies it and no unidentified link from another plugin could belong to
+ * it. If in doubt, the holder counts as running.
  */
 export function goneHolders(kernel: Kernel, held: readonly HeldElement[]): (comment: string | undefined) => boolean {
   let living: { readonly named: ReadonlySet<string>; readonly unnamed: (ip: Ip) => boolean } | undefined;
@@ -22,7 +22,7 @@ export function goneHolders(kernel: Kernel, held: readonly HeldElement[]): (comm
   };
 }
 
-/** The comments of CNI containers, and the ids of Docker's endpoints, that links name. */
+/** Returns the CNI owner comments and Docker endpoint IDs found in link aliases. */
 function namedHolders(kernel: Kernel): Set<string> {
   return new Set(
     kernel.links().flatMap(({ alias }) => {
@@ -35,8 +35,10 @@ function namedHolders(kernel: Kernel): Set<string> {
   );
 }
 
-/** Whether a container that no link names may have this address: what the address is routed to is no bridge, or a
- *  bridge with a port whose name is missing or cut. */
+/**
+ * Returns a predicate for addresses that an unidentified container may hold. This is the case if the address is routed
+ * to a non-bridge device, or to a bridge that has a port with a missing or truncated alias.
+ */
 function unnamedLinks(kernel: Kernel): (ip: Ip) => boolean {
   const links = kernel.links();
   const routes = kernel.routes({}).filter(({ dst }) => dst.length > 0);
@@ -52,7 +54,7 @@ function unnamedLinks(kernel: Kernel): (ip: Ip) => boolean {
   };
 }
 
-/** The container's address: what a map leads to, or the key of an element that leads to a chain. */
+/** Extracts the container's address from a map value, or from the key of a verdict map. */
 function addressOf({ key, data }: HeldElement): Ip[] {
   const [address] = [data[0], ...key].flatMap((field) => (field && tryParseIp(field)) || []);
   return address === undefined ? [] : [address];

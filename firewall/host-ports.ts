@@ -10,8 +10,10 @@ import { HOST_PORTS } from "./portmap-rules.ts";
 const UDP = 17;
 const LOOPBACK = parsePrefix("127.0.0.0/8");
 
-/** Makes a container's host ports usable: its entries of HOST_PORTS, the way from the host's own loopback, and no
- *  UDP flow that remembers what was before. Throws `conflict` naming the holder of a port. */
+/**
+ * Publishes a container's host ports: adds the entries, flushes stale UDP flows and allows access from the host's
+ * loopback address. Throws `conflict` if a port is taken.
+ */
 export function openHostPorts(kernel: Kernel, files: Files, entries: readonly FirewallEntry[]): void {
   addFirewall(kernel, files, entries);
   forgetUdpFlows(
@@ -28,13 +30,12 @@ export function openHostPorts(kernel: Kernel, files: Files, entries: readonly Fi
   }
 }
 
-/** Removes the host ports of an attachment, which the entries themselves know: neither configuration nor namespace
- *  is needed. */
+/** Removes an attachment's host ports. Entries record their owner, so no configuration or namespace is needed. */
 export function closeHostPorts(kernel: Kernel, files: Files, owner: Owner): void {
   forgetUdpFlows(kernel, removeFirewall(kernel, files, [HOST_PORTS[4], HOST_PORTS[6]], owner));
 }
 
-/** Removes the host ports of what isn't `valid` on `network`. */
+/** Removes the host ports on `network` whose owner is not in `valid`. */
 export function collectHostPorts(
   kernel: Kernel,
   files: Files,
@@ -44,10 +45,11 @@ export function collectHostPorts(
   forgetUdpFlows(kernel, gcFirewall(kernel, files, [HOST_PORTS[4], HOST_PORTS[6]], network, valid));
 }
 
-/** Forgets the UDP flows that went to or came from the mappings among `elements` (of table HOST_PORTS) before a
- *  change. Connection tracking looks rules up for the first packet of a flow only, and a UDP flow lives as long as
- *  its sender goes on: without this a client would talk to the former container, or to none, forever. TCP and SCTP
- *  notice by themselves. */
+/**
+ * Deletes UDP conntrack entries for the changed host port mappings in `elements`. NAT rules apply only to a flow's
+ * first packet, so an active UDP client would otherwise keep its old destination forever. TCP and SCTP recover
+ * automatically.
+ */
 export function forgetUdpFlows(kernel: Kernel, elements: readonly FirewallElement[]): void {
   const mappings = elements.flatMap(udpMapping);
   for (const family of [4, 6] as const) {
@@ -62,13 +64,15 @@ export function forgetUdpFlows(kernel: Kernel, elements: readonly FirewallElemen
   }
 }
 
-/** Lets packets from the host's 127.0.0.1 leave by `device`, the interface that leads to the containers: without it
- *  a host port can't be reached there. The guard of table HOST_PORTS keeps it from working the other way. */
+/**
+ * Allows packets from 127.0.0.1 to leave through the container-facing `device`, which makes host ports reachable on
+ * loopback. The guard chain in HOST_PORTS blocks the opposite direction.
+ */
 export function allowLoopback(kernel: Kernel, device: string): void {
   kernel.setSysctl(`net/ipv4/conf/${device}/route_localnet`, "1");
 }
 
-/** Name of the interface that the main table sends packets for `ip` to; undefined without a route. */
+/** Returns the outgoing interface for `ip` in the main routing table, if any. */
 function deviceTowards(kernel: Kernel, ip: Ip): string | undefined {
   const routes = kernel.routes({ family: ip.family }).filter(({ dst }) => contains(dst, ip));
   return routes.sort((a, b) => b.dst.length - a.dst.length)[0]?.dev;
@@ -78,7 +82,7 @@ interface UdpMapping {
   readonly hostPort: number;
   /** Undefined for all addresses of the host. */
   readonly hostIp: Ip | undefined;
-  /** The container's. */
+  /** The container's address. */
   readonly address: Ip;
   readonly port: number;
 }
@@ -98,8 +102,10 @@ function udpMapping({ set, key, data }: FirewallElement): UdpMapping[] {
   ];
 }
 
-/** Flows to the host port of a host address, translated or not, and flows that the container answers. A flow to the
- *  same port of another machine, which only passes, is left alone. */
+/**
+ * Matches flows to the host port, with or without DNAT, and flows whose replies come from the container. Excludes
+ * forwarded flows to the same port on another host.
+ */
 function isThrough(mapping: UdpMapping, flow: Flow, isLocal: (ip: Ip) => boolean): boolean {
   const { hostPort, hostIp, address, port } = mapping;
   if (flow.replySourcePort === port && equalIp(flow.replySource, address)) return true;

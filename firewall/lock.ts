@@ -2,7 +2,7 @@ import type { Files } from "../lib/files.ts";
 
 const LOCK_DIRECTORY = "/run/dcos-net";
 const LOCK = `${LOCK_DIRECTORY}/firewall.lock`;
-/** Milliseconds. Holders take one or two, so this is a queue of thousands. */
+/** Each call holds the lock for 1 to 2 ms, so this allows for thousands of queued calls. */
 const LOCK_WAIT_MS = 30_000;
 
 /** Runs `action` while no other call changes our tables. */
@@ -16,8 +16,10 @@ export function withFirewallLock<T>(files: Files, action: () => T): T {
   }
 }
 
-/** False when no call has had a firewall entry to make since the machine started: the lock's file and the entries are
- *  both lost at reboot. It saves a DEL the asking. */
+/**
+ * Returns false if no firewall entry has been added since boot, which lets DEL skip querying nftables. A reboot clears
+ * both the lock file and the entries.
+ */
 export function wasFirewallUsed(files: Files): boolean {
   return files.stat(LOCK) !== undefined;
 }

@@ -1,7 +1,9 @@
 import type { Mac } from "../kernel/kernel.ts";
 
-/** Makes locally administered unicast addresses (IEEE 802) of 40 bits of a hash, because asking for random numbers
- *  costs a cold start 0.1 ms, and addresses need only differ. */
+/**
+ * Builds a locally administered unicast address (IEEE 802) from 40 hash bits. Addresses only need to be distinct, and
+ * random numbers would add 0.1 ms to a cold start.
+ */
 function macOf(first: number, seed: string): Mac {
   const digits = Bun.hash.wyhash(seed).toString(16).padStart(16, "0");
   let text = first.toString(16).padStart(2, "0");
@@ -9,14 +11,15 @@ function macOf(first: number, seed: string): Mac {
   return text;
 }
 
-/** The hardware address of the host's end of a pair, which follows from its name: a link that has it is one of ours,
- *  even when its maker was killed before he could label it. It begins with `fe`, so that no bridge ever takes it on: a
- *  bridge without an address of its own uses the lowest of its ports'. */
+/**
+ * Derives a host-side veth's MAC address from its name. This identifies the link even if the process was killed before
+ * setting the alias. The high prefix `fe` avoids adoption by a bridge, which defaults to its lowest port address.
+ */
 export function hostMac(linkName: string): Mac {
   return macOf(0xfe, linkName);
 }
 
-/** A hardware address that no other container has: `seed` must name the container, its host and the moment. */
+/** Derives a container's MAC address. For uniqueness, `seed` must include the container, its host and the time. */
 export function containerMac(seed: string): Mac {
   return macOf(0x02, seed);
 }

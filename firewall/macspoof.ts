@@ -2,8 +2,7 @@ import type { Mac } from "../kernel/kernel.ts";
 import type { FirewallEntry, FirewallTable } from "./commands.ts";
 import type { Owner } from "./owner.ts";
 
-/** Source addresses of frames from containers (`macspoofchk`): a guarded bridge port may send only with the hardware
- *  address that its container was given. */
+/** Implements `macspoofchk`: a protected bridge port may send frames only from its container's MAC address. */
 export const MAC_SPOOF: FirewallTable = {
   family: "bridge",
   name: "dcos_macspoof",
@@ -18,10 +17,10 @@ export const MAC_SPOOF: FirewallTable = {
       rules: ["iifname @guarded iifname . ether saddr != @allowed drop"],
     },
   ],
-  describe: ({ key: [port] }) => `guard of bridge port ${port}`,
+  describe: ({ key: [port] }) => `MAC spoofing protection for bridge port ${port}`,
 };
 
-/** Firewall entry that lets bridge port `port`, the host's end of the container's pair, send only as `mac`. */
+/** Returns the entry that restricts the host-side veth `port` to the source address `mac`. */
 export function macSpoofEntry(owner: Owner, port: string, mac: Mac): FirewallEntry {
   return {
     table: MAC_SPOOF,

@@ -3,9 +3,10 @@ import type { FirewallChain, FirewallEntry, FirewallTable } from "./commands.ts"
 import { digest, type Owner, shorten } from "./owner.ts";
 import { prefixName, widest } from "./prefix.ts";
 
-/** Source NAT of containers whose addresses mean nothing outside the node (`ipMasq`), by family. One look-up of the
- *  source address tells the chain of its network; what the chain doesn't except leaves with the address of the
- *  outgoing interface. */
+/**
+ * The source NAT tables for `ipMasq`, by family. A single source address lookup selects the network's chain, which
+ * masquerades traffic to all destinations that are not exempt.
+ */
 export const MASQUERADE: Readonly<Record<Family, FirewallTable>> = { 4: tableOf("ip"), 6: tableOf("ip6") };
 
 function tableOf(family: "ip" | "ip6"): FirewallTable {
@@ -27,21 +28,22 @@ function tableOf(family: "ip" | "ip6"): FirewallTable {
 
 export interface MasqueradeRequest {
   readonly owner: Owner;
-  /** The container's addresses with the prefix lengths of their subnets, which always see the real address. */
+  /** The container's addresses with prefix lengths. Traffic within these subnets is never masqueraded. */
   readonly addresses: readonly Prefix[];
-  /** Further destinations that see it, such as the other overlays. */
+  /** Additional exempt destinations, such as other overlays. */
   readonly excludes: readonly Prefix[];
 }
 
-/** Groups of receivers, which are not to be translated: RFC 5771, RFC 4291 section 2.7. */
+/** Multicast is never masqueraded (RFC 5771, RFC 4291 section 2.7). */
 const MULTICAST = { 4: parsePrefix("224.0.0.0/4"), 6: parsePrefix("ff00::/8") } as const;
-/** Characters of a network's name, and of all subnets, in the name of a chain. */
+/** Maximum lengths of the network and subnet parts of a chain name. */
 const NETWORK_LIMIT = 36;
 const SUBNETS_LIMIT = 120;
 
-/** Firewall entries, one a family, that masquerade what the container sends beyond its subnets and the exclusions.
- *  Containers with the same network and subnets share a chain; the exclusions of the last one hold for all of them,
- *  so that a change of the configuration reaches those that run already. */
+/**
+ * Returns one masquerade entry per address family. Containers with the same network and subnets share a chain. The most
+ * recent exclusions apply to all of them, so configuration changes also reach running containers.
+ */
 export function masqueradeEntries({ owner, addresses, excludes }: MasqueradeRequest): FirewallEntry[] {
   return ([4, 6] as const).flatMap((family) => {
     const own = addresses.filter(({ ip }) => ip.family === family);

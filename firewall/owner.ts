@@ -1,50 +1,55 @@
-/** Whose a firewall element is: one interface of one container on one network, CNI's unit of attachment. */
+/** The CNI attachment that owns a firewall element. */
 export interface Owner {
   readonly network: string;
   readonly containerId: string;
   readonly ifname: string;
 }
 
-/** nftables keeps at most 128 bytes of comment (libnftnl NFTNL_UDATA_COMMENT_MAXLEN). The shares leave the usual ids
- *  whole: 64 hexadecimal digits, or the 73 characters of a Mesos container inside another. Two blanks, two of these
- *  and 15 bytes of interface name are 128. */
+/**
+ * nftables comments are limited to 128 bytes (NFTNL_UDATA_COMMENT_MAXLEN): these two fields, two spaces and a 15-byte
+ * interface name. Common IDs fit in full: 64 hex digits, or 73 characters for a nested Mesos container.
+ */
 const NETWORK_LIMIT = 36;
 const CONTAINER_LIMIT = 75;
-/** Hexadecimal digits of SHA-256 at the end of what had to be cut. */
+/** Number of SHA-256 hex digits appended to a truncated value. */
 const HASH_DIGITS = 16;
 
-/** The owner in the comment of each of its elements, by which DEL, CHECK and GC find them without knowing any address:
- *  `network container interface`. Equal comments mean equal owners, for what doesn't fit is told apart by its hash. */
+/**
+ * Returns the element comment `network container interface`, which lets DEL, CHECK and GC find elements without an
+ * address. Truncated fields end in a hash, so each owner has a unique comment.
+ */
 export function ownerComment(owner: Owner): string {
   const ifname = /^[\w.@-]+$/.test(owner.ifname) ? owner.ifname : digest(owner.ifname).slice(1);
   return `${networkComment(owner.network)}${shorten(owner.containerId, CONTAINER_LIMIT)} ${ifname}`;
 }
 
-/** How the comments of all owners on `network` begin, and no others. */
+/** Returns the comment prefix that is unique to `network`. */
 export function networkComment(network: string): string {
   return `${shorten(network, NETWORK_LIMIT)} `;
 }
 
-/** Whether the comments of two owners name the same container, on whichever network. */
+/** Returns true if two owner comments identify the same container, on any network. */
 export function isSameContainer(a: string | undefined, b: string): boolean {
   const container = b.split(" ")[1];
   return container !== undefined && a?.split(" ")[1] === container;
 }
 
-/** The owner in words, for the one who is refused: `container 6b9c… (eth0 on network dcos)`. */
+/** Describes an owner for error messages: `container 6b9c… (eth0 on network dcos)`. */
 export function describeHolder(comment: string | undefined): string {
   const [network, container, ifname] = (comment ?? "").split(" ");
-  if (ifname === undefined) return `a firewall element that isn't ours (${comment ?? "without comment"})`;
+  if (ifname === undefined) return `an unmanaged firewall element (${comment ?? "without comment"})`;
   return `container ${container} (${ifname} on network ${network})`;
 }
 
-/** `text` if it is shorter than `limit`, else exactly `limit` characters of it that end in a hash of the whole. The
- *  two forms differ in length, so that no text can pass for the shortened form of another. */
+/**
+ * Returns `text` if it is shorter than `limit`. Otherwise returns exactly `limit` characters that end in a hash. The
+ * lengths differ, so an unchanged value cannot collide with a truncated one.
+ */
 export function shorten(text: string, limit: number): string {
   return text.length < limit ? text : `${text.slice(0, limit - HASH_DIGITS - 1)}.${digest(text)}`;
 }
 
-/** Sixteen hexadecimal digits that stand for a text. */
+/** Returns the first 16 hex digits of the SHA-256 hash. */
 export function digest(text: string): string {
   return Bun.CryptoHasher.hash("sha256", text, "hex").slice(0, HASH_DIGITS);
 }

@@ -7,33 +7,33 @@ import { prefixName } from "./prefix.ts";
 const PORT = "inet_proto . inet_service";
 const PACKET_PORT = "meta l4proto . th dport";
 const TO_HOST = "fib daddr type local goto host_ports";
-/** One host port that leads to a container. */
+/** A host port that is forwarded to a container. */
 export interface PortMapping {
   /** 1 … 65535. */
   readonly hostPort: number;
   readonly containerPort: number;
   readonly protocol: "tcp" | "udp" | "sctp";
-  /** The host address that listens; all of them when absent. The unspecified address stands for all of its family. */
+  /** The host address to bind. Defaults to all addresses. `0.0.0.0` and `::` select all addresses of one family. */
   readonly hostIp?: Ip;
 }
 
-/** How the names of the two kinds of chains begin that elements go to. */
+/** Name prefixes of the two types of verdict target chains. */
 const HAIRPIN = "hairpin";
 const ONLY = "only";
 const LOOPBACK = "127.0.0.0/8";
 
-/** Closes what route_localnet opens: without it any container could reach what listens on the host's 127.0.0.1 by
- *  sending there (CVE-2020-8558). */
+/** Prevents containers from using route_localnet to reach services on the host's 127.0.0.1 (CVE-2020-8558). */
 const GUARD = {
   name: "guard",
   hook: "type filter hook prerouting priority -300;",
   rules: [`iifname != "lo" ip daddr ${LOOPBACK} drop`],
 } as const;
 
-/** Host ports that lead to containers, by family. A packet to an address of the host is looked up by protocol and
- *  port: in `conditions` (rarely used), then in `bound`, which hold for one address of the host, and `ports`, which
- *  hold for any. `hairpins` knows which translated packets need another source address too: the container would
- *  answer the sender directly, past the translation. */
+/**
+ * The host port tables, by family. Packets to a local address are looked up by protocol and port in `conditions`
+ * (rarely used), `bound` (one host address) and `ports` (any host address), in that order. `hairpins` selects packets
+ * that also need SNAT because the container's reply would otherwise bypass the translation.
+ */
 export const HOST_PORTS: Readonly<Record<Family, FirewallTable>> = { 4: tableOf("ip"), 6: tableOf("ip6") };
 
 function tableOf(family: "ip" | "ip6"): FirewallTable {
@@ -80,21 +80,20 @@ function describePort({ set, key }: FirewallElement): string {
 
 export interface HostPortsRequest {
   readonly owner: Owner;
-  /** The container's addresses with the prefix lengths of their subnets; the first of each family is mapped to. */
+  /** The container's addresses with prefix lengths. Ports are forwarded to the first address of each family. */
   readonly addresses: readonly Prefix[];
   readonly mappings: readonly PortMapping[];
-  /** Translate the source of connections that the container, its neighbours or the host's loopback make. Without it
-   *  those don't work. */
+  /** Applies SNAT to connections from the container, its subnet and the host's loopback, which fail without it. */
   readonly snat: boolean;
   /** Translate the source of all connections through host ports. */
   readonly masqAll: boolean;
-  /** Further matches in nft's language that a packet must meet, by family; undefined for none. */
+  /** Additional nft matches that a packet must satisfy, by family. */
   readonly conditions: { readonly 4: string | undefined; readonly 6: string | undefined };
   /** Interfaces that a packet must not come from, unless the container itself has sent it. */
   readonly excludeDevices: readonly string[];
 }
 
-/** How host ports are translated unless a request says otherwise. */
+/** Default NAT options for host ports. */
 export const PLAIN_TRANSLATION = {
   snat: true,
   masqAll: false,
@@ -102,7 +101,7 @@ export const PLAIN_TRANSLATION = {
   excludeDevices: [],
 } satisfies Partial<HostPortsRequest>;
 
-/** Where the host ports of one family lead. */
+/** The forwarding destination for one address family. */
 interface Target {
   readonly family: Family;
   readonly subnet: Prefix;
@@ -112,8 +111,10 @@ interface Target {
   readonly excludes: boolean;
 }
 
-/** Firewall entries of a container's host ports, one a family; none where no mapping suits the container's
- *  addresses. Throws `invalid` when two mappings contradict each other. */
+/**
+ * Returns one entry for each address family that has both a container address and a mapping. Throws `invalid` if two
+ * mappings conflict.
+ */
 export function hostPortsEntries(request: HostPortsRequest): FirewallEntry[] {
   const { owner, addresses, mappings } = request;
   return ([4, 6] as const).flatMap((family) => {
@@ -160,7 +161,7 @@ function mappingElements({ address, hairpin, only, excludes }: Target, mapping: 
   ];
 }
 
-/** A port of all addresses and the same port of one address exclude each other, as they do for sockets. */
+/** As with sockets, a wildcard binding conflicts with a specific binding of the same port. */
 function rivalOf(mapping: PortMapping): FirewallEntry["rivals"][number] {
   return { set: boundAddress(mapping) === undefined ? "bound" : "ports", suffix: portKey(mapping) };
 }
@@ -169,14 +170,15 @@ function portKey({ protocol, hostPort }: PortMapping): string[] {
   return [protocol, String(hostPort)];
 }
 
-/** Undefined when the mapping holds for all addresses of its family. */
+/** Returns undefined for a wildcard binding. */
 function boundAddress({ hostIp }: PortMapping): string | undefined {
   return hostIp === undefined || hostIp.value === 0n ? undefined : formatIp(hostIp);
 }
 
-/** Senders whose source address is translated too: the container's whole subnet, since a neighbour would be answered
- *  directly as well as the container itself; and the host's loopback. There is none such for IPv6: the kernel lets
- *  nothing from ::1 out. */
+/**
+ * Masquerades traffic from the container's entire subnet, since replies to neighbors would bypass NAT, and from the
+ * host's IPv4 loopback. IPv6 loopback is unsupported because the kernel never routes packets from ::1.
+ */
 function hairpinChain({ snat, masqAll }: HostPortsRequest, family: Family, subnet: Prefix): FirewallChain | undefined {
   if (!snat) return undefined;
   if (masqAll) return { name: `${HAIRPIN}_all-0`, rules: ["masquerade"] };
@@ -188,7 +190,7 @@ function hairpinChain({ snat, masqAll }: HostPortsRequest, family: Family, subne
   };
 }
 
-/** What packets must meet before they are translated. */
+/** Builds the chain of conditions that packets must satisfy before DNAT. */
 function onlyChain({ conditions, excludeDevices }: HostPortsRequest, family: Family): FirewallChain | undefined {
   const condition = conditions[family];
   if (condition === undefined && excludeDevices.length === 0) return undefined;
@@ -200,7 +202,7 @@ function onlyChain({ conditions, excludeDevices }: HostPortsRequest, family: Fam
   return { name: `${ONLY}-${digest(rules.join())}`, rules };
 }
 
-/** Elements without repetitions: two host ports of one container port need its hairpin once. */
+/** Removes duplicates. For example, two host ports for one container port share a hairpin element. */
 function distinct(elements: readonly FirewallElement[]): FirewallElement[] {
   const known = new Map<string, FirewallElement>();
   for (const element of elements) {
@@ -216,7 +218,7 @@ function refuseContradiction(first: FirewallElement, second: FirewallElement): v
   if (first.data.join() === second.data.join()) return;
   throw new NetError("invalid", {
     tried: `map ${describePort(first)}`,
-    said: `it is wanted for container port ${first.data[1]} and for ${second.data[1]}`,
-    remedy: "give each host port once",
+    said: `the port is mapped to both container ports ${first.data[1]} and ${second.data[1]}`,
+    remedy: "specify each host port only once",
   });
 }

@@ -1,18 +1,18 @@
 import { contains, formatPrefix, type Prefix } from "../lib/address.ts";
 
-/** The prefix as part of a chain's name, where nft allows neither colon nor slash everywhere: `10.1.0.0-16`. */
+/** Formats a prefix for a chain name, where nft does not reliably accept colons or slashes: `10.1.0.0-16`. */
 export function prefixName(prefix: Prefix): string {
   return formatPrefix(prefix).replaceAll(":", "_").replace("/", "-");
 }
 
-/** The prefixes without those that another one covers. */
+/** Removes prefixes that are contained in another prefix. */
 export function widest(prefixes: readonly Prefix[]): Prefix[] {
   return prefixes.filter(
     (prefix, index) => !prefixes.some((other, at) => at !== index && covers(other, prefix, at < index)),
   );
 }
 
-/** Of two equal prefixes the earlier covers the later. */
+/** If two prefixes are equal, the earlier one covers the later one. */
 function covers(other: Prefix, prefix: Prefix, earlier: boolean): boolean {
   if (!contains(other, prefix.ip)) return false;
   return other.length < prefix.length || (other.length === prefix.length && earlier);

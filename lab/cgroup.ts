@@ -7,8 +7,10 @@ const ROOT = "/sys/fs/cgroup";
 const PAUSE_MS = 20;
 const TRIES = MAX_STEP_MS / PAUSE_MS;
 
-/** Name of the control groups of the Docker containers of a host, which are the only thing of a lab outside its
- *  namespaces and its directory. Two labs of one name, in two directories, have different ones. */
+/**
+ * Returns the parent cgroup for a host's Docker containers. Cgroups are the only lab resources outside its namespaces
+ * and directory. The name includes a hash of the directory to separate labs with the same name.
+ */
 export function cgroupOf(layout: LabLayout, node: string): string {
   return `${prefixOf(layout)}${node}`;
 }
@@ -17,8 +19,7 @@ function prefixOf({ dir, name }: LabLayout): string {
   return `dcos-net-${name}-${Bun.hash.crc32(dir).toString(16)}-`;
 }
 
-/** Removes the control groups of all hosts of a lab, in every hierarchy (cgroup v1) or in the one (v2). The processes
- *  in them have been killed, but some may not have ended yet. */
+/** Removes a lab's cgroups from all v1 and v2 hierarchies, waiting for killed processes to exit. */
 export async function removeCgroups(files: Files, layout: LabLayout): Promise<void> {
   const prefix = prefixOf(layout);
   for (const parent of [ROOT, ...childrenOf(files, ROOT)]) {
@@ -41,7 +42,7 @@ async function removeTree(files: Files, path: string): Promise<void> {
   }
 }
 
-/** Paths of the directories in a directory. */
+/** Returns the paths of all subdirectories. */
 function childrenOf(files: Files, path: string): string[] {
   const paths = files.list(path).map((name) => `${path}/${name}`);
   return paths.filter((child) => files.stat(child)?.type === "directory");

@@ -16,8 +16,7 @@ const GRACE_MS = 2000;
 const FINISH_MS = 1500;
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/** What a lab knows of a container, as JSON beside its namespace. Written before the container is made, so that
- *  whatever a killed command left of it can be removed. */
+/** A container's JSON record. Written before the container is created, so an interrupted start can be cleaned up. */
 export interface ContainerRecord {
   readonly version: 1;
   readonly name: string;
@@ -25,10 +24,10 @@ export interface ContainerRecord {
   readonly overlay: string;
   readonly command: readonly string[];
   readonly publish: readonly PortMapping[];
-  /** Virtual IPs that the container is a backend of: labels `<name or address>:<port>`. */
+  /** The container's virtual IP labels, in the form `<name or address>:<port>`. */
   readonly vips: readonly string[];
   readonly attachment: Attachment;
-  /** Absent while the container is being made. */
+  /** Absent while the container is being created. */
   readonly addresses?: readonly string[];
   readonly process?: ProcessId;
 }
@@ -36,13 +35,13 @@ export interface ContainerRecord {
 export interface RunOptions {
   readonly name: string;
   readonly node: NodeLayout;
-  /** Name of its task. */
+  /** The task name. */
   readonly task: string;
   readonly overlay: string;
   readonly command: readonly string[];
   readonly publish: readonly PortMapping[];
   readonly vips: readonly string[];
-  /** For balancers of layer 7, by name. */
+  /** Task labels for the layer 7 load balancer. */
   readonly labels: Readonly<Record<string, string>>;
   /** Keep the terminal instead of writing to the container's log. */
   readonly attach: boolean;
@@ -50,12 +49,14 @@ export interface RunOptions {
 
 export interface RunningContainer {
   readonly record: ContainerRecord;
-  /** Status of the command once it has ended. */
+  /** Resolves to the command's exit status. */
   readonly exited: Promise<number>;
 }
 
-/** Starts a container: a namespace, attached by our own CNI plugin with the configuration that the host's agent
- *  wrote, and the command in it as a session of its own. On failure nothing of it is left. */
+/**
+ * Starts a container. Creates a namespace, attaches it with the CNI configuration from the host's agent, and runs the
+ * command in a new session. Rolls back on failure.
+ */
 export async function runContainer(context: LabContext, lab: Lab, options: RunOptions): Promise<RunningContainer> {
   return locked(context, lab.layout, async () => {
     refuseSecond(context.files, lab, options.name);
@@ -81,7 +82,7 @@ function recordOf(files: Files, options: RunOptions, place: ContainerLayout): Co
     throw new NetError("not-found", {
       tried: `attach ${name} to overlay ${overlay}`,
       said: `host ${node.name} has: ${names.join(", ") || "none"}`,
-      remedy: "name one of them with --overlay",
+      remedy: "select an existing overlay with --overlay",
     });
   }
   const plugins = pluginConfigs(new TextDecoder().decode(conflist), source, publish, node.cniLog);
@@ -112,7 +113,7 @@ async function make(
           cwd: "/",
           env: containerEnvironment(lab.layout, options.name),
           stdio: [options.attach ? "inherit" : "ignore", output, output],
-          // A terminal takes input only from the session that it belongs to.
+          // Only processes in the terminal's session can read from it.
           detached: !options.attach,
         }),
       );
@@ -136,26 +137,28 @@ async function make(
   }
 }
 
-/** Variables of commands in the lab: the lab's own links come first on PATH, so that `dcos-net` is always this one. */
+/** Returns the environment for lab commands. PATH starts with the lab's symlinks, so `dcos-net` is this executable. */
 export function containerEnvironment(layout: LabLayout, name: string): Record<string, string> {
   const { PATH: path = PATH, HOME = "/", TERM = "dumb", LANG = "C.UTF-8" } = process.env;
   return { PATH: `${layout.bin}:${path}`, HOME, TERM, LANG, DCOS_NET_CONTAINER: name };
 }
 
-/** The program that a command names, looked for on the PATH of the lab. Throws a NetError `not-found`. */
+/** Resolves a command on the lab's PATH. Throws `not-found`. */
 export function findProgram(command: readonly string[], layout: LabLayout): string {
   const [name = ""] = command;
   const found = Bun.which(name, { PATH: containerEnvironment(layout, "")["PATH"] ?? PATH });
   if (found !== null) return found;
   throw new NetError("not-found", {
     tried: `run ${JSON.stringify(name)}`,
-    said: "it isn't on PATH",
-    remedy: "give its path",
+    said: "the command is not on PATH",
+    remedy: "specify the full path",
   });
 }
 
-/** Ends a container and gives back all that it held. Works on one that was only half made, too. That one with virtual
- *  IPs is ending is announced first, as a framework does, so that no new connections come while it ends. */
+/**
+ * Stops a container, even a partially created one, and releases its resources. Like a Mesos framework, first drains a
+ * container that has virtual IPs.
+ */
 export async function stopContainer(context: LabContext, lab: Lab, name: string): Promise<void> {
   await locked(context, lab.layout, async () => {
     const record = containerOf(context.files, lab, name);
@@ -170,7 +173,7 @@ export async function stopContainer(context: LabContext, lab: Lab, name: string)
 
 async function remove({ kernel, files }: LabContext, layout: LabLayout, record: ContainerRecord): Promise<void> {
   const node = nodeLayout(layout, record.node);
-  // First the name goes, then what it leads to.
+  // Deregister the task before stopping it.
   removeTaskFile(files, node.tasks, record.name);
   const place = containerLayout(node, record.name);
   const identity = netnsIdentity(place.netns);
@@ -178,8 +181,8 @@ async function remove({ kernel, files }: LabContext, layout: LabLayout, record: 
   if (!(await endProcesses(() => processesIn(inside), GRACE_MS))) {
     throw new NetError("busy", {
       tried: `stop container ${record.name}`,
-      said: "its processes do not end",
-      remedy: "end them",
+      said: "the container's processes did not exit",
+      remedy: "kill the processes, then try again",
     });
   }
   await inNamespace(kernel, node.netns, (host) => detach({ kernel: host, bin: layout.bin }, record.attachment));
@@ -197,7 +200,7 @@ export function containersOf(files: Files, lab: Lab): ContainerRecord[] {
   });
 }
 
-/** Finds a container by name. Throws a NetError `not-found` that names those there are. */
+/** Finds a container by name. Throws `not-found` with a list of existing containers. */
 export function containerOf(files: Files, lab: Lab, name: string): ContainerRecord {
   const all = containersOf(files, lab);
   const found = all.find((record) => record.name === name);
@@ -205,8 +208,8 @@ export function containerOf(files: Files, lab: Lab, name: string): ContainerReco
   const names = all.map((record) => record.name).join(", ");
   throw new NetError("not-found", {
     tried: `find container ${name} of lab ${lab.layout.name}`,
-    said: names === "" ? "no container runs in it" : `it has ${names}`,
-    remedy: "`dcos-net lab status` lists them, `dcos-net lab run` starts one",
+    said: names === "" ? "the lab has no containers" : `the lab has ${names}`,
+    remedy: "list containers with `dcos-net lab status`, or start one with `dcos-net lab run`",
   });
 }
 
@@ -215,7 +218,7 @@ function refuseSecond(files: Files, lab: Lab, name: string): void {
   if (other === undefined) return;
   throw new NetError("already-exists", {
     tried: `start container ${name}`,
-    said: `host ${other.node} has one of this name`,
+    said: `host ${other.node} already has a container with this name`,
     remedy: `stop it with \`dcos-net lab stop --name ${name}\`, or choose another name`,
   });
 }

@@ -13,15 +13,16 @@ import type { LabNode, LabOverlay } from "./topology.ts";
 const ANSWER_LIMIT_MS = 5000;
 const MAX_ANSWER = 16 << 20;
 const POLL_MS = 100;
-/** Where the agent of every host answers names: the first of `dns_addresses`. */
+/** The DNS server address on every host: the first entry of `dns_addresses`. */
 const RESOLVER = SCHEMA.dns_addresses.fallback.split(",")[0] ?? "";
-/** What an engine of a lab is made of, with the Debian package of each. */
+/** The programs that Docker requires, with their Debian packages. */
 const PROGRAMS = { dockerd: "docker.io", docker: "docker.io", containerd: "containerd", runc: "runc" } as const;
 
-/** Makes a host for the engine out of the directory `$1` in fresh mount and process namespaces, then is its first
- *  process, which ends with the engine. The engine sees an empty /run, so that it finds neither Docker nor containerd
- *  of the machine, no /etc/docker, the host's DNS server `$2` as its only one, and below /sys the host's links: since
- *  release 28 it looks there whether a bridge forwards yet. What it writes to /etc or /opt is gone with it. */
+/**
+ * Runs as PID 1 in new mount and PID namespaces until dockerd exits. `$1` is the host's Docker directory and `$2` its
+ * DNS server. An empty /run and a missing /etc/docker isolate dockerd from the machine's Docker and containerd. /sys
+ * shows the lab host's links, because Docker 28 reads bridge state there. Writes to /etc and /opt are discarded.
+ */
 const HOST = `
 set -e
 mkdir -p "$1/plugins" "$1/run"
@@ -56,7 +57,7 @@ export function requireDocker(): void {
   });
 }
 
-/** Settings of the agent of a host with an engine. */
+/** Returns the agent settings for a host that runs Docker. */
 export function dockerSettings({ docker }: NodeLayout): Readonly<Record<string, string>> {
   return {
     docker: "on",
@@ -67,19 +68,20 @@ export function dockerSettings({ docker }: NodeLayout): Readonly<Record<string, 
   };
 }
 
-/** Where the engine of a host listens; `docker` is its directory. */
+/** Returns the API socket path within a host's Docker directory. */
 function engineSocket(docker: string): string {
   return `${docker}/engine.sock`;
 }
 
-/** Variables of commands on a host: Docker's own client asks the host's engine. */
+/** Returns environment variables that point the Docker CLI at the host's engine. */
 export function dockerEnvironment(host: NodeLayout | undefined): Record<string, string> {
   return host === undefined ? {} : { DOCKER_HOST: `unix://${engineSocket(host.docker)}` };
 }
 
-/** Starts an engine on every host, with everything of its own: data, sockets, mounts, process numbers, and the host's
- *  network. They are sessions that outlive this command. Returns when each has a network for every overlay, which the
- *  hosts' agents make. */
+/**
+ * Starts a detached Docker engine in each host's network namespace, with private data, sockets, mounts and PIDs. Waits
+ * until the agents have created a Docker network for every overlay.
+ */
 export async function startEngines(
   context: LabContext,
   layout: LabLayout,
@@ -87,11 +89,11 @@ export async function startEngines(
   overlays: readonly LabOverlay[],
   signal: AbortSignal,
 ): Promise<void> {
-  // Docker before release 28 makes no network without IPv4.
+  // Docker versions before 28 do not support IPv6-only networks.
   const networks = overlays.filter(({ subnet }) => subnet !== undefined).map(({ name }) => name);
   const places = nodes.map(({ name }) => nodeLayout(layout, name));
   await Promise.all(places.map((place) => startEngine(context, layout, place, networks, signal)));
-  context.out.note(`a Docker engine on every host, with networks: ${networks.join(" ")}`);
+  context.out.note(`Docker is running on every host, with networks: ${networks.join(" ")}`);
 }
 
 async function startEngine(
@@ -148,12 +150,12 @@ async function untilReady(
   const end = (readLastLines(`${place.docker}/dockerd.log`, 3) ?? []).join(" | ");
   throw new NetError("unavailable", {
     tried: `start the Docker engine of host ${place.name}`,
-    said: `it doesn't have the networks of its overlays; end of its log: ${end}`,
-    remedy: "see with `dcos-net preflight` what this machine lacks",
+    said: `the overlay networks were not created; last log lines: ${end}`,
+    remedy: "run `dcos-net preflight` to check this machine's requirements",
   });
 }
 
-/** Names of an engine's networks; undefined while it doesn't answer. */
+/** Returns the engine's network names, or undefined if it does not respond. */
 async function networksOf(unix: string): Promise<readonly string[] | undefined> {
   try {
     const response = await fetch("http://docker/networks", { unix, signal: AbortSignal.timeout(ANSWER_LIMIT_MS) });

@@ -7,22 +7,23 @@ import { labLayout } from "./layout.ts";
 
 const GRACE_MS = 2000;
 
-/** What {@link labDown} found and removed. */
+/** Counts of the resources that {@link labDown} removed. */
 export interface LabRemains {
   readonly processes: number;
   readonly namespaces: number;
 }
 
-/** Takes a lab down, whole, half made or half taken down: ends every process in its namespaces, then removes the
- *  namespaces, with which their links, addresses and firewall tables go, and the lab's directory. Looks at what there
- *  is and not at what should be, so nothing is left behind by a command that was killed in the middle. Throws a
- *  NetError when there is no such lab. */
+/**
+ * Removes a lab. Stops all processes in its namespaces, then deletes the namespaces, including their network state, and
+ * the lab directory. Inspects actual state instead of records, so it also cleans up after interrupted commands. Throws
+ * if the lab does not exist.
+ */
 export async function labDown(context: LabContext, name: string): Promise<LabRemains> {
   const layout = labLayout(context.root, name);
   const present = labNames(context.root);
   if (!present.includes(name)) {
-    const said = present.length === 0 ? "no lab is up" : `there are: ${present.join(", ")}`;
-    const remedy = present.length === 0 ? "there is nothing to take down" : "name one of them with --lab";
+    const said = present.length === 0 ? "no lab is up" : `existing labs: ${present.join(", ")}`;
+    const remedy = present.length === 0 ? "no cleanup is needed" : "select a lab with --lab";
     throw new NetError("not-found", { tried: `take down lab ${name}`, said, remedy });
   }
   return locked(context, layout, async () => {
@@ -38,19 +39,19 @@ export async function labDown(context: LabContext, name: string): Promise<LabRem
 
 async function endAll(namespaces: readonly string[], name: string): Promise<number> {
   const identities = new Set(namespaces.flatMap((path) => netnsIdentity(path) ?? []));
-  // Before a namespace is mounted its file is an ordinary one, and nothing runs in it; ours is never among them.
+  // An unmounted namespace file is a regular file and matches no process. Always exclude our own namespace.
   identities.delete(netnsIdentity("/proc/self/ns/net") ?? "");
   const found = processesIn(identities).length;
   if (await endProcesses(() => processesIn(identities), GRACE_MS)) return found;
   const left = processesIn(identities).map(({ pid }) => pid);
   throw new NetError("busy", {
     tried: `take down lab ${name}`,
-    said: `these processes did not end: ${left.join(", ")}`,
-    remedy: "end them, then try again",
+    said: `these processes did not exit: ${left.join(", ")}`,
+    remedy: "kill the processes, then try again",
   });
 }
 
-/** The last lab takes the directory of labs with it. */
+/** Removes the parent directory after the last lab is deleted. */
 function removeIfEmpty({ files }: LabContext, directory: string): void {
   try {
     files.removeDirectory(directory);

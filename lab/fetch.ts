@@ -2,12 +2,12 @@ import { Resolver } from "node:dns/promises";
 import { tryParseIp } from "../lib/address.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 
-/** One answered request. */
+/** The result of an HTTP request. */
 export interface Fetched {
   readonly status: number;
   readonly bytes: number;
   readonly milliseconds: number;
-  /** The start of the answer when it is text. */
+  /** The start of the body, for text responses. */
   readonly text: string | undefined;
 }
 
@@ -15,8 +15,7 @@ const TEXT_SHOWN = 2000;
 const RETRY_MS = 50;
 const RESOLVE_MS = 2000;
 
-/** Asks the DNS server at `server` for the host of `url`: the same URL with the first address in its place, IPv4 before
- *  IPv6. Throws a NetError `not-found` when it has none. */
+/** Replaces the URL's hostname with its first address from DNS server `server`, preferring IPv4. Throws `not-found`. */
 export async function resolvedBy(server: string, url: URL): Promise<URL> {
   if (tryParseIp(url.hostname.replace(/^\[|\]$/g, "")) !== undefined) return url;
   const resolver = new Resolver({ timeout: RESOLVE_MS, tries: 4 });
@@ -33,15 +32,16 @@ export async function resolvedBy(server: string, url: URL): Promise<URL> {
     return resolved;
   }
   throw new NetError("not-found", {
-    tried: `resolve ${url.hostname} by ${server}`,
+    tried: `resolve ${url.hostname} using ${server}`,
     said: said.join("; "),
     remedy: "see `dcos-net dns query`",
   });
 }
 
-/** Requests `url` once, as `host`, and reads the whole answer. A refused connection is tried again for `waitMs`
- *  milliseconds, for servers that are just starting. Throws a NetError `unavailable` when there is no answer within
- *  `limitMs`. `ca`: certificates to trust, PEM. */
+/**
+ * Requests `url` with the Host header `host` and reads the entire response. Retries refused connections for `waitMs` to
+ * let a server start. Throws `unavailable` after `limitMs` without a response. `ca` holds trusted PEM certificates.
+ */
 export async function fetchOnce(
   url: URL,
   limitMs: number,
@@ -53,9 +53,9 @@ export async function fetchOnce(
   for (;;) {
     const start = performance.now();
     try {
-      // A new connection each time: what is tried here is the network, not a connection that stands.
+      // Use a new connection for each request, so that connection setup is tested too.
       const options = { keepalive: false, signal: AbortSignal.timeout(limitMs), redirect: "manual" } as const;
-      // The URL may have an address in place of the name that the certificate is for.
+      // The URL may contain an IP address instead of the certificate's hostname.
       const tls = { serverName: new URL(`https://${host}`).hostname, ...(ca !== undefined && { ca }) };
       const response = await fetch(url, { ...options, headers: { host }, ...(url.protocol === "https:" && { tls }) });
       const { bytes, text } = await readBody(response);
@@ -65,7 +65,7 @@ export async function fetchOnce(
         throw new NetError("unavailable", {
           tried: `fetch ${url.href}`,
           said: messageOf(error),
-          remedy: "see with `dcos-net lab status` what runs where",
+          remedy: "run `dcos-net lab status` to list the running containers",
           cause: error,
         });
       }

@@ -8,18 +8,18 @@ import { type LabLayout, labLayout, type NodeLayout, nodeLayout } from "./layout
 import { MAX_STEP_MS } from "./limit.ts";
 import type { LabNode } from "./topology.ts";
 
-/** What the functions of a lab are handed. */
+/** Dependencies shared by all lab operations. */
 export interface LabContext {
   /** Directory of all labs. */
   readonly root: string;
   readonly kernel: Kernel;
   readonly files: Files;
   readonly out: Output;
-  /** Path of the executable that agents and plugins are. */
+  /** Path of the executable used for agents and plugins. */
   readonly executable: string;
 }
 
-/** What a lab was asked to be, written before anything else of it is made. */
+/** The lab's topology, saved once startup completes. */
 export interface LabRecord {
   readonly version: 1;
   readonly name: string;
@@ -32,7 +32,7 @@ export interface Lab {
   readonly nodes: readonly NodeLayout[];
 }
 
-/** Names of the labs that are up or half up, sorted. */
+/** Returns the sorted names of all labs, including partially created ones. */
 export function labNames(root: string): string[] {
   try {
     return readdirSync(root).sort();
@@ -41,23 +41,22 @@ export function labNames(root: string): string[] {
   }
 }
 
-/** Finds a lab by name. Throws a NetError `not-found` that names those there are, or `unavailable` for one that is
- *  half made. */
+/** Opens a lab. Throws `not-found` with a list of existing labs, or `unavailable` if its startup is incomplete. */
 export function openLab(root: string, name: string): Lab {
   const layout = labLayout(root, name);
   const present = labNames(root);
   if (!present.includes(name)) {
     throw new NetError("not-found", {
       tried: `find lab ${name}`,
-      said: present.length === 0 ? "no lab is up" : `there are: ${present.join(", ")}`,
-      remedy: `bring it up with \`dcos-net lab up --lab ${name}\``,
+      said: present.length === 0 ? "no lab is up" : `existing labs: ${present.join(", ")}`,
+      remedy: `start the lab with \`dcos-net lab up --lab ${name}\``,
     });
   }
   const record = readRecord(layout);
   if (record === undefined) {
     throw new NetError("unavailable", {
       tried: `use lab ${name}`,
-      said: "it was never finished",
+      said: "the lab did not finish starting",
       remedy: `remove it with \`dcos-net lab down --lab ${name}\``,
     });
   }
@@ -72,15 +71,15 @@ function readRecord(layout: LabLayout): LabRecord | undefined {
   }
 }
 
-/** The host called `2` or `n2`. Throws a NetError `not-found`. */
+/** Finds a host by number (`2`) or name (`n2`). Throws `not-found`. */
 export function nodeOf(lab: Lab, name: string): NodeLayout {
   const node = lab.nodes.find((candidate) => candidate.name === name || candidate.name === `n${name}`);
   if (node !== undefined) return node;
   const names = lab.nodes.map((candidate) => candidate.name).join(", ");
-  const remedy = "name one of them with --node";
+  const remedy = "select a host with --node";
   throw new NetError("not-found", {
     tried: `find host ${name} of lab ${lab.layout.name}`,
-    said: `it has ${names}`,
+    said: `the lab has ${names}`,
     remedy,
   });
 }
@@ -95,7 +94,7 @@ export async function inNamespace<T>(
   if (netns === undefined) {
     throw new NetError("not-found", {
       tried: `enter the network namespace ${path}`,
-      said: "it isn't there",
+      said: "the namespace does not exist",
       remedy: "take the lab down with `dcos-net lab down` and bring it up again",
     });
   }

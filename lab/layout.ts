@@ -1,22 +1,22 @@
 import { NetError } from "../lib/error.ts";
 
-/** Where the parts of one lab lie. Everything that a lab makes outside its namespaces is below `dir`. */
+/** A lab's file paths, all of which are under `dir`. */
 export interface LabLayout {
   readonly name: string;
   readonly dir: string;
-  /** What the lab was asked to be: {@link LabRecord} as JSON. */
+  /** The {@link LabRecord} as JSON. */
   readonly record: string;
-  /** Held by whoever changes the lab. */
+  /** Locked by any command that modifies the lab. */
   readonly lock: string;
   /** The nodes file that all agents of a static lab read. */
   readonly nodesFile: string;
-  /** The secret that the members of the lab's cluster have in common. */
+  /** The cluster secret. */
   readonly secret: string;
-  /** What the leader of the lab's overlay hands out. */
+  /** The overlay configuration from which the leader allocates subnets. */
   readonly overlayNetwork: string;
-  /** What the balancers of all hosts serve HTTPS with. */
+  /** HTTPS certificates shared by all load balancers. */
   readonly certificates: string;
-  /** Everything of the lab's ZooKeeper. */
+  /** ZooKeeper's working directory. */
   readonly zooKeeper: string;
   /** Links to the executable under the names of the CNI plugins. */
   readonly bin: string;
@@ -24,7 +24,7 @@ export interface LabLayout {
   readonly underlay: string;
 }
 
-/** Where the parts of one host of a lab lie. */
+/** A lab host's file paths. */
 export interface NodeLayout {
   readonly name: string;
   readonly dir: string;
@@ -32,37 +32,37 @@ export interface NodeLayout {
   /** Configuration of the host's agent. */
   readonly config: string;
   readonly runDir: string;
-  /** What the agent keeps over restarts. */
+  /** The agent's persistent state. */
   readonly stateDir: string;
-  /** A file for each container, from which the agent knows it as a task. */
+  /** The task directory, with one file per container. */
   readonly tasks: string;
   readonly cniDir: string;
   readonly leases: string;
   readonly agentLog: string;
   /** One line for each call of a CNI plugin. */
   readonly cniLog: string;
-  /** Everything of the host's Docker engine, where it has one. */
+  /** Docker's working directory, if Docker is enabled. */
   readonly docker: string;
   readonly containers: string;
 }
 
-/** Where the parts of one container lie. */
+/** A container's file paths. */
 export interface ContainerLayout {
   readonly name: string;
   readonly dir: string;
   readonly netns: string;
   readonly record: string;
-  /** What the command prints. */
+  /** The command's output log. */
   readonly output: string;
 }
 
-/** Names become file names, container ids and parts of log lines. Throws a NetError `invalid`. */
+/** Validates a name for use in file names, container IDs and logs. Throws `invalid`. */
 export function checkName(kind: "lab" | "container", name: string): string {
   if (/^[a-z0-9][a-z0-9-]{0,30}$/.test(name)) return name;
   throw new NetError("invalid", {
     tried: `use ${JSON.stringify(name.slice(0, 60))} as the name of a ${kind}`,
-    said: "a name is 1 to 31 small letters, digits and '-', the first a letter or digit",
-    remedy: "give for example web-1",
+    said: "a name must have 1 to 31 lowercase letters, digits or hyphens and start with a letter or digit",
+    remedy: "use a name such as web-1",
   });
 }
 

@@ -1,6 +1,6 @@
 import { NetError } from "../lib/error.ts";
 
-/** What of a request the agent needs to know. */
+/** Request headers to forward to the agent. */
 const PASSED_ON = ["host", "accept", "accept-encoding", "last-event-id"];
 
 export interface PageServer {
@@ -8,12 +8,12 @@ export interface PageServer {
   stop(): Promise<void>;
 }
 
-/** Serves what the agent of a lab's host answers at a loopback port of this machine, for a browser. `enter` runs something
- *  in the host's network namespace. Reads only, as the agent can't tell who asks. Rejects with a NetError when no agent
- *  answers there.
- *
- *  The runtime has one thread for its requests, which stays in the network namespace where it began: the first request
- *  is made in the host's, and this process makes no other ones. */
+/**
+ * Proxies a lab host's web UI to a loopback port on this machine. Allows only GET, because the agent cannot identify
+ * the client. `enter` runs a function in the host's network namespace. Rejects if the agent does not respond.
+ * Bun's single HTTP client thread stays in the namespace where it starts. The first request therefore runs in the
+ * host's namespace, and this process must make no unrelated requests.
+ */
 export async function serveLabPage(
   enter: <T>(action: () => T) => T,
   apiPort: number,
@@ -21,8 +21,13 @@ export async function serveLabPage(
 ): Promise<PageServer> {
   const url = `http://127.0.0.1:${apiPort}`;
   await enter(() => fetch(`${url}/v1/version`)).catch((cause: unknown) => {
-    const remedy = "see with `dcos-net lab status` whether it runs";
-    throw new NetError("unavailable", { tried: "ask the agent of the host", said: "it doesn't answer", remedy, cause });
+    const remedy = "run `dcos-net lab status` to check that the agent is running";
+    throw new NetError("unavailable", {
+      tried: "connect to the host's agent",
+      said: "the agent does not respond",
+      remedy,
+      cause,
+    });
   });
   const server = Bun.serve({
     hostname: "127.0.0.1",
@@ -30,7 +35,7 @@ export async function serveLabPage(
     idleTimeout: 0,
     development: false,
     async fetch(request) {
-      if (request.method !== "GET") return new Response("only GET", { status: 405 });
+      if (request.method !== "GET") return new Response("only GET is allowed", { status: 405 });
       const { pathname, search } = new URL(request.url);
       const headers = PASSED_ON.flatMap((name): [string, string][] => {
         const value = request.headers.get(name);

@@ -4,8 +4,7 @@ import type { PortMapping } from "./runtime.ts";
 
 const PROTOCOLS = ["tcp", "udp", "sctp"] as const;
 
-/** The host port written as `[ADDRESS:]HOST:CONTAINER[/PROTOCOL]`, an IPv6 address in brackets. Throws a NetError
- *  `invalid`. */
+/** Parses `[ADDRESS:]HOST:CONTAINER[/PROTOCOL]`. IPv6 addresses must be in brackets. Throws `invalid`. */
 export function parsePublish(text: string): PortMapping {
   const match = /^(?:(?:\[([^\]]*)\]|([^:[\]]*)):)?(\d{1,5}):(\d{1,5})(?:\/([a-z]+))?$/.exec(text);
   const [, address6, address4, host = "", container = "", name = "tcp"] = match ?? [];
@@ -21,7 +20,7 @@ export function parsePublish(text: string): PortMapping {
 
 function portOf(digits: string, text: string): number {
   const port = Number(digits);
-  if (digits === "" || port < 1 || port > 65_535) throw refusal(text, "a port is a number from 1 to 65535");
+  if (digits === "" || port < 1 || port > 65_535) throw refusal(text, "a port must be a number from 1 to 65535");
   return port;
 }
 
@@ -29,6 +28,6 @@ function refusal(text: string, said: string): NetError {
   return new NetError("invalid", {
     tried: `publish ${JSON.stringify(text.slice(0, 100))}`,
     said,
-    remedy: "write for example 8080:80, 127.0.0.1:5353:53/udp or [fd77::1]:8080:80",
+    remedy: "use a value such as 8080:80, 127.0.0.1:5353:53/udp or [fd77::1]:8080:80",
   });
 }

@@ -3,20 +3,19 @@ import { messageOf, NetError } from "../lib/error.ts";
 import { readStart } from "../lib/stream.ts";
 import { MAX_STEP_MS } from "./limit.ts";
 
-/** One container's link to one network, as a container runtime knows it. */
+/** The runtime's record of a container's connection to one network. */
 export interface Attachment {
   readonly containerId: string;
   /** Path of the container's network namespace. */
   readonly netns: string;
   readonly ifname: string;
-  /** Configurations of the network's plugins, ready to be handed over, in the order of ADD. */
+  /** Complete plugin configurations, in ADD order. */
   readonly plugins: readonly PluginConfig[];
 }
 
 export type PluginConfig = Readonly<Record<string, unknown>> & { readonly type: string };
 
-/** A port of the host that leads to a port of the container: an entry of the capability `portMappings` (CNI
- *  conventions). */
+/** An entry of the `portMappings` capability (CNI conventions). */
 export interface PortMapping {
   readonly hostPort: number;
   readonly containerPort: number;
@@ -38,9 +37,10 @@ export interface PluginHost {
 
 const PATH = "/usr/sbin:/usr/bin:/sbin:/bin";
 
-/** Prepares what a network configuration list (CNI spec 1.0.0, section 1) has each plugin be given: name and version
- *  of the list, the capabilities that it offers of those used, and where it logs. Throws a NetError `invalid` for a
- *  file that is no list. */
+/**
+ * Expands a network configuration list (CNI spec 1.0.0, section 1) into plugin configurations. Adds the list's name and
+ * version, supported capability arguments and the log path. Throws `invalid` if the list has no plugins.
+ */
 export function pluginConfigs(
   conflist: string,
   source: string,
@@ -51,8 +51,8 @@ export function pluginConfigs(
   if (!Array.isArray(list.plugins) || list.plugins.length === 0) {
     throw new NetError("invalid", {
       tried: `use ${source}`,
-      said: "it isn't a network configuration list",
-      remedy: "take it away: the agent writes it again",
+      said: "the file is not a network configuration list",
+      remedy: "delete the file so that the agent regenerates it",
     });
   }
   return list.plugins.map((plugin: PluginConfig) => {
@@ -70,7 +70,7 @@ export function pluginConfigs(
   });
 }
 
-/** ADD: calls the plugins in order, each with the result of the one before. */
+/** Runs ADD on each plugin in order, passing along the previous result. */
 export async function attach(host: PluginHost, attachment: Attachment): Promise<AttachResult> {
   let result: unknown;
   for (const plugin of attachment.plugins) {
@@ -80,7 +80,7 @@ export async function attach(host: PluginHost, attachment: Attachment): Promise<
   return result as AttachResult;
 }
 
-/** DEL: calls the plugins in reverse order. Succeeds, too, for what was never attached or is detached already. */
+/** Runs DEL on each plugin in reverse order. Succeeds even if the container is not attached. */
 export async function detach(host: PluginHost, attachment: Attachment): Promise<void> {
   for (const plugin of attachment.plugins.toReversed()) await call(host, "DEL", attachment, plugin);
 }
@@ -107,7 +107,9 @@ async function call(host: PluginHost, verb: string, attachment: Attachment, conf
   if (child.exitCode === 0) return output;
   throw new NetError("unavailable", {
     tried: `${verb} container ${containerId} with plugin ${config.type}`,
-    said: refusalOf(output) ?? (errors.trim() || `it ended by ${child.signalCode ?? `status ${child.exitCode}`}`),
+    said:
+      refusalOf(output) ??
+      (errors.trim() || `the plugin exited with ${child.signalCode ?? `status ${child.exitCode}`}`),
   });
 }
 

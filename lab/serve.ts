@@ -6,13 +6,15 @@ const MAX_BYTES = 10 * 2 ** 30;
 
 export interface ServeOptions {
   readonly port: number;
-  /** First line of the answer. */
+  /** First line of the response. */
   readonly text: string;
   readonly out: Output;
 }
 
-/** A small HTTP server for trying a network: `/` says who answers, at which addresses, and who asked; `/bytes/N`
- *  gives N bytes. Both families on one socket, IPv4 alone where the kernel has no IPv6. */
+/**
+ * Starts an HTTP server for network tests. `/` reports the server's name and addresses and the client's address.
+ * `/bytes/N` returns N bytes. Uses a dual-stack socket, or IPv4 if the kernel lacks IPv6.
+ */
 export function serve({ port, text, out }: ServeOptions): { stop(): Promise<void>; readonly port: number } {
   const start = (hostname: string) =>
     Bun.serve({
@@ -34,12 +36,12 @@ export function serve({ port, text, out }: ServeOptions): { stop(): Promise<void
 function answer(path: string, text: string, client: string | undefined): Response {
   const [, digits] = /^\/bytes\/(\d{1,12})$/.exec(path) ?? [];
   if (digits !== undefined && Number(digits) <= MAX_BYTES) return bytes(Number(digits));
-  if (path !== "/") return new Response("there are / and /bytes/N\n", { status: 404 });
+  if (path !== "/") return new Response("not found; use / or /bytes/N\n", { status: 404 });
   const mapped = client?.replace(/^::ffff:/, "") ?? "unknown";
   return new Response(`${text}\nserver ${ownAddresses().join(" ")}\nclient ${mapped}\n`);
 }
 
-/** N bytes, made as they are taken. */
+/** Streams `count` bytes on demand. */
 function bytes(count: number): Response {
   let left = count;
   const body = new ReadableStream<Uint8Array>({
@@ -53,7 +55,7 @@ function bytes(count: number): Response {
   return new Response(body, { headers: { "content-type": "application/octet-stream" } });
 }
 
-/** Addresses of all links but the loopback, without link-local ones. */
+/** Returns all local addresses except loopback and link-local ones. */
 function ownAddresses(): string[] {
   return Object.values(networkInterfaces())
     .flatMap((addresses) => addresses ?? [])

@@ -10,7 +10,7 @@ import type { NodeLayout } from "./layout.ts";
 import type { PortMapping } from "./runtime.ts";
 import type { LabNode } from "./topology.ts";
 
-/** Packets of a link since it was made (proc_pid_net(5), `dev`). */
+/** A link's cumulative traffic counters (proc_pid_net(5), `dev`). */
 export interface LinkCounters {
   readonly link: string;
   readonly receivedBytes: number;
@@ -25,10 +25,10 @@ export interface LabNodeStatus extends LabNode {
   readonly cluster: ClusterSummary | undefined;
   readonly peers: number;
   readonly repairs: number;
-  /** How long ago the last good pass ended, milliseconds. */
+  /** Time since the last successful reconciliation pass. */
   readonly lastSuccessAgeMs: number | undefined;
   readonly mtu: number | undefined;
-  /** Of the VXLAN device. */
+  /** The VXLAN device's counters. */
   readonly tunnel: LinkCounters | undefined;
 }
 
@@ -42,7 +42,7 @@ export interface LabContainerStatus {
   readonly state: "running" | "ended" | "half made";
   readonly pid: number | undefined;
   readonly command: readonly string[];
-  /** Path of the file that the command writes to. */
+  /** Path of the container's network namespace. */
   readonly netns: string;
 }
 
@@ -53,7 +53,7 @@ export interface LabStatus {
   readonly containers: readonly LabContainerStatus[];
 }
 
-/** What there is of a lab, as its hosts' agents and kernels say. */
+/** Collects a lab's status from each host's agent and network namespace. */
 export async function labStatus(context: LabContext, lab: Lab, now: number): Promise<LabStatus> {
   const nodes = await Promise.all(
     lab.record.nodes.map((node, index) => nodeStatus(context, node, lab.nodes[index], now)),
@@ -74,7 +74,7 @@ async function nodeStatus(
   place: NodeLayout | undefined,
   now: number,
 ): Promise<LabNodeStatus> {
-  if (place === undefined) throw new Error("every host of a lab has its place");
+  if (place === undefined) throw new Error("the lab host has no layout");
   const status = readStatus(files, place.runDir);
   const { healthy, news } = healthOf(status, place.runDir);
   return {
@@ -98,7 +98,7 @@ function tunnelCounters(host: Kernel): LinkCounters | undefined {
   );
 }
 
-/** The counters of one link in the text of /proc/net/dev; undefined when it has no such link. */
+/** Parses one link's counters from /proc/net/dev. Returns undefined if the link is not listed. */
 export function countersOf(text: string, link: string): LinkCounters | undefined {
   const line = text.split("\n").find((candidate) => candidate.trimStart().startsWith(`${link}:`));
   if (line === undefined) return undefined;
@@ -112,7 +112,7 @@ export function countersOf(text: string, link: string): LinkCounters | undefined
   return { link, receivedBytes, receivedPackets, sentBytes, sentPackets };
 }
 
-/** The status on one screen, hosts with bad news first. */
+/** Formats the status for the terminal, with problems and unhealthy hosts first. */
 export function labStatusLines(status: LabStatus): string[] {
   const nodes = status.nodes.toSorted((a, b) => Number(a.agent.healthy) - Number(b.agent.healthy));
   const news = nodes.flatMap(({ name, agent }) => agent.news.map((line) => `${name}: ${line}`));

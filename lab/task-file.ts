@@ -1,24 +1,24 @@
 import type { Files } from "../lib/files.ts";
 import type { PortMapping } from "./runtime.ts";
 
-/** Framework of the tasks of a lab. */
+/** The framework name for all lab tasks. */
 const FRAMEWORK = "lab";
 
-/** A container as the agent of its host is to know it. */
+/** A container's task registration. */
 export interface LabTask {
   /** Unique in the lab. */
   readonly container: string;
-  /** Name of the task: several containers of one name are its instances. */
+  /** The task name. Containers with the same name are instances of one service. */
   readonly name: string;
   readonly addresses: readonly string[];
   readonly publish: readonly PortMapping[];
-  /** Labels `<name or address>:<port>`, of the container's port with the same number. */
+  /** Labels in the form `<name or address>:<port>`. Each targets the same port number in the container. */
   readonly vips: readonly string[];
-  /** For balancers of layer 7, by name. */
+  /** Task labels for the layer 7 load balancer. */
   readonly labels: Readonly<Record<string, string>>;
 }
 
-/** Tells the agent of a host of a container, by a file in its directory of tasks (setting task_dir). */
+/** Registers a container by writing a file to the agent's `task_dir`. */
 export function writeTaskFile(files: Files, directory: string, task: LabTask): void {
   const definition = {
     framework: FRAMEWORK,
@@ -26,7 +26,7 @@ export function writeTaskFile(files: Files, directory: string, task: LabTask): v
       {
         id: task.container,
         name: task.name,
-        // On an overlay an address is the container's own, mapped ports or not.
+        // Overlay containers are reached at their own address, even if they publish ports.
         mode: "container",
         addresses: task.addresses,
         ports: portsOf(task),
@@ -37,8 +37,7 @@ export function writeTaskFile(files: Files, directory: string, task: LabTask): v
   files.replace(taskPath(directory, task.container), `${JSON.stringify(definition, null, 2)}\n`, 0o644);
 }
 
-/** Tells the agent that a container is about to end, so that virtual IPs send no new connections to it; false when
- *  there was nothing to tell. */
+/** Marks the task as `killing` so that virtual IPs drain it. Returns false if the task file does not exist. */
 export function endTaskFile(files: Files, directory: string, container: string): boolean {
   const bytes = files.read(taskPath(directory, container));
   if (bytes === undefined) return false;
@@ -48,7 +47,7 @@ export function endTaskFile(files: Files, directory: string, container: string):
   return true;
 }
 
-/** False when there was none. */
+/** Returns false if the task file does not exist. */
 export function removeTaskFile(files: Files, directory: string, container: string): boolean {
   return files.remove(taskPath(directory, container));
 }
@@ -64,7 +63,7 @@ interface TaskFilePort {
   readonly vips: string[];
 }
 
-/** Ports that lead in from the host, and those that virtual IPs lead to. */
+/** Returns the published ports and the virtual IP target ports. */
 function portsOf({ publish, vips }: LabTask): TaskFilePort[] {
   const ports = publish
     .filter(({ protocol }) => protocol !== "sctp")

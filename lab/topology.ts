@@ -2,10 +2,10 @@ import { tryParsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import { DEFAULT_NETWORK } from "../overlay/leader/network.ts";
 
-/** More agents than this don't fit a machine's memory in reason: each takes about 60 MB. */
+/** Limits memory use. Each agent needs about 60 MB. */
 export const MAX_NODES = 64;
 
-/** An overlay of a lab, in the words of the nodes file. */
+/** An overlay definition in the nodes file format. */
 export interface LabOverlay {
   readonly name: string;
   readonly subnet?: string;
@@ -15,18 +15,18 @@ export interface LabOverlay {
   readonly isolated?: boolean;
 }
 
-/** A host of a lab on its underlay. Its link there is called `eth0`. */
+/** A lab host. Its underlay interface is `eth0`. */
 export interface LabNode {
   readonly name: string;
-  /** Of IPv6 on an underlay with that alone. */
+  /** The IPv4 address, or the IPv6 address on an IPv6-only underlay. */
   readonly address: string;
-  /** Absent on an underlay of one family. */
+  /** Set only on a dual-stack underlay. */
   readonly address6?: string;
 }
 
-/** Prefix length of each host's part of an overlay, as DC/OS chooses it. */
+/** The DC/OS default prefix lengths for per-node subnets. */
 const NODE_PREFIX = { 4: 24, 6: 80 } as const;
-/** The overlay of a lab that names none: the addresses of DC/OS' `dcos` and `dcos6` in one overlay of both families. */
+/** Combines the ranges of the DC/OS overlays `dcos` and `dcos6` into one dual-stack overlay. */
 const DEFAULT_OVERLAY: LabOverlay = {
   name: "dcos",
   subnet: "9.0.0.0/8",
@@ -36,10 +36,9 @@ const DEFAULT_OVERLAY: LabOverlay = {
 };
 const LAST_NODE_ADDRESS = 250;
 
-/** Prefix lengths of the underlay that the hosts' addresses are on. */
 export const UNDERLAY_PREFIX = { 4: 24, 6: 64 } as const;
 
-/** What the hosts of a lab have between them. */
+/** The address families that an underlay can use. */
 export const UNDERLAYS = ["both", "ipv4", "ipv6"] as const;
 export type Underlay = (typeof UNDERLAYS)[number];
 
@@ -48,9 +47,9 @@ export type Underlay = (typeof UNDERLAYS)[number];
 export function labNodes(count: number, underlay: Underlay): LabNode[] {
   if (!Number.isInteger(count) || count < 1 || count > Math.min(MAX_NODES, LAST_NODE_ADDRESS)) {
     throw new NetError("invalid", {
-      tried: `make a lab of ${count} hosts`,
-      said: `a lab has 1 to ${MAX_NODES}`,
-      remedy: "give --nodes one of these numbers",
+      tried: `create a lab with ${count} hosts`,
+      said: `a lab must have 1 to ${MAX_NODES} hosts`,
+      remedy: "set --nodes to a number in this range",
     });
   }
   return Array.from({ length: count }, (_, index) => {
@@ -63,13 +62,12 @@ export function labNodes(count: number, underlay: Underlay): LabNode[] {
 
 export const BEHIND_NAT = "10.78.0.2";
 
-/** The same hosts, the last of them in a network of its own. */
+/** Moves the last host to a separate subnet behind NAT. */
 export function withNat(nodes: readonly LabNode[]): LabNode[] {
   return nodes.map((node) => (node === nodes.at(-1) ? { name: node.name, address: BEHIND_NAT } : node));
 }
 
-/** The overlay written as `NAME=SUBNET[,SUBNET6][,isolated]`. Throws a NetError `invalid`; whether the subnets suit
- *  an overlay is for the parser of the nodes file to say. */
+/** Parses `NAME=SUBNET[,SUBNET6][,isolated]`. Throws `invalid`. The nodes file parser validates the subnets later. */
 export function parseOverlay(spec: string): LabOverlay {
   const [, name = "", rest = ""] = /^([^=]*)=(.*)$/.exec(spec) ?? [];
   let overlay: LabOverlay = { name };
@@ -79,7 +77,11 @@ export function parseOverlay(spec: string): LabOverlay {
     else if (family === 6 && overlay.subnet6 === undefined) {
       overlay = { ...overlay, subnet6: item, prefix6: NODE_PREFIX[6] };
     } else if (item === "isolated") overlay = { ...overlay, isolated: true };
-    else throw badOverlay(spec, `${JSON.stringify(item)} is neither a subnet of a family not yet given nor "isolated"`);
+    else
+      throw badOverlay(
+        spec,
+        `unexpected ${JSON.stringify(item)}: expected one subnet per address family or "isolated"`,
+      );
   }
   if (name === "" || (overlay.subnet ?? overlay.subnet6) === undefined) {
     throw badOverlay(spec, "a name and a subnet are needed");
@@ -91,36 +93,35 @@ function badOverlay(spec: string, said: string): NetError {
   return new NetError("invalid", {
     tried: `read overlay ${JSON.stringify(spec.slice(0, 100))}`,
     said,
-    remedy: "write for example dev=10.90.0.0/16,fd01:90::/64,isolated",
+    remedy: "use a value such as dev=10.90.0.0/16,fd01:90::/64,isolated",
   });
 }
 
-/** The overlays asked for, or the one of a lab that asks for none; without IPv6 in an IPv4-only lab. */
+/** Returns the requested overlays or the default one. Omits IPv6 in an IPv4-only lab. */
 export function overlaysOf(overlays: readonly LabOverlay[], ipv4Only: boolean): readonly LabOverlay[] {
   const wanted = overlays.length > 0 ? overlays : [DEFAULT_OVERLAY];
   return ipv4Only ? wanted.map(({ subnet6: _, prefix6: __, ...overlay }) => overlay) : wanted;
 }
 
-/** Content of the nodes file of a lab. Without overlays there is `dcos`, with both families or with IPv4 only. */
+/** Generates the lab's nodes file. Uses the default overlay `dcos` if none is specified. */
 export function nodesFileOf(nodes: readonly LabNode[], overlays: readonly LabOverlay[], ipv4Only: boolean): string {
-  // The index is written down, so that removing a node from the file moves no other node's addresses.
+  // Explicit indexes keep the other nodes' addresses stable if a node is removed from the file.
   const indexed = nodes.map((node, index) => ({ ...node, index }));
   return `${JSON.stringify({ overlays: overlaysOf(overlays, ipv4Only), nodes: indexed }, null, 2)}\n`;
 }
 
-/** Content of the overlay configuration of a lab (`dcos_overlay_network`), with the same overlays and tunnel endpoints
- *  as {@link nodesFileOf} gives. */
+/** Generates `dcos_overlay_network` with the same overlays and tunnel endpoints as {@link nodesFileOf}. */
 export function overlayNetworkFileOf(overlays: readonly LabOverlay[], ipv4Only: boolean): string {
   const { vtep_subnet, vtep_subnet6, vtep_mac_oui } = DEFAULT_NETWORK;
   const endpoints = ipv4Only ? { vtep_subnet, vtep_mac_oui } : { vtep_subnet, vtep_subnet6, vtep_mac_oui };
   return `${JSON.stringify({ ...endpoints, overlays: overlaysOf(overlays, ipv4Only) }, null, 2)}\n`;
 }
 
-/** How the hosts of a lab find each other. */
+/** Options for a lab that uses gossip. */
 export interface LabCluster {
-  /** The first hosts are masters. */
+  /** Number of masters, starting from the first host. */
   readonly masters: number;
-  /** A real ZooKeeper keeps what the masters hand out. */
+  /** Stores allocations in ZooKeeper. */
   readonly zooKeeper: boolean;
 }
 
@@ -128,11 +129,15 @@ export interface LabCluster {
 export function checkMasters(hosts: number, { masters, zooKeeper }: LabCluster): void {
   const tried = `make ${masters} of ${hosts} hosts masters`;
   if (masters > hosts)
-    throw new NetError("invalid", { tried, said: `there are only ${hosts}`, remedy: "raise --nodes" });
+    throw new NetError("invalid", {
+      tried,
+      said: "the lab would have more masters than hosts",
+      remedy: "increase --nodes",
+    });
   if (masters === 1 || zooKeeper) return;
   throw new NetError("invalid", {
     tried,
-    said: "a file can only be kept by one master",
-    remedy: "add --zk, which starts a ZooKeeper for them",
+    said: "the file store supports only one master",
+    remedy: "add --zk to store allocations in ZooKeeper",
   });
 }

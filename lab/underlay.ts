@@ -6,18 +6,18 @@ import { type LabLayout, nodeLayout } from "./layout.ts";
 import { BEHIND_NAT, type LabNode, UNDERLAY_PREFIX } from "./topology.ts";
 
 export const UNDERLAY_BRIDGE = "underlay";
-/** The two addresses of the router that a host may be behind. */
+/** The addresses of the optional NAT router. */
 const ROUTER = { outside: "10.77.0.253", inside: "10.78.0.1" };
 
-/** What lies between the hosts besides a bridge. */
+/** Simulated impairments of the underlay. */
 export interface Obstacles {
-  /** Larger packets vanish without a word, bytes. */
+  /** Packets larger than this many bytes are silently dropped. */
   readonly mtu?: number | undefined;
-  /** In each direction, milliseconds. */
+  /** One-way delay in milliseconds. */
   readonly delay?: number | undefined;
 }
 
-/** The bridge in its namespace, then each host: a namespace with `eth0` on that bridge. */
+/** Creates the underlay bridge in its own namespace, and one namespace per host with `eth0` attached to the bridge. */
 export async function makeUnderlay(
   context: LabContext,
   layout: LabLayout,
@@ -29,7 +29,7 @@ export async function makeUnderlay(
   await inNamespace(context.kernel, layout.underlay, async (underlay) => {
     underlay.apply([{ do: "link.add", link: { kind: "bridge", name: UNDERLAY_BRIDGE, up: true } }]);
     for (const node of nodes) {
-      // Lets a signal be noticed between two hosts.
+      // Yield so that signal handlers can run.
       await Bun.sleep(0);
       signal.throwIfAborted();
       await makeHost(context, layout, node, underlay);
@@ -48,7 +48,7 @@ async function makeHost(context: LabContext, layout: LabLayout, node: LabNode, u
   files.makeDirectory(place.tasks);
   kernel.createNetns(place.netns);
   const netns = kernel.openNetns(place.netns);
-  if (netns === undefined) throw new Error(`${place.netns} was made just now`);
+  if (netns === undefined) throw new Error(`${place.netns} disappeared after creation`);
   try {
     underlay.apply([
       { do: "link.add", link: { kind: "veth", name: node.name, up: true, peer: { name: "eth0", netns } } },
@@ -71,12 +71,12 @@ function underlayAddresses({ address, address6 }: LabNode) {
     if (text === undefined) return [];
     const family = parseIp(text).family;
     const prefix = { dev: "eth0", address: parsePrefix(`${text}/${UNDERLAY_PREFIX[family]}`) };
-    // Every address of the lab is ours to give, so there is no duplicate to detect and nothing to wait for.
+    // The lab assigns all addresses, so duplicate address detection is unnecessary.
     return family === 4 ? prefix : { ...prefix, noDad: true };
   });
 }
 
-/** The namespace of the bridge is the router, and masquerades what the host sends. */
+/** Makes the underlay namespace act as the host's NAT router. */
 async function putBehindRouter(context: LabContext, layout: LabLayout, node: LabNode, underlay: Kernel): Promise<void> {
   underlay.apply([
     { do: "link.set", dev: node.name, set: { master: null } },

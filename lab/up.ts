@@ -26,7 +26,7 @@ import {
 import { makeUnderlay, type Obstacles, UNDERLAY_BRIDGE } from "./underlay.ts";
 import { requireZooKeeper, startZooKeeper, ZOOKEEPER_URL } from "./zookeeper.ts";
 
-/** Names that the executable gets in a lab: its own, for commands in containers, and those of the plugins. */
+/** Symlinks to the executable, for commands in containers and for CNI plugins. */
 const NAMES = ["dcos-net", "dcos", "dcos-ipam", "dcos-portmap", "loopback"];
 const POLL_MS = 50;
 const LOG_LINES_SHOWN = 3;
@@ -36,24 +36,25 @@ export interface LabUpOptions extends Obstacles {
   readonly nodes: number;
   readonly overlays: readonly LabOverlay[];
   readonly ipv4Only: boolean;
-  /** What the hosts have between them; the overlays may have more. */
+  /** The underlay's address families. Overlays may use others. */
   readonly underlay: Underlay;
   /** The last host is behind a router that masquerades. */
   readonly nat: boolean;
   /** Undefined for a static cluster. */
   readonly cluster: LabCluster | undefined;
-  /** Every host has a Docker engine of its own. */
+  /** Runs a separate Docker engine on every host. */
   readonly docker: boolean;
-  /** Every host balances layer 7. */
+  /** Enables the layer 7 load balancer on every host. */
   readonly l7: boolean;
-  /** Ends the work; what was made is taken down again. */
+  /** Cancels startup and removes the partially created lab. */
   readonly signal: AbortSignal;
 }
 
-/** Brings up a cluster on this machine: hosts as network namespaces on a bridge in a namespace of its own, an agent
- *  in each. Nothing is created in the namespace of the caller. Returns when every agent has converged; on any failure
- *  everything is taken down again before the failure is thrown. Refuses a name in use and a wrong topology before
- *  anything is made. */
+/**
+ * Starts a cluster on this machine and waits for every agent to converge. Hosts are network namespaces connected by a
+ * bridge in a separate namespace, so the caller's namespace is not modified. Validates the name and topology first, and
+ * removes the lab if startup fails.
+ */
 export async function labUp(context: LabContext, options: LabUpOptions): Promise<void> {
   const { files, out } = context;
   const { overlays, ipv4Only } = options;
@@ -61,7 +62,7 @@ export async function labUp(context: LabContext, options: LabUpOptions): Promise
   const hosts = labNodes(options.nodes, ipv4Only || options.nat ? "ipv4" : options.underlay);
   const nodes = options.nat ? withNat(hosts) : hosts;
   const plan = planCluster(layout, nodes, options);
-  // Loads libnftables, so that a machine without it hears so before anything is made.
+  // Load libnftables now to fail early if it is missing.
   context.kernel.nftables.table("inet", "dcos-net-lab");
   claim(context, layout);
   try {
@@ -74,10 +75,10 @@ export async function labUp(context: LabContext, options: LabUpOptions): Promise
       out.note(`${count(nodes.length, "host")} on a bridge: ${nodes.map(addressesOf).join("; ")}`);
       if (options.cluster?.zooKeeper === true) {
         await startZooKeeper(context, layout, UNDERLAY_BRIDGE);
-        out.note(`a ZooKeeper serves at ${ZOOKEEPER_URL}`);
+        out.note(`ZooKeeper is listening at ${ZOOKEEPER_URL}`);
       }
       const agents = await Promise.all(nodes.map((node) => startAgent(context, layout, node, plan.settings(node))));
-      // Nobody reaches a host behind NAT, so it may never get its part.
+      // A host behind NAT is unreachable and may never receive its assignment.
       const reached = options.nat ? agents.slice(0, -1) : agents;
       await Promise.all(reached.map((agent) => converged(context, agent, reached.length - 1, options.signal)));
       if (options.docker) await startEngines(context, layout, nodes, overlaysOf(overlays, ipv4Only), options.signal);
@@ -92,19 +93,19 @@ export async function labUp(context: LabContext, options: LabUpOptions): Promise
 
 type Settings = Readonly<Record<string, string>>;
 
-/** What the agents of a lab read. */
+/** The configuration for a lab's agents. */
 interface ClusterPlan {
   readonly files: readonly { readonly path: string; readonly content: string; readonly mode: number }[];
-  /** Settings of a host's agent beside its own directories. */
+  /** Returns a host's agent settings, excluding its directories. */
   readonly settings: (node: LabNode) => Settings;
 }
 
-/** Decides how the hosts learn of each other. Throws a NetError for a topology that can't be. */
+/** Plans static or gossip-based membership. Throws a NetError if the topology is invalid. */
 function planCluster(layout: LabLayout, nodes: readonly LabNode[], options: LabUpOptions): ClusterPlan {
   const { overlays, ipv4Only, cluster } = options;
-  // Its parser also checks what the overlays and the hosts' addresses have to do with each other.
+  // The nodes file parser also checks for conflicts between overlays and host addresses.
   const nodesFile = nodesFileOf(nodes, overlays, ipv4Only);
-  parseNodesFile(nodesFile, "the topology asked for");
+  parseNodesFile(nodesFile, "the requested topology");
   if (options.docker) requireDocker();
   const extra = (node: LabNode) => ({
     ...(options.docker && dockerSettings(nodeLayout(layout, node.name))),
@@ -117,7 +118,7 @@ function planCluster(layout: LabLayout, nodes: readonly LabNode[], options: LabU
   checkMasters(nodes.length, cluster);
   if (cluster.zooKeeper) requireZooKeeper();
   const network = overlayNetworkFileOf(overlays, ipv4Only);
-  parseOverlayNetworkText(network, "the topology asked for");
+  parseOverlayNetworkText(network, "the requested topology");
   const secret = crypto.getRandomValues(new Uint8Array(32)).toBase64();
   return {
     files: [
@@ -146,7 +147,7 @@ function memberSettings(
   };
 }
 
-/** Makes the lab's directory, which is what claims the name: of two that try, one fails. */
+/** Reserves the lab's name atomically by creating its directory. */
 function claim({ files, root }: LabContext, layout: LabLayout): void {
   for (;;) {
     files.makeDirectory(root);
@@ -155,12 +156,12 @@ function claim({ files, root }: LabContext, layout: LabLayout): void {
       return;
     } catch (error) {
       const code = error instanceof Error && "code" in error ? error.code : undefined;
-      // The last of the other labs went down between the two steps and took the directory of labs with it.
+      // A concurrent `lab down` removed the parent directory between the two steps.
       if (code === "ENOENT") continue;
       if (code !== "EEXIST") throw error;
       throw new NetError("already-exists", {
         tried: `bring up lab ${layout.name}`,
-        said: `${layout.dir} exists, so a lab of this name is up or half up`,
+        said: `${layout.dir} exists, so a lab with this name is running or partially created`,
         remedy: `take it down with \`dcos-net lab down --lab ${layout.name}\`, or choose another name with --lab`,
       });
     }
@@ -181,7 +182,7 @@ interface StartedAgent {
   readonly process: ProcessId | undefined;
 }
 
-/** Starts the agent of a host inside its namespace, as a session of its own that outlives this command. */
+/** Starts a detached agent in the host's namespace. */
 async function startAgent(
   context: LabContext,
   layout: LabLayout,
@@ -198,7 +199,7 @@ async function startAgent(
     data_dir: place.leases,
     task_dir: place.tasks,
   };
-  // Hosts share the machine's control groups, so that only what works in their own namespaces tells them apart.
+  // Hosts share the machine's cgroups, so use a data plane that is scoped to the network namespace.
   const config = { ...own, lab_dir: context.root, dns: "on", l4lb: "nftables", ...settings };
   files.replace(place.config, `${JSON.stringify(config, null, 2)}\n`);
   const log = openSync(place.agentLog, "a", 0o644);
@@ -220,7 +221,7 @@ async function startAgent(
   }
 }
 
-/** Waits until the agent has done its first good pass with all its peers. */
+/** Waits for the agent's first successful reconciliation pass with all peers. */
 async function converged(
   { files, out }: LabContext,
   { place, process: agent }: StartedAgent,
@@ -238,7 +239,7 @@ async function converged(
       return;
     }
     signal.throwIfAborted();
-    if (agent === undefined || !isAlive(agent)) throw agentFailure(place, "its agent has ended");
+    if (agent === undefined || !isAlive(agent)) throw agentFailure(place, "the agent exited");
     if (performance.now() - start > MAX_STEP_MS) {
       const limit = `not healthy within ${MAX_STEP_MS / 1000} s`;
       const [news] = status === undefined ? [] : healthOf(status, place.runDir).news;
@@ -252,8 +253,8 @@ async function converged(
 function agentFailure(place: NodeLayout, what: string): NetError {
   return new NetError("unavailable", {
     tried: `start host ${place.name}`,
-    said: `${what}; end of its log: ${lastLines(place.agentLog)}`,
-    remedy: "see with `dcos-net preflight` what this machine lacks",
+    said: `${what}; last log lines: ${lastLines(place.agentLog)}`,
+    remedy: "run `dcos-net preflight` to check this machine's requirements",
   });
 }
 

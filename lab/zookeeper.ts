@@ -8,19 +8,19 @@ import { inNamespace, type LabContext } from "./lab.ts";
 import type { LabLayout } from "./layout.ts";
 import { MAX_STEP_MS } from "./limit.ts";
 
-/** On the bridge of the underlay, where all hosts reach it. */
+/** Assigned to the underlay bridge, which all hosts can reach. */
 const ADDRESS = "10.77.0.254";
 const PORT = 2181;
-/** Debian's package `zookeeper` puts its class path here. */
+/** Installed by Debian's `zookeeper` package. */
 const JAR = "/usr/share/java/zookeeper.jar";
 const POLL_MS = 50;
 /** State of a listening socket in /proc/net/tcp (include/net/tcp_states.h). */
 const LISTENING = "0A";
 
-/** What the masters of a lab with a ZooKeeper have as `overlay_store`. */
+/** The masters' `overlay_store` setting in a lab that uses ZooKeeper. */
 export const ZOOKEEPER_URL = `zk://${ADDRESS}:${PORT}/dcos-net`;
 
-/** Throws a NetError `unavailable` unless a ZooKeeper can be started here. */
+/** Throws `unavailable` unless ZooKeeper and Java are installed. */
 export function requireZooKeeper(): void {
   const missing = [
     ...(existsSync(JAR) ? [] : ["zookeeper"]),
@@ -28,11 +28,10 @@ export function requireZooKeeper(): void {
   ];
   if (missing.length === 0) return;
   const remedy = `apt-get install --no-install-recommends ${missing.join(" ")}`;
-  throw new NetError("unavailable", { tried: "start a ZooKeeper", said: `missing: ${missing.join(", ")}`, remedy });
+  throw new NetError("unavailable", { tried: "start ZooKeeper", said: `missing: ${missing.join(", ")}`, remedy });
 }
 
-/** Starts Debian's ZooKeeper on the lab's underlay, with a directory of its own, as a session that outlives this
- *  command; `bridge` gets its address. Waits until it serves. */
+/** Adds ZooKeeper's address to `bridge`, starts a detached server on the underlay and waits until it listens. */
 export async function startZooKeeper(context: LabContext, layout: LabLayout, bridge: string): Promise<void> {
   const { kernel, files } = context;
   const dir = layout.zooKeeper;
@@ -49,7 +48,7 @@ export async function startZooKeeper(context: LabContext, layout: LabLayout, bri
     ...["java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", `${dir}:${JAR}`],
     ...["org.apache.zookeeper.server.quorum.QuorumPeerMain", `${dir}/zoo.cfg`],
   ];
-  // For starting it by hand, inside the underlay's namespace, after it was stopped to see what happens.
+  // Save the command so that users can restart ZooKeeper in the underlay namespace after simulating an outage.
   files.replace(`${dir}/command`, command.join("\n"), 0o644);
   const log = openSync(`${dir}/zookeeper.log`, "a", 0o644);
   try {
@@ -83,13 +82,13 @@ async function untilListening(started: ProcessId | undefined, dir: string): Prom
   }
   const end = (readLastLines(`${dir}/zookeeper.log`, 3) ?? []).join(" | ");
   throw new NetError("unavailable", {
-    tried: "start a ZooKeeper",
-    said: `it does not serve; end of its log: ${end}`,
-    remedy: "see whether `java -version` works",
+    tried: "start ZooKeeper",
+    said: `the server is not listening; last log lines: ${end}`,
+    remedy: "check that `java -version` works",
   });
 }
 
-/** Whether anybody listens on ZooKeeper's port in the process's network namespace (proc_pid_net(5), `tcp`). */
+/** Checks for a listener on ZooKeeper's port in the process's network namespace (proc_pid_net(5), `tcp`). */
 function listens({ pid }: ProcessId): boolean {
   return ["tcp", "tcp6"].some((table) => {
     if (!existsSync(`/proc/${pid}/net/${table}`)) return false;

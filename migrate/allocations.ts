@@ -10,17 +10,19 @@ import type { LeaderStore, Term } from "../overlay/leader/store.ts";
 import { zooKeeperStore } from "../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../overlay/leader/zookeeper-url.ts";
 
-/** Silence after which ZooKeeper forgets a candidate. */
+/** ZooKeeper removes an election candidate after this session timeout. */
 const SESSION_MS = 6000;
-/** Somebody who still leads after that is no candidate of a call that was killed. */
+/** A leader that remains this long is a live master, not the stale session of a killed migration. */
 const LED_MS = 2 * SESSION_MS;
 const LIMIT_MS = 30_000;
 
 type Place = Pick<Config, "overlay_store" | "state_dir">;
 
-/** Puts what DC/OS has handed out into the store of our masters, before any of them leads; gives how many nodes were
- *  added. Nodes that are in it stay as they are. Throws a NetError: `conflict` when the store holds something else,
- *  `busy` when nodes are missing that only the leading master could add. */
+/**
+ * Imports DC/OS allocations into the overlay store before a leader is elected. Keeps existing nodes and returns the
+ * number added. Throws `conflict` if the stored data is incompatible, or `busy` if nodes are missing but a leader
+ * already controls the store.
+ */
 export async function importAllocations(place: Place, files: Files, allocations: DcosAllocations): Promise<number> {
   const { network, records } = allocations;
   if (await isStored(place, records)) return 0;
@@ -38,7 +40,7 @@ export async function importAllocations(place: Place, files: Files, allocations:
   }
 }
 
-/** True when one of our masters runs and has this node's allocation. Throws when ZooKeeper doesn't say. */
+/** Returns true if a migrated master is running and has this node's allocation. Throws if ZooKeeper is unavailable. */
 export async function isAwaited({ overlay_store: store }: Place, id: string): Promise<boolean> {
   if (store === "file") return true;
   return await within(store, async (session, path) => {
@@ -47,7 +49,7 @@ export async function isAwaited({ overlay_store: store }: Place, id: string): Pr
   });
 }
 
-/** Looks into ZooKeeper without a word to who leads: another master has brought everything already. */
+/** Checks whether another master has already imported all records, without joining the election. */
 async function isStored({ overlay_store: store }: Place, records: readonly NodeRecord[]): Promise<boolean> {
   if (store === "file") return false;
   return await within(store, async (session, path) => {
@@ -80,9 +82,9 @@ async function firstTerm(store: LeaderStore): Promise<Term> {
     if (led.signal.aborted) throw ledBy(error);
     if (!limit.aborted) throw error;
     throw new NetError("timeout", {
-      tried: "open the store of allocations",
-      said: `no answer within ${LIMIT_MS / 1000} s`,
-      remedy: "see that ZooKeeper serves, and that overlay_store names it",
+      tried: "open the allocation store",
+      said: `no response within ${LIMIT_MS / 1000} s`,
+      remedy: "check that ZooKeeper is running and that overlay_store points to it",
       cause: error,
     });
   } finally {
@@ -92,11 +94,11 @@ async function firstTerm(store: LeaderStore): Promise<Term> {
 
 function ledBy(cause: unknown): NetError {
   return new NetError("busy", {
-    tried: "add nodes that DC/OS has taken in since the first master changed over",
-    said: "one of our masters leads, and only the leader writes",
+    tried: "import nodes that joined DC/OS after the first master was migrated",
+    said: "a migrated master is the leader, and only the leader can write allocations",
     remedy:
-      "stop dcos-net-agent on the masters that have changed over, which no container notices, run this again, and " +
-      "start them again",
+      "stop dcos-net-agent on the migrated masters (containers are not affected), rerun this command, and " +
+      "start the agents again",
     cause,
   });
 }

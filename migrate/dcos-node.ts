@@ -4,23 +4,23 @@ import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { isObject } from "../lib/object.ts";
 
-/** Where DC/OS keeps the configuration of its host. */
+/** The DC/OS host configuration directory. */
 const ETC = "/opt/mesosphere/etc";
 const ROLES = "/etc/mesosphere/roles";
 const OWN_ADDRESS = "/var/lib/dcos/navstar/ip";
 const TOKEN = "/run/dcos/etc/dcos-net_auth.env";
-/** Certificates of the cluster's own authority, with which its parts know each other. */
+/** The CA certificates that DC/OS components use to authenticate each other. */
 const AUTHORITY = "/run/dcos/pki/CA/ca-bundle.crt";
 const DAEMON_CONFIG = `${ETC}/dcos-net.config.d`;
 
-/** What the files of DC/OS say of its host's network. */
+/** A host's network configuration, read from the DC/OS files. */
 export interface DcosNode {
   readonly role: Role;
-  /** IPv4 address by which the masters know it. */
+  /** The IPv4 address that identifies the host to the masters. */
   readonly address: string;
   readonly masters: readonly string[];
   readonly overlay: {
-    /** Where the overlay module in Mesos writes CNI configurations. */
+    /** The directory in which the Mesos overlay module writes CNI configurations. */
     readonly cniDir: string;
     readonly leases: string;
     /** MTU of bridges and containers. */
@@ -29,21 +29,20 @@ export interface DcosNode {
   readonly dns: {
     readonly upstreams: readonly string[];
     readonly forwardZones: Readonly<Record<string, readonly string[]>>;
-    /** Answers on every address of the host, as masters do, and not on its own only. */
+    /** The DNS server listens on all host addresses, as on masters, instead of only its dedicated addresses. */
     readonly everywhere: boolean;
   };
-  /** First and last address of named virtual IPs; undefined for those that DC/OS has by default. */
+  /** The address range for named virtual IPs. Undefined for the DC/OS default. */
   readonly vipPool: string | undefined;
-  /** `Authorization` header for Mesos; undefined when it asks for none. */
+  /** The `Authorization` header for Mesos, if required. */
   readonly token: string | undefined;
-  /** Mesos speaks TLS. */
+  /** Mesos uses TLS. */
   readonly tls: boolean;
-  /** File with the certificates of the authority that Mesos' own come from; undefined when there is none. */
+  /** Path of the CA bundle for verifying Mesos, if one exists. */
   readonly caFile: string | undefined;
 }
 
-/** Reads the host's files. Throws a NetError: `not-found` when this is no host of DC/OS, `invalid` for a file that
- *  can't be used. */
+/** Reads the DC/OS configuration. Throws `not-found` if this is not a DC/OS host, or `invalid` for a malformed file. */
 export function readDcosNode(files: Files): DcosNode {
   const role = roleOf(files);
   const address = textOf(files, OWN_ADDRESS)?.trim() ?? "";
@@ -83,12 +82,12 @@ function roleOf(files: Files): Role {
   if (roles.some((role) => role.startsWith("slave"))) return "agent";
   throw new NetError("not-found", {
     tried: "find DC/OS on this host",
-    said: `${ROLES} names no role`,
-    remedy: "run this on a master or agent of DC/OS 1.11 to 2.2; a host without DC/OS joins as the manual says",
+    said: `${ROLES} contains no role`,
+    remedy: "run this command on a DC/OS 1.11 to 2.2 master or agent; on other hosts, use `dcos-net join`",
   });
 }
 
-/** The files are Erlang's terms, of which two are looked for. */
+/** Extracts the two pool boundaries from configuration files in Erlang term syntax. */
 function vipPoolOf(files: Files): string | undefined {
   const text = files
     .list(DAEMON_CONFIG)
@@ -105,7 +104,7 @@ function vipPoolOf(files: Files): string | undefined {
   return min === undefined || max === undefined ? undefined : `${min}-${max}`;
 }
 
-/** Undefined when there is no such file. */
+/** Returns undefined if the file does not exist. */
 export function textOf(files: Files, path: string): string | undefined {
   const bytes = files.read(path);
   return bytes === undefined ? undefined : new TextDecoder().decode(bytes);
@@ -116,7 +115,11 @@ function jsonOf(files: Files, path: string): unknown {
   try {
     return text === undefined ? undefined : JSON.parse(text);
   } catch {
-    throw new NetError("invalid", { tried: `read ${path}`, said: "it isn't JSON", remedy: "repair it, or restore it" });
+    throw new NetError("invalid", {
+      tried: `read ${path}`,
+      said: "the file is not valid JSON",
+      remedy: "repair or restore the file",
+    });
   }
 }
 
@@ -135,7 +138,7 @@ function wordOf(value: unknown): string | undefined {
 function missing(path: string, what: string): NetError {
   return new NetError("not-found", {
     tried: `read ${path}`,
-    said: `it doesn't say ${what}`,
-    remedy: "write it there as DC/OS does, then run this again",
+    said: `the file does not contain ${what}`,
+    remedy: "add the value in the format that DC/OS uses, then rerun this command",
   });
 }

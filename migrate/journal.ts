@@ -19,7 +19,7 @@ const journalFile = v.looseObject({
   state: v.optional(v.unknown()),
 });
 
-/** What must be the same afterwards. */
+/** The state that the migration must preserve. */
 export interface Before {
   readonly links: readonly LivingLink[];
   /** Names and ports of virtual IPs. */
@@ -28,17 +28,16 @@ export interface Before {
   readonly state?: unknown;
 }
 
-/** What a change-over has done so far, and what was before. */
+/** The migration's progress and the original state. */
 interface Content extends Before {
   readonly version: typeof VERSION;
-  /** Names of steps. */
+  /** Names of completed steps. */
   readonly done: readonly string[];
-  /** Content of files by path; null for those that weren't there. */
+  /** Original file contents by path. Null if the file did not exist. */
   readonly saved: Readonly<Record<string, string | null>>;
 }
 
-/** The record of a change-over: with it a call that was killed is made again and goes on, and what was is brought
- *  back. */
+/** Records a migration on disk so that it can be resumed after an interruption or undone. */
 export class Journal {
   readonly #files: Files;
   readonly path: string;
@@ -50,7 +49,7 @@ export class Journal {
     this.#content = content;
   }
 
-  /** Undefined where no change-over has begun. */
+  /** Returns undefined if no migration has started. */
   static open(files: Files, stateDir: string): Journal | undefined {
     const path = pathOf(stateDir);
     const bytes = files.read(path);
@@ -61,8 +60,8 @@ export class Journal {
     if (content.version === VERSION) return new Journal(files, path, validate(journalFile, content, damaged));
     throw new NetError("unsupported", {
       tried: `read ${path}`,
-      said: "another release has written it",
-      remedy: "go on with the release that began the change-over",
+      said: "another release wrote the journal",
+      remedy: "continue with the release that started the migration",
     });
   }
 
@@ -86,13 +85,13 @@ export class Journal {
     await this.#write({ ...this.#content, done: isDone ? [...others, step] : others });
   }
 
-  /** Replaces a file, after what it held was noted, the first time. */
+  /** Replaces a file, first saving its original content unless already saved. */
   async replace(path: string, text: string, mode: number): Promise<void> {
     await this.save(path);
     await replaceDurably(this.#files, path, text, mode);
   }
 
-  /** Notes what a file holds, for {@link restore}. */
+  /** Saves a file's original content for {@link restore}. */
   async save(path: string): Promise<void> {
     if (this.#content.saved[path] !== undefined) return;
     const bytes = this.#files.read(path);
@@ -100,7 +99,7 @@ export class Journal {
     await this.#write({ ...this.#content, saved: { ...this.#content.saved, [path]: text } });
   }
 
-  /** Brings every file back that was saved. */
+  /** Restores all saved files. */
   restore(): void {
     for (const [path, text] of Object.entries(this.#content.saved)) {
       if (text === null) this.#files.remove(path);
@@ -108,12 +107,11 @@ export class Journal {
     }
   }
 
-  /** The change-over is over, or undone. */
   remove(): void {
     this.#files.remove(this.path);
   }
 
-  /** The settings that it saves may have passwords in them. */
+  /** The journal has mode 0600 because saved settings may contain passwords. */
   async #write(content: Content): Promise<void> {
     await replaceDurably(this.#files, this.path, `${JSON.stringify(content, null, 2)}\n`, 0o600);
     this.#content = content;

@@ -7,33 +7,32 @@ import { type DcosNode, textOf } from "./dcos-node.ts";
 
 const TUNNEL = "vtep1024";
 const RESOLV_CONF = "/etc/resolv.conf";
-/** Chain of the port mapper on the network that DC/OS has for containers of one host. */
+/** The port mapper's chain for the host-local DC/OS bridge network. */
 const HOST_BRIDGE_CHAIN = "UCR-DEFAULT-BRIDGE";
 const LEGACY_TABLES = "/proc/net/ip_tables_names";
 
-/** A device of the overlays as it is now: what must be the same afterwards. */
+/** The properties of an overlay interface that the migration must preserve. */
 export interface LivingLink {
   readonly name: string;
   readonly mac: string;
   readonly addresses: readonly string[];
 }
 
-/** What of DC/OS' network lives in this host's kernel and files. */
+/** The live DC/OS network state in this host's kernel and files. */
 export interface Living {
   readonly links: readonly LivingLink[];
-  /** Containers by overlay, as leases tell. */
+  /** Number of container leases per overlay. */
   readonly leases: Readonly<Record<string, number>>;
-  /** That Mesos' port mapper has opened. */
+  /** Number of host ports published by the Mesos port mapper. */
   readonly hostPorts: number;
-  /** Addresses of DC/OS' daemon in resolv.conf. */
+  /** The DC/OS daemon's addresses in resolv.conf. */
   readonly resolvers: readonly string[];
-  /** Services of IPVS. */
+  /** Number of IPVS services. */
   readonly virtualIps: number;
-  /** Tables of iptables-legacy that are in use, which nf_tables doesn't see. */
+  /** Active iptables-legacy tables, which are invisible to nf_tables. */
   readonly legacyTables: readonly string[];
 }
 
-/** Reads it; changes nothing. */
 export function readLiving(kernel: Kernel, files: Files, node: DcosNode, { overlays }: OverlayNetwork): Living {
   const names = [TUNNEL, ...overlays.flatMap(({ name }) => [bridgeName("m", name), bridgeName("d", name)])];
   return {
@@ -51,7 +50,7 @@ export function readLiving(kernel: Kernel, files: Files, node: DcosNode, { overl
   };
 }
 
-/** Addresses in a fixed order, without those that the kernel makes itself. */
+/** Returns the links with sorted addresses, excluding kernel-generated link-local ones. */
 function readLinks(kernel: Kernel, names: readonly string[]): LivingLink[] {
   const links = kernel.links().filter(({ name }) => names.includes(name));
   const addresses = kernel.addresses().filter(({ scope }) => scope !== "link");
@@ -67,13 +66,13 @@ function readLinks(kernel: Kernel, names: readonly string[]): LivingLink[] {
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** What is no longer as it was, in sentences; addresses may have come, for IPv6 is ours. */
+/** Describes removed or changed link properties. New addresses are allowed because the agent adds IPv6. */
 export function differences(before: readonly LivingLink[], after: readonly LivingLink[]): string[] {
   return before.flatMap((link) => {
     const now = after.find(({ name }) => name === link.name);
     if (now === undefined) return `${link.name} is gone`;
     const lost = link.addresses.filter((address) => !now.addresses.includes(address));
-    const mac = now.mac === link.mac ? [] : [`${link.name} has hardware address ${now.mac}, not ${link.mac}`];
+    const mac = now.mac === link.mac ? [] : [`${link.name} has MAC address ${now.mac}, not ${link.mac}`];
     return [...lost.map((address) => `${link.name} has lost ${address}`), ...mac];
   });
 }
@@ -89,7 +88,7 @@ function countServices(kernel: Kernel): number {
   try {
     return kernel.ipvs.services().length;
   } catch {
-    // A kernel without IPVS has none.
+    // The kernel does not support IPVS.
     return 0;
   }
 }

@@ -5,11 +5,13 @@ import { isObject } from "../lib/object.ts";
 import type { DcosNode } from "./dcos-node.ts";
 
 const LIMIT_MS = 10_000;
-/** Characters; 65,536 nodes take about half. */
+/** In characters. The state of 65,536 nodes takes about half of this. */
 const MAX_BODY = 128 * 1024 * 1024;
 
-/** The body of `/overlay-master/state` of the master that leads: the others know no nodes. Throws a NetError
- *  `unavailable` that says what each of them said. */
+/**
+ * Fetches `/overlay-master/state` from the leading Mesos master, the only one that lists nodes. Throws `unavailable`
+ * with each master's error if none succeeds.
+ */
 export async function readMasterState(node: DcosNode, ca: string | undefined): Promise<unknown> {
   const said: string[] = [];
   for (const master of node.masters) {
@@ -17,22 +19,21 @@ export async function readMasterState(node: DcosNode, ca: string | undefined): P
     try {
       const state = await read(url, node, ca);
       if (isObject(state) && Array.isArray(state["agents"])) return state;
-      said.push(`${master} knows no nodes`);
+      said.push(`${master} reports no nodes`);
     } catch (error) {
       said.push(`${master}: ${messageOf(error)}`);
     }
   }
   throw new NetError("unavailable", {
-    tried: "read what DC/OS has handed out",
+    tried: "read the DC/OS overlay allocations",
     said: said.join("; "),
     remedy:
-      "see that a Mesos master leads and its overlay module runs; after a change of leader it knows its nodes " +
-      "once one has registered again, within ten minutes",
+      "check that Mesos has a leader and its overlay module is running; a new leader lists nodes " +
+      "only after one has re-registered, which can take ten minutes",
   });
 }
 
-/** By node:http, because Bun's `fetch` would ask a proxy that the environment names, who knows nobody of the
- *  cluster. */
+/** Uses node:http because Bun's `fetch` honors proxy variables, and a proxy cannot reach cluster hosts. */
 async function read(url: string, { token, tls }: DcosNode, ca: string | undefined): Promise<unknown> {
   const { promise, resolve, reject } = Promise.withResolvers<string>();
   const options = {
@@ -46,7 +47,7 @@ async function read(url: string, { token, tls }: DcosNode, ca: string | undefine
     response.setEncoding("utf8");
     response.on("data", (part: string) => {
       body += part;
-      if (body.length > MAX_BODY) asked.destroy(new Error("the answer never ends"));
+      if (body.length > MAX_BODY) asked.destroy(new Error("the response is too large"));
     });
     response.on("end", () =>
       response.statusCode === 200 ? resolve(body) : reject(new Error(`status ${response.statusCode}`)),

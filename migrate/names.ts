@@ -7,22 +7,21 @@ import type { Kernel } from "../kernel/kernel.ts";
 import { equalIp, formatIp, type Ip, parseIp } from "../lib/address.ts";
 import { isObject } from "../lib/object.ts";
 
-// Between the end of one DNS server and the start of the next the kernel refuses queries, and programs take a refusal
-// by all servers for an answer. Without any word they ask again: with DC/OS' resolv.conf nine times in nine seconds.
+// While no DNS server is running, the kernel rejects queries, and clients fail as soon as all servers have rejected
+// them. Dropping queries instead makes clients retry: nine times in nine seconds with the DC/OS resolv.conf.
 
 const TABLE = "inet dcos_net_migration";
 const RESOLV_CONF = "/etc/resolv.conf";
-/** Of the time for which programs ask: a query that waits must still get its answer. */
+/** Maximum pause as a fraction of the resolver timeout, so that a final retry still succeeds. */
 const SHARE = 0.8;
 const POLL_INTERVAL_MS = 50;
-/** Entries that are waited for: enough to know that the others are there, too. */
+/** Waiting for this many virtual IPs is enough to assume that the rest are ready. */
 const MAX_VIPS = 1000;
 
 type ApiPlace = Pick<Config, "api_address" | "api_port">;
 type DnsPlace = Pick<Config, "dns" | "dns_addresses" | "dns_port">;
 
-/** The named virtual IPs with their ports, as the daemon tells that has the API's place, DC/OS' or ours; none when
- *  nobody does. */
+/** Lists named virtual IPs and ports from the DC/OS daemon or the agent. Returns an empty list if neither responds. */
 export async function namedVips({ api_address: address, api_port: port }: ApiPlace): Promise<string[]> {
   try {
     const { answer: vips } = await askAnybody({ address, port }, "/v1/vips");
@@ -31,18 +30,18 @@ export async function namedVips({ api_address: address, api_port: port }: ApiPla
       .flatMap((entry) => (isObject(entry) && isAnswered(entry) ? String(entry["vip"]) : []))
       .slice(0, MAX_VIPS);
   } catch {
-    // It has just begun, or has none.
+    // The daemon is still starting or has no virtual IPs.
     return [];
   }
 }
 
-/** Ours says of each address whether DNS has it; DC/OS' tells of those only that have a name. */
+/** The agent reports whether each address is in DNS. The DC/OS daemon lists only entries that have a name. */
 function isAnswered({ vip, addresses }: Readonly<Record<string, unknown>>): boolean {
   if (typeof vip !== "string" || !/^[^:]*[a-z][^:]*:\d+$/i.test(vip)) return false;
   return !Array.isArray(addresses) || addresses.some((each) => isObject(each) && each["inDns"] === true);
 }
 
-/** Lets queries through once somebody answers them who knows these virtual IPs, or before programs would give up. */
+/** Unblocks DNS queries once a server is listening and has these virtual IPs, or just before clients time out. */
 export async function awaitNames(kernel: Kernel, config: ApiPlace & DnsPlace, vips: readonly string[]): Promise<void> {
   const [address] = dnsAddresses(config);
   const until = performance.now() + SHARE * hostPatienceMs();
@@ -59,7 +58,7 @@ export async function awaitNames(kernel: Kernel, config: ApiPlace & DnsPlace, vi
   }
 }
 
-/** Where our agent answers names. */
+/** Returns the agent's DNS listen addresses. */
 export function dnsAddresses({ dns, dns_addresses: list }: DnsPlace): Ip[] {
   return dns === "off"
     ? []
@@ -69,7 +68,7 @@ export function dnsAddresses({ dns, dns_addresses: list }: DnsPlace): Ip[] {
         .map(parseIp);
 }
 
-/** Lets queries to these addresses wait, for as long as programs do: whoever is to resume them may be killed. */
+/** Drops DNS queries to these addresses. The block expires before clients time out, even if this process is killed. */
 export function pauseNames(kernel: Kernel, addresses: readonly Ip[]): void {
   const timeout = Math.round(SHARE * hostPatienceMs());
   const commands = ([4, 6] as const).flatMap((family) => {
@@ -94,7 +93,7 @@ function hostPatienceMs(): number {
   return patienceMs(readFileSync(RESOLV_CONF, "utf8"));
 }
 
-/** How long programs ask before they give up, by the file's servers and options, as glibc counts (res_send.c). */
+/** Returns the total resolver timeout for a resolv.conf, using glibc's algorithm (res_send.c). */
 export function patienceMs(resolvConf: string): number {
   const { servers, options } = parseResolvConf(resolvConf);
   const option = (name: string, fallback: number) =>
@@ -107,18 +106,18 @@ export function patienceMs(resolvConf: string): number {
   return 1000 * option("attempts", 2) * round.reduce((sum, each) => sum + each, 0);
 }
 
-/** Harmless when they don't wait. */
+/** Safe to call if queries are not blocked. */
 function resumeNames(kernel: Kernel): void {
   kernel.nftables.run(removal());
 }
 
-/** True when somebody has the UDP port of an address, as /proc/net/udp tells (proc(5)). */
+/** Returns true if a UDP socket is bound to the address and port, according to /proc/net/udp (proc(5)). */
 function isServed(ip: Ip, port: number): boolean {
   const lines = readFileSync(ip.family === 4 ? "/proc/net/udp" : "/proc/net/udp6", "latin1").split("\n");
   return socketRows(lines).some((row) => row.port === port && equalIp(row.ip, ip));
 }
 
-/** `delete` alone fails where there is none. */
+/** `delete` alone fails if the table does not exist. */
 function removal(): string[] {
   return [`add table ${TABLE}`, `delete table ${TABLE}`];
 }

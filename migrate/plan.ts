@@ -7,29 +7,27 @@ import { type GivenSettings, PLACES } from "./settings.ts";
 import { isOver, OUR_UNIT, RESOLV_CONF_UNITS, THEIR_UNIT, WATCHDOG } from "./steps.ts";
 import { ownRecord, type Place, type Survey } from "./survey.ts";
 
-/** Something that stands in the way, or will be otherwise, and what to do about it. */
+/** A blocker or limitation with its suggested fix. */
 export interface Remark {
   readonly what: string;
   readonly remedy: string;
 }
 
-/** What a change-over of this host will do. */
+/** The effects of migrating this host. */
 export interface MigrationPlan {
   readonly role: Role;
   readonly address: string;
-  /** Stays as it is under our agent. */
+  /** Resources that the agent adopts unchanged. */
   readonly keeps: readonly string[];
   readonly changes: readonly string[];
-  /** What can't be taken over, or not at once. */
+  /** Features that cannot be migrated, or not immediately. */
   readonly limits: readonly Remark[];
-  /** Nothing is begun as long as there is one. */
+  /** Problems that prevent the migration from starting. */
   readonly obstacles: readonly Remark[];
   readonly settings: GivenSettings;
-  /** How far a change-over has come. */
   readonly stage: "not begun" | "begun" | "done";
 }
 
-/** The plan from what was found. */
 export function planMigration(
   found: Survey,
   place: Pick<Place, "files" | "units" | "configFile" | "plugins" | "lacks">,
@@ -60,13 +58,15 @@ function keeps(found: Survey): string[] {
     ...subnets,
     ...living.links.map(({ name, addresses }) => `link ${name} with ${addresses.join(" and ") || "no address"}`),
     ...leases.map(([network, number]) => `${count(number, "container")} on network ${network}, with address and ports`),
-    ...(living.virtualIps === 0 ? [] : [`${count(living.virtualIps, "virtual IP")} of IPVS, with their connections`]),
-    `tunnels to ${count(Math.max(0, allocations.records.length - 1), "other node")}, changed over or not`,
-    ...(living.hostPorts === 0 ? [] : [`${count(living.hostPorts, "host port")}, until their containers end`]),
+    ...(living.virtualIps === 0 ? [] : [`${count(living.virtualIps, "virtual IP")} in IPVS, with their connections`]),
+    `tunnels to ${count(Math.max(0, allocations.records.length - 1), "other node")}, migrated or not`,
+    ...(living.hostPorts === 0 ? [] : [`${count(living.hostPorts, "host port")}, until their containers exit`]),
     ...(living.resolvers.length === 0
       ? []
-      : [`resolv.conf with ${living.resolvers.join(", ")}, which our agent answers`]),
-    ...(node.role === "master" ? ["Admin Router's way to /net/, 127.0.0.1:62080: the API has the same routes"] : []),
+      : [`resolv.conf with ${living.resolvers.join(", ")}, served by the dcos-net agent`]),
+    ...(node.role === "master"
+      ? ["Admin Router's route from /net/ to 127.0.0.1:62080: the API has the same routes"]
+      : []),
   ];
 }
 
@@ -79,9 +79,9 @@ function changes({ node }: Survey, { configFile, plugins }: Pick<Place, "configF
   return [
     `write ${files.join(", ")}`,
     ...(node.role === "master"
-      ? ["put what DC/OS has handed out into the store of our masters, if it isn't there"]
-      : [`put ${OWN_PLUGINS.join(", ")} into ${plugins}`]),
-    `stop ${[WATCHDOG, ...RESOLV_CONF_UNITS, THEIR_UNIT].join(", ")}, and keep them from starting`,
+      ? ["import any missing DC/OS allocations into the overlay store"]
+      : [`install ${OWN_PLUGINS.join(", ")} into ${plugins}`]),
+    `stop ${[WATCHDOG, ...RESOLV_CONF_UNITS, THEIR_UNIT].join(", ")}, and prevent them from starting`,
     `start ${OUR_UNIT}`,
   ];
 }
@@ -89,42 +89,45 @@ function changes({ node }: Survey, { configFile, plugins }: Pick<Place, "configF
 function limits({ living, dockerNetworks, node, awaited, settings }: Survey): Remark[] {
   const found: Remark[] = [
     {
-      what: "hosts that haven't changed over learn nothing of tasks that start on those that have",
-      remedy: "change the hosts over one soon after the other, and start no new services meanwhile",
+      what: "unmigrated hosts do not discover tasks that start on migrated hosts",
+      remedy: "migrate all hosts in quick succession, and do not start new services until you finish",
     },
   ];
   if (dockerNetworks.length > 0) {
     found.push({
-      what: `Docker's network ${dockerNetworks.join(", ")} stays Docker's own, with its containers`,
-      remedy: "nothing to do; for ours see the setting docker, once no container is on it",
+      what: `Docker continues to manage network ${dockerNetworks.join(", ")} and its containers`,
+      remedy: "no action is required; to use the dcos driver, enable the docker setting once the network is empty",
     });
   }
   if (living.legacyTables.length > 0) {
     found.push({
-      what: `iptables-legacy has rules in ${living.legacyTables.join(", ")}, which don't go with their containers`,
-      remedy: "host ports of containers that started before stay taken until the next boot",
+      what: `iptables-legacy has rules in ${living.legacyTables.join(", ")}, which are not removed with their containers`,
+      remedy: "reboot to release the host ports of containers that started before the migration",
     });
   }
   if (typeof awaited === "string") {
-    found.push({ what: `can't tell whether a master has changed over (${awaited})`, remedy: "see that one has" });
+    found.push({
+      what: `cannot determine whether a master has been migrated (${awaited})`,
+      remedy: "verify that at least one master is migrated",
+    });
   }
   const end = node.token === undefined ? undefined : endOfToken(node.token);
   if (end !== undefined) {
     found.push({
-      what: `the token with which this host asks Mesos ends at ${end}, and nobody renews it without DC/OS' daemon`,
-      remedy: `put SERVICE_AUTH_TOKEN= and a newer one into ${PLACES.token} before that`,
+      what: `this host's Mesos token expires at ${end} and is not renewed without the DC/OS daemon`,
+      remedy: `write SERVICE_AUTH_TOKEN= followed by a new token to ${PLACES.token} before then`,
     });
   }
   if (node.tls && !settings.mesos_ca_file) {
     found.push({
-      what: "Mesos speaks TLS here, and nothing tells whose certificates are right",
-      remedy: "name the file with its certificates in the setting mesos_ca_file before you begin",
+      what: "Mesos uses TLS, but no CA certificates are configured",
+      remedy: "set mesos_ca_file to the path of the CA bundle before you migrate",
     });
   }
   return found;
 }
 
-/** When a JSON web token ends (RFC 7519, claim `exp`); undefined for one that doesn't, or is no such token. */
+/** Returns a JSON Web Token's expiry (RFC 7519, claim `exp`), or undefined if it has none or is not a JWT. */
 function endOfToken(token: string): string | undefined {
   try {
     const claims: unknown = JSON.parse(Buffer.from(token.split(".")[1] ?? "", "base64url").toString());
@@ -137,45 +140,45 @@ function endOfToken(token: string): string | undefined {
 
 function obstacles(found: Survey, { files, units, lacks }: Pick<Place, "files" | "units" | "lacks">): Remark[] {
   const { node, config, journal } = found;
-  // Not once it has begun: then it must be possible to go on.
+  // Skip the preflight checks once the migration has started, so that it can always be resumed.
   const obstacles: Remark[] = journal === undefined ? [...lacks()] : [];
   if (ownRecord(found) === undefined) {
     obstacles.push({
-      what: `DC/OS knows no node ${node.address}`,
-      remedy: "wait until its Mesos has registered, or join it as a new host after the change-over",
+      what: `DC/OS has no allocation for node ${node.address}`,
+      remedy: "wait for the host to register with Mesos, or join it as a new host after the migration",
     });
   }
   if (found.awaited === false) {
     obstacles.push({
-      what: "no master has changed over, or none of them runs",
-      remedy: "change the masters over first; see `systemctl status dcos-net-agent` on them",
+      what: "no migrated master is running",
+      remedy: "migrate the masters first, and check `systemctl status dcos-net-agent` on them",
     });
   }
   if (files.stat(config.cluster_secret_file) === undefined) {
     obstacles.push({
-      what: `there is no ${config.cluster_secret_file}`,
+      what: `${config.cluster_secret_file} does not exist`,
       remedy:
-        "make it once with `mkdir -p /etc/dcos-net; (umask 077; head -c 32 /dev/urandom | base64 " +
+        "generate the secret once with `mkdir -p /etc/dcos-net; (umask 077; head -c 32 /dev/urandom | base64 " +
         `>${config.cluster_secret_file})\` and copy it to every host`,
     });
   }
   if (!units.isThere(OUR_UNIT)) {
-    obstacles.push({ what: `there is no ${OUR_UNIT}`, remedy: "install dcos-net with its systemd unit" });
+    obstacles.push({ what: `${OUR_UNIT} is not installed`, remedy: "install dcos-net with its systemd unit" });
   }
   return obstacles;
 }
 
-/** The plan for people. */
+/** Formats the plan for the terminal. */
 export function planLines(plan: MigrationPlan): string[] {
   const remarks = (title: string, list: readonly Remark[]) =>
     list.length === 0 ? [] : [title, ...list.map(({ what, remedy }) => `  ! ${what}: ${remedy}`)];
   return [
-    `${plan.role} ${plan.address}, change-over ${plan.stage}`,
-    "stays as it is:",
+    `${plan.role} ${plan.address}, migration ${plan.stage}`,
+    "unchanged:",
     ...plan.keeps.map((line) => `  ${line}`),
     ...(plan.changes.length === 0 ? [] : ["changes:", ...plan.changes.map((line) => `  ${line}`)]),
-    ...remarks("mind:", plan.limits),
-    ...remarks("in the way:", plan.obstacles),
+    ...remarks("warnings:", plan.limits),
+    ...remarks("blockers:", plan.obstacles),
     ...(plan.stage === "done" ? [] : [plan.obstacles.length === 0 ? "ready: dcos-net migrate apply" : "not ready"]),
   ];
 }

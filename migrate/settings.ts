@@ -1,7 +1,7 @@
 import type { Key } from "../host/config.ts";
 import type { DcosNode } from "./dcos-node.ts";
 
-/** Where the change-over writes what our agent reads. */
+/** Files that the agent reads after the migration. */
 export const PLACES = {
   secret: "/etc/dcos-net/secret",
   network: "/etc/dcos-net/overlay-network.json",
@@ -10,9 +10,10 @@ export const PLACES = {
 
 export type GivenSettings = Partial<Readonly<Record<Key, string | number>>>;
 
-/** The settings with which our agent does on this host what DC/OS' daemon did. What the operator has set already
- *  counts before them. `ipvs`: the kernel has virtual IPs of DC/OS' daemon, whose connections stay when they are taken
- *  over. */
+/**
+ * Translates the DC/OS configuration into agent settings. The operator's existing settings take precedence. Set `ipvs`
+ * if DC/OS has active IPVS services, so that the agent adopts them without breaking connections.
+ */
 export function migratedSettings(node: DcosNode, ipvs: boolean, given: GivenSettings): GivenSettings {
   const { role, address, masters, overlay, dns, token, caFile } = node;
   const scheme = node.tls ? "https" : "http";
@@ -26,9 +27,9 @@ export function migratedSettings(node: DcosNode, ipvs: boolean, given: GivenSett
     cni_dir: overlay.cniDir,
     data_dir: overlay.leases,
     overlay_mtu: overlay.mtu,
-    // Docker has a network of its own for each overlay, on which containers are.
+    // Docker already has its own network for each overlay, with containers attached.
     docker: "off",
-    // Agents look there only before they change over.
+    // Agent nodes read the store only before they migrate.
     overlay_store: `zk://${masters.map((master) => `${master}:2181`).join(",")}/dcos-net`,
     ...(role === "master"
       ? {

@@ -20,47 +20,46 @@ import type { Place, Survey } from "./survey.ts";
 
 export const OUR_UNIT = "dcos-net-agent.service";
 export const THEIR_UNIT = "dcos-net.service";
-/** Kills the daemon when names aren't answered. */
+/** Kills the DC/OS daemon if DNS queries fail. */
 export const WATCHDOG = "dcos-net-watchdog.service";
 export const RESOLV_CONF_UNITS = ["dcos-gen-resolvconf.timer", "dcos-gen-resolvconf.service"] as const;
 
-/** A master that finds none of the others waits 15 s for them before it leads. */
+/** Includes the 15 s that a master waits for missing peers before it becomes the leader. */
 const READY_MS = 90_000;
 const POLL_INTERVAL_MS = 50;
 
-/** What steps work with. */
 export interface Work {
   readonly place: Place;
   readonly found: Survey;
   readonly journal: Journal;
 }
 
-/** A part of the change-over. Both ways can be gone again after they were broken off anywhere. */
+/** A migration step. Both `apply` and `undo` must be safe to repeat after an interruption at any point. */
 export interface Step {
   /** Stored in the journal, so it must never change. */
   readonly name: string;
-  /** For people, as what was done. */
+  /** The message to print on completion. */
   readonly says: string;
-  /** The only kind of host that needs it. */
+  /** Restricts the step to hosts with this role. */
   readonly role?: Role;
-  /** Done again by each call: there may be more to do than before. */
+  /** Runs even if already completed, because new work may have appeared. */
   readonly repeats?: boolean;
   readonly apply: (work: Work) => unknown;
-  /** Absent where there is nothing to take back. */
+  /** Omitted if the step needs no rollback. */
   readonly undo?: (work: Work) => void | Promise<void>;
 }
 
-/** The steps in their order; undone in the opposite one. */
+/** Steps are applied in this order and undone in reverse. */
 export const STEPS: readonly Step[] = [
   {
     name: "settings",
-    says: "settings of our agent written",
+    says: "agent settings written",
     apply: writeSettings,
     undo: ({ journal }) => journal.restore(),
   },
   {
     name: "allocations",
-    says: "what DC/OS has handed out is in our store",
+    says: "DC/OS allocations imported",
     role: "master",
     repeats: true,
     apply: ({ place, found }) => importAllocations(found.config, place.files, found.allocations),
@@ -68,13 +67,13 @@ export const STEPS: readonly Step[] = [
   { name: "plugins", says: "CNI plugins installed", role: "agent", apply: placePlugins, undo: removePlugins },
   {
     name: "watchers",
-    says: "DC/OS' watchdog and resolv.conf generator stopped",
+    says: "DC/OS watchdog and resolv.conf generator stopped",
     apply: (work) => stopUnits(work, [WATCHDOG, ...RESOLV_CONF_UNITS]),
     undo: (work) => startUnits(work, [...RESOLV_CONF_UNITS, WATCHDOG]),
   },
   {
     name: "daemon",
-    says: "DC/OS' daemon stopped; names wait",
+    says: "DC/OS daemon stopped; DNS queries paused",
     apply(work) {
       pauseNames(work.place.kernel, dnsAddresses(work.found.config));
       stopUnits(work, [THEIR_UNIT]);
@@ -85,26 +84,26 @@ export const STEPS: readonly Step[] = [
       await removeVips(work);
     },
   },
-  { name: "agent", says: "our agent started", apply: startAgent, undo: stopAgent },
-  { name: "check", says: "everything is as it was", apply: checkHost },
+  { name: "agent", says: "dcos-net agent started", apply: startAgent, undo: stopAgent },
+  { name: "check", says: "network state verified", apply: checkHost },
 ];
 
 async function writeSettings({ place, found, journal }: Work): Promise<void> {
   const { node, allocations, settings, config } = found;
-  // One that was tried before has other settings.
+  // An agent left over from an earlier attempt would keep its old settings.
   if (place.units.isActive(OUR_UNIT)) place.units.stop(OUR_UNIT);
   const write = (path: string, value: object, mode: number) =>
     journal.replace(path, `${JSON.stringify(value, null, 2)}\n`, mode);
   if (node.role === "master") await write(PLACES.network, storedNetwork(allocations.network), 0o644);
   if (node.token !== undefined) await journal.replace(PLACES.token, `${node.token}\n`, 0o600);
-  // Allocations have this id, so that the node gets what it had.
+  // Imported allocations use this ID, so the node keeps its subnets.
   await journal.replace(`${config.state_dir}/node-id`, `${dcosNodeId(node.address)}\n`, 0o644);
   for (const name of place.files.list(config.cni_dir)) await journal.save(`${config.cni_dir}/${name}`);
-  // Last: the agent's unit starts as soon as there are settings.
+  // Write this file last, because the agent's unit can start as soon as it exists.
   await write(place.configFile, settings, hasPassword(settings) ? 0o600 : 0o644);
 }
 
-/** Without one every user may read the settings, as `dcos-net status` does. */
+/** Settings without a password stay world-readable, so that any user can run `dcos-net status`. */
 function hasPassword(settings: GivenSettings): boolean {
   return Object.values(settings).some((value) => /^\w+:\/\/[^/]*@/.test(String(value)));
 }
@@ -113,7 +112,7 @@ function placePlugins({ place }: Work): void {
   installPlugins(place.files, executable(), place.plugins, OWN_PLUGINS);
 }
 
-/** Containers that ours have connected need them at their end; they do all that DC/OS' did, too. */
+/** Keeps the plugins while attached containers still need them for DEL. They are compatible with the DC/OS plugins. */
 function removePlugins({ place }: Work): void {
   if (connected(place).length === 0 && isInstalled(place.plugins)) uninstallPlugins(place.plugins);
 }
@@ -140,7 +139,7 @@ async function startAgent({ place: { units, kernel }, found: { config }, journal
   await awaitNames(kernel, config, journal.before.vips);
 }
 
-/** Its virtual IPs balance on until DC/OS' daemon has its own. */
+/** Leaves the agent's virtual IPs active until the DC/OS daemon has programmed its own. */
 async function stopAgent({ place: { units, kernel, files }, found: { config }, journal }: Work): Promise<void> {
   pauseNames(kernel, dnsAddresses(config));
   units.stop(OUR_UNIT);
@@ -150,8 +149,10 @@ async function stopAgent({ place: { units, kernel, files }, found: { config }, j
   disown(kernel, journal.before.links);
 }
 
-/** Takes our mark off the links that were there before, or `dcos-net cleanup` would remove what DC/OS lives on; and
- *  those away that came with us, unless containers are on them. */
+/**
+ * Clears the ownership alias from pre-existing links so that `dcos-net cleanup` does not delete links that DC/OS needs.
+ * Deletes links that the agent created, unless containers are attached.
+ */
 function disown(kernel: Kernel, before: readonly LivingLink[]): void {
   const links = kernel.links();
   const operations = links.filter(isOwnLink).flatMap(({ name, index }): Operation[] => {
@@ -161,7 +162,7 @@ function disown(kernel: Kernel, before: readonly LivingLink[]): void {
   kernel.apply(operations);
 }
 
-/** Those of IPVS stay: DC/OS' daemon goes on with them. */
+/** Keeps IPVS services, which the DC/OS daemon adopts. */
 async function removeVips({ place: { kernel, files }, found: { config } }: Work): Promise<void> {
   const vips = vipResources({ config, kernel, files }).filter(({ dataplane }) => dataplane !== "ipvs");
   for (const { remove } of vips) await remove();
@@ -180,27 +181,26 @@ async function checkHost({ place, found, journal }: Work): Promise<void> {
   const lost = differences(journal.before.links, now.links);
   if (lost.length === 0) return;
   throw new NetError("conflict", {
-    tried: "take this host over",
+    tried: "migrate this host",
     said: lost.join("; "),
-    remedy: "`dcos-net migrate undo` goes back",
+    remedy: "run `dcos-net migrate undo` to roll back",
   });
 }
 
 function notReady(news: readonly string[], isAgent: boolean): NetError {
-  const first = isAgent ? "change the masters over first; " : "";
+  const first = isAgent ? "migrate the masters first; " : "";
   return new NetError("timeout", {
-    tried: "wait until our agent has taken this host over",
+    tried: "wait for the dcos-net agent to become ready",
     said: news.join("; ").slice(0, 1000),
-    remedy: `${first}run this again once that is mended, or go back with \`dcos-net migrate undo\``,
+    remedy: `${first}fix the problem and rerun this command, or roll back with \`dcos-net migrate undo\``,
   });
 }
 
-/** True when nothing is left to do. */
 export function isOver(journal: Journal): boolean {
   return STEPS.every(({ name }) => journal.isDone(name));
 }
 
-/** Runs what isn't done yet. */
+/** Runs the remaining steps. */
 export async function applySteps(work: Work, tell: (text: string) => void, steps = STEPS): Promise<void> {
   for (const { name, says, apply, role, repeats = false } of steps) {
     const isNeeded = role === undefined || role === work.found.node.role;
@@ -211,7 +211,7 @@ export async function applySteps(work: Work, tell: (text: string) => void, steps
   }
 }
 
-/** Takes back all steps, also the one that was broken off. */
+/** Undoes all completed steps and any interrupted one. */
 export async function undoSteps(work: Work, tell: (text: string) => void, steps = STEPS): Promise<void> {
   const begun = steps.findLastIndex(({ name }) => work.journal.isDone(name)) + 1;
   for (const { name, undo } of steps.slice(0, begun + 1).toReversed()) {
@@ -219,14 +219,14 @@ export async function undoSteps(work: Work, tell: (text: string) => void, steps 
       await undo?.(work);
     } catch (error) {
       throw new NetError("unavailable", {
-        tried: `take back step ${name}`,
+        tried: `undo step ${name}`,
         said: messageOf(error),
-        remedy: "run `dcos-net migrate undo` again: it goes on where it stopped",
+        remedy: "run `dcos-net migrate undo` again to resume",
         cause: error,
       });
     }
     await work.journal.note(name, false);
-    if (undo !== undefined) tell(`taken back: ${name}`);
+    if (undo !== undefined) tell(`undone: ${name}`);
   }
   work.journal.remove();
 }

@@ -15,41 +15,40 @@ import type { Units } from "./units.ts";
 
 const ENGINE_LIMIT_MS = 5000;
 
-/** The host, and where the change-over works. */
+/** The host facilities and paths that a migration uses. */
 export interface Place {
   readonly files: Files;
   readonly kernel: Kernel;
   readonly units: Units;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Where our settings are, or will be. */
+  /** Path of the agent's settings file, which may not exist yet. */
   readonly configFile: string;
-  /** Where Mesos looks for CNI plugins first. */
+  /** The first directory in the Mesos CNI plugin search path. */
   readonly plugins: string;
-  /** A file with the body of `/overlay-master/state`, instead of asking the masters. */
+  /** Path of a saved `/overlay-master/state` response to use instead of querying the masters. */
   readonly state: string | undefined;
-  /** What our agent can't do without and this machine hasn't. */
+  /** Returns the agent requirements that this host does not meet. */
   readonly lacks: () => readonly { readonly what: string; readonly remedy: string }[];
 }
 
-/** Everything that is known before anything is changed. */
+/** Host and cluster state, collected before any change. */
 export interface Survey {
   readonly node: DcosNode;
   readonly allocations: DcosAllocations;
-  /** The body that they were read from. */
+  /** The response that `allocations` was parsed from. */
   readonly state: unknown;
   readonly living: Living;
-  /** Networks of Docker that have the name of an overlay and are Docker's own. */
+  /** Docker bridge networks that are named after an overlay. */
   readonly dockerNetworks: readonly string[];
-  /** On agents: one of our masters runs and expects this node, or why that can't be told. */
+  /** On agent nodes, whether a running migrated master has this node's allocation. A string is a lookup error. */
   readonly awaited: boolean | string;
   readonly settings: GivenSettings;
   readonly config: Config;
-  /** Of a change-over that has begun. */
+  /** Present once the migration has started. */
   readonly journal: Journal | undefined;
 }
 
-/** Reads what host and cluster have. Changes nothing. Unless `isNew`, what the masters said at the beginning of a
- *  change-over is enough. */
+/** Reads host and cluster state. Unless `isNew` is set, reuses the overlay state saved in the journal. */
 export async function survey(place: Place, isNew: boolean): Promise<Survey> {
   const { files, kernel, env, configFile } = place;
   const node = readDcosNode(files);
@@ -83,12 +82,12 @@ async function askWhetherAwaited(config: Config, address: string): Promise<boole
 function givenSettings(files: Files, path: string): GivenSettings {
   const text = textOf(files, path);
   if (text === undefined) return {};
-  // Checks everything, so that what comes out is settings and nothing else.
+  // Validate the file so that the parsed JSON contains only known settings.
   readConfig({ text, file: path, env: {} });
   return JSON.parse(text);
 }
 
-/** None where there is no engine. */
+/** Returns an empty list if Docker is unavailable. */
 async function networksOfDocker(socket: string, overlays: readonly string[]): Promise<string[]> {
   try {
     const networks = await dockerEngine(socket, ENGINE_LIMIT_MS).networks();
@@ -105,12 +104,16 @@ function jsonFile(files: Files, path: string): unknown {
   try {
     if (text !== undefined) return JSON.parse(text);
   } catch (error) {
-    throw new NetError("invalid", { tried: `read ${path}`, said: messageOf(error), remedy: "save the body as it is" });
+    throw new NetError("invalid", {
+      tried: `read ${path}`,
+      said: messageOf(error),
+      remedy: "save the unmodified /overlay-master/state response",
+    });
   }
-  throw new NetError("not-found", { tried: `read ${path}`, said: "there is no such file", remedy: "name another" });
+  throw new NetError("not-found", { tried: `read ${path}`, said: "no such file", remedy: "check the path" });
 }
 
-/** The record that DC/OS has of this host; undefined when it has none. */
+/** Returns this host's DC/OS allocation record, if any. */
 export function ownRecord({ allocations: { records }, node }: Pick<Survey, "allocations" | "node">) {
   return records.find(({ id }) => id === dcosNodeId(node.address));
 }

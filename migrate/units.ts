@@ -1,23 +1,23 @@
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 
-/** The services of a host. */
+/** Controls the host's services. */
 export interface Units {
   isThere(unit: string): boolean;
   isActive(unit: string): boolean;
   start(unit: string): void;
-  /** Harmless for one that doesn't run. */
+  /** Succeeds if the unit is not running. */
   stop(unit: string): void;
-  /** Starts it with the host, or no longer. */
+  /** Enables or disables starting at boot. */
   enable(unit: string, isOn: boolean): void;
-  /** Keeps a unit from being started by whomever, as long as the file `path` is there. */
+  /** Prevents the unit from starting while the file `path` exists. */
   hold(unit: string, path: string): void;
   release(unit: string): void;
 }
 
 const DROP_INS = "/etc/systemd/system";
 
-/** The units of systemd, by its own command. */
+/** Controls systemd units through systemctl. */
 export function systemdUnits(files: Files): Units {
   const folder = (unit: string) => `${DROP_INS}/${unit}.d`;
   const dropIn = (unit: string) => `${folder(unit)}/dcos-net-migrated.conf`;
@@ -48,7 +48,7 @@ function must(verb: string, ...units: readonly string[]): void {
   throw new NetError("unavailable", {
     tried: `systemctl ${[verb, ...units].join(" ")}`,
     said: stderr.toString().trim().slice(0, 500) || `exit status ${exitCode}`,
-    remedy: `see journalctl -u ${units[0] ?? "systemd"}, then run this again: it goes on where it stopped`,
+    remedy: `see journalctl -u ${units[0] ?? "systemd"}, then rerun this command to resume`,
   });
 }
 
@@ -60,7 +60,7 @@ function run(verb: string, units: readonly string[]) {
   try {
     return Bun.spawnSync(["systemctl", verb, ...units], { stdin: "ignore", stdout: "ignore", stderr: "pipe" });
   } catch (cause) {
-    const remedy = "DC/OS' hosts have systemd; run this on the host itself, not in a container";
-    throw new NetError("unsupported", { tried: "run systemctl", said: "there is none", remedy, cause });
+    const remedy = "run this command directly on a DC/OS host with systemd, not in a container";
+    throw new NetError("unsupported", { tried: "run systemctl", said: "the command is unavailable", remedy, cause });
   }
 }

@@ -7,13 +7,13 @@ import type { Host } from "../protocol.ts";
 import { serve } from "../serve.ts";
 import { DECLINED, type Outcome, type RelayedCall } from "./wire.ts";
 
-/** The machine, which stays open from call to call. */
+/** Host facilities that stay open between calls. */
 export type SharedHost = Omit<Host, "env" | "readStdin" | "writeStdout" | "writeStderr">;
 
-/** Paths that lead elsewhere for each process. */
+/** Matches paths that resolve differently in each process. */
 const PRIVATE_PATH = /^[^/]|\/(?:self|thread-self)\/|^\/+dev\/+(?:fd|std)/;
 
-/** Carries out a call as the plugin's own process would, or declines it untouched. */
+/** Executes a relayed call as a standalone plugin would, or declines it without side effects. */
 export function serveRelayed(call: RelayedCall, shared: SharedHost): Outcome {
   const { name, env, stdin } = call;
   if (!isPluginName(name) || !suitsServer(call)) return DECLINED;
@@ -40,13 +40,15 @@ function suitsServer({ env, stdin }: RelayedCall): boolean {
   try {
     return !needsOwnProcess(parseConfig(stdin).config);
   } catch {
-    // The program says what is wrong with it.
+    // Let the standalone plugin report the error.
     return false;
   }
 }
 
-/** The server takes calls one by one, so none may wait for seconds: for another program, which is to inherit from the
- *  runtime besides, or for duplicate address detection. */
+/**
+ * The server handles calls sequentially, so it declines slow ones: duplicate address detection and external plugins.
+ * External plugins must also inherit the runtime's process state.
+ */
 function needsOwnProcess(config: ConfigObject): boolean {
   const ipam = child(config, "ipam");
   const type = optional(ipam, "type", asText);

@@ -1,6 +1,8 @@
-/* What a runtime starts under a plugin's name. It hands the call to the agent's CNI server and prints the answer; where
- * there is none, or it declines, the program itself takes over. No C library, so that one file runs on every Linux.
- * The messages: wire.ts. The reasons: docs/decisions/015-cni-relay.md. */
+/*
+ * The executable that runtimes start as a plugin. It forwards the call to the agent's CNI server and prints the
+ * response. If the server is unavailable or declines, it executes dcos-net instead. It uses no C library, so one binary
+ * runs on any distribution. See wire.ts and docs/decisions/015-cni-relay.md.
+ */
 #if defined(__x86_64__)
 enum { READ = 0, WRITE = 1, LSEEK = 8, SOCKET = 41, CONNECT = 42, SENDTO = 44, EXECVE = 59, EXIT = 231 };
 enum { READLINKAT = 267, PPOLL = 271, DUP3 = 292, MEMFD_CREATE = 319, FCNTL = 72 };
@@ -32,13 +34,13 @@ static int starts(const char *text, const char *prefix) {
   return !*prefix;
 }
 
-/* Copies a string with its zero, as far as there is room before `end`; returns the place behind it. */
+/* Copies a string and its NUL terminator, stopping at `end`. Returns the next write position. */
 static char *append(char *to, const char *end, const char *text) {
   while (to < end && (*to++ = *text++)) {}
   return to;
 }
 
-/* Becomes the program: the one that `cni install` has put beside us, or that of the package. */
+/* Executes the dcos-net binary that `cni install` placed next to the relay, or else the packaged one. */
 static void run_program(char **argv, char **env) {
   static char path[PATH_MAX + 32];
   static char missing[] = "{\"cniVersion\":\"1.1.0\",\"code\":5,\"msg\":\"cannot run dcos-net\","
@@ -51,7 +53,7 @@ static void run_program(char **argv, char **env) {
   sys(EXIT, 1, 0, 0, 0);
 }
 
-/* A connection to a server that is awake and speaks our version; -1 when there is none. */
+/* Connects to the server. Returns -1 unless it responds in time with the expected protocol version. */
 static long open_server(void) {
   static struct { short family; char path[108]; } address = {AF_UNIX, "/run/dcos-net/cni.sock"};
   struct { int fd; short events, happened; } server = {sys(SOCKET, AF_UNIX, STREAM_NONBLOCK_CLOEXEC, 0, 0), POLLIN, 0};

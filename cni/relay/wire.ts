@@ -1,36 +1,35 @@
-// What relay.c and the CNI server say to each other, one call for each connection. Numbers have 32 bits, little-endian.
+// The protocol between relay.c and the CNI server. Each connection carries one call. Integers are 32-bit little-endian.
 //
-//   server   one byte: the version of these messages
-//   relay    length of environment, length of input; the path it was started by and each CNI_ variable, all ending in a
-//            zero; standard input
-//   server   exit status, length of standard output, length of standard error; both texts; then it closes
+//   server   protocol version (one byte)
+//   relay    environment length, stdin length; argv[0] and each CNI_ variable, all NUL-terminated;
+//            stdin
+//   server   exit status, stdout length, stderr length; stdout; stderr; then closes the connection
 
-/** Plugins get no settings, so the place is fixed, as that of their locks is. */
+/** Plugins do not read the agent's settings, so this path is fixed, like their lock paths. */
 export const RELAY_SOCKET = "/run/dcos-net/cni.sock";
 export const GREETING = Uint8Array.of(1);
-/** Tells the relay that nothing was done, and that the program is to carry the call out. */
+/** The server made no changes, and the relay must run the standalone plugin. */
 export const DECLINED: Outcome = { status: 255, stdout: "", stderr: "" };
 
 const HEADER_BYTES = 8;
-/** The relay has room for 2 MiB of each part. */
+/** The relay buffers up to 2 MiB each of environment and stdin. */
 export const MAX_CALL_BYTES = HEADER_BYTES + (4 << 20);
 
-/** A call that a relay has handed over. */
 export interface RelayedCall {
-  /** The name that the relay was started by. */
+  /** The base name of the relay's argv[0]. */
   readonly name: string;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly stdin: Uint8Array;
 }
 
-/** What a process of its own would have left. */
+/** The exit status and output that a standalone plugin would have produced. */
 export interface Outcome {
   readonly status: number;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-/** Undefined while a part is still to come. */
+/** Returns undefined if the message is incomplete. */
 export function decodeCall(bytes: Buffer): RelayedCall | undefined {
   if (bytes.length < HEADER_BYTES) return undefined;
   const inputAt = HEADER_BYTES + bytes.readUInt32LE(0);

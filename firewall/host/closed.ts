@@ -1,16 +1,18 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import { type ClosedChain, readClosedChains } from "../../kernel/nft/closed.ts";
 
-/** Chains of firewalld, ufw and iptables, which the agent opens by itself. */
+/** The firewalld, ufw and iptables chains that the agent opens automatically. */
 const OPENED: readonly { readonly table: string; readonly chain: RegExp }[] = [
   { table: "firewalld", chain: /./ },
   { table: "filter", chain: /^(?:INPUT|FORWARD)$/ },
 ];
-/** A rule that names our tunnel shows that somebody has thought of us. */
+/** If a table mentions the tunnel device, assume that the operator has configured it for dcos-net. */
 const TUNNEL = "vtep";
 
-/** Chains of this host that drop what containers send, unless somebody changes them: a site's own rules, which are its
- *  own to change. With `isAgentOpening` those that the agent opens aren't among them. */
+/**
+ * Returns the chains that drop container traffic until the operator changes them. With `isAgentOpening`, excludes
+ * chains that the agent opens automatically.
+ */
 export function closedChains(kernel: Kernel, isAgentOpening: boolean): ClosedChain[] {
   return readClosedChains((action) => kernel.enter(action)).filter(({ family, table, chain }) => {
     if (isAgentOpening && OPENED.some((one) => one.table === table && one.chain.test(chain))) return false;
@@ -18,7 +20,7 @@ export function closedChains(kernel: Kernel, isAgentOpening: boolean): ClosedCha
   });
 }
 
-/** What lets containers through such a chain, as commands for a shell. */
+/** Returns shell commands that allow container traffic through the chain. */
 export function openingCommands({ family, table, chain, hook }: ClosedChain): string[] {
   const links = ['iifname "vtep*"', 'iifname "m-*"', 'iifname "d-*"'];
   const more =

@@ -7,30 +7,32 @@ import type { Opening, Port } from "./opening.ts";
 const NAME = "org.fedoraproject.FirewallD1";
 const PATH = "/org/fedoraproject/FirewallD1";
 const CONFIG_PATH = `${PATH}/config`;
-/** Where it keeps the zones that somebody has changed. */
+/** The directory in which firewalld stores customized zones. */
 const ZONE_FILES = "/etc/firewalld/zones";
-/** What comes from a link of this zone passes, wherever it goes. */
+/** This zone accepts traffic from its interfaces to any destination. */
 const TRUSTED = "trusted";
 
-/** Where it is noted what firewalld has from us, below the directory of what a node remembers. */
+/** Returns the directory of marker files that record the entries added to firewalld. */
 export function firewalldNotes(stateDirectory: string): string {
   return `${stateDirectory}/firewalld`;
 }
 
-/** The same for the bridges of podman's networks, for which no agent is needed. */
+/** Returns the marker directory for Podman bridges, which work without an agent. */
 export function podmanNotes(stateDirectory: string): string {
   return `${firewalldNotes(stateDirectory)}-podman`;
 }
 
-/** Something that a zone of firewalld has from us. */
+/** An entry that dcos-net adds to a firewalld zone. */
 interface Entry {
   readonly zone: string;
   /** The name of a link, or a port with its protocol. */
   readonly what: string | Port;
 }
 
-/** True when firewalld's rules are in the namespace of `kernel`. Its bus is the whole machine's, also for an agent in a
- *  namespace of its own, as in a lab. */
+/**
+ * Returns true if firewalld has rules in this network namespace. D-Bus cannot determine that, because the bus is shared
+ * with agents in other namespaces, such as in a lab.
+ */
 export function hasFirewalld({ nftables }: Kernel): boolean {
   return (
     nftables.chains("inet", "firewalld") !== undefined ||
@@ -38,10 +40,11 @@ export function hasFirewalld({ nftables }: Kernel): boolean {
   );
 }
 
-/** Lets `opening` through firewalld, and with `removing` takes back what `directory` says that it has from us and no
- *  longer needs. Both its present rules and its files are changed: so they outlive a reload and a restart without a
- *  gap, whether an agent runs or not. Links and ports that the operator has put somewhere stay there. Returns what was
- *  changed, in words; nothing when firewalld doesn't run. */
+/**
+ * Allows `opening` through firewalld. With `removing`, also removes obsolete entries recorded in `directory`. Updates
+ * both the runtime and permanent configuration, so entries survive reloads and restarts without the agent. Preserves
+ * the operator's own entries. Returns descriptions of the changes, or none if firewalld is not running.
+ */
 export async function openFirewalld(
   bus: DBus,
   files: Files,
@@ -60,12 +63,12 @@ export async function openFirewalld(
   const changes: string[] = [];
   for (const entry of wanted) {
     const kept = `${directory}/${fileName(entry)}`;
-    // First the note, so that nothing of ours is left when we are killed in between.
+    // Write the marker first, so that a crash cannot leave an untracked entry.
     const isNoted = files.stat(kept) !== undefined;
     if (await firewalld.hasLasting(entry)) {
       if (!(await firewalld.hasNow(entry, zones.of))) {
         await firewalld.addNow(entry);
-        changes.push(`${wordsOf(entry)} again`);
+        changes.push(`restored ${wordsOf(entry)}`);
       }
       continue;
     }
@@ -82,7 +85,7 @@ export async function openFirewalld(
   return [...changes, ...(await removeEntries(firewalld, files, directory, (name) => !names.has(name)))];
 }
 
-/** What `openFirewalld` has noted in `directory`, in words. */
+/** Describes the entries that `openFirewalld` recorded in `directory`. */
 export function firewalldEntries(files: Files, directory: string): string[] {
   return files.list(directory).flatMap((name) => {
     const entry = entryOf(name);
@@ -90,8 +93,7 @@ export function firewalldEntries(files: Files, directory: string): string[] {
   });
 }
 
-/** Takes back all that firewalld has from us. Where it doesn't run, or the bus doesn't, there are its files, which it
- *  reads when it starts. */
+/** Removes all recorded entries. Edits the zone files directly if firewalld or D-Bus is not running. */
 export async function closeFirewalld(bus: DBus | undefined, files: Files, directory: string): Promise<void> {
   const firewalld = bus && new Firewalld(bus);
   if ((await firewalld?.zones()) !== undefined && firewalld !== undefined) {
@@ -114,7 +116,7 @@ function removeFromFile(files: Files, entry: Entry | undefined): void {
   if (changed !== text) files.replace(path, changed, 0o644);
 }
 
-/** A zone's file without a link or a port, as firewalld writes them (firewalld.zone(5)): each on a line. */
+/** Removes an interface or port from a zone file. firewalld writes one element per line (firewalld.zone(5)). */
 export function withoutEntry(xml: string, what: string | Port): string {
   const element =
     typeof what === "string"
@@ -138,12 +140,12 @@ async function removeEntries(
     if (entry === undefined) continue;
     await firewalld.remove(entry);
     files.remove(`${directory}/${name}`);
-    removed.push(`no longer ${wordsOf(entry)}`);
+    removed.push(`removed ${wordsOf(entry)}`);
   }
   return removed;
 }
 
-/** The zone, then a link or a port. Neither zones nor links have a colon in their names. */
+/** Encodes an entry as a marker file name. Zone and interface names cannot contain colons. */
 function fileName({ zone, what }: Entry): string {
   return typeof what === "string" ? `link:${zone}:${what}` : `port:${zone}:${what.port}:${what.protocol}`;
 }
@@ -162,11 +164,11 @@ function wordsOf({ zone, what }: Entry): string {
 interface Zones {
   /** Link → zone. */
   readonly of: ReadonlyMap<string, string>;
-  /** Of links that are in none. */
+  /** The default zone, used for unassigned interfaces. */
   readonly fallback: string;
 }
 
-/** The few methods of firewalld that are needed (firewalld.dbus(5)). */
+/** A minimal firewalld client (firewalld.dbus(5)). */
 class Firewalld {
   readonly #bus: DBus;
 
@@ -174,7 +176,7 @@ class Firewalld {
     this.#bus = bus;
   }
 
-  /** Undefined when firewalld doesn't run. */
+  /** Returns undefined if firewalld is not running. */
   async zones(): Promise<Zones | undefined> {
     try {
       const fallback = await this.#now("", "getDefaultZone");
@@ -190,7 +192,7 @@ class Firewalld {
     }
   }
 
-  /** Whether it is in the rules; a link may also be in a zone that the operator chose. */
+  /** Checks the runtime configuration. An interface counts in any zone, since the operator may have moved it. */
   async hasNow({ zone, what }: Entry, links: Zones["of"]): Promise<boolean> {
     if (typeof what === "string") return links.has(what);
     return (await this.#now(".zone", "queryPort", zone, String(what.port), what.protocol)) === true;
@@ -201,7 +203,7 @@ class Firewalld {
     else await this.#now(".zone", "addPort", zone, String(what.port), what.protocol, 0);
   }
 
-  /** Whether it is in the files. */
+  /** Checks the permanent configuration. */
   async hasLasting({ zone, what }: Entry): Promise<boolean> {
     if (typeof what === "string") return (await this.#config("getZoneOfInterface", what)) !== "";
     return (await this.#lasting(zone, "queryPort", String(what.port), what.protocol)) === true;
@@ -212,7 +214,7 @@ class Firewalld {
     else await this.#lasting(zone, "addPort", String(what.port), what.protocol);
   }
 
-  /** Takes it out of rules and files; fine when the operator has done so. */
+  /** Removes the entry from the runtime and permanent configuration, if present. */
   async remove({ zone, what }: Entry): Promise<void> {
     const member = typeof what === "string" ? "removeInterface" : "removePort";
     const values = typeof what === "string" ? [what] : [String(what.port), what.protocol];

@@ -3,26 +3,27 @@ import type { NftRule } from "../../kernel/nft/nftables.ts";
 import type { Opening } from "./opening.ts";
 
 const TABLE = "filter";
-/** The chains that we add to the table of iptables, in the way of iptables' own names, and those that call them. */
+/** Maps built-in chains to the chains that dcos-net adds, which follow iptables naming conventions. */
 export const OWN_CHAINS = { FORWARD: "DCOS-NET", INPUT: "DCOS-NET-INPUT" } as const;
 type Caller = keyof typeof OWN_CHAINS;
-/** What Docker calls the bridges of its own networks. */
+/** Docker's bridge names. */
 const DOCKER_BRIDGES = ["docker0", "br-*"];
-/** What ufw does with packets that no rule has judged: it writes them down and refuses them. */
+/** The final ufw chains, which log and reject unmatched packets. */
 const UFW_END = /^ufw6?-(?:after-logging|reject|track)-/;
 
-/** One of iptables' own chains, as it is now. */
+/** The current state of a built-in iptables chain. */
 export interface CallingChain {
   /** The table's text, as nft lists it. */
   readonly listing: string;
   readonly rules: readonly NftRule[];
 }
 
-/** Docker sets the policy of iptables' FORWARD chain to DROP when it is the one that switches forwarding on, and
- *  ufw sets those of FORWARD and INPUT. That cuts every overlay between nodes, and containers off from their host.
- *  This lets through what `opening` says: a chain of ours, called where everybody else's rules have had their say
- *  and only the policy is left. It is made only where the policy is to drop. What goes from our bridges to one of
- *  Docker's own is left to the policy, which keeps Docker's networks apart. Returns true when something was done. */
+/**
+ * Allows `opening` through built-in chains whose policy is DROP. Returns true if anything changed.
+ * Docker sets that policy on FORWARD when it enables forwarding, and ufw sets it on FORWARD and INPUT. This blocks
+ * overlay and container-to-host traffic. The dcos-net chain runs after all other rules, so it overrides only the
+ * policy. Traffic to Docker's bridges remains subject to the policy, which preserves Docker's network isolation.
+ */
 export function openIptables(kernel: Kernel, opening: Opening): boolean {
   const commands = (["ip", "ip6"] as const).flatMap((family) => {
     const listing = kernel.nftables.table(family, TABLE);
@@ -36,8 +37,7 @@ export function openIptables(kernel: Kernel, opening: Opening): boolean {
   return commands.length > 0;
 }
 
-/** The nft commands that take our chains out of table `filter` of a family, with the rules that call them; none where there
- *  are none. */
+/** Returns the nft commands that remove any dcos-net chains, and the jumps to them, from the `filter` table. */
 export function iptablesRemovals({ nftables }: Kernel, family: "ip" | "ip6"): string[] {
   const chains = nftables.chains(family, TABLE) ?? [];
   const place = `${family} ${TABLE}`;
@@ -52,8 +52,7 @@ export function iptablesRemovals({ nftables }: Kernel, family: "ip" | "ip6"): st
   });
 }
 
-/** The nft commands that are missing for one of iptables' chains in table `filter` of a family; none when all is well.
- *  Pure. */
+/** Returns the nft commands needed to bring one built-in `filter` chain in sync. Has no side effects. */
 export function iptablesCommands(
   family: "ip" | "ip6",
   caller: Caller,
@@ -77,7 +76,7 @@ export function iptablesCommands(
   ];
 }
 
-/** Our chain comes last, but for ufw's own end. */
+/** Places the jump after all rules except ufw's final chains. */
 function callCommands(chain: string, name: string, rules: readonly NftRule[]): string[] {
   const call = rules.findLastIndex(({ target }) => target === name);
   const isEnd = ({ target }: NftRule): boolean => target !== undefined && UFW_END.test(target);

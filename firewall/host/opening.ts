@@ -1,8 +1,8 @@
-/** What the firewalls that a host has must let through, so that containers and hosts reach one another. */
+/** The container and cluster traffic that host firewalls must allow. */
 export interface Opening {
-  /** Bridges and tunnel: what comes from them or goes to them passes, in a fixed order. */
+  /** Bridges and tunnel devices, in a stable order. Traffic is allowed in both directions. */
   readonly links: readonly string[];
-  /** On which other hosts speak to this one. */
+  /** Ports that receive traffic from other nodes. */
   readonly ports: readonly Port[];
   /** Links over which other hosts are reached. */
   readonly uplinks: readonly string[];

@@ -90,8 +90,8 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
       "1 container on network dcos, with address and ports",
     ]);
     expect(plan.obstacles.map(({ what }) => what)).to.deep.equal([
-      "no master has changed over, or none of them runs",
-      "there is no /etc/dcos-net/secret",
+      "no migrated master is running",
+      "/etc/dcos-net/secret does not exist",
     ]);
     // The remedy as it says, but for the copies.
     const [, command] = /`(.*)`/.exec(plan.obstacles[1]?.remedy ?? "") ?? [];
@@ -110,7 +110,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
 
   it("loses no request, and every address stays, host by host", async () => {
     for (const host of cluster.hosts) {
-      expect(await manual(host, "dcos-net migrate apply")).to.include("everything is as it was");
+      expect(await manual(host, "dcos-net migrate apply")).to.include("network state verified");
       expect(await everywhere(addressesOf)).to.deep.equal(addresses);
       await expectTraffic();
     }
@@ -202,7 +202,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
       await cluster.machine(host).run(["timeout", "-s", "KILL", moment, "dcos-net", "migrate", verb]);
       const { code, stderr } = await cluster.machine(host).run(["dcos-net", "migrate", verb]);
       // What was over before it was killed can't be undone again, and an agent waits for a master.
-      const refusals = /this host has not been migrated|no master has changed over/;
+      const refusals = /this host has not been migrated|no migrated master is running/;
       if (code !== 0) expect(stderr, `${verb} on ${host.address} after ${moment} s`).to.match(refusals);
       expect(await everywhere(addressesOf), `${verb} on ${host.address} after ${moment} s`).to.deep.equal(addresses);
       await expectTraffic(true);

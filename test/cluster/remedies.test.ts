@@ -29,12 +29,12 @@ describeLab("what messages say to do in a cluster", function () {
   };
 
   it("brings up a lab that isn't, and takes down one that is in the way", async () => {
-    const absent = await fails(labs.run("lab", "status", "--lab", "two"), "bring it up with");
+    const absent = await fails(labs.run("lab", "status", "--lab", "two"), "start the lab with");
     const [up = []] = commandsIn(absent);
     await labs.ok(...up, "--nodes", "1");
     const [down = []] = commandsIn(await fails(labs.run(...up), "take it down with"));
     await labs.ok(...down);
-    await fails(labs.run(...down), "name one of them with --lab");
+    await fails(labs.run(...down), "select a lab with --lab");
   });
 
   it("stops a container whose name is wanted, and finds host and overlay", async () => {
@@ -43,12 +43,12 @@ describeLab("what messages say to do in a cluster", function () {
     await labs.ok(...run, ...sleep);
     const [stop = []] = commandsIn(await fails(labs.run(...run, ...sleep), "stop it with"));
     await labs.ok(...stop);
-    const { stderr: hosts } = await fails(labs.run(...run, "--node", "7", ...sleep), "name one of them with --node");
+    const { stderr: hosts } = await fails(labs.run(...run, "--node", "7", ...sleep), "select a host with --node");
     const { stderr: overlays } = await fails(
       labs.run(...run, "--overlay", "x", ...sleep),
-      "name one of them with --overlay",
+      "select an existing overlay with --overlay",
     );
-    const [host = "", overlay = ""] = [/it has (\w+)/.exec(hosts)?.[1], /has: (\w+)/.exec(overlays)?.[1]];
+    const [host = "", overlay = ""] = [/the lab has (\w+)/.exec(hosts)?.[1], /has: (\w+)/.exec(overlays)?.[1]];
     await labs.ok(...run, "--node", host, "--overlay", overlay, ...sleep);
   });
 

@@ -43,7 +43,9 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     await node.changeCluster({ ...CLUSTER, overlays: [...CLUSTER.overlays, extra, only6] });
     await node.until("the new network is there", async () => (await node.networks()).includes("extra"));
     if (engine.release < 28) {
-      await node.until("the agent says what is missing", async () => (await node.logs()).includes("only6 has no IPv4"));
+      await node.until("the agent says what is missing", async () =>
+        (await node.logs()).includes("only6 is IPv6-only"),
+      );
     } else {
       await node.until("IPv6 suffices", async () => (await node.networks()).includes("only6"));
       await node.run("six", "--network", "only6");
@@ -57,7 +59,9 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     await node.until("the overlay is gone", async () => {
       return (await node.machine.run(["ip", "link", "show", "m-extra"])).code !== 0;
     });
-    await node.until("the agent says why the network stays", async () => (await node.logs()).includes("extra stays"));
+    await node.until("the agent says why the network stays", async () =>
+      (await node.logs()).includes("extra belongs to a deleted overlay"),
+    );
     expect(await node.networks()).to.include("extra");
     await node.docker("rm", "--force", "web");
     await node.until("the network is gone", async () => !(await node.networks()).includes("extra"));

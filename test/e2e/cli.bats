@@ -233,7 +233,7 @@ as_root() {
   "$PROGRAM" lab up --nodes 1
   run "$PROGRAM" lab run --node 2 --name a -- true
   [ "$status" -eq 1 ]
-  [[ "$output" == *"it has n1"* ]]
+  [[ "$output" == *"the lab has n1"* ]]
   run "$PROGRAM" lab run --node 1 --name a --overlay none -- true
   [ "$status" -eq 1 ]
   [[ "$output" == *"host n1 has: dcos"* ]]
@@ -241,5 +241,5 @@ as_root() {
   [ "$status" -eq 1 ]
   run "$PROGRAM" lab status --lab other
   [ "$status" -eq 1 ]
-  [[ "$output" == *"there are: lab"* ]]
+  [[ "$output" == *"existing labs: lab"* ]]
 }

@@ -125,7 +125,7 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
 
   it("can be killed in the middle of an ADD, which the program then makes; the agent starts another", async () => {
     const line = await addDuring(`kill -KILL ${SERVER}`);
-    expect(line.notes).to.deep.equal(["begun again: the CNI server ended during the call"]);
+    expect(line.notes).to.deep.equal(["retried: the CNI server exited during the call"]);
     await isServed();
   });
 

@@ -129,12 +129,12 @@ const REFUSED: Readonly<Record<string, Case>> = {
   "a name that is a number": {
     stdin: named(5),
     differs: "own words",
-    ours: { ...CODE_6, msg: "cannot read name: it is 5; give a string" },
+    ours: { ...CODE_6, msg: "cannot read name: the value is 5; specify a string" },
   },
   "a version that is a number": {
     stdin: named("n", { cniVersion: 1 }),
     differs: "own words",
-    ours: { ...CODE_6, msg: "cannot read cniVersion: it is 1; give a string" },
+    ours: { ...CODE_6, msg: "cannot read cniVersion: the value is 1; specify a string" },
   },
   "a bad id and a bad name": {
     env: { CNI_CONTAINERID: "-" },

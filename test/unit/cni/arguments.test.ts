@@ -33,14 +33,14 @@ describe("parseArguments", () => {
     ["IgnoreUnknown=maybe", 'CNI_ARGS: error parsing value of pair "IgnoreUnknown=maybe"'],
   ];
   for (const [text, message] of refused) {
-    it(`refuses ${JSON.stringify(text)}, naming the variable`, () => {
+    it(`rejects ${JSON.stringify(text)}, naming the variable`, () => {
       const error = cniErrorOf(() => parseArguments(text, KNOWN));
       expect(error.code).to.equal(4);
       expect(error.message).to.equal(message);
     });
   }
 
-  it("gives back every pair of known keys", () => {
+  it("returns every pair with a known key", () => {
     const value = fc.string().filter((text) => !/[=;]/.test(text));
     fc.assert(
       fc.property(fc.dictionary(fc.constantFrom(...KNOWN), value), (pairs) => {

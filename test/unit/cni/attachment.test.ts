@@ -39,7 +39,7 @@ describe("readAttachments", () => {
     [one, { containerID: 5, ifname: "eth0" }],
   ];
   for (const list of malformed) {
-    it(`refuses ${JSON.stringify(list)}`, () => {
+    it(`rejects ${JSON.stringify(list)}`, () => {
       const error = netErrorOf(() => read({ "cni.dev/valid-attachments": list }));
       expect(error.code).to.equal("invalid");
       expect(error.message).to.contain("cni.dev/valid-attachments");

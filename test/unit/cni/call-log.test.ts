@@ -26,7 +26,7 @@ describe("logCall", () => {
   });
   afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-  it("makes the directory and the file on demand and appends one line a call", () => {
+  it("creates the directory and file on demand and appends one line per call", () => {
     const path = join(directory, "a", "b", "cni.log");
     logCall(linuxFiles, CLOCK, path, LINE, undefined);
     logCall(linuxFiles, CLOCK, path, LINE, new CniError(7, "two\nlines"));
@@ -36,7 +36,7 @@ describe("logCall", () => {
     expect(statSync(path).mode & 0o137).to.equal(0);
   });
 
-  it("leaves out what was not known", () => {
+  it("omits unknown fields", () => {
     const { files, appended } = appendOnlyFiles();
     logCall(files, CLOCK, "/log", LINE, undefined);
     expect(JSON.parse(appended.get("/log") ?? "")).not.to.have.any.keys(
@@ -48,14 +48,14 @@ describe("logCall", () => {
     );
   });
 
-  it("cuts text that another program may have made long", () => {
+  it("truncates long text from other programs", () => {
     const { files, appended } = appendOnlyFiles();
     const long = "x".repeat(100_000);
     logCall(files, CLOCK, "/log", { ...LINE, container: long, notes: [long] }, new CniError(7, long, long));
     expect(appended.get("/log")?.length).to.be.lessThan(10_000);
   });
 
-  it("passes a failure of the file system on when the directory is not what is missing", () => {
+  it("propagates file errors other than a missing directory", () => {
     const { files } = appendOnlyFiles();
     const append = () => {
       throw new NetError("io", { tried: "append", errno: "ENOSPC" });

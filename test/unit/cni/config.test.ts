@@ -29,7 +29,7 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const section = (fields: Record<string, unknown>, at = ""): ConfigObject => ({ at, fields });
 
 describe("parseConfig", () => {
-  it("keeps the text as it came, for delegated plugins", () => {
+  it("preserves the raw text for delegated plugins", () => {
     const text = ' {"name": "n",\n "unknown": [1, {"A": null}]} ';
     const parsed = parseConfig(bytes(text));
     expect(parsed.text).to.equal(text);
@@ -53,14 +53,14 @@ describe("parseConfig", () => {
     '{"a":}',
   ];
   for (const text of bad) {
-    it(`refuses ${JSON.stringify(text)} with code 6`, () => {
+    it(`rejects ${JSON.stringify(text)} with code 6`, () => {
       const error = cniErrorOf(() => parseConfig(bytes(text)));
       expect(error.code).to.equal(6);
       expect(error.message).to.match(/^cannot decode network config: /);
     });
   }
 
-  it("refuses nesting that no configuration has, however deep", () => {
+  it("rejects excessive nesting at any depth", () => {
     for (const depth of [33, 10_000, 400_000]) {
       const text = `{"a":${"[".repeat(depth)}${"]".repeat(depth)}}`;
       expect(cniErrorOf(() => parseConfig(bytes(text))).code).to.equal(6);
@@ -68,7 +68,7 @@ describe("parseConfig", () => {
     expect(parseConfig(bytes(`{"a":${"[".repeat(31)}${"]".repeat(31)}}`)).config.fields).to.have.property("a");
   });
 
-  it("never throws anything but code 6, whatever the bytes", () => {
+  it("throws only code 6 for arbitrary input", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (random) => {
         expect(cniErrorOf(() => parseConfig(new Uint8Array([0x7b, ...random, 0x22]))).code).to.equal(6);
@@ -83,7 +83,7 @@ describe("parseConfig", () => {
 });
 
 describe("parseObject", () => {
-  it("names what it could not decode", () => {
+  it("identifies the input in decoding errors", () => {
     expect(cniErrorOf(() => parseObject("[]", "the result of x")).message).to.equal(
       "cannot decode the result of x: [] is not an object",
     );
@@ -97,16 +97,16 @@ describe("field", () => {
     }
   });
 
-  it("prefers the exact spelling, wherever it stands", () => {
+  it("prefers an exact match in any position", () => {
     expect(field(section({ NAME: "b", name: "a" }), "name")).to.equal("a");
     expect(field(section({ name: "a", NAME: "b" }), "name")).to.equal("a");
   });
 
-  it("takes the last of other spellings", () => {
+  it("falls back to the last case-insensitive match", () => {
     expect(field(section({ NAME: "b", Name: "c" }), "name")).to.equal("c");
   });
 
-  it("takes null and the empty string as absent", () => {
+  it("treats null and the empty string as absent", () => {
     expect(field(section({ a: null }), "a")).to.equal(undefined);
     expect(field(section({ a: "" }), "a")).to.equal(undefined);
     expect(field(section({ "": 5 }), "a")).to.equal(undefined);
@@ -114,14 +114,14 @@ describe("field", () => {
     expect(field(section({ a: 0, b: false }), "b")).to.equal(false);
   });
 
-  it("finds no member of JavaScript's own", () => {
+  it("ignores inherited object properties", () => {
     for (const key of ["constructor", "toString", "__proto__", "hasOwnProperty"]) {
       expect(field(section({}), key)).to.equal(undefined);
     }
     expect(field(section(JSON.parse('{"__proto__":5}')), "__proto__")).to.equal(5);
   });
 
-  it("finds every key in any change of case", () => {
+  it("finds keys in any letter case", () => {
     const key = fc.stringMatching(/^[a-zA-Z]{1,12}$/);
     fc.assert(
       fc.property(key, fc.array(fc.boolean()), (name, upper) => {
@@ -141,8 +141,8 @@ describe("decoders", () => {
     ["the least number", asInteger(1, 5), 1, 1],
     ["the greatest number", asInteger(1, 5), 5, 5],
     ["a word in any case", asWord(["tcp", "udp"]), "TCP", "tcp"],
-    ["a hardware address in lower case", asMac, "C2:11:22:33:44:5F", "c2:11:22:33:44:5f"],
-    ["a hardware address with dashes", asMac, "c2-11-22-33-44-55", "c2:11:22:33:44:55"],
+    ["a MAC address in lower case", asMac, "C2:11:22:33:44:5F", "c2:11:22:33:44:5f"],
+    ["a MAC address with dashes", asMac, "c2-11-22-33-44-55", "c2:11:22:33:44:55"],
     ["a list", arrayOf(asText), ["a", "b"], ["a", "b"]],
   ];
   for (const [what, decode, value, expected] of accepted) {
@@ -166,25 +166,23 @@ describe("decoders", () => {
     ["an IP address such as", asIp, ["10.1.0", "10.1.0.5/16", "01.1.1.1", "::1%lo", 5]],
     ["a CIDR address such as", asPrefix, ["10.1.0.0", "10.1.0.0/33", "10.1.0.0/", "x/8", 8]],
     ["an IP address, with or without", asIpOrPrefix, ["10.1.0.0/33", "x", 5]],
-    [
-      "a unicast hardware address",
-      asMac,
-      ["01:00:00:00:00:01", "00:00:00:00:00:00", "02:42:0a:01:00", "02420a010005", 5],
-    ],
+    ["a unicast MAC address", asMac, ["01:00:00:00:00:01", "00:00:00:00:00:00", "02:42:0a:01:00", "02420a010005", 5]],
     ["a list", arrayOf(asText), ["a", { length: 1 }, 5]],
     ["an object", asObject, [[], "a", 5, true]],
   ];
   for (const [expected, decode, values] of refused) {
     for (const value of values) {
-      it(`ask for ${expected} when given ${JSON.stringify(value)}`, () => {
+      it(`require ${expected} when given ${JSON.stringify(value)}`, () => {
         const error = netErrorOf(() => decode(value, "ipam.key"));
         expect(error.code).to.equal("invalid");
-        expect(error.message).to.contain(`cannot read ipam.key: it is ${JSON.stringify(value)}; give ${expected}`);
+        expect(error.message).to.contain(
+          `cannot read ipam.key: the value is ${JSON.stringify(value)}; specify ${expected}`,
+        );
       });
     }
   }
 
-  it("cut a huge value in their message", () => {
+  it("truncate large values in error messages", () => {
     expect(netErrorOf(() => asFlag("x".repeat(100_000), "k")).message.length).to.be.lessThan(300);
   });
 });
@@ -192,15 +190,17 @@ describe("decoders", () => {
 describe("optional, required, child and listOf", () => {
   const config = section({ ipam: { Ranges: [[{ subnet: 5 }]] }, empty: "" });
 
-  it("name the whole path of a bad value", () => {
+  it("report the full path of an invalid value", () => {
     const ranges = arrayOf(arrayOf((value, at) => required(asObject(value, at), "subnet", asPrefix)));
     const error = netErrorOf(() => optional(child(config, "ipam"), "ranges", ranges));
-    expect(error.message).to.contain("cannot read ipam.ranges[0][0].subnet: it is 5");
+    expect(error.message).to.contain("cannot read ipam.ranges[0][0].subnet: the value is 5");
   });
 
-  it("answer undefined, an error, an empty object and an empty list for what is absent", () => {
+  it("handle a missing key with undefined, an error, an empty object and an empty list", () => {
     expect(optional(config, "empty", asText)).to.equal(undefined);
-    expect(netErrorOf(() => required(config, "empty", asText)).message).to.equal("cannot read empty: it is missing");
+    expect(netErrorOf(() => required(config, "empty", asText)).message).to.equal(
+      "cannot read empty: the key is missing",
+    );
     expect(child(config, "none")).to.deep.equal({ at: "none", fields: {} });
     expect(listOf(config, "none", asText)).to.deep.equal([]);
   });

@@ -47,7 +47,7 @@ describe("a delegated plugin", () => {
     return callPlugin(delegating, { env, stdin: CONFIG, files: { stat: (path) => linuxFiles.stat(path) } });
   }
 
-  it("gets the configuration unchanged and the environment of the caller", () => {
+  it("receives the caller's unmodified configuration and environment", () => {
     install(`cat > in; env > env; echo '${RESULT}'`);
     expect(JSON.parse(run("ADD").stdout)).to.deep.equal(JSON.parse(RESULT));
     expect(content("in")).to.equal(CONFIG);
@@ -59,13 +59,13 @@ describe("a delegated plugin", () => {
     ]);
   });
 
-  it("gets another configuration when the caller gives one", () => {
+  it("receives an overridden configuration", () => {
     install(`cat > in; echo '${RESULT}'`);
     run("ADD", { stdin: "{}" });
     expect(content("in")).to.equal("{}");
   });
 
-  it("is asked for the verb alone when nothing failed", () => {
+  it("runs only the requested verb on success", () => {
     install(`echo $CNI_COMMAND >> verbs; echo '${RESULT}'`);
     expect(run("ADD").exitCode).to.equal(0);
     expect(run("DEL")).to.include({ exitCode: 0, stdout: "" });
@@ -82,18 +82,18 @@ describe("a delegated plugin", () => {
     expect(run("ADD").stderr).to.equal("warning\n");
   });
 
-  it("has its error passed on with its own code, after its DEL was run", () => {
+  it("is rolled back with DEL on failure and keeps its error code", () => {
     const refuse = `echo '{"code":11,"msg":"busy","details":"d"}'; exit 1`;
     install(`echo $CNI_COMMAND >> verbs; [ $CNI_COMMAND = DEL ] || { ${refuse}; }`);
     expect(errorOf(run("ADD"))).to.deep.equal({ cniVersion: "1.0.0", code: 11, msg: "busy", details: "d" });
     expect(content("verbs")).to.equal("ADD\nDEL\n");
   });
 
-  it("has the failure of that DEL noted, not reported instead", () => {
+  it("keeps its ADD error if the rollback also fails", () => {
     install(`echo '{"code":11,"msg":"'$CNI_COMMAND' failed"}'; exit 1`);
     const outcome = run("ADD");
     expect(errorOf(outcome)).to.include({ code: 11, msg: "ADD failed" });
-    expect(outcome.log[0]?.["notes"]).to.deep.equal(["DEL of ours after its failed ADD failed too: DEL failed"]);
+    expect(outcome.log[0]?.["notes"]).to.deep.equal(["DEL of ours failed while rolling back its ADD: DEL failed"]);
   });
 
   it("is run once for DEL, whose failure is reported", () => {
@@ -106,7 +106,7 @@ describe("a delegated plugin", () => {
     ["fails silently", "exit 1", 117, "failed with no error message"],
     ["fails with text on standard error", "echo boom >&2; exit 1", 117, 'failed: "boom"'],
     ["fails with something else than JSON", "echo boom; exit 1", 117, "cannot decode the error"],
-    ["fails with an error without a code", "echo '{}'; exit 1", 117, "cannot read the error.code: it is missing"],
+    ["fails with an error without a code", "echo '{}'; exit 1", 117, "cannot read the error.code: the key is missing"],
     ["succeeds without a result", "exit 0", 6, "cannot decode the result of ours"],
     ["succeeds with half a result", `echo '{"ips":[{'`, 6, "cannot decode the result of ours"],
     [
@@ -115,7 +115,7 @@ describe("a delegated plugin", () => {
       7,
       "cannot read the result of ours.ips[0].address",
     ],
-    ["is killed", "kill -9 $$", 5, "it was killed by SIGKILL"],
+    ["is killed", "kill -9 $$", 5, "the plugin was killed by SIGKILL"],
   ];
   for (const [what, script, code, message] of broken) {
     it(`that ${what} is reported with code ${code}`, () => {
@@ -126,15 +126,15 @@ describe("a delegated plugin", () => {
     });
   }
 
-  it("that prints without end is killed together with its children", () => {
+  it("is killed with its children if it exceeds the output limit", () => {
     install("sleep 600 & echo $! > child; exec yes");
     const error = errorOf(run("DEL"));
     expect(error.code).to.equal(5);
-    expect(error.msg).to.contain("it printed more than 1048576 bytes and was killed");
+    expect(error.msg).to.contain("the plugin printed more than 1048576 bytes and was killed");
     expect(isRunning(content("child"))).to.equal(false);
   });
 
-  it("that does not end is killed together with its children", () => {
+  it("is killed with its children if it times out", () => {
     install("sleep 600 & echo $! > child; sleep 600");
     // On a busy machine, the limit can expire before the plugin has forked.
     let timeLimitMs = 0;
@@ -145,11 +145,11 @@ describe("a delegated plugin", () => {
       return errorOf(outcome);
     });
     expect(error.code).to.equal(11);
-    expect(error.msg).to.contain(`it did not end within ${timeLimitMs / 1000} s and was killed`);
+    expect(error.msg).to.contain(`the plugin did not exit within ${timeLimitMs / 1000} s and was killed`);
     expect(isRunning(content("child"))).to.equal(false);
   });
 
-  it("is found in the first directory that has it, through a symbolic link too, and never outside", () => {
+  it("resolves to the first file or symlink in CNI_PATH and never outside it", () => {
     const first = join(directory, "first");
     mkdirSync(join(first, "ours"), { recursive: true });
     const path = install("");
@@ -170,7 +170,7 @@ describe("a delegated plugin", () => {
     }
   });
 
-  it("that may not be executed is an error that names it", () => {
+  it("is named in the error if it is not executable", () => {
     chmodSync(install(""), 0o644);
     const error = errorOf(run("DEL"));
     expect(error.code).to.equal(5);
@@ -178,11 +178,11 @@ describe("a delegated plugin", () => {
   });
 });
 
-/** True for a process that still runs after all the time that the kernel may need to carry out a SIGKILL. */
+/** Returns true if the process is still running after enough time for SIGKILL to take effect. */
 function isRunning(pid: string): boolean {
   const path = `/proc/${pid.trim()}/stat`;
   for (let tries = 0; tries < HANG_MS / 10; tries++) {
-    // Z and X: dead, but its parent hasn't taken note yet.
+    // States Z and X mean that the process has exited but has not been reaped.
     if (!existsSync(path) || / [ZX] /.test(readFileSync(path, "utf8"))) return false;
     Bun.sleepSync(10);
   }

@@ -11,12 +11,12 @@ import { cniErrorOf, ENVIRONMENT } from "../../support/cni-host.ts";
 const read = (changes: Record<string, string | undefined>) => readEnvironment({ ...ENVIRONMENT, ...changes });
 
 describe("readEnvironment", () => {
-  it("answers nothing without CNI_COMMAND or with an empty one", () => {
+  it("returns undefined if CNI_COMMAND is missing or empty", () => {
     expect(read({ CNI_COMMAND: undefined })).to.equal(undefined);
     expect(read({ CNI_COMMAND: "" })).to.equal(undefined);
   });
 
-  it("reads what Mesos gives, which has no CNI_ARGS", () => {
+  it("accepts the Mesos environment, which has no CNI_ARGS", () => {
     const id = "bb2ee976-1483-40a7-adaa-94de0dd602af.11e75071-26bf-41ee-9f31-eaa3ede1b64f";
     expect(read({ CNI_CONTAINERID: id, CNI_PATH: "/a::/b", PATH: "/bin" })).to.deep.equal({
       verb: "ADD",
@@ -37,7 +37,7 @@ describe("readEnvironment", () => {
     ["STATUS", "CNI_PATH"],
   ];
   for (const [verb, names] of missing) {
-    it(`reports all variables that ${verb} misses at once, empty ones too`, () => {
+    it(`reports all missing or empty variables for ${verb} together`, () => {
       for (const env of [{ CNI_COMMAND: verb }, { CNI_COMMAND: verb, CNI_PATH: "", CNI_IFNAME: "" }]) {
         const error = cniErrorOf(() => readEnvironment(env));
         expect(error.code).to.equal(4);
@@ -57,14 +57,14 @@ describe("readEnvironment", () => {
     });
   });
 
-  it("judges the container id and the interface name only for verbs that need them", () => {
+  it("validates the container id and the interface name only for verbs that need them", () => {
     const bad = { CNI_CONTAINERID: "-", CNI_IFNAME: ".." };
     expect(read({ ...bad, CNI_COMMAND: "GC" })?.verb).to.equal("GC");
     expect(cniErrorOf(() => read({ ...bad, CNI_COMMAND: "DEL" })).message).to.contain("containerID");
     expect(cniErrorOf(() => read({ CNI_IFNAME: "..", CNI_COMMAND: "DEL" })).message).to.contain("interface name");
   });
 
-  it("knows CNI_NETNS_OVERRIDE as 1 and as true in any case", () => {
+  it("accepts 1 and case-insensitive true for CNI_NETNS_OVERRIDE", () => {
     for (const on of ["1", "true", "TRUE", "True"])
       expect(read({ CNI_NETNS_OVERRIDE: on })?.netnsOverride).to.equal(true);
     for (const off of ["", "0", "yes", "11"]) expect(read({ CNI_NETNS_OVERRIDE: off })?.netnsOverride).to.equal(false);
@@ -87,7 +87,7 @@ describe("checkContainerId", () => {
     ["a".repeat(NAME_LIMIT + 1), 4, "containerID is too long"],
   ];
   for (const [id, code, message] of refused) {
-    it(`refuses ${JSON.stringify(id.slice(0, 20))} with code ${code}`, () => {
+    it(`rejects ${JSON.stringify(id.slice(0, 20))} with code ${code}`, () => {
       expect(cniErrorOf(() => checkContainerId(id))).to.include({ code, message });
     });
   }
@@ -102,7 +102,7 @@ describe("checkNetworkName", () => {
     ["n".repeat(NAME_LIMIT + 1), "network name is too long"],
   ];
   for (const [name, message] of refused) {
-    it(`refuses ${JSON.stringify(name.slice(0, 20))} with code 7`, () => {
+    it(`rejects ${JSON.stringify(name.slice(0, 20))} with code 7`, () => {
       expect(cniErrorOf(() => checkNetworkName(name))).to.include({ code: 7, message });
     });
   }
@@ -128,11 +128,11 @@ describe("checkInterfaceName", () => {
     ["a\u2003b", characters],
   ];
   for (const [name, message] of refused) {
-    it(`refuses ${JSON.stringify(name)}`, () => {
+    it(`rejects ${JSON.stringify(name)}`, () => {
       expect(cniErrorOf(() => checkInterfaceName(name))).to.include({ code: 4, message });
     });
   }
-  it("accepts what Linux accepts", () => {
+  it("accepts valid Linux interface names", () => {
     for (const name of ["eth0", "a", "a23456789012345", "äöü", "lo", "eth0.5", "@x"]) checkInterfaceName(name);
   });
 });

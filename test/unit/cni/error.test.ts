@@ -19,30 +19,30 @@ describe("toCniError", () => {
     unsupported: 2,
   };
   for (const [code, number] of Object.entries(numbers)) {
-    it(`numbers ${code} as ${number}`, () => {
+    it(`maps ${code} to ${number}`, () => {
       expect(toCniError(new NetError(code as ErrorCode, { tried: "x" }), "ADD").code).to.equal(number);
     });
   }
 
-  it("says what was tried and what the other side said, and gives the remedy as details", () => {
+  it("puts the operation and cause in the message and the remedy in the details", () => {
     const error = toCniError(new NetError("kernel", { tried: "add link x", said: "EPERM", remedy: "be root" }), "ADD");
     expect(error.message).to.equal("cannot add link x: EPERM");
     expect(error.details).to.equal("be root");
   });
 
-  it("answers 50 to STATUS for all that keeps a node from serving ADD", () => {
+  it("returns code 50 from STATUS for errors that block ADD", () => {
     for (const code of ["busy", "exhausted", "timeout", "unavailable"] as const) {
       expect(toCniError(new NetError(code, { tried: "x" }), "STATUS").code).to.equal(50);
     }
     expect(toCniError(new NetError("invalid", { tried: "x" }), "STATUS").code).to.equal(7);
   });
 
-  it("passes a CniError on as it is", () => {
+  it("returns a CniError unchanged", () => {
     const error = new CniError(3, "gone");
     expect(toCniError(error, "DEL")).to.equal(error);
   });
 
-  it("reports all of several errors under the code of the first", () => {
+  it("combines multiple errors under the first error's code", () => {
     const errors = [new NetError("conflict", { tried: "a", remedy: "r" }), new Error("b")];
     expect(toCniError(new AggregateError(errors), "GC")).to.include({
       code: 112,
@@ -51,7 +51,7 @@ describe("toCniError", () => {
     });
   });
 
-  it("calls everything else internal, whatever was thrown", () => {
+  it("treats any other thrown value as an internal error", () => {
     for (const thrown of [new TypeError("t"), "text", undefined, null, 5, new AggregateError([])]) {
       expect(toCniError(thrown, "ADD").code).to.equal(OWN_ERROR.internal);
     }
@@ -65,7 +65,7 @@ describe("formatError", () => {
     );
   });
 
-  it("leaves empty details out", () => {
+  it("omits empty details", () => {
     expect(JSON.parse(formatError(new CniError(7, "m", ""), "0.2.0"))).to.deep.equal({
       cniVersion: "0.2.0",
       code: 7,

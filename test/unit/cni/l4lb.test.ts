@@ -37,7 +37,7 @@ describe("the l4lb plugin", () => {
     return kernel.within(netns);
   }
 
-  it("makes the device and the loopback ready, then names the namespace to the agent", () => {
+  it("sets up the device and loopback, then registers the namespace", () => {
     const kernel = cniMachine();
     for (let times = 0; times < 2; times++) {
       const outcome = run(kernel, "ADD", chained());
@@ -50,7 +50,7 @@ describe("the l4lb plugin", () => {
     expect(run(kernel, "CHECK", chained())).to.include({ exitCode: 0 });
   });
 
-  it("DEL takes both away, any number of times, without a namespace too", () => {
+  it("removes the device and registration idempotently on DEL, even without a namespace", () => {
     const kernel = cniMachine();
     run(kernel, "ADD", chained());
     for (let times = 0; times < 2; times++) {
@@ -62,7 +62,7 @@ describe("the l4lb plugin", () => {
     expect(run(kernel, "DEL", chained({ spartan: true }))).to.include({ exitCode: 0 });
   });
 
-  it("a delegate connects the container, with DC/OS' shape of the configuration", () => {
+  it("connects the container through a delegate with the DC/OS configuration format", () => {
     const kernel = cniMachine();
     const { plugin, reached } = recordingPlugin();
     const stdin = {
@@ -77,7 +77,7 @@ describe("the l4lb plugin", () => {
     expect(existsSync(join(directory, "c1"))).to.equal(false);
   });
 
-  it("a failed ADD takes back the delegate's and leaves nothing", () => {
+  it("rolls back completely, including the delegate, if ADD fails", () => {
     const kernel = cniMachine();
     const { plugin, reached } = recordingPlugin();
     for (const errno of ["EPERM", "EPERM"]) kernel.failNext(errno, "link.add");
@@ -88,7 +88,7 @@ describe("the l4lb plugin", () => {
     expect(container(kernel).link("minuteman")).to.equal(undefined);
   });
 
-  it("switched off it only passes on", () => {
+  it("only passes the result through if disabled", () => {
     const kernel = cniMachine();
     const outcome = run(kernel, "ADD", chained({ minuteman: { enable: false, path: directory } }));
     expect(JSON.parse(outcome.stdout)).to.deep.equal(PREVIOUS);
@@ -96,7 +96,7 @@ describe("the l4lb plugin", () => {
     expect(container(kernel).link("minuteman")).to.equal(undefined);
   });
 
-  it("CHECK sees a registration or a device that is gone", () => {
+  it("detects a missing registration or device on CHECK", () => {
     for (const harm of [
       () => rmSync(join(directory, "c1")),
       () => writeFileSync(join(directory, "c1"), "/run/netns/other"),
@@ -109,7 +109,7 @@ describe("the l4lb plugin", () => {
     }
   });
 
-  it("GC removes what names no namespace any more", () => {
+  it("removes registrations of deleted namespaces on GC", () => {
     const kernel = cniMachine();
     run(kernel, "ADD", chained());
     writeFileSync(join(directory, "gone"), "/run/netns/gone");
@@ -119,7 +119,7 @@ describe("the l4lb plugin", () => {
     expect(readdirSync(directory)).to.deep.equal(["c1"]);
   });
 
-  it("refuses what it can't do and what makes no sense, before anything happens", () => {
+  it("rejects unsupported and invalid configurations before making changes", () => {
     const wrong: readonly [object, number][] = [
       [chained({ spartan: true }), 2],
       [chained({ prevResult: undefined }), 7],

@@ -15,7 +15,7 @@ function container(kernel: FakeKernel): FakeKernel {
 }
 
 describe("the loopback plugin", () => {
-  it("brings lo up, once and again, and reports its addresses", () => {
+  it("brings lo up idempotently and reports its addresses", () => {
     const kernel = cniMachine();
     for (let times = 0; times < 2; times++) {
       const outcome = run(kernel, "ADD");
@@ -32,7 +32,7 @@ describe("the loopback plugin", () => {
     expect(kernel.link("lo")?.up).to.equal(false);
   });
 
-  it("answers Mesos in the shape that it parses", () => {
+  it("returns the result format that Mesos expects", () => {
     const outcome = run(cniMachine(), "ADD", { stdin: { name: "lo" } });
     expect(JSON.parse(outcome.stdout)).to.deep.equal({
       cniVersion: "0.1.0",
@@ -42,7 +42,7 @@ describe("the loopback plugin", () => {
     });
   });
 
-  it("does not report addresses of others on lo", () => {
+  it("does not report non-loopback addresses on lo", () => {
     const kernel = cniMachine();
     container(kernel).apply([{ do: "address.add", address: { dev: "lo", address: parsePrefix("10.9.9.9/32") } }]);
     expect(JSON.parse(run(kernel, "ADD").stdout).ips).to.have.length(2);
@@ -55,7 +55,7 @@ describe("the loopback plugin", () => {
     expect(container(kernel).link("lo")?.up).to.equal(true);
   });
 
-  it("touches nothing when the previous result is bad or has no form in the configuration's version", () => {
+  it("makes no changes if prevResult is invalid or cannot be converted", () => {
     for (const stdin of [
       { ...CONFIG, prevResult: 5 },
       { name: "n", cniVersion: "0.2.0", prevResult: {} },
@@ -81,7 +81,7 @@ describe("the loopback plugin", () => {
     }
   });
 
-  it("fails ADD and CHECK with code 8 when CNI_NETNS is no namespace", () => {
+  it("fails ADD and CHECK with code 8 when CNI_NETNS is not a namespace", () => {
     for (const verb of ["ADD", "CHECK"]) {
       const error = errorOf(run(cniMachine(), verb, { env: { CNI_NETNS: "/run/netns/gone" } }));
       expect(error).to.include({ code: 8, msg: 'CNI_NETNS "/run/netns/gone" is not a network namespace' });
@@ -95,7 +95,7 @@ describe("the loopback plugin", () => {
     expect(run(kernel, "CHECK")).to.include({ exitCode: 0, stdout: "" });
   });
 
-  it("reports what the kernel refuses", () => {
+  it("reports kernel errors", () => {
     const kernel = cniMachine();
     kernel.failNext("EPERM", "link.set");
     expect(errorOf(run(kernel, "ADD")).msg).to.contain("EPERM");

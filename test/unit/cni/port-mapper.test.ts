@@ -26,7 +26,7 @@ const config = (changes: object = {}) => ({
   ...changes,
 });
 
-/** A delegate that notes its calls, and the mapper that uses it. */
+/** Creates a mapper with a delegate that records its calls. */
 function mapper(overrides: Partial<Plugin> = {}, kernel = cniMachine()) {
   const calls: Call[] = [];
   const note = (call: Call) => void calls.push(call);
@@ -53,15 +53,15 @@ function mapper(overrides: Partial<Plugin> = {}, kernel = cniMachine()) {
   return { run, calls, types, kernel };
 }
 
-/** A delegate that gives this address. */
+/** Creates a delegate that returns this address. */
 const giving = (address: string): Partial<Plugin> => ({
   add: () => ({ ...RESULT, ips: [{ address: parsePrefix(address) }] }),
 });
 
 const ports = (kernel: FakeKernel) => kernel.nftables.elements("ip", "dcos_host_ports", "ports");
 
-describe("the port mapper of Mesos", () => {
-  it("connects by the delegate, maps the ports and answers in the shape that Mesos parses", () => {
+describe("the Mesos port mapper", () => {
+  it("runs the delegate, maps ports and returns the format that Mesos expects", () => {
     const { run, calls, types, kernel } = mapper();
     const outcome = run("ADD", config());
     expect(JSON.parse(outcome.stdout)).to.deep.equal({ cniVersion: "0.1.0", ip4: { ip: "9.0.3.2/25" }, dns: {} });
@@ -74,11 +74,11 @@ describe("the port mapper of Mesos", () => {
     ]);
     const table = kernel.nftables.table("ip", "dcos_host_ports");
     expect(table).to.include('iifname "m-other"');
-    // Senders from elsewhere are seen by their own addresses.
+    // External clients keep their source addresses.
     expect(table).to.include("ip saddr 9.0.3.0/25 masquerade").and.not.include("hairpin_all");
   });
 
-  it("connects and maps nothing when there are no mappings or no args", () => {
+  it("connects the container without mapping ports if mappings or args are absent", () => {
     for (const changes of [{ args: info([]) }, { args: undefined }]) {
       const { run, calls, kernel } = mapper();
       expect(run("ADD", config(changes)).exitCode).to.equal(0);
@@ -93,7 +93,7 @@ describe("the port mapper of Mesos", () => {
     expect(kernel.nftables.elements("ip6", "dcos_host_ports", "ports")?.[0]?.data).to.deep.equal(["fd01::5", "80"]);
   });
 
-  it("undoes the delegate when a port is taken, and says by whom", () => {
+  it("rolls back the delegate and reports the holder if a port is taken", () => {
     const { run, kernel } = mapper();
     run("ADD", config());
     addHostEnd(kernel, "veth1", "dcos-net dcos-pm c1 eth0");
@@ -108,7 +108,7 @@ describe("the port mapper of Mesos", () => {
     expect(ports(kernel)).to.have.length(2);
   });
 
-  it("deletes without a namespace, without a prior ADD and again", () => {
+  it("accepts DEL without a namespace, without a prior ADD, and repeatedly", () => {
     const { run, calls, kernel } = mapper();
     run("ADD", config());
     for (let times = 0; times < 2; times++) {
@@ -118,7 +118,7 @@ describe("the port mapper of Mesos", () => {
     expect(calls).to.have.length(3);
   });
 
-  it("removes the rules of exactly this container, not of one whose id begins alike", () => {
+  it("keeps the rules of a container whose ID has the same prefix", () => {
     const { run, kernel } = mapper();
     run("ADD", config({ args: info([{ host_port: 1, container_port: 1 }]) }), { CNI_CONTAINERID: "id" });
     const nested = mapper(giving("9.0.3.4/25"), kernel);
@@ -136,7 +136,7 @@ describe("the port mapper of Mesos", () => {
     expect(calls).to.have.length(2);
   });
 
-  it("passes CHECK, GC and STATUS on, with what they need", () => {
+  it("forwards CHECK, GC and STATUS with the required keys", () => {
     const { run, calls } = mapper();
     const newer = (changes: object) => config({ cniVersion: "1.1.0", ...changes });
     run("ADD", newer({}));
@@ -151,7 +151,7 @@ describe("the port mapper of Mesos", () => {
     expect(errorOf(run("CHECK", newer({ prevResult: { ips: [{ address: "9.0.3.9/25" }] } }))).code).to.equal(114);
   });
 
-  it("gives the delegate's own failure code 102 and its words", () => {
+  it("reports delegate failures with code 102 and the original message", () => {
     const failing = mapper({
       add: () => {
         throw new CniError(111, "the pool is empty", "add a range");
@@ -161,7 +161,7 @@ describe("the port mapper of Mesos", () => {
     expect([error.code, error.msg, error.details]).to.deep.equal([102, "the pool is empty", "add a range"]);
   });
 
-  it("looks for a delegate that can't run here in CNI_PATH", () => {
+  it("searches CNI_PATH for an external delegate", () => {
     const outer = portMapperPlugin(() => undefined);
     const stdin = config({ delegate: { type: "weave" } });
     const error = errorOf(callPlugin(outer, { kernel: openFake(), stdin, files: { ...LOCK, stat: () => undefined } }));
@@ -179,7 +179,7 @@ describe("the port mapper of Mesos", () => {
     ["args of another kind", { args: { cni: {} } }, "org.apache.mesos.network_info"],
     ["a port of 0", { args: info([{ host_port: 0, container_port: 1 }]) }, "host_port"],
   ] as const) {
-    it(`refuses ${title} with code 101 before the delegate is called`, () => {
+    it(`rejects ${title} with code 101 before the delegate is called`, () => {
       const { run, calls } = mapper();
       const error = errorOf(run("ADD", config(changes)));
       expect(error.code, error.msg).to.equal(101);

@@ -30,7 +30,7 @@ function run(kernel: FakeKernel, verb: string, stdin: object, env: Record<string
   return callPlugin(PLUGIN, { kernel, stdin, files: LOCK, env: { CNI_COMMAND: verb, ...env } });
 }
 
-/** A machine with the bridge that the previous result speaks of. */
+/** Creates a host with the bridge listed in the previous result. */
 function machine(): FakeKernel {
   const kernel = cniMachine();
   kernel.apply([
@@ -43,7 +43,7 @@ function machine(): FakeKernel {
 const ports = (kernel: FakeKernel) => kernel.nftables.elements("ip", "dcos_host_ports", "ports");
 
 describe("the portmap plugin", () => {
-  it("maps the ports, lets the host's loopback in, and echoes the previous result", () => {
+  it("maps ports, allows loopback access and returns the previous result", () => {
     const kernel = machine();
     const outcome = run(kernel, "ADD", config());
     expect(outcome.exitCode, outcome.stdout).to.equal(0);
@@ -58,7 +58,7 @@ describe("the portmap plugin", () => {
     expect(kernel.sysctl("net/ipv4/conf/cni0/route_localnet")).to.equal("0");
   });
 
-  it("takes no address of another interface of the result, and one that names none", () => {
+  it("skips addresses of other interfaces but uses an address without an interface", () => {
     const kernel = machine();
     const ips = [{ interface: 0, address: "10.9.0.1/24" }, { address: "10.1.0.7/24" }];
     run(kernel, "ADD", config({ prevResult: { ...PREVIOUS, ips } }));
@@ -74,7 +74,7 @@ describe("the portmap plugin", () => {
     expect(ports(kernel)).to.equal(undefined);
   });
 
-  it("removes everything with neither mappings nor namespace nor previous result, as often as it is told", () => {
+  it("deletes idempotently without mappings, a namespace or a previous result", () => {
     const kernel = machine();
     run(kernel, "ADD", config({}, [HTTP, { ...HTTP, hostPort: 8081 }]));
     for (let times = 0; times < 2; times++) {
@@ -85,14 +85,14 @@ describe("the portmap plugin", () => {
     }
   });
 
-  it("removes even what its configuration would no longer allow", () => {
+  it("deletes entries even if the configuration is now invalid", () => {
     const kernel = machine();
     run(kernel, "ADD", config());
     expect(run(kernel, "DEL", config({ snat: 5, conditionsV4: ["-s", "x"] })).exitCode).to.equal(0);
     expect(ports(kernel)).to.equal(undefined);
   });
 
-  it("forgets UDP flows on ADD and on DEL", () => {
+  it("flushes UDP flows on ADD and on DEL", () => {
     const kernel = machine();
     const addFlow = () =>
       kernel.addFlow({
@@ -118,7 +118,7 @@ describe("the portmap plugin", () => {
     expect(run(kernel, "CHECK", config()).exitCode).to.equal(0);
   });
 
-  it("keeps with GC what the list names, and removes the rest of the network", () => {
+  it("keeps listed attachments on GC and removes the network's other entries", () => {
     const kernel = machine();
     run(kernel, "ADD", config());
     const gc = (attachments: object[]) => run(kernel, "GC", { ...config(), "cni.dev/valid-attachments": attachments });
@@ -128,7 +128,7 @@ describe("the portmap plugin", () => {
     expect(ports(kernel)).to.equal(undefined);
   });
 
-  it("refuses a port that another container has, with its name", () => {
+  it("rejects a port that is in use and reports its holder", () => {
     const kernel = machine();
     run(kernel, "ADD", config());
     addHostEnd(kernel, "veth0", "dcos-net net c1 eth0");
@@ -139,7 +139,7 @@ describe("the portmap plugin", () => {
     expect(ports(kernel)).to.have.length(1);
   });
 
-  it("takes both back ends, mark bits, protocols in upper case and conditions of nftables", () => {
+  it("accepts both backends, mark bits, uppercase protocols and nftables conditions", () => {
     for (const changes of [
       { backend: "iptables" },
       { backend: "nftables", markMasqBit: 5, masqAll: true },
@@ -161,7 +161,7 @@ describe("the portmap plugin", () => {
     ["a mark bit of 32", config({ markMasqBit: 32 }), 7, "markMasqBit"],
     ["another back end", config({ backend: "pf" }), 7, "backend"],
     [
-      "a chain of iptables",
+      "an iptables chain",
       config({ externalSetMarkChain: "KUBE-MARK-MASQ" }),
       2,
       'externalSetMarkChain "KUBE-MARK-MASQ"',
@@ -176,7 +176,7 @@ describe("the portmap plugin", () => {
     ],
     ["a line end", config({ conditionsV4: ["ip\nflush"] }), 7, "conditionsV4[0]"],
   ] as const) {
-    it(`refuses ${title}, and changes nothing`, () => {
+    it(`rejects ${title}, and changes nothing`, () => {
       const kernel = machine();
       const error = errorOf(run(kernel, "ADD", stdin));
       expect(error.code, error.msg).to.equal(code);

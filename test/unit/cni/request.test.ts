@@ -8,13 +8,13 @@ const mesos = (info: unknown) =>
   readMesosNetworkInfo({ at: "", fields: { args: { "org.apache.mesos": { network_info: info } } } });
 
 describe("readRuntimeRequest", () => {
-  it("is empty when the runtime wishes nothing", () => {
+  it("is empty when the runtime requests nothing", () => {
     const nothing = { portMappings: [], ips: [], ipRanges: [], mac: undefined };
     expect(runtime({})).to.deep.equal(nothing);
     expect(runtime({ runtimeConfig: null, args: {} })).to.deep.equal(nothing);
   });
 
-  it("reads port mappings with the defaults and any case of the protocol", () => {
+  it("applies port mapping defaults and ignores the protocol's case", () => {
     const portMappings = [
       { hostPort: 8080, containerPort: 80, protocol: "TCP" },
       { hostPort: 53, containerPort: 53, protocol: "udp", hostIP: "10.0.0.1" },
@@ -35,7 +35,7 @@ describe("readRuntimeRequest", () => {
     expect(request.ips).to.deep.equal([parseIp("10.1.0.5"), parseIp("10.1.0.6"), parseIp("fd01::5")]);
   });
 
-  it("prefers the hardware address of runtimeConfig", () => {
+  it("prefers the MAC address of runtimeConfig", () => {
     const args = { cni: { mac: "02:00:00:00:00:01" } };
     expect(runtime({ args }).mac).to.equal("02:00:00:00:00:01");
     expect(runtime({ args, runtimeConfig: { mac: "02:00:00:00:00:02" } }).mac).to.equal("02:00:00:00:00:02");
@@ -79,7 +79,7 @@ describe("readRuntimeRequest", () => {
     ["args.cni.ips", { args: { cni: { ips: "10.1.0.5" } } }],
   ];
   for (const [place, fields] of bad) {
-    it(`refuses ${JSON.stringify(fields)}`, () => {
+    it(`rejects ${JSON.stringify(fields)}`, () => {
       expect(netErrorOf(() => runtime(fields)).message).to.contain(`cannot read ${place}: `);
     });
   }
@@ -91,7 +91,7 @@ describe("readMesosNetworkInfo", () => {
     expect(readMesosNetworkInfo({ at: "", fields: { args: { cni: {} } } })).to.equal(undefined);
   });
 
-  it("reads what Mesos hands over", () => {
+  it("parses a complete NetworkInfo", () => {
     const info = {
       name: "dcos",
       groups: ["g"],
@@ -117,7 +117,7 @@ describe("readMesosNetworkInfo", () => {
     });
   });
 
-  it("reads the least that Mesos hands over", () => {
+  it("parses a minimal NetworkInfo", () => {
     const empty = { groups: [], labels: [], portMappings: [], ips: [] };
     expect(mesos({ name: "dcos6" })).to.deep.equal({ name: "dcos6", ...empty });
     expect(mesos({})).to.deep.equal({ name: undefined, ...empty });
@@ -131,7 +131,7 @@ describe("readMesosNetworkInfo", () => {
     ["network_info.labels.labels[0].key", { labels: { labels: [{}] } }],
   ];
   for (const [place, info] of bad) {
-    it(`refuses ${JSON.stringify(info)}`, () => {
+    it(`rejects ${JSON.stringify(info)}`, () => {
       expect(netErrorOf(() => mesos(info)).message).to.contain(`cannot read args.org.apache.mesos.${place}: `);
     });
   }

@@ -63,7 +63,7 @@ describe("formatResult", () => {
   ];
 
   for (const version of MIDDLE) {
-    it(`gives each address its version and keeps the keys of routes for ${version}`, () => {
+    it(`includes address versions and preserves route keys for ${version}`, () => {
       expect(parsed(FULL, version)).to.deep.equal({
         cniVersion: version,
         interfaces: [
@@ -87,14 +87,14 @@ describe("formatResult", () => {
     expect(parsed(FULL, "1.1.0")).to.have.deep.nested.property("interfaces[1]", FULL.interfaces[1]);
   });
 
-  it("leaves empty lists out, and an empty dns from 1.0.0 on", () => {
+  it("omits empty lists, and omits an empty dns object since 1.0.0", () => {
     expect(parsed(EMPTY_RESULT, "1.1.0")).to.deep.equal({ cniVersion: "1.1.0" });
     expect(parsed(EMPTY_RESULT, "1.0.0")).to.deep.equal({ cniVersion: "1.0.0" });
     expect(parsed(EMPTY_RESULT, "0.4.0")).to.deep.equal({ cniVersion: "0.4.0", dns: {} });
     expect(parsed({ ...EMPTY_RESULT, dns: { search: [] } }, "1.1.0")).to.deep.equal({ cniVersion: "1.1.0" });
   });
 
-  it("prints byte for byte what the reference prints to Mesos", () => {
+  it("matches the reference plugin's output for Mesos byte for byte", () => {
     const result: Result = {
       ...EMPTY_RESULT,
       ips: [{ address: parsePrefix("9.0.1.17/25"), gateway: parseIp("9.0.1.1") }],
@@ -118,7 +118,7 @@ describe("formatResult", () => {
     expect(formatResult(result, "0.1.0")).to.equal(lines.join("\n"));
   });
 
-  it("refuses a result without addresses before 0.3.0, and checkConvertible tells so beforehand", () => {
+  it("rejects a result without addresses before 0.3.0, as does checkConvertible", () => {
     for (const version of CNI_VERSIONS) {
       checkConvertible(version, FULL.ips);
       if (version >= "0.3.0") {
@@ -150,7 +150,7 @@ describe("readResult", () => {
     });
   });
 
-  it("takes a result's own version over the assumed one, and the assumed one when it names none", () => {
+  it("uses the assumed version only if the result has none", () => {
     const document = { ip4: { ip: "10.1.0.5/16" }, ips: [{ address: "10.2.0.5/16" }] };
     const address = (fields: Record<string, unknown>, version: CniVersion) => read(fields, version).ips[0]?.address;
     expect(address(document, "1.0.0")).to.deep.equal(parsePrefix("10.2.0.5/16"));
@@ -158,7 +158,7 @@ describe("readResult", () => {
     expect(address(document, "0.1.0")).to.deep.equal(parsePrefix("10.1.0.5/16"));
   });
 
-  it("copes with missing and null lists, other cases of keys, and indexes that point nowhere", () => {
+  it("tolerates missing or null lists, different key case and out-of-range indexes", () => {
     expect(read({}, "1.0.0")).to.deep.equal(EMPTY_RESULT);
     expect(read({ interfaces: null, ips: null, routes: null, dns: null }, "1.0.0")).to.deep.equal(EMPTY_RESULT);
     const document = {
@@ -183,31 +183,31 @@ describe("readResult", () => {
     ["dns.nameservers", { dns: { nameservers: "10.1.0.1" } }],
   ];
   for (const [place, document] of bad) {
-    it(`refuses ${JSON.stringify(document)}`, () => {
+    it(`rejects ${JSON.stringify(document)}`, () => {
       expect(netErrorOf(() => read(document, "1.0.0")).message).to.contain(`cannot read ${place}: `);
     });
   }
 
-  it("refuses a version that was never released", () => {
+  it("rejects a version that was never released", () => {
     expect(cniErrorOf(() => read({ cniVersion: "2.0.0" }, "1.0.0")).code).to.equal(6);
   });
 });
 
 describe("readPrevResult", () => {
-  it("is undefined without one", () => {
+  it("returns undefined if prevResult is absent", () => {
     expect(readPrevResult({ at: "", fields: {} }, "1.0.0")).to.equal(undefined);
     expect(readPrevResult({ at: "", fields: { prevResult: null } }, "1.0.0")).to.equal(undefined);
   });
 
   for (const prevResult of [5, [], { ips: 5 }, { cniVersion: "9.9.9" }, { cniVersion: "0.2.0", ip4: {} }]) {
-    it(`refuses ${JSON.stringify(prevResult)} with code 7`, () => {
+    it(`rejects ${JSON.stringify(prevResult)} with code 7`, () => {
       const error = cniErrorOf(() => readPrevResult({ at: "", fields: { prevResult } }, "1.0.0"));
       expect(error).to.include({ code: 7, message: "could not parse prevResult" });
       expect(error.details).to.contain("prevResult");
     });
   }
 
-  it("accepts any version whatever the configuration's", () => {
+  it("accepts any version regardless of the configuration's version", () => {
     for (const version of CNI_VERSIONS) {
       const prevResult = parsed(FULL, version);
       for (const other of CNI_VERSIONS) {
@@ -220,7 +220,7 @@ describe("readPrevResult", () => {
 });
 
 describe("asDns", () => {
-  it("keeps an absent list apart from an empty one", () => {
+  it("distinguishes a missing list from an empty one", () => {
     expect(asDns({ search: [] }, "dns")).to.deep.equal({
       nameservers: undefined,
       domain: undefined,
@@ -230,7 +230,7 @@ describe("asDns", () => {
   });
 });
 
-describe("a result that goes through another version", () => {
+describe("a result round trip through another version", () => {
   const ip = (family: Family): fc.Arbitrary<Ip> =>
     fc.bigInt({ min: 0n, max: family === 4 ? 2n ** 32n - 1n : 2n ** 128n - 1n }).map((value) => ({ family, value }));
   const prefix = (family: Family) =>

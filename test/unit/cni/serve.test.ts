@@ -10,13 +10,13 @@ import { type CallInput, callPlugin, cniMachine, errorOf, NETNS, recordingPlugin
 
 const NEWEST = { name: "net", cniVersion: "1.1.0" };
 
-/** Calls a recording plugin and tells what came of it. */
+/** Calls a recording plugin and returns the outcome. */
 function call(input: CallInput, overrides: Partial<Plugin> = {}) {
   const { plugin, reached } = recordingPlugin(overrides);
   return { ...callPlugin(plugin, input), reached };
 }
 
-/** What the plugin is handed. */
+/** Captures the call that the plugin receives. */
 function handed(input: CallInput): Call {
   const calls: Call[] = [];
   const keep = (one: Call) => void calls.push(one);
@@ -38,7 +38,7 @@ function handed(input: CallInput): Call {
 describe("serve", () => {
   describe("without CNI_COMMAND", () => {
     for (const command of [undefined, ""]) {
-      it(`introduces the plugin on standard error and succeeds (${command === "" ? "empty" : "missing"})`, () => {
+      it(`describes the plugin on standard error and succeeds (${command === "" ? "empty" : "missing"})`, () => {
         const outcome = call({ env: { CNI_COMMAND: command }, stdin: "garbage" });
         expect(outcome).to.include({ exitCode: 0, stdout: "" });
         expect(outcome.stderr).to.equal(
@@ -50,7 +50,7 @@ describe("serve", () => {
   });
 
   describe("for VERSION", () => {
-    it("answers without reading standard input or reaching the plugin", () => {
+    it("responds without reading stdin or calling the plugin", () => {
       const readStdin = () => {
         throw new Error("VERSION read its input");
       };
@@ -64,7 +64,7 @@ describe("serve", () => {
     });
   });
 
-  describe("for a call that it refuses", () => {
+  describe("for an invalid call", () => {
     const refusals: readonly [string, CallInput, number, string, string?][] = [
       ["an unknown command", { env: { CNI_COMMAND: "FOO" }, stdin: "" }, 4, "unknown CNI_COMMAND: FOO"],
       [
@@ -84,12 +84,12 @@ describe("serve", () => {
       ["no name", { stdin: {} }, 7, "missing network name"],
       ["an empty name", { stdin: { name: "" } }, 7, "missing network name"],
       ["a bad name", { stdin: { name: "a b" } }, 7, "invalid characters found in network name", "a b"],
-      ["a name that is a number", { stdin: { name: 5 } }, 6, "cannot read name: it is 5; give a string"],
+      ["a name that is a number", { stdin: { name: 5 } }, 6, "cannot read name: the value is 5; specify a string"],
       [
         "a version that is a number",
         { stdin: { name: "n", cniVersion: 1 } },
         6,
-        "cannot read cniVersion: it is 1; give a string",
+        "cannot read cniVersion: the value is 1; specify a string",
       ],
       [
         "an unknown version",
@@ -103,28 +103,28 @@ describe("serve", () => {
         { env: { CNI_COMMAND: "CHECK" }, stdin: { name: "n", cniVersion: "0.3.1" } },
         1,
         "config version does not allow CHECK",
-        'config is "0.3.1", CHECK came with "0.4.0"',
+        'config is "0.3.1", CHECK requires "0.4.0"',
       ],
       [
         "CHECK without a version",
         { env: { CNI_COMMAND: "CHECK" } },
         1,
         "config version does not allow CHECK",
-        'config is "0.1.0", CHECK came with "0.4.0"',
+        'config is "0.1.0", CHECK requires "0.4.0"',
       ],
       [
         "GC before 1.1.0",
         { env: { CNI_COMMAND: "GC" }, stdin: { name: "n", cniVersion: "1.0.0" } },
         1,
         "config version does not allow GC",
-        'config is "1.0.0", GC came with "1.1.0"',
+        'config is "1.0.0", GC requires "1.1.0"',
       ],
       [
         "STATUS before 1.1.0",
         { env: { CNI_COMMAND: "STATUS" }, stdin: { name: "n", cniVersion: "1.0.0" } },
         1,
         "config version does not allow STATUS",
-        'config is "1.0.0", STATUS came with "1.1.0"',
+        'config is "1.0.0", STATUS requires "1.1.0"',
       ],
       [
         "an input that is too large",
@@ -133,18 +133,18 @@ describe("serve", () => {
         "cannot read standard input: the content is larger than 1048576 bytes",
       ],
       [
-        "a log file that is no absolute path",
+        "a log file that is not an absolute path",
         { stdin: { name: "n", dcosNet: { logFile: "cni.log" } } },
         7,
-        'cannot read dcosNet.logFile: it is "cni.log"',
-        "give an absolute path",
+        'cannot read dcosNet.logFile: the value is "cni.log"',
+        "specify an absolute path",
       ],
       [
         "a malformed list of attachments",
         { env: { CNI_COMMAND: "GC" }, stdin: { ...NEWEST, "cni.dev/valid-attachments": "" } },
         7,
-        'cannot read cni.dev/valid-attachments: it is ""',
-        "give a list",
+        'cannot read cni.dev/valid-attachments: the value is ""',
+        "specify a list",
       ],
     ];
     for (const [what, input, code, msg, details] of refusals) {
@@ -158,7 +158,7 @@ describe("serve", () => {
       });
     }
 
-    it("judges the environment before standard input", () => {
+    it("validates the environment before standard input", () => {
       expect(errorOf(call({ env: { CNI_CONTAINERID: "-" }, stdin: "" })).code).to.equal(4);
     });
 
@@ -172,17 +172,17 @@ describe("serve", () => {
     });
   });
 
-  describe("for a call that it accepts", () => {
+  describe("for a valid call", () => {
     const verbs = ["ADD", "DEL", "CHECK", "GC", "STATUS"];
     for (const verb of verbs) {
-      it(`hands ${verb} to the plugin once`, () => {
+      it(`dispatches ${verb} to the plugin once`, () => {
         const outcome = call({ env: { CNI_COMMAND: verb }, stdin: { ...NEWEST, "cni.dev/valid-attachments": [] } });
         expect([outcome.exitCode, outcome.reached, outcome.stderr]).to.deep.equal([0, [verb], ""]);
         expect(outcome.stdout === "").to.equal(verb !== "ADD");
       });
     }
 
-    it("succeeds for verbs that the plugin hasn't", () => {
+    it("succeeds for verbs that the plugin does not implement", () => {
       for (const verb of ["CHECK", "GC", "STATUS"]) {
         const { plugin } = recordingPlugin();
         const { name, about, add, del } = plugin;
@@ -205,7 +205,7 @@ describe("serve", () => {
       });
     });
 
-    it("hands over what the runtime said, checked", () => {
+    it("passes the validated runtime input to the plugin", () => {
       const stdin = '{"NAME":"net", "CNIVERSION":"1.0.0", "other":1}';
       const one = handed({ stdin, env: { CNI_ARGS: "IP=10.1.0.5" } });
       expect(one).to.include({
@@ -224,7 +224,7 @@ describe("serve", () => {
       expect(one.config.fields["other"]).to.equal(1);
     });
 
-    it("hands DEL no namespace when it is not given or gone", () => {
+    it("passes no namespace to DEL if it is unset or deleted", () => {
       for (const path of [undefined, "", "/run/netns/gone"]) {
         expect(handed({ env: { CNI_COMMAND: "DEL", CNI_NETNS: path } }).netns).to.equal(undefined);
       }
@@ -240,7 +240,7 @@ describe("serve", () => {
       }
     });
 
-    it("closes the namespace however the call ends", () => {
+    it("closes the namespace on success and on failure", () => {
       for (const fails of [false, true]) {
         const machine = cniMachine();
         let closed = 0;
@@ -270,7 +270,7 @@ describe("serve", () => {
       return call({ kernel, env: { CNI_COMMAND: verb, CNI_NETNS_OVERRIDE: override }, stdin: NEWEST });
     };
     for (const verb of ["ADD", "DEL"]) {
-      it(`refuses ${verb} with code 8 before anything is done`, () => {
+      it(`rejects ${verb} with code 8 before anything is done`, () => {
         const outcome = inside(verb);
         expect(errorOf(outcome)).to.include({
           code: 8,
@@ -280,7 +280,7 @@ describe("serve", () => {
       });
     }
 
-    it("allows it with CNI_NETNS_OVERRIDE, and to CHECK, which only looks", () => {
+    it("allows CNI_NETNS_OVERRIDE and the read-only CHECK", () => {
       expect(inside("ADD", "TRUE").reached).to.deep.equal(["ADD"]);
       expect(inside("DEL", "1").reached).to.deep.equal(["DEL"]);
       expect(inside("CHECK").reached).to.deep.equal(["CHECK"]);
@@ -291,15 +291,15 @@ describe("serve", () => {
   describe("for GC", () => {
     const gc = (fields: object) => ({ env: { CNI_COMMAND: "GC", CNI_NETNS: "" }, stdin: { ...NEWEST, ...fields } });
 
-    it("removes nothing when the runtime gave no list, and says so in the log", () => {
+    it("removes nothing and logs a note if the runtime sent no list", () => {
       const outcome = call(gc({}));
       expect([outcome.exitCode, outcome.reached]).to.deep.equal([0, []]);
       expect(outcome.log[0]?.["notes"]).to.deep.equal([
-        "the runtime gave no list of valid attachments: nothing was removed",
+        "the runtime sent no list of valid attachments: nothing was removed",
       ]);
     });
 
-    it("hands over the attachments", () => {
+    it("passes the attachments to the plugin", () => {
       const list = [{ containerID: "c1", ifname: "eth0" }];
       expect(handed(gc({ "cni.dev/valid-attachments": list })).attachments).to.deep.equal([
         { containerId: "c1", ifname: "eth0" },
@@ -315,7 +315,7 @@ describe("serve", () => {
       },
     });
 
-    it("prints the number of a NetError", () => {
+    it("prints the CNI code for a NetError", () => {
       const error = new NetError("conflict", {
         tried: "map host port 80",
         said: "held by c2",
@@ -329,17 +329,17 @@ describe("serve", () => {
       });
     });
 
-    it("prints a mistake of ours as internal error, with its stack on standard error", () => {
+    it("reports a bug as an internal error with a stack trace on stderr", () => {
       const outcome = call({ stdin: NEWEST }, failing(new TypeError("x is undefined")));
       expect(errorOf(outcome)).to.include({ code: 110, msg: "internal error: x is undefined" });
       expect(outcome.stderr).to.contain("TypeError").and.to.contain("serve.test.ts");
     });
 
-    it("fails with one error document when the result has no form in the configuration's version", () => {
+    it("fails with one error document when the result cannot be converted to the configuration's version", () => {
       expect(errorOf(call({ stdin: { name: "n" } })).msg).to.equal("cannot convert: no valid IP addresses");
     });
 
-    it("prints numbers of 50 and above for STATUS when addresses are exhausted", () => {
+    it("prints codes of 50 and above for STATUS when addresses are exhausted", () => {
       const status = () => {
         throw new NetError("exhausted", { tried: "lease an address" });
       };
@@ -366,7 +366,7 @@ describe("serve", () => {
     });
   });
 
-  describe("and its log", () => {
+  describe("the call log", () => {
     it("has one line for each call, successful or not", () => {
       const [line, ...more] = call({ env: { CNI_COMMAND: "DEL" } }).log;
       expect(more).to.deep.equal([]);
@@ -409,7 +409,7 @@ describe("serve", () => {
     });
   });
 
-  describe("whatever it is given", () => {
+  describe("with arbitrary input", () => {
     const odd = fc.oneof(
       fc.string({ maxLength: 30 }),
       fc.constantFrom(

@@ -12,16 +12,16 @@ import {
 import { cniErrorOf } from "../../support/cni-host.ts";
 
 describe("negotiateVersion", () => {
-  it("accepts every released version as itself", () => {
+  it("accepts every released version", () => {
     for (const version of CNI_VERSIONS) expect(negotiateVersion(version)).to.equal(version);
   });
 
-  it("takes a configuration without a version as 0.1.0", () => {
+  it("defaults to 0.1.0", () => {
     expect(negotiateVersion(undefined)).to.equal("0.1.0");
   });
 
   for (const other of ["9.9.9", "abc", "1.0", "1.0.0 ", "1.1.1", "0.5.0"]) {
-    it(`refuses ${JSON.stringify(other)} with the versions that it knows`, () => {
+    it(`rejects ${JSON.stringify(other)} and lists the supported versions`, () => {
       const error = cniErrorOf(() => negotiateVersion(other));
       expect(error.code).to.equal(1);
       expect(error.message).to.equal("incompatible CNI versions");
@@ -40,7 +40,7 @@ describe("requireVerb", () => {
     ["STATUS", "1.1.0"],
   ];
   for (const [verb, first] of since) {
-    it(`allows ${verb} from ${first} on and refuses it before`, () => {
+    it(`allows ${verb} only in ${first} and later`, () => {
       for (const version of CNI_VERSIONS) {
         if (version >= first) requireVerb(verb, version);
         else expect(cniErrorOf(() => requireVerb(verb, version))).to.include({ code: 1 });
@@ -48,7 +48,7 @@ describe("requireVerb", () => {
     });
   }
 
-  it("says which verb the version does not allow", () => {
+  it("reports the unsupported verb", () => {
     expect(cniErrorOf(() => requireVerb("CHECK", "0.3.1")).message).to.equal("config version does not allow CHECK");
   });
 });
@@ -64,7 +64,7 @@ describe("isAtLeast", () => {
 });
 
 describe("isVerb", () => {
-  it("knows the six verbs, in upper case only, and no property of objects", () => {
+  it("accepts only the six uppercase verbs and no inherited properties", () => {
     for (const verb of ["ADD", "DEL", "CHECK", "GC", "STATUS", "VERSION"]) expect(isVerb(verb)).to.equal(true);
     for (const other of ["add", "", "FOO", "toString", "__proto__"]) expect(isVerb(other)).to.equal(false);
   });

@@ -48,7 +48,7 @@ describe("the Docker drivers on their socket", () => {
   };
 
   for (const release of RECORDED) {
-    it(`answer the recorded life of a network and a container of Docker ${release} word for word, and leave nothing`, async () => {
+    it(`replay a recorded Docker ${release} lifecycle exactly and leave no resources behind`, async () => {
       for (const [method, body, reply] of lifeOf(PLACE, release)) {
         expect({ method, ...(await plugin.call(method, body)) }).to.deep.equal({ method, status: 200, body: reply });
       }
@@ -56,7 +56,7 @@ describe("the Docker drivers on their socket", () => {
     });
   }
 
-  it("take what Docker tells of other nodes, and make nothing of it", async () => {
+  it("accept and ignore node discovery notifications", async () => {
     const self = { DiscoveryType: 1, DiscoveryData: { Address: "10.0.0.1", Self: true } };
     for (const method of ["NetworkDriver.DiscoverNew", "NetworkDriver.DiscoverDelete"]) {
       expect(await plugin.call(method, self)).to.deep.equal({ status: 200, body: {} });
@@ -64,11 +64,11 @@ describe("the Docker drivers on their socket", () => {
     expectNothing();
   });
 
-  it("answer the same when every call comes twice", async () => {
+  it("return the same responses if every call is repeated", async () => {
     for (const [method, body, reply] of LIFE) {
       const first = await plugin.call(method, body);
       expect(first.body).to.deep.equal(reply);
-      // A second address would be another one, as it should.
+      // A repeated address request would correctly allocate a different address.
       if (method === "IpamDriver.RequestAddress" && !JSON.stringify(body).includes("gateway")) continue;
       if (method === "IpamDriver.RequestPool" && !JSON.stringify(body).includes("9.0.1.128")) continue;
       expect({ method, ...(await plugin.call(method, body)) }).to.deep.equal({ method, status: 200, body: reply });
@@ -76,19 +76,19 @@ describe("the Docker drivers on their socket", () => {
     expectNothing();
   });
 
-  it("take up a bridge that an agent was killed over before it had marked it, and no bridge of others", async () => {
+  it("adopt a bridge whose creation was interrupted, but reject an unmanaged bridge", async () => {
     const bridge = (mac: string) => ({ do: "link.add", link: { kind: "bridge", name: "d-dcos", mac } }) as const;
     plugin.kernel.apply([bridge("0a:58:09:00:01:81")]);
     await live();
     expectNothing();
     plugin.kernel.apply([bridge("02:42:09:00:01:81")]);
     const { body } = await plugin.call("NetworkDriver.CreateNetwork", CREATE_NETWORK);
-    expect(body["Err"]).to.include("a link (bridge) of this name that this driver didn't make");
+    expect(body["Err"]).to.include("a link (bridge) with this name exists and was not created by this driver");
     expect(names()).to.deep.equal(["lo", "d-dcos"]);
     expect(plugin.driver.store.networks()).to.deep.equal([]);
   });
 
-  it("go on after a restart between any two calls", async () => {
+  it("resume after a restart between any two calls", async () => {
     for (const [method, body, reply] of LIFE) {
       expect((await plugin.call(method, body)).body, method).to.deep.equal(reply);
       await plugin.restart();
@@ -96,7 +96,7 @@ describe("the Docker drivers on their socket", () => {
     expectNothing();
   });
 
-  it("know a network for as long as its bridge stands, so that a removal that was broken off is finished later", async () => {
+  it("keep a network record until its bridge is deleted, so that an interrupted removal can resume", async () => {
     const deletion = LIFE.findIndex(([method]) => method === "NetworkDriver.DeleteNetwork");
     await live(deletion);
     const { kernel } = plugin;
@@ -113,7 +113,7 @@ describe("the Docker drivers on their socket", () => {
     expectNothing();
   });
 
-  it("make bridge, pair, masquerading and host port of a container", async () => {
+  it("create a container's bridge, veth pair, masquerading and host port", async () => {
     await live(BEFORE_LEAVE - 1);
     const { kernel } = plugin;
     const bridge = kernel.link("d-dcos");
@@ -127,7 +127,7 @@ describe("the Docker drivers on their socket", () => {
     expect(kernel.nftables.elements("ip6", "dcos_masquerade", "containers")).to.have.length(1);
   });
 
-  it("make nothing but routes inside the overlay for an internal network", async () => {
+  it("add only overlay routes for an internal network", async () => {
     await plugin.call("NetworkDriver.CreateNetwork", {
       ...CREATE_NETWORK,
       Options: { ...CREATE_NETWORK.Options, "com.docker.network.internal": true },
@@ -164,7 +164,7 @@ describe("the Docker drivers on their socket", () => {
     );
   });
 
-  it("refuse a host port that another container has, naming it", async () => {
+  it("reject a host port that is in use and report its holder", async () => {
     await live(BEFORE_LEAVE - 1);
     const other = { NetworkID: NETWORK, EndpointID: "f".repeat(64) };
     const Interface = { Address: "9.0.1.131/25", AddressIPv6: "", MacAddress: "02:42:09:00:01:99" };
@@ -177,7 +177,7 @@ describe("the Docker drivers on their socket", () => {
     expect(plugin.kernel.nftables.elements("ip", "dcos_host_ports", "ports")).to.have.length(1);
   });
 
-  it("take an address that Docker gives back from an endpoint of which it never told", async () => {
+  it("remove an endpoint if Docker releases its address without DeleteEndpoint", async () => {
     await live(BEFORE_LEAVE - 1);
     await plugin.call("IpamDriver.ReleaseAddress", { PoolID: POOL4, Address: "9.0.1.130" });
     expect(plugin.driver.store.endpoints()).to.deep.equal([]);
@@ -185,14 +185,14 @@ describe("the Docker drivers on their socket", () => {
     expect(tableNames()).to.deep.equal([]);
   });
 
-  it("remove the endpoints that are left of a network with it", async () => {
+  it("remove a deleted network's remaining endpoints", async () => {
     await live(BEFORE_LEAVE - 1);
     expect((await plugin.call("NetworkDriver.DeleteNetwork", { NetworkID: NETWORK })).status).to.equal(200);
     expect(names()).to.deep.equal(["lo"]);
     expect(tableNames()).to.deep.equal([]);
   });
 
-  it("are content with what they are to remove and don't know", async () => {
+  it("succeed when removing unknown objects", async () => {
     const known = ["Leave", "DeleteEndpoint", "RevokeExternalConnectivity", "EndpointOperInfo", "DeleteNetwork"];
     for (const method of known) expect((await plugin.call(`NetworkDriver.${method}`, BOTH)).status).to.equal(200);
     const address = { PoolID: POOL4, Address: "9.0.1.200" };
@@ -200,11 +200,11 @@ describe("the Docker drivers on their socket", () => {
     for (const method of ["Join", "CreateEndpoint", "ProgramExternalConnectivity"]) {
       const { status, body } = await plugin.call(`NetworkDriver.${method}`, CREATE_ENDPOINT);
       expect(status, method).to.equal(500);
-      expect(body["Err"]).to.include("no record of it").and.to.equal(body["Error"]);
+      expect(body["Err"]).to.include("no record of the network").and.to.equal(body["Error"]);
     }
   });
 
-  it("refuse a call whose body was lost, but for a question whose answer Docker makes nothing of", async () => {
+  it("reject calls without a body, except EndpointOperInfo", async () => {
     await live(BEFORE_LEAVE);
     const before = plugin.state();
     for (const [method, body] of LIFE) {
@@ -215,22 +215,26 @@ describe("the Docker drivers on their socket", () => {
     expect(plugin.state()).to.equal(before);
   });
 
-  it("tell what is wrong with a request and change nothing", async () => {
+  it("explain invalid requests and make no changes", async () => {
     await live(BEFORE_JOIN);
     const before = [plugin.state(), names().join()];
     const generic = (options: object) => ({ ...CREATE_NETWORK, Options: { [GENERIC]: options } });
     const wrong: readonly (readonly [method: string, body: object | string, said: string])[] = [
-      ["NetworkDriver.Join", "", "it came without its body"],
+      ["NetworkDriver.Join", "", "the request has no body"],
       ["NetworkDriver.Join", "{", "cannot decode"],
       ["NetworkDriver.Join", "[]", "not an object"],
       ["NetworkDriver.Join", `${'{"a":'.repeat(99)}1${"}".repeat(99)}`, "nested deeper"],
-      ["NetworkDriver.Join", { NetworkID: NETWORK }, "EndpointID: it is missing"],
+      ["NetworkDriver.Join", { NetworkID: NETWORK }, "EndpointID: the key is missing"],
       ["NetworkDriver.Join", { NetworkID: NETWORK, EndpointID: "../../etc/passwd" }, "64 hexadecimal digits"],
       ["NetworkDriver.Join", { NetworkID: 7, EndpointID: ENDPOINT }, "a string"],
       ["NetworkDriver.CreateNetwork", generic({ bridgename: "x" }), '"bridgename"'],
-      ["NetworkDriver.CreateNetwork", generic({ isolated: "maybe" }), "no truth value"],
-      ["NetworkDriver.CreateNetwork", generic({ "com.docker.network.driver.mtu": "1e9" }), "no MTU"],
-      ["NetworkDriver.CreateNetwork", generic({ "com.docker.network.bridge.name": "a/b" }), "no name of a link"],
+      ["NetworkDriver.CreateNetwork", generic({ isolated: "maybe" }), "not a boolean"],
+      ["NetworkDriver.CreateNetwork", generic({ "com.docker.network.driver.mtu": "1e9" }), "not a valid MTU"],
+      [
+        "NetworkDriver.CreateNetwork",
+        generic({ "com.docker.network.bridge.name": "a/b" }),
+        "not a valid interface name",
+      ],
       ["NetworkDriver.CreateNetwork", { ...CREATE_NETWORK, IPv4Data: [{ ...V4, Pool: "10.0.0.0/8" }] }, "9.0.1.128/25"],
       ["NetworkDriver.CreateNetwork", { ...CREATE_NETWORK, IPv4Data: [V4, V4] }, "subnets"],
       ["NetworkDriver.CreateNetwork", { ...CREATE_NETWORK, IPv4Data: {} }, "a list"],
@@ -263,7 +267,7 @@ describe("the Docker drivers on their socket", () => {
     expect([plugin.state(), names().join()]).to.deep.equal(before);
   });
 
-  it("name the overlay's pool, its size and its holders when it is used up", async () => {
+  it("report an exhausted pool with its size and holders", async () => {
     const request = {
       PoolID: "small,10.64.1.4/30",
       Address: "",
@@ -278,7 +282,7 @@ describe("the Docker drivers on their socket", () => {
       .and.to.include("docker-web-");
   });
 
-  it("end Docker's search for another pool when the one there is doesn't suit it", async () => {
+  it("stop Docker's retry loop if it rejects the only pool", async () => {
     const request = { AddressSpace: "dcos-local", Pool: "", SubPool: "", Options: { overlay: "small" }, V6: false };
     expect((await plugin.call("IpamDriver.RequestPool", request)).body["Pool"]).to.equal("10.64.1.4/30");
     expect((await plugin.call("IpamDriver.RequestPool", request)).body["Pool"]).to.equal("0.0.0.0/0");
@@ -286,7 +290,7 @@ describe("the Docker drivers on their socket", () => {
     expect((await plugin.call("IpamDriver.RequestPool", request)).body["Pool"]).to.equal("10.64.1.4/30");
   });
 
-  it("answer two calls at once for one endpoint alike", async () => {
+  it("return the same response to concurrent calls for one endpoint", async () => {
     await live(BEFORE_JOIN - 1);
     const replies = await Promise.all([1, 2].map(() => plugin.call("NetworkDriver.CreateEndpoint", CREATE_ENDPOINT)));
     expect(replies[0]).to.deep.equal(replies[1]);
@@ -294,8 +298,8 @@ describe("the Docker drivers on their socket", () => {
   });
 });
 
-describe("the Docker drivers before anything else is ready", () => {
-  it("answer the handshake at once, and what needs the overlays when they are known", async () => {
+describe("the Docker drivers during startup", () => {
+  it("complete the handshake immediately and defer calls that need the overlays", async () => {
     const plugin = await DockerPlugin.open(undefined);
     try {
       expect((await plugin.call("Plugin.Activate")).status).to.equal(200);

@@ -26,7 +26,7 @@ function network(changes: Partial<EngineNetwork> = {}, subnets: readonly string[
 describe("the Docker networks of overlays", () => {
   const plan = (networks: readonly EngineNetwork[], overlays = [DCOS]) => planNetworks(overlays, networks, "1.41");
 
-  it("are made where they are missing, named as the overlay, with this node's subnets", () => {
+  it("are created with the overlay's name and this node's subnets", () => {
     expect(plan([])).to.deep.equal({
       remove: [],
       create: [
@@ -45,33 +45,33 @@ describe("the Docker networks of overlays", () => {
     });
   });
 
-  it("need nothing where they are there, whoever made them", () => {
+  it("are unchanged if they match, regardless of their creator", () => {
     for (const labels of [{ [MANAGED]: "true" }, {}]) {
       expect(plan([network({ labels })])).to.deep.equal({ remove: [], create: [], conflicts: [] });
     }
   });
 
-  it("are made anew when the node's subnets have changed and no container is on them", () => {
+  it("are recreated after a subnet change if they have no containers", () => {
     const { remove, create } = plan([network({}, ["9.0.7.128/25"])]);
     expect([remove.length, create.length]).to.deep.equal([1, 1]);
     const busy = plan([network({ endpoints: ["e"] }, ["9.0.7.128/25"])]);
     expect([busy.remove.length, busy.create.length, busy.conflicts.length]).to.deep.equal([0, 0, 1]);
   });
 
-  it("go with their overlay when they are empty, if the agent has made them", () => {
+  it("are removed with their overlay if they are managed and empty", () => {
     expect(plan([network()], []).remove).to.have.length(1);
     expect(plan([network({ labels: {} })], []).remove).to.deep.equal([]);
     const busy = plan([network({ endpoints: ["e"] })], []);
     expect([busy.remove.length, busy.conflicts.length]).to.deep.equal([0, 1]);
   });
 
-  it("leave a foreign network of the same name alone and say so", () => {
+  it("report a conflict with an unmanaged network of the same name", () => {
     const { remove, create, conflicts } = plan([network({ driver: "bridge", labels: {} })]);
     expect([remove.length, create.length]).to.deep.equal([0, 0]);
     expect(conflicts.join()).to.include("driver bridge");
   });
 
-  it("without IPv4 need Docker 28", () => {
+  it("require Docker 28 if they are IPv6-only", () => {
     const six = { ...DCOS, pools: DCOS.pools.filter(({ pool }) => pool.ip.family === 6) };
     expect(planNetworks([six], [], "1.41").conflicts.join()).to.include("28 or later");
     expect(planNetworks([six], [], "1.48").create[0]).to.include({ ipv4: false, ipv6: true });

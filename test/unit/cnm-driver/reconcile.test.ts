@@ -9,7 +9,7 @@ const [DCOS] = OVERLAYS;
 if (DCOS === undefined) throw new Error("the first overlay of the tests is missing");
 const MINUTES = 60_000;
 
-/** An engine that has these networks, remembers what it is told, and may be away. */
+/** A fake Docker engine that records calls and can simulate an outage. */
 class ScriptedEngine implements Engine {
   present: readonly EngineNetwork[] = [];
   isAway = false;
@@ -82,7 +82,7 @@ describe("the reconciliation with the Docker engine", () => {
     await plugin.call("NetworkDriver.Join", { ...ids, SandboxKey: "/x" });
   }
 
-  it("waits for an engine that is away, and says so once", async () => {
+  it("waits for an unavailable engine and logs the outage once", async () => {
     engine.isAway = true;
     await pass();
     await pass();
@@ -92,7 +92,7 @@ describe("the reconciliation with the Docker engine", () => {
     expect(engine.created.map(({ name }) => name)).to.deep.equal(["dcos"]);
   });
 
-  it("puts containers back on a network that it made anew, once", async () => {
+  it("reconnects containers to a recreated network once", async () => {
     engine.present = [KNOWN];
     await pass();
     await pass();
@@ -107,14 +107,14 @@ describe("the reconciliation with the Docker engine", () => {
     expect(told).to.include("containers put back on a Docker network");
   });
 
-  it("takes up a network that Docker has and we have no record of", async () => {
+  it("restores a missing network record", async () => {
     engine.present = [KNOWN];
     await pass();
     expect(plugin.driver.store.network(NETWORK)).to.include({ overlay: "dcos", bridge: "d-dcos", foreignIpam: true });
     expect(plugin.kernel.link("d-dcos")).to.include({ up: true });
   });
 
-  it("writes down the leases that Docker's own IPAM driver gives, and refuses one that another network has", async () => {
+  it("records leases from Docker's built-in IPAM and rejects an address used by another network", async () => {
     await start();
     expect(leases()).to.deep.equal([`9.0.1.140: docker-${ENDPOINT}`]);
     const address = { PoolID: "dcos,9.0.1.128/25", Address: "9.0.1.140" };
@@ -123,7 +123,7 @@ describe("the reconciliation with the Docker engine", () => {
     expect(leases()).to.deep.equal([]);
   });
 
-  it("replaces an endpoint whose address Docker gives again, for it went with a killed engine", async () => {
+  it("replaces a stale endpoint if Docker reuses its address after a crash", async () => {
     await start();
     const next = { NetworkID: NETWORK, EndpointID: "f".repeat(64), Interface: { Address: "9.0.1.140/25" } };
     expect((await plugin.call("NetworkDriver.CreateEndpoint", next)).status).to.equal(200);
@@ -132,7 +132,7 @@ describe("the reconciliation with the Docker engine", () => {
     expect(plugin.kernel.link("vetheeeeeeeeeee")).to.equal(undefined);
   });
 
-  it("removes an endpoint that has no container at two passes, unless there is a container of its name", async () => {
+  it("removes an endpoint that is idle for two passes unless a container has its name", async () => {
     const gone = { id: ENDPOINT, name: "gone" };
     const stopped = { id: "d".repeat(64), name: "stopped" };
     engine.containers = ["stopped"];
@@ -150,7 +150,7 @@ describe("the reconciliation with the Docker engine", () => {
     expect(told).to.deep.equal(["Docker endpoint without container removed", "Docker networks"]);
   });
 
-  it("forgets endpoints and networks that Docker doesn't know, but not at once", async () => {
+  it("removes endpoints and networks unknown to Docker after a grace period", async () => {
     await start();
     await pass();
     expect(plugin.driver.store.endpoints()).to.have.length(1);

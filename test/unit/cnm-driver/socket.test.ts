@@ -13,18 +13,18 @@ describe("the Docker plugin socket", () => {
 
   const ask = (path: string, init: RequestInit = {}) => fetch(`http://plugin/${path}`, { unix: plugin.path, ...init });
 
-  it("is for its owner only", () => {
+  it("is accessible only to its owner", () => {
     expect(statSync(plugin.path).mode & 0o777).to.equal(0o600);
   });
 
-  it("answers engines of all releases, whatever host they write into a request", async () => {
+  it("accepts the Host header of every Docker version", async () => {
     for (const Host of ["plugin.moby.localhost", "%2Frun%2Fdocker%2Fplugins%2Fdcos.sock", "api.moby.localhost", ""]) {
       const response = await ask("Plugin.Activate", { method: "POST", headers: { Host } });
       expect(response.status, Host).to.equal(200);
     }
   });
 
-  it("answers what isn't a call of the protocol with a reason", async () => {
+  it("explains why it rejects non-protocol requests", async () => {
     for (const [path, init] of [
       ["Plugin.Activate", { method: "GET" }],
       ["", { method: "POST" }],
@@ -39,13 +39,13 @@ describe("the Docker plugin socket", () => {
     }
   });
 
-  it("refuses a body that is too large, and goes on", async () => {
+  it("rejects an oversized body and keeps serving", async () => {
     const response = await ask("NetworkDriver.Join", { method: "POST", body: `"${"x".repeat(2 << 20)}"` });
     expect(response.status).to.equal(413);
     expect((await plugin.call("Plugin.Activate")).status).to.equal(200);
   });
 
-  it("takes the place of a file that an earlier process has left, and leaves that of a later one", async () => {
+  it("replaces a stale socket file but preserves a newer process's socket", async () => {
     const path = `${plugin.folder}/left.sock`;
     writeFileSync(path, "");
     const answer = () => Promise.resolve({ status: 200, body: {} });

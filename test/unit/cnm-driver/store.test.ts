@@ -33,7 +33,7 @@ describe("the records of Docker networks and endpoints", () => {
   };
   const file = () => join(folder, `endpoint-${RECORD.id}.json`);
 
-  it("are there again for the next process, and gone when removed", () => {
+  it("persist across restarts until removed", () => {
     open().putEndpoint(RECORD);
     const store = open();
     expect(store.endpoint(RECORD.id)).to.deep.equal(RECORD);
@@ -42,7 +42,7 @@ describe("the records of Docker networks and endpoints", () => {
     expect(open().endpoints()).to.deep.equal([]);
   });
 
-  it("leave no file of a process that was killed while it replaced one", () => {
+  it("leave no temporary file after an interrupted write", () => {
     open().putEndpoint(RECORD);
     writeFileSync(`${file()}.4711.tmp`, "{");
     writeFileSync(join(folder, "notes.tmp"), "an operator's own");
@@ -50,7 +50,7 @@ describe("the records of Docker networks and endpoints", () => {
     expect(readdirSync(folder).sort()).to.deep.equal([`endpoint-${RECORD.id}.json`, "notes.tmp"]);
   });
 
-  it("are put aside, not believed and not lost, when a byte of them has changed", () => {
+  it("are quarantined if corrupted", () => {
     open().putEndpoint(RECORD);
     const bytes = readFileSync(file());
     fc.assert(
@@ -65,7 +65,7 @@ describe("the records of Docker networks and endpoints", () => {
     );
   });
 
-  it("of another version are put aside with a reason", () => {
+  it("are quarantined with a reason if their version is unsupported", () => {
     writeFileSync(file(), JSON.stringify({ version: 2, sha256: "", content: RECORD }));
     expect(open().endpoints()).to.deep.equal([]);
     expect(problems.join()).to.include("version 2 is not 1");

@@ -17,7 +17,7 @@ const held = (key: string, chain: string, comment: string) => ({
 });
 
 describe("firewall commands", () => {
-  it("quote whatever may be a word of nft's language, but neither addresses nor verdicts", () => {
+  it("quote possible nft keywords but not addresses or verdicts", () => {
     const elements = [["drop", "02:00:00:00:00:05"], ["eth0"], ["10.0.0.1", "tcp", "80"], ["fd01::1"]].map((key) => ({
       set: "s",
       key,
@@ -32,7 +32,7 @@ describe("firewall commands", () => {
     ]);
   });
 
-  it("delete a chain with the last element that leads to it, and its revision", () => {
+  it("delete a chain and its revision marker with the last referring element", () => {
     const elements = [
       held("10.0.0.1", "net-24", "a"),
       held("10.0.0.2", "net-24", "b"),
@@ -50,13 +50,13 @@ describe("firewall commands", () => {
     });
   });
 
-  it("delete the table with its last element, and an empty one", () => {
+  it("delete a table that is or becomes empty", () => {
     const gone = { commands: ["delete table ip t"], left: undefined };
     expect(removal(TABLE, [held("10.0.0.1", "net-24", "a")], ["net-24"], () => true)).to.deep.equal(gone);
     expect(removal(TABLE, [], [], () => true)).to.deep.equal(gone);
   });
 
-  it("call stale what is on the network and not valid, and nothing on networks with similar names", () => {
+  it("match stale elements only on the exact network", () => {
     const gone = isStale("dcos", [{ containerId: "web-1", ifname: "eth0" }]);
     const comments = ["dcos web-1 eth0", "dcos web-1 eth1", "dcos web-10 eth0", "dcos2 web-2 eth0", "dcos", undefined];
     const stale = comments.filter((comment) => gone({ set: "m", key: [], data: [], comment }));

@@ -13,7 +13,7 @@ import { addHostEnd, appendOnlyFiles } from "../../support/cni-host.ts";
 
 const TABLES = [MASQUERADE[4], HOST_PORTS[4]];
 
-/** Files with a lock that may be held once. */
+/** A fake file system with a non-reentrant lock. */
 function lockFiles(): { readonly files: Files; readonly log: string[] } {
   const log: string[] = [];
   const files: Files = {
@@ -50,7 +50,7 @@ function container(number: number, port: number, network = "dcos", hostIp?: bigi
   return [...masqueradeEntries({ owner, addresses, excludes: [] }), ...ports];
 }
 
-/** A host with containers that no link names, as those of other plugins: whoever holds something may be one of them. */
+/** Creates a host with unidentified containers, as other plugins create, so any holder may still be running. */
 function livingHost(): FakeKernel {
   const kernel = openFake();
   kernel.apply([
@@ -77,7 +77,7 @@ function refused(action: () => void): NetError | undefined {
 }
 
 describe("firewall entries", () => {
-  it("are made and removed under the lock, which is released even after a refusal", () => {
+  it("are changed under the lock, which is released even after an error", () => {
     const { files, log } = lockFiles();
     const kernel = livingHost();
     addFirewall(kernel, files, container(1, 1));
@@ -90,7 +90,7 @@ describe("firewall entries", () => {
     expect(log.slice(3)).to.deep.equal(log.slice(0, 3));
   });
 
-  it("that are none take no lock, neither to add nor to remove", () => {
+  it("take no lock if there is nothing to add or remove", () => {
     const { files, log } = lockFiles();
     const kernel = livingHost();
     addFirewall(kernel, files, []);
@@ -99,7 +99,7 @@ describe("firewall entries", () => {
     expect(log).to.deep.equal([]);
   });
 
-  it("of which the kernel refuses one are not made at all", () => {
+  it("are all rolled back if the kernel rejects one", () => {
     const { files } = lockFiles();
     const kernel = livingHost();
     kernel.failNext("ENOMEM", "nftables");
@@ -107,19 +107,19 @@ describe("firewall entries", () => {
     expect(text(kernel)).to.equal("");
   });
 
-  it("of a port that is taken are refused in words that name port, container and network", () => {
+  it("report the port, container and network in a conflict", () => {
     const { files } = lockFiles();
     const kernel = livingHost();
     addFirewall(kernel, files, container(1, 80, "dcos"));
     const error = refused(() => addFirewall(kernel, files, container(2, 80, "other")));
     expect(error?.message).to.equal(
-      "cannot give host port 8080/tcp to container job-2 (eth0 on network other): " +
+      "cannot assign host port 8080/tcp to container job-2 (eth0 on network other): " +
         "container job-1 (eth0 on network dcos) holds it; " +
-        "stop that container or choose another; if it is gone already, run CNI DEL or GC for it",
+        "stop that container or choose another port or address; if the container is gone, run CNI DEL or GC for it",
     );
   });
 
-  it("of a container on two networks lead to the first one, and CHECK finds them for both", () => {
+  it("forward to the first of a container's two networks and pass CHECK on both", () => {
     const { files } = lockFiles();
     const kernel = livingHost();
     const first = container(1, 80, "dcos");
@@ -133,7 +133,7 @@ describe("firewall entries", () => {
     checkFirewall(kernel, first);
   });
 
-  it("found by CHECK are those of the same owner with the same data", () => {
+  it("pass CHECK only if the owner and data match", () => {
     const { files } = lockFiles();
     const kernel = livingHost();
     addFirewall(kernel, files, container(1, 1));
@@ -143,7 +143,7 @@ describe("firewall entries", () => {
     expect(refused(() => checkFirewall(kernel, container(1, 1, "other")))?.code).to.equal("not-found");
   });
 
-  it("after any sequence of ADD, DEL and GC are exactly those of the accepted containers that still run", () => {
+  it("match the running containers after any sequence of ADD, DEL and GC", () => {
     const number = fc.integer({ min: 1, max: 5 });
     const host = fc.constantFrom(undefined, 1n, 2n);
     const add = fc.record({ verb: fc.constant("ADD" as const), number, port: number, host });
@@ -166,7 +166,7 @@ type ModelStep =
   | ({ readonly verb: "ADD"; readonly number: number } & Running)
   | { readonly verb: "DEL" | "GC"; readonly number: number };
 
-/** A machine beside the list of what must be on it. */
+/** A host and a model of its expected state. */
 class Model {
   private readonly kernel = livingHost();
   private readonly files = lockFiles().files;

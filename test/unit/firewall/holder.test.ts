@@ -37,7 +37,7 @@ const holders = (kernel: FakeKernel) =>
   kernel.nftables.elements("ip", "dcos_host_ports", "ports")?.map(({ comment }) => comment);
 
 describe("a host port whose holder got no DEL", () => {
-  it("is free again once no link names the holder", () => {
+  it("is released once no link alias identifies the holder", () => {
     const kernel = host();
     addHostEnd(kernel, "veth1", "dcos-net web another eth0");
     kernel.apply([{ do: "link.set", dev: "veth1", set: { master: "cni0" } }]);
@@ -51,7 +51,7 @@ describe("a host port whose holder got no DEL", () => {
     ["a port of his bridge names nobody", undefined],
   ];
   for (const [what, alias] of alive) {
-    it(`stays his as long as ${what}`, () => {
+    it(`stays reserved while ${what}`, () => {
       const kernel = host();
       addHostEnd(kernel, "veth1", alias);
       kernel.apply([{ do: "link.set", dev: "veth1", set: { master: "cni0" } }]);

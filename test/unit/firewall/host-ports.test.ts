@@ -21,7 +21,7 @@ const flow = (
   replySourcePort,
 });
 
-/** What is left of the flows after the mappings are forgotten, on a host with address 192.0.2.1. */
+/** Returns the flows that survive a flush for the mappings on a host with address 192.0.2.1. */
 function left(flows: readonly ReturnType<typeof flow>[], set: string, key: readonly string[], data: readonly string[]) {
   const kernel = openFake();
   kernel.apply([
@@ -34,8 +34,8 @@ function left(flows: readonly ReturnType<typeof flow>[], set: string, key: reado
   return [...kernel.conntrack.list(4), ...kernel.conntrack.list(6)];
 }
 
-describe("forgetting UDP flows", () => {
-  it("takes those to the port of any host address, translated or not, and those that the container answers", () => {
+describe("flushing UDP flows", () => {
+  it("deletes flows to the host port, with or without DNAT, and flows to the container", () => {
     const gone = [
       flow(UDP, "192.0.2.1", 53),
       flow(UDP, "192.0.2.1", 53, "10.1.0.9", 5353),
@@ -45,7 +45,7 @@ describe("forgetting UDP flows", () => {
     expect(left(gone, "ports", ["udp", "53"], ["10.1.0.5", "5353"])).to.deep.equal([]);
   });
 
-  it("leaves TCP, other ports, and the same port of other machines", () => {
+  it("keeps TCP, other ports, and the same port of other machines", () => {
     const kept = [
       flow(TCP, "192.0.2.1", 53),
       flow(UDP, "192.0.2.1", 54),
@@ -56,7 +56,7 @@ describe("forgetting UDP flows", () => {
     expect(left(kept, "ports", ["udp", "53"], ["10.1.0.5", "5353"])).to.deep.equal(kept);
   });
 
-  it("minds the host address of a mapping that has one", () => {
+  it("respects a mapping's host address", () => {
     const bound = [flow(UDP, "2001:db8::1", 53), flow(UDP, "2001:db8::2", 53)];
     expect(left(bound, "bound", ["2001:db8::2", "udp", "53"], ["fd01::5", "53"])).to.deep.equal([bound[0]]);
   });

@@ -4,8 +4,8 @@ import { MAC_SPOOF, macSpoofEntry } from "../../../firewall/macspoof.ts";
 
 const OWNER = { network: "dcos", containerId: "web-1", ifname: "eth0" };
 
-describe("the guard against spoofed hardware addresses", () => {
-  it("is one rule and two elements for each container", () => {
+describe("MAC spoofing protection", () => {
+  it("uses one shared rule and two elements per container", () => {
     const entry = macSpoofEntry(OWNER, "veth01234567", "02:00:00:00:00:05");
     expect(additionCommands(entry, undefined)).to.deep.equal([
       "add table bridge dcos_macspoof",
@@ -17,6 +17,6 @@ describe("the guard against spoofed hardware addresses", () => {
       'create element bridge dcos_macspoof allowed { "veth01234567" . 02:00:00:00:00:05 comment "dcos web-1 eth0" }',
     ]);
     const [element] = entry.elements;
-    expect(element && MAC_SPOOF.describe(element)).to.equal("guard of bridge port veth01234567");
+    expect(element && MAC_SPOOF.describe(element)).to.equal("MAC spoofing protection for bridge port veth01234567");
   });
 });

@@ -14,13 +14,13 @@ function entries(excludes: readonly string[] = [], addresses: readonly string[] 
   });
 }
 
-/** The commands, with the table given the chains that it has. */
+/** Returns the commands for a table with the given existing chains. */
 function commands(excludes: readonly string[], present: readonly string[] | undefined, addresses?: readonly string[]) {
   return entries(excludes, addresses).flatMap((entry) => additionCommands(entry, present));
 }
 
 describe("the masquerade commands", () => {
-  it("make table, chain and element for the first container", () => {
+  it("create the table, chain and element for the first container", () => {
     expect(commands([], undefined)).to.deep.equal([
       "add table ip dcos_masquerade",
       "add map ip dcos_masquerade containers { type ipv4_addr : verdict; }",
@@ -36,13 +36,13 @@ describe("the masquerade commands", () => {
     ]);
   });
 
-  it("are one element for each address of every further container", () => {
+  it("add one element per address for later containers", () => {
     expect(commands([], ["postrouting", CHAIN, `${CHAIN}.plain`])).to.deep.equal([
       `create element ip dcos_masquerade containers { 9.0.1.5 comment "dcos web-1 eth0" : goto ${CHAIN} }`,
     ]);
   });
 
-  it("go to a table of each family", () => {
+  it("use one table per address family", () => {
     const made = commands(["fd00::/8"], undefined, ["fd01:b::5/81"]);
     expect(made.every((command) => command.includes(" ip6 dcos_masquerade"))).to.equal(true);
     expect(made.filter((command) => command.includes("daddr"))).to.deep.equal([
@@ -60,14 +60,14 @@ describe("the masquerade commands", () => {
     expect(made).to.include(`delete chain ip dcos_masquerade ${CHAIN}.plain`);
   });
 
-  it("know the same exclusions in another order, and that others are others", () => {
+  it("detect changed exclusions but ignore their order", () => {
     const revision = (excludes: readonly string[]) => entries(excludes)[0]?.chains[0]?.revision;
     const excludes = ["9.0.0.0/8", "10.0.0.0/8"];
     expect(revision(excludes)).to.equal(revision(excludes.toReversed()));
     expect(revision(["10.0.0.0/8"])).to.not.equal(revision(excludes));
   });
 
-  it("let containers of several subnets and networks use chains of their own", () => {
+  it("use separate chains for different subnets and networks", () => {
     const name = (network: string, address: string) => entries([], [address], network)[0]?.chains[0]?.name;
     expect(name("dcos", "9.0.1.5/25")).to.equal(name("dcos", "9.0.1.9/25"));
     const names = [name("dcos", "9.0.1.5/25"), name("dcos", "9.0.2.5/25"), name("dcos2", "9.0.1.5/25")];

@@ -6,8 +6,8 @@ const NAME = fc.stringMatching(/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/);
 const IFNAME = fc.stringMatching(/^[^\s/:]{1,15}$/).filter((name) => new TextEncoder().encode(name).length <= 15);
 const OWNER = fc.record({ network: NAME, containerId: NAME, ifname: IFNAME });
 
-describe("the owner in a comment", () => {
-  it("is readable as it stands with the ids of Mesos, podman and containerd", () => {
+describe("an owner comment", () => {
+  it("preserves Mesos, Podman and containerd IDs in full", () => {
     const mesos = "6b9c3c8e-0c0e-4a6d-8bb5-123456789abc.6b9c3c8e-0c0e-4a6d-8bb5-123456789abc";
     expect(ownerComment({ network: "dcos", containerId: mesos, ifname: "eth0" })).to.equal(`dcos ${mesos} eth0`);
     const hex = "0123456789abcdef".repeat(4);
@@ -39,7 +39,7 @@ describe("the owner in a comment", () => {
     expect(new Set(names.map(networkComment)).size).to.equal(names.length);
   });
 
-  it("of one network is never taken for one of another", () => {
+  it("never matches another network's prefix", () => {
     fc.assert(
       fc.property(OWNER, NAME, (owner, other) => {
         expect(ownerComment(owner).startsWith(networkComment(other))).to.equal(owner.network === other);
@@ -47,15 +47,15 @@ describe("the owner in a comment", () => {
     );
   });
 
-  it("is told in words", () => {
+  it("has a readable description", () => {
     expect(describeHolder("dcos web-1 eth0")).to.equal("container web-1 (eth0 on network dcos)");
-    expect(describeHolder(undefined)).to.equal("a firewall element that isn't ours (without comment)");
-    expect(describeHolder("mine")).to.equal("a firewall element that isn't ours (mine)");
+    expect(describeHolder(undefined)).to.equal("an unmanaged firewall element (without comment)");
+    expect(describeHolder("mine")).to.equal("an unmanaged firewall element (mine)");
   });
 });
 
 describe("shortening", () => {
-  it("leaves what is shorter than the limit, and makes everything else exactly as long as it", () => {
+  it("preserves short values and truncates others to exactly the limit", () => {
     expect(shorten("abc", 20)).to.equal("abc");
     expect(shorten("a".repeat(19), 20)).to.equal("a".repeat(19));
     expect(shorten("a".repeat(20), 20)).to.match(/^aaa\.[0-9a-f]{16}$/);

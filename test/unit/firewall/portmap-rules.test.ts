@@ -20,7 +20,7 @@ function entries(mappings: readonly Mapping[], changes: Partial<HostPortsRequest
   });
 }
 
-/** The commands for one more container, without the tables' own and their names. */
+/** Returns the commands for an additional container, without table setup or table names. */
 function commands(mappings: readonly Mapping[], changes: Partial<HostPortsRequest> = {}): string[] {
   return entries(mappings, changes)
     .flatMap((entry) => additionCommands(entry, []))
@@ -30,7 +30,7 @@ function commands(mappings: readonly Mapping[], changes: Partial<HostPortsReques
 const COMMENT = 'comment "dcos web-1 eth0"';
 
 describe("the host port commands", () => {
-  it("make the whole table with its first element", () => {
+  it("create the whole table with its first element", () => {
     const [made] = entries([HTTP]);
     const all = made === undefined ? [] : additionCommands(made, undefined);
     const table = all.slice(0, all.length - commands([HTTP]).length);
@@ -61,7 +61,7 @@ describe("the host port commands", () => {
     expect(HOST_PORTS[6].chains.map(({ name }) => name)).to.not.include("guard");
   });
 
-  it("map a port of all addresses in the family of the container's address", () => {
+  it("map a wildcard port in the container's address family", () => {
     expect(commands([HTTP])).to.deep.equal([
       "add chain hairpin_9.0.1.0-25",
       "flush chain hairpin_9.0.1.0-25",
@@ -81,7 +81,7 @@ describe("the host port commands", () => {
     ]);
   });
 
-  it("bind a port to a host address, where the unspecified one is all of its family; skip the other family's", () => {
+  it("bind to a specific or wildcard host address and skip the other family", () => {
     const at = (hostIp: string) => commands([{ ...HTTP, hostIp: parseIp(hostIp) }], { snat: false });
     expect(at("192.0.2.1")).to.deep.equal([
       `create element bound { 192.0.2.1 . tcp . 8080 ${COMMENT} : 9.0.1.5 . 80 }`,
@@ -91,29 +91,29 @@ describe("the host port commands", () => {
     expect(at("2001:db8::1")).to.deep.equal([]);
   });
 
-  it("are none without mappings or without addresses", () => {
+  it("are empty without mappings or addresses", () => {
     expect(entries([])).to.deep.equal([]);
     expect(entries([HTTP], { addresses: [] })).to.deep.equal([]);
   });
 
-  it("name two ports of one container port once in the hairpin map, and a repeated mapping once altogether", () => {
+  it("deduplicate hairpin elements and repeated mappings", () => {
     const made = commands([HTTP, { ...HTTP, hostPort: 8081 }, HTTP]);
     expect(made.filter((line) => line.includes("element ports"))).to.have.length(2);
     expect(made.filter((line) => line.includes("element hairpins"))).to.have.length(1);
   });
 
-  it("refuse one host port for two container ports, naming all three", () => {
+  it("reject one host port for two container ports, naming all three", () => {
     const twice = () => entries([HTTP, { ...HTTP, containerPort: 81 }]);
-    expect(twice).to.throw(NetError, /host port 8080\/tcp.*container port 80 and for 81/);
+    expect(twice).to.throw(NetError, /host port 8080\/tcp.*container ports 80 and 81/);
     expect(commands([HTTP, { ...HTTP, protocol: "udp", containerPort: 81 }])).to.not.deep.equal([]);
   });
 
-  it("masquerade every sender with masqAll, and nobody without snat", () => {
+  it("masquerade every sender with masqAll, and none without snat", () => {
     expect(commands([HTTP], { masqAll: true })).to.include("add rule hairpin_all-0 masquerade");
     expect(commands([HTTP], { snat: false, masqAll: true }).join()).to.not.include("masquerade");
   });
 
-  it("put conditions into a chain that the mapping's own packets pass first", () => {
+  it("evaluate conditions in a separate chain before DNAT", () => {
     const made = commands([HTTP], { snat: false, conditions: { 4: "ip saddr 10.0.0.0/8", 6: undefined } });
     const chain = /^add chain (only-[0-9a-f]{16})$/.exec(made[0] ?? "")?.[1];
     expect(made).to.deep.equal([
@@ -129,7 +129,7 @@ describe("the host port commands", () => {
     expect(bound.join("\n")).to.include("element bound_conditions { 192.0.2.1 . tcp . 8080 ");
   });
 
-  it("turn packets of all excluded devices away unless the container itself has sent them", () => {
+  it("skip packets from all excluded devices unless the container sent them", () => {
     const made = commands([HTTP], { excludeDevices: ["m-dcos", "m-other"] });
     expect(made).to.include(`create element own { 9.0.1.5 . tcp . 8080 ${COMMENT} }`);
     expect(made.filter((line) => line.includes("iifname")).map((line) => line.replace(/-\w+/, "-x"))).to.deep.equal([
@@ -138,7 +138,7 @@ describe("the host port commands", () => {
     ]);
   });
 
-  it("name the rivals of a mapping: the same port in the other kind of map", () => {
+  it("treat wildcard and specific bindings of one port as conflicts", () => {
     expect(entries([HTTP])[0]?.rivals).to.deep.equal([{ set: "bound", suffix: ["tcp", "8080"] }]);
     const [bound] = entries([{ ...HTTP, hostIp: parseIp("192.0.2.1") }]);
     expect(bound?.rivals).to.deep.equal([{ set: "ports", suffix: ["tcp", "8080"] }]);

@@ -16,13 +16,13 @@ const PREFIX: fc.Arbitrary<Prefix> = fc
   .tuple(IP, fc.integer({ min: 0, max: 32 }))
   .map(([ip, length]) => networkOf({ ip, length }));
 
-describe("prefixes in nft's language", () => {
+describe("nft prefixes", () => {
   it("are named without colon and slash", () => {
     expect(prefixName(parsePrefix("10.1.0.0/16"))).to.equal("10.1.0.0-16");
     expect(prefixName(parsePrefix("fd01:b::/64"))).to.equal("fd01_b__-64");
   });
 
-  it("are kept when no other covers them, once", () => {
+  it("are deduplicated and dropped if another prefix covers them", () => {
     const prefixes = ["10.1.0.0/16", "fd01::/64", "10.0.0.0/8", "10.1.0.0/16", "192.0.2.0/24", "fd01::/64"];
     expect(widest(prefixes.map(parsePrefix)).map(formatPrefix)).to.deep.equal([
       "fd01::/64",

@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { containerLayout, labLayout, nodeLayout } from "../../../lab/layout.ts";
 
-describe("where a lab keeps things", () => {
-  it("is below the lab's own directory, hosts and containers below theirs", () => {
+describe("the lab directory layout", () => {
+  it("nests hosts under the lab and containers under their host", () => {
     const lab = labLayout("/labs", "one");
     const node = nodeLayout(lab, "n1");
     const container = containerLayout(node, "web");
@@ -12,9 +12,9 @@ describe("where a lab keeps things", () => {
   });
 
   for (const name of ["", "..", "a/b", "Upper", "-x", "a".repeat(32), "a b", "ü"]) {
-    it(`refuses the name ${JSON.stringify(name)}`, () => {
-      expect(() => labLayout("/labs", name)).to.throw("a name is 1 to 31 small letters");
-      expect(() => containerLayout(nodeLayout(labLayout("/labs", "one"), "n1"), name)).to.throw("a name is");
+    it(`rejects the name ${JSON.stringify(name)}`, () => {
+      expect(() => labLayout("/labs", name)).to.throw("a name must have 1 to 31 lowercase letters");
+      expect(() => containerLayout(nodeLayout(labLayout("/labs", "one"), "n1"), name)).to.throw("a name must have");
     });
   }
 });

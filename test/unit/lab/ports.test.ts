@@ -17,12 +17,12 @@ describe("published ports", () => {
   });
 
   for (const text of ["", "80", "0:80", "80:65536", "a:b", "80:80/icmp", "nowhere:80:80", "[fd77::1:80:80", ":80:80"]) {
-    it(`refuse ${JSON.stringify(text)}`, () => {
-      expect(() => parsePublish(text)).to.throw(NetError, "write for example 8080:80");
+    it(`reject ${JSON.stringify(text)}`, () => {
+      expect(() => parsePublish(text)).to.throw(NetError, "use a value such as 8080:80");
     });
   }
 
-  it("read back what they print", () => {
+  it("survive a format and parse round trip", () => {
     const port = fc.integer({ min: 1, max: 65_535 });
     const mapping = fc.record(
       {

@@ -3,7 +3,7 @@ import { fetchedLine, fetchOnce } from "../../../lab/fetch.ts";
 import { serve } from "../../../lab/serve.ts";
 import { HANG_MS, REPLY_MS } from "../../support/wait.ts";
 
-describe("the server and the client for trying a network", () => {
+describe("the lab HTTP server and client", () => {
   const lines: string[] = [];
   let server: ReturnType<typeof serve>;
   const get = (path: string, host = "127.0.0.1") =>
@@ -14,7 +14,7 @@ describe("the server and the client for trying a network", () => {
   });
   after(() => server.stop());
 
-  it("say who answered and who asked", async () => {
+  it("identify the server and the client", async () => {
     expect(lines[0]).to.include(`serving me on port ${server.port}`);
     const { status, text } = await get("/");
     expect(status).to.equal(200);
@@ -27,11 +27,11 @@ describe("the server and the client for trying a network", () => {
     });
   }
 
-  it("answer 404 elsewhere", async () => {
+  it("return 404 for unknown paths", async () => {
     for (const path of ["/x", "/bytes/-1", "/bytes/99999999999"]) expect((await get(path)).status).to.equal(404);
   });
 
-  it("fail with a sentence when nobody listens", async () => {
+  it("report a clear error if no server is listening", async () => {
     const { port } = server;
     const closed = serve({ port: 0, text: "gone", out: { line: () => {}, note: () => {} } });
     await closed.stop();

@@ -22,7 +22,7 @@ function node(name: string, healthy: boolean): LabNodeStatus {
 }
 
 describe("the status of a lab", () => {
-  it("reads a link's counters, also where the name touches the number", () => {
+  it("parses link counters even without a space after the name", () => {
     expect(countersOf(NET_DEV, "vtep1024")).to.deep.equal({
       link: "vtep1024",
       receivedBytes: 10_485_760,
@@ -33,7 +33,7 @@ describe("the status of a lab", () => {
     expect(countersOf(NET_DEV, "vtep1")).to.equal(undefined);
   });
 
-  it("shows bad news and unhealthy hosts first", () => {
+  it("shows problems and unhealthy hosts first", () => {
     const nodes = [node("n1", true), node("n2", false)];
     const lines = labStatusLines({ name: "x", healthy: false, nodes, containers: [] });
     expect(lines[0]).to.equal("n2: something is wrong");

@@ -30,7 +30,7 @@ describe("the task file of a lab's container", () => {
     return tasks[0];
   }
 
-  it("makes a running task at the container's own addresses", () => {
+  it("defines a running task with the container's addresses", () => {
     const { id, name, framework, addresses, state, mode } = taskOf({}) ?? {};
     expect({ id, name, framework: framework?.name, state, mode }).to.deep.equal({
       id: "web1",
@@ -42,7 +42,7 @@ describe("the task file of a lab's container", () => {
     expect(addresses?.map(({ address }) => address)).to.deep.equal(["9.0.0.2", "fd01:b::2"]);
   });
 
-  it("has the mapped ports, and puts the labels of virtual IPs on the container's ports", () => {
+  it("lists published ports and attaches virtual IP labels to container ports", () => {
     const publish = [
       { hostPort: 8080, containerPort: 80, protocol: "tcp" as const },
       { hostPort: 5353, containerPort: 53, protocol: "udp" as const },
@@ -55,7 +55,7 @@ describe("the task file of a lab's container", () => {
     ]);
   });
 
-  it("goes once", () => {
+  it("is reported as removed only once", () => {
     taskOf({});
     expect(removeTaskFile(linuxFiles, directory, "web1")).to.equal(true);
     expect(removeTaskFile(linuxFiles, directory, "web1")).to.equal(false);

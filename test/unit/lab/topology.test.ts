@@ -14,12 +14,12 @@ describe("the topology of a lab", () => {
   });
 
   for (const count of [0, 65, -1, 1.5, Number.NaN]) {
-    it(`refuses ${count} hosts`, () => {
-      expect(() => labNodes(count, "both")).to.throw("a lab has 1 to 64");
+    it(`rejects ${count} hosts`, () => {
+      expect(() => labNodes(count, "both")).to.throw("a lab must have 1 to 64");
     });
   }
 
-  it("makes a nodes file that the agent's parser accepts, with one overlay of both families", () => {
+  it("generates a valid nodes file with one dual-stack overlay", () => {
     const cluster = parseNodesFile(nodesFileOf(labNodes(3, "both"), [], false));
     expect(cluster.overlays.map(({ name }) => name)).to.deep.equal(["dcos"]);
     const part = cluster.nodes[1]?.subnets.get("dcos");
@@ -56,8 +56,8 @@ describe("the topology of a lab", () => {
     "dev=10.0.0.0/8,10.1.0.0/16",
     "dev=10.0.0.0/8,x",
   ]) {
-    it(`refuses the overlay ${JSON.stringify(spec)}`, () => {
-      expect(() => parseOverlay(spec)).to.throw("write for example dev=");
+    it(`rejects the overlay ${JSON.stringify(spec)}`, () => {
+      expect(() => parseOverlay(spec)).to.throw("use a value such as dev=");
     });
   }
 });

@@ -18,7 +18,7 @@ const AGENT: Readonly<Record<string, string>> = {
 const { "/etc/mesosphere/roles/slave_public": _, ...COMMON } = AGENT;
 const MASTER = { ...COMMON, "/etc/mesosphere/roles/master": "", "/var/lib/dcos/navstar/ip": "10.0.0.1" };
 
-/** Files in memory, to read. */
+/** A read-only in-memory file system. */
 function filesWith(content: Readonly<Record<string, string>>): Files {
   const paths = Object.keys(content);
   return {
@@ -32,8 +32,8 @@ function filesWith(content: Readonly<Record<string, string>>): Files {
 const settingsOf = (content: Readonly<Record<string, string>>, ipvs = false, given = {}) =>
   migratedSettings(readDcosNode(filesWith(content)), ipvs, given);
 
-describe("a host of DC/OS", () => {
-  it("gives an agent the settings that its daemon had", () => {
+describe("importing a DC/OS host configuration", () => {
+  it("translates an agent node's daemon settings", () => {
     const settings = settingsOf(AGENT);
     expect(settings).to.include({
       role: "agent",
@@ -49,7 +49,7 @@ describe("a host of DC/OS", () => {
     expect(settings).to.not.have.any.keys("mesos_master", "dns_listen", "l4lb", "l4lb_pool", "mesos_token_file");
   });
 
-  it("gives a master the store, the masters' streams and its own address to answer on", () => {
+  it("configures a master's store, Mesos event streams and DNS listen address", () => {
     expect(settingsOf(MASTER)).to.include({
       role: "master",
       join: "10.0.0.2",
@@ -59,7 +59,7 @@ describe("a host of DC/OS", () => {
     });
   });
 
-  it("hands over token, pool and data plane of virtual IPs, and TLS", () => {
+  it("preserves the token, virtual IP pool, data plane and TLS settings", () => {
     const settings = settingsOf(
       {
         ...AGENT,
@@ -80,7 +80,7 @@ describe("a host of DC/OS", () => {
     });
   });
 
-  it("leaves what the operator has set, and makes settings that can be read", () => {
+  it("keeps the operator's settings and produces a valid configuration", () => {
     const settings = settingsOf(MASTER, false, { overlay_store: "zk://u:p@zk:2181/x", log_level: "debug" });
     expect(settings).to.include({ overlay_store: "zk://u:p@zk:2181/x", log_level: "debug" });
     const { config } = readConfig({ text: JSON.stringify(settings), file: "config.json", env: {} });
@@ -88,13 +88,13 @@ describe("a host of DC/OS", () => {
   });
 
   const unusable: readonly (readonly [string, Readonly<Record<string, string>>, string])[] = [
-    ["a host without DC/OS", {}, "names no role"],
+    ["a host without DC/OS", {}, "contains no role"],
     ["a host that has no address yet", { ...AGENT, "/var/lib/dcos/navstar/ip": "" }, "navstar/ip"],
-    ["a list of masters that isn't JSON", { ...AGENT, [`${ETC}/master_list`]: "[" }, "isn't JSON"],
+    ["a list of masters that isn't JSON", { ...AGENT, [`${ETC}/master_list`]: "[" }, "not valid JSON"],
     ["an empty list of masters", { ...AGENT, [`${ETC}/master_list`]: "[]" }, "addresses of the masters"],
   ];
   for (const [what, content, words] of unusable) {
-    it(`isn't ${what}, and the refusal says why`, () => {
+    it(`rejects ${what} with a reason`, () => {
       expect(() => readDcosNode(filesWith(content))).to.throw(NetError, words);
     });
   }

@@ -8,14 +8,14 @@ import { differences } from "../../../migrate/living.ts";
 
 const BEFORE = { links: [], vips: ["web:80"], state: { agents: [] } };
 
-describe("the journal of a change-over", () => {
+describe("the migration journal", () => {
   let folder = "";
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), "journal-"));
   });
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  it("is found again by the next call, with what was done and what was before", async () => {
+  it("persists completed steps and the original state", async () => {
     expect(Journal.open(linuxFiles, folder)).to.equal(undefined);
     await (await Journal.begin(linuxFiles, folder, BEFORE)).note("settings", true);
     const journal = Journal.open(linuxFiles, folder);
@@ -27,7 +27,7 @@ describe("the journal of a change-over", () => {
     expect(Journal.open(linuxFiles, folder)).to.equal(undefined);
   });
 
-  it("brings back what files held first, however often they were replaced, and takes new ones away", async () => {
+  it("restores original contents after repeated replacements and removes new files", async () => {
     const [old, fresh] = [join(folder, "old.json"), join(folder, "new/fresh.json")];
     writeFileSync(old, "first");
     const journal = await Journal.begin(linuxFiles, folder, BEFORE);
@@ -66,16 +66,16 @@ describe("the journal of a change-over", () => {
     }
   });
 
-  it("refuses one of another release", () => {
+  it("rejects a journal from another release", () => {
     writeFileSync(join(folder, "migration.json"), '{"version": 9}');
     expect(() => Journal.open(linuxFiles, folder)).to.throw("another release");
   });
 });
 
-describe("what lives on a host", () => {
+describe("comparing links after a migration", () => {
   const link = { name: "m-dcos", mac: "02:00:00:00:00:01", addresses: ["9.0.7.1/25"] };
 
-  it("may get addresses, and must not lose any, nor its hardware address", () => {
+  it("allows new addresses but reports lost addresses and MAC changes", () => {
     expect(differences([link], [{ ...link, addresses: ["9.0.7.1/25", "fd01::1/81"] }])).to.deep.equal([]);
     expect(differences([link], [])).to.deep.equal(["m-dcos is gone"]);
     expect(differences([link], [{ ...link, mac: "02:00:00:00:00:02", addresses: [] }])).to.have.length(2);

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { patienceMs } from "../../../migrate/names.ts";
 
-describe("how long programs ask for a name", () => {
+describe("the resolver timeout", () => {
   const three = "nameserver 198.51.100.1\nnameserver 198.51.100.2\nnameserver 198.51.100.3\n";
   const cases: readonly (readonly [string, string, number])[] = [
     ["DC/OS' file", `options timeout:1\noptions attempts:3\n${three}`, 9000],
@@ -11,6 +11,6 @@ describe("how long programs ask for a name", () => {
     ["more servers than are looked at", `options timeout:1 attempts:1\n${three}${three}`, 3000],
   ];
   for (const [what, text, expected] of cases) {
-    it(`follows from resolv.conf: ${what}`, () => expect(patienceMs(text)).to.equal(expected));
+    it(`is derived from resolv.conf: ${what}`, () => expect(patienceMs(text)).to.equal(expected));
   }
 });

@@ -59,16 +59,16 @@ function tokenUntil(exp: number): string {
   return `token=${part({ alg: "RS256" })}.${part({ uid: "dcos_net", exp })}.signature`;
 }
 
-describe("the plan of a change-over", () => {
-  it("names what stays, and is ready when nothing is in the way", () => {
+describe("the migration plan", () => {
+  it("lists preserved resources and is ready if there are no blockers", () => {
     const { keeps, obstacles, limits } = plan();
     expect(keeps).to.include.members([
       "tunnel endpoint 44.128.0.9, 70:b3:d5:80:00:09",
       "subnet 9.0.7.0/24 of overlay dcos",
       "link m-dcos with 9.0.7.1/25",
       "2 containers on network dcos, with address and ports",
-      "3 virtual IPs of IPVS, with their connections",
-      "1 host port, until their containers end",
+      "3 virtual IPs in IPVS, with their connections",
+      "1 host port, until their containers exit",
     ]);
     expect([obstacles, limits.length]).to.deep.equal([[], 1]);
     expect(plan({ node: { ...FOUND.node, token: "token=abc" } }).limits, "a token without end").to.have.length(1);
@@ -76,19 +76,24 @@ describe("the plan of a change-over", () => {
   });
 
   const cases: readonly (readonly [string, ReturnType<typeof plan>, "limits" | "obstacles", string])[] = [
-    ["a host that DC/OS doesn't know", plan({ node: { ...FOUND.node, address: "10.0.0.6" } }), "obstacles", "no node"],
-    ["an agent before the masters", plan({ awaited: false }), "obstacles", "no master has changed over"],
-    ["a missing secret", plan({}, false), "obstacles", "there is no /secret"],
+    [
+      "a host that DC/OS doesn't know",
+      plan({ node: { ...FOUND.node, address: "10.0.0.6" } }),
+      "obstacles",
+      "no allocation",
+    ],
+    ["an agent before the masters", plan({ awaited: false }), "obstacles", "no migrated master is running"],
+    ["a missing secret", plan({}, false), "obstacles", "/secret does not exist"],
     ["a missing unit", plan({}, true, false), "obstacles", "dcos-net-agent.service"],
     ["a machine without what we need", plan({}, true, true, [LACKING]), "obstacles", "no nftables here"],
-    ["masters that can't be asked about", plan({ awaited: "no answer" }), "limits", "no answer"],
-    ["Docker's own networks", plan({ dockerNetworks: ["dcos"] }), "limits", "stays Docker's own"],
-    ["a token that ends", plan({ node: { ...FOUND.node, token: tokenUntil(1_800_000_000) } }), "limits", "2027-01-15"],
+    ["unreachable masters", plan({ awaited: "no answer" }), "limits", "no answer"],
+    ["Docker's own networks", plan({ dockerNetworks: ["dcos"] }), "limits", "Docker continues to manage"],
+    ["an expiring token", plan({ node: { ...FOUND.node, token: tokenUntil(1_800_000_000) } }), "limits", "2027-01-15"],
     ["TLS", plan({ node: { ...FOUND.node, tls: true } }), "limits", "TLS"],
     ["legacy rules", plan({ living: { ...FOUND.living, legacyTables: ["nat"] } }), "limits", "iptables-legacy"],
   ];
   for (const [what, made, where, words] of cases) {
-    it(`tells of ${what}, with a remedy`, () => {
+    it(`reports ${what}, with a remedy`, () => {
       const remark = made[where].find((each) => each.what.includes(words));
       expect(remark?.remedy).to.be.a("string").with.length.above(10);
       expect(planLines(made).at(-1)).to.equal(where === "limits" ? "ready: dcos-net migrate apply" : "not ready");

@@ -11,8 +11,8 @@ const ZONE = `<?xml version="1.0" encoding="utf-8"?>
 </zone>
 `;
 
-describe("the file of a zone of firewalld", () => {
-  it("loses a link or a port of ours, and nothing else", () => {
+describe("editing a firewalld zone file", () => {
+  it("removes only the specified interface or port", () => {
     expect(withoutEntry(ZONE, "m-dcos")).to.equal(ZONE.replace('  <interface name="m-dcos"/>\n', ""));
     const port = { port: 64_000, protocol: "udp" } as const;
     expect(withoutEntry(ZONE, port)).to.equal(ZONE.replace('  <port port="64000" protocol="udp"/>\n', ""));

@@ -24,16 +24,16 @@ const RULES = (bridge: string) => [
   `add rule ip filter DCOS-NET iifname "${bridge}" counter accept`,
 ];
 const JUMP = "add rule ip filter FORWARD counter jump DCOS-NET";
-/** The rules of a chain by what they jump to; their handles are 10, 11, … */
+/** Builds rules from their jump targets, with handles 10, 11, and so on. */
 const jumps = (...targets: string[]) =>
   targets.map((target, index) => ({ handle: 10 + index, comment: undefined, target }));
 
-describe("iptables' policy to drop", () => {
+describe("exceptions to an iptables DROP policy", () => {
   const opening = (links: string[]) => ({ links, ports: [{ protocol: "udp", port: 64000 } as const], uplinks: [] });
   const forward = (text: string, rules = jumps("DOCKER-USER"), links = ["d-dcos"]) =>
     iptablesCommands("ip", "FORWARD", { listing: text, rules }, opening(links));
 
-  it("is passed at the end of FORWARD, for our bridges only", () => {
+  it("are appended to FORWARD for managed bridges only", () => {
     expect(forward(listing("FORWARD", "drop"))).to.deep.equal([
       "add chain ip filter DCOS-NET",
       ...RULES("d-dcos"),
@@ -41,7 +41,7 @@ describe("iptables' policy to drop", () => {
     ]);
   });
 
-  it("is passed in INPUT for our links and for the ports on which hosts speak", () => {
+  it("allow managed links and cluster ports in INPUT", () => {
     const rules = jumps("ufw-before-input");
     expect(
       iptablesCommands("ip", "INPUT", { listing: listing("INPUT", "drop"), rules }, opening(["m-dcos"])),
@@ -54,7 +54,7 @@ describe("iptables' policy to drop", () => {
     ]);
   });
 
-  it("is left alone where nothing drops, where there is no bridge, and where all is in place", () => {
+  it("need no changes without a DROP policy, without bridges, or if already in sync", () => {
     expect(forward(listing("FORWARD", "accept"))).to.deep.equal([]);
     expect(forward(listing("FORWARD", "drop"), [], [])).to.deep.equal([]);
     expect(forward("table ip filter {\n}\n")).to.deep.equal([]);
@@ -62,7 +62,7 @@ describe("iptables' policy to drop", () => {
     expect(forward(listing("FORWARD", "drop", chain("d-dcos")), called)).to.deep.equal([]);
   });
 
-  it("follows the bridges, and comes back when somebody flushes FORWARD", () => {
+  it("track bridge changes and are restored after FORWARD is flushed", () => {
     const old = listing("FORWARD", "drop", chain("d-old"));
     const called = jumps("DCOS-NET");
     expect(forward(old, called)).to.deep.equal(RULES("d-dcos"));
@@ -70,13 +70,13 @@ describe("iptables' policy to drop", () => {
     expect(forward(listing("FORWARD", "drop", chain("d-dcos")), [])).to.deep.equal([JUMP]);
   });
 
-  it("is passed after the rules of ufw's user, before ufw refuses", () => {
+  it("go between ufw's user rules and its reject rules", () => {
     const text = listing("FORWARD", "drop", chain("d-dcos"));
     const ufw = ["ufw-before-forward", "ufw-after-forward", "ufw-after-logging-forward", "ufw-reject-forward"];
     const insert = "insert rule ip filter FORWARD position 12 counter jump DCOS-NET";
     expect(forward(text, jumps(...ufw))).to.deep.equal([insert]);
     expect(forward(text, jumps(...ufw.toSpliced(2, 0, "DCOS-NET")))).to.deep.equal([]);
-    // ufw has been started anew and has called its chains after ours.
+    // ufw restarted and appended its jumps after ours.
     expect(forward(text, jumps("DCOS-NET", ...ufw))).to.deep.equal([
       "delete rule ip filter FORWARD handle 10",
       "insert rule ip filter FORWARD position 13 counter jump DCOS-NET",
