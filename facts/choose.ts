@@ -1,21 +1,17 @@
 import type { ChoiceContext, FactHead } from "./kind.ts";
 import type { Task } from "./task.ts";
 
-/** A task that the owner saw. Key: `keyOfTask`. */
+/** A task observed by the owner. Key: `keyOfTask`. */
 export interface TaskFact extends FactHead {
   readonly kind: "task";
   readonly body: Task;
 }
 
 /**
- * One fact for one task: the newest word that is backed, whoever said it. A word is backed
- *
- * 1. of the task's own node: while that node is alive;
- * 2. of a Mesos master: while the node of the task's agent isn't one that can't be reached. It outlives the node that
- *    said it: masters gone change nothing. What is older than the newest complete snapshot of the leading master counts
- *    only of the node that has that snapshot.
- *
- * When the newest word is that the task has ended, nothing is shown.
+ * Selects the latest backed report of a task, from any owner. Returns undefined if that report marks the task as ended.
+ * - A report from the task's own node is backed while that node is alive.
+ * - A Mesos master's report is backed unless the task's node is unreachable, so it survives the loss of the masters.
+ * A master's report that predates the latest complete master snapshot is valid only if its owner holds that snapshot.
  */
 export function chooseTask(candidates: Iterable<TaskFact>, context: ChoiceContext): TaskFact | undefined {
   let best: TaskFact | undefined;
@@ -23,8 +19,10 @@ export function chooseTask(candidates: Iterable<TaskFact>, context: ChoiceContex
   return best === undefined || isEnd(best) ? undefined : best;
 }
 
-/** Of a task that isn't shown, the last word if that is of a node that can't be reached: whether it still runs, nobody
- *  knows. Nothing when a node that is alive knows all tasks of its agent. */
+/**
+ * Returns the last report of a task that is hidden because its node is unreachable. The task may still be running. The
+ * view discards the result if a live node is authoritative for the task's agent.
+ */
 export function chooseLostTask(candidates: Iterable<TaskFact>, context: ChoiceContext): TaskFact | undefined {
   let last: TaskFact | undefined;
   for (const fact of candidates) if (backing(fact, context) !== "outdated") last = newer(last, fact);
@@ -39,18 +37,20 @@ function backing(fact: TaskFact, context: ChoiceContext): "backed" | "lost" | "o
   return context.isLost(agent) ? "lost" : "backed";
 }
 
-/** When the state that a fact reports began, microseconds since 1970; without a date, when it was observed. */
+/** Returns when the reported state began, as Unix time in microseconds. Falls back to the observation time. */
 export function momentOf({ body, observedAt }: TaskFact): number {
   return body.at ?? observedAt * 1000;
 }
 
-/** True for the word that a task has ended, which is said while another node takes it for alive. */
+/** Checks for an end marker, which is published while another node still reports the task as alive. */
 export function isEnd({ body }: Pick<TaskFact, "body">): boolean {
   return body.state === "terminal" && body.at !== undefined;
 }
 
-/** The later word of two; of equally late ones that of the task's own node, an end, the one observed last, and that of
- *  the owner whose id sorts first. */
+/**
+ * Returns the later report. Tie-breakers, in order: the task's own node, an end marker, the later observation, the
+ * lower owner ID.
+ */
 function newer(a: TaskFact | undefined, b: TaskFact): TaskFact {
   if (a === undefined) return b;
   const order =

@@ -16,19 +16,19 @@ const PARSERS = mapKinds(
   ({ kind, body }) => object<Pick<Fact, keyof Fact>>({ kind: oneOf(kind), ...head, body }) as Parser<Fact>,
 );
 
-/** A fact in canonical form (fields in one order, addresses in canonical text, sets sorted) with its bytes. */
+/** A fact in canonical form (fixed field order, canonical addresses, sorted sets) and its encoding. */
 export interface EncodedFact {
   readonly fact: Fact;
   /** JSON (RFC 8259) in UTF-8: equal facts have equal bytes. */
   readonly bytes: Uint8Array;
 }
 
-/** The bytes of a fact. Throws a NetError `invalid` for a fact that others would refuse. */
+/** Encodes a fact. Throws a NetError `invalid` if other nodes would reject it. */
 export function encodeFact(fact: Fact): Uint8Array {
   return canonicalFact(fact).bytes;
 }
 
-/** The fact as others will read it. Throws as {@link encodeFact} does. */
+/** Returns the fact as other nodes will decode it. Throws like {@link encodeFact}. */
 export function canonicalFact(said: Fact): EncodedFact {
   const fact = checked(`publish the ${said.kind} fact`, said);
   const bytes = new TextEncoder().encode(JSON.stringify(fact));
@@ -36,11 +36,12 @@ export function canonicalFact(said: Fact): EncodedFact {
   return { fact, bytes };
 }
 
-/** The fact in bytes that another node sent. Everything is checked: types, bounds, addresses, and that the key fits the
- *  content. Fields that this version doesn't know are ignored, so that a newer node may say more. Throws a NetError
- *  `invalid` that names the place. */
+/**
+ * Decodes a fact from another node and validates its types, limits, addresses and key. Ignores unknown fields for
+ * forward compatibility. Throws a NetError `invalid` that names the invalid field.
+ */
 export function decodeFact(bytes: Uint8Array): Fact {
-  const tried = "read a fact of another node";
+  const tried = "decode a fact from another node";
   if (bytes.length > LIMIT.factBytes) throw tooLarge(tried, bytes.length);
   return checked(tried, parseJson(tried, bytes));
 }
@@ -49,7 +50,7 @@ function parseJson(tried: string, bytes: Uint8Array): unknown {
   try {
     return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes));
   } catch (cause) {
-    throw new NetError("invalid", { tried, said: "it is not JSON in UTF-8", cause });
+    throw new NetError("invalid", { tried, said: "the fact is not valid UTF-8 JSON", cause });
   }
 }
 
@@ -69,8 +70,8 @@ function checked(tried: string, value: unknown): Fact {
 function tooLarge(tried: string, bytes: number): NetError {
   return new NetError("invalid", {
     tried,
-    said: `it has ${bytes} bytes, more than ${LIMIT.factBytes}`,
-    remedy: "reduce its size: give a task fewer ports and labels, or split a pool",
+    said: `the fact has ${bytes} bytes, more than ${LIMIT.factBytes}`,
+    remedy: "use fewer ports and labels on the task, or split the pool",
   });
 }
 

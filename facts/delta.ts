@@ -1,8 +1,8 @@
-/** What became different in one table, from one snapshot to the next. */
+/** The changes to one table between consecutive snapshots. */
 export interface Changes<T> {
   readonly added: readonly Entry<T>[];
   readonly changed: readonly Replacement<T>[];
-  /** With what was there last. */
+  /** Removed entries with their last values. */
   readonly removed: readonly Entry<T>[];
 }
 
@@ -19,7 +19,6 @@ export interface Replacement<T> {
 
 export const NO_CHANGES: Changes<never> = { added: [], changed: [], removed: [] };
 
-/** True when nothing became different. */
 export function isQuiet({ added, changed, removed }: Changes<unknown>): boolean {
   return added.length + changed.length + removed.length === 0;
 }

@@ -2,14 +2,14 @@ import type { Changes } from "./delta.ts";
 import type { DrainFact, TaskFact } from "./fact.ts";
 import type { NodeView } from "./view.ts";
 
-/** What operators drain, by the facts of all nodes. */
+/** Tracks drained nodes and tasks across the cluster. */
 export class Drained {
-  /** By `node/<id>` or `task/<key>`, then by the owner of the fact: since when. */
+  /** Drain start times by target (`node/<id>` or `task/<key>`), then by fact owner. */
   readonly #targets = new Map<string, Map<string, number>>();
-  /** Addresses of the nodes that are drained, by id. */
+  /** Node addresses by node ID. */
   readonly #addresses = new Map<string, readonly string[]>();
 
-  /** Takes what changed; true when any task may be affected. */
+  /** Applies changes. Returns true if any task may be affected. */
   change(drains: Changes<DrainFact>, nodes: Changes<NodeView>): boolean {
     for (const { value } of drains.removed) this.#drop(value);
     for (const { before, after } of drains.changed) {
@@ -21,7 +21,7 @@ export class Drained {
     return this.#learn(nodes) || changed;
   }
 
-  /** Since when a task is drained, by itself or with its node; undefined when it isn't. */
+  /** Returns when the task or its node began draining, or undefined if neither is drained. */
   since(key: string, { owner, body }: TaskFact): number | undefined {
     if (this.#targets.size === 0) return undefined;
     const moments = [this.#sinceOf(`task/${key}`)];

@@ -31,7 +31,7 @@ export function mapKinds<T>(create: (definition: RegisteredKind) => T): Readonly
   return Object.fromEntries(KINDS.map((definition) => [definition.kind, create(definition)])) as Record<FactKind, T>;
 }
 
-/** Tells facts of one owner apart, of whatever kind: the key under which gossip carries it. */
+/** Returns the fact's gossip key, which is unique among all facts of one owner. */
 export function factName({ kind, key }: Pick<Fact, "kind" | "key">): string {
   return `${kind}/${key}`;
 }

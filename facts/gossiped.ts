@@ -3,15 +3,16 @@ import { decodeFact } from "./codec.ts";
 import { type Fact, factName } from "./fact.ts";
 import type { FactChange } from "./view.ts";
 
-/** A write as gossip carries it: bytes under a key (`factName`), or its removal. */
+/** A gossip write under a `factName` key. An undefined value is a removal. */
 export interface GossipedValue {
   readonly key: string;
   readonly value: Uint8Array | undefined;
 }
 
-/** Changes for the view from what gossip says of one owner, in that order. What can't be read, or is said in another
- *  owner's name, is passed to `onRefused` and takes the place of what was there with nothing: it isn't known any more.
- *  `known`: what bytes stand for that need not be read. */
+/**
+ * Converts one owner's gossip writes to view changes, in order. A fact that is invalid or names another owner is
+ * reported to `onRefused`, and its previous value is removed. `known` supplies facts that need no decoding.
+ */
 export function changesFromGossip(
   owner: string,
   values: readonly GossipedValue[],
@@ -30,14 +31,15 @@ export function changesFromGossip(
 
 function factOf(owner: string, key: string, value: Uint8Array): Fact {
   const fact = decodeFact(value);
-  const [tried, remedy] = [`take the fact ${key} of ${owner}`, "find out who runs with that node's name"];
-  if (fact.owner !== owner) throw new NetError("invalid", { tried, said: `it speaks for ${fact.owner}`, remedy });
+  const [tried, remedy] = [`accept the fact ${key} from ${owner}`, "check which host is using that node ID"];
+  if (fact.owner !== owner)
+    throw new NetError("invalid", { tried, said: `the fact names a different owner, ${fact.owner}`, remedy });
   if (factName(fact) !== key)
-    throw new NetError("invalid", { tried, said: `it is the fact ${factName(fact)}`, remedy });
+    throw new NetError("invalid", { tried, said: `the content belongs to the fact ${factName(fact)}`, remedy });
   return fact;
 }
 
 function refusal(owner: string, key: string, error: unknown): NetError {
-  const tried = `take the fact ${key.slice(0, 100)} of ${owner}`;
+  const tried = `accept the fact ${key.slice(0, 100)} from ${owner}`;
   return new NetError("invalid", { tried, said: messageOf(error), cause: error });
 }

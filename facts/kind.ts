@@ -1,16 +1,18 @@
 import type { Parser } from "../lib/shape.ts";
 import type { TaskAgent } from "./task.ts";
 
-/** What every fact carries beside its body. Only its owner writes a fact. */
+/** Fields common to all facts. Only the owner writes a fact. */
 export interface FactHead {
-  /** Id of the node that observed or decided it. */
+  /** ID of the publishing node. */
   readonly owner: string;
-  /** Tells the facts of one owner and kind apart; each kind says what it is. */
+  /** Unique per owner and kind. Each kind defines its key format. */
   readonly key: string;
-  /** Grows with each write of the owner, 1 … 2^53−1: of two facts of one owner, kind and key the higher one counts. */
+  /** Increases with each write by the owner, from 1 to 2^53−1. A higher version supersedes a lower one. */
   readonly version: number;
-  /** Wall clock of the owner when it observed this, milliseconds since 1970. For display and for the choice between
-   *  owners; never for the order of one owner's writes. */
+  /**
+   * Observation time on the owner's clock, as Unix time in milliseconds. Used for display and to choose between owners,
+   * never to order one owner's writes.
+   */
   readonly observedAt: number;
 }
 
@@ -32,23 +34,23 @@ export interface KindDefinition<F extends FactHead & { readonly kind: string; re
   redact?(body: F["body"]): F["body"];
 }
 
-/** Whether the cluster reaches a node: what gossip's failure detector says. */
+/** A node's state according to the gossip failure detector. */
 export type Liveness = "alive" | "unreachable";
 
-/** What the choice between owners depends on besides their facts. */
+/** Cluster state available to merge rules. */
 export interface ChoiceContext {
   livenessOf(owner: string): Liveness;
-  /** True when the cluster knows the node that the agent is on, and doesn't reach it. */
+  /** Returns true if the agent's node is known but unreachable. */
   isLost(agent: TaskAgent): boolean;
-  /** True when a node that is alive says that it knows all tasks of the agent. */
+  /** Returns true if a live node is authoritative for the agent. */
   isSpokenFor(agent: string): boolean;
   readonly master: MasterVoice | undefined;
   readonly epoch: number;
 }
 
-/** Who has the newest complete snapshot of the leading Mesos master. */
+/** The node that holds the latest complete snapshot from the leading Mesos master. */
 export interface MasterVoice {
   readonly owner: string;
-  /** Wall clock when the snapshot came, milliseconds since 1970. */
+  /** When the snapshot arrived, as Unix time in milliseconds. */
   readonly since: number;
 }

@@ -1,20 +1,19 @@
 import { maybe, object, type Parser, repeated, text, textRecord, textSet } from "../lib/shape.ts";
 import { LIMIT } from "./limit.ts";
 
-/** What the labels of a task say to balancers of layer 7, by the names that marathon-lb and Edge-LB have for them.
- *  Values are unread text, since what reads them also names the bad ones. */
+/** A task's marathon-lb and Edge-LB labels. Values stay unparsed so that the load balancer can report invalid ones. */
 export interface L7Labels {
   /** By label: `HAPROXY_GROUP`, `HAPROXY_0_VHOST`, `edgelb.expose`. */
   readonly values: Readonly<Record<string, string>>;
-  /** Labels that are not here because they are too long, too many, or no plain text. */
+  /** Names of labels that exceeded a size or count limit, or were not plain text. */
   readonly omitted?: readonly string[];
 }
 
 const NAME = /^(?:HAPROXY_[A-Z0-9_]+|edgelb\.[\w.-]+)$/;
-/** `realm:user:hash`: for the balancer alone. */
+/** Labels that hold credentials (`realm:user:hash`). */
 const SECRET = /^HAPROXY_(?:\d+_)?AUTH$/;
 
-/** Templates of marathon-lb for a backend, which have several lines. */
+/** marathon-lb backend templates, which can span multiple lines. */
 const TEMPLATE = /^HAPROXY_\d+_BACKEND_\w*(?:HEAD|OPTIONS)$/;
 
 const name = text(LIMIT.l7Name);
@@ -26,8 +25,7 @@ export const l7Labels: Parser<L7Labels> = repeated(
   }),
 );
 
-/** Takes from all labels of a task those that are for layer 7, in the order of their names as far as there is room;
- *  undefined when there is none. */
+/** Extracts layer 7 labels in name order, up to the limits. Returns undefined if the task has none. */
 export function l7LabelsOf(labels: Iterable<readonly [name: string, value: string]>): L7Labels | undefined {
   const own = [...new Map(labels)].filter(([key]) => NAME.test(key) && key.length <= LIMIT.l7Name);
   if (own.length === 0) return undefined;
@@ -35,7 +33,7 @@ export function l7LabelsOf(labels: Iterable<readonly [name: string, value: strin
   const omitted: string[] = [];
   let [left, room]: [number, number] = [LIMIT.l7Labels, LIMIT.l7Characters];
   for (const [key, written] of own.sort(([a], [b]) => (a < b ? -1 : 1))) {
-    // Facts hold no control characters; this is how marathon-lb's own variables write a line break.
+    // Facts cannot contain control characters. Escape line breaks as marathon-lb's variables do.
     const value = TEMPLATE.test(key) ? written.replace(/\r?\n/g, "\\n").replaceAll("\t", " ") : written;
     const size = key.length + value.length;
     if (left > 0 && size <= room && isPlain(value)) {
@@ -51,7 +49,7 @@ function isPlain(value: string): boolean {
   return value.length <= LIMIT.l7Value && !/\p{Cc}/u.test(value) && value.isWellFormed();
 }
 
-/** The same for everybody's eyes: without what only the balancer is to know. */
+/** Returns the labels with credentials redacted. */
 export function withoutSecrets({ values, ...rest }: L7Labels): L7Labels {
   const shown = Object.entries(values).map(([key, value]) => [key, SECRET.test(key) ? "(hidden)" : value]);
   return { values: Object.fromEntries(shown), ...rest };

@@ -1,42 +1,42 @@
-/** How large a fact may be at most. One limit for what a node says and for what it takes from others: a source that
- *  sees more refuses that task aloud. */
+/** Size limits for both published and received facts. A source rejects and reports any task that exceeds them. */
 export const LIMIT = {
   /** Bytes of an encoded fact. */
   factBytes: 32_768,
-  /** Characters of a fact's key. Those of tasks, which may be longest, are ASCII: with its kind a key has no more than
-   *  1024 bytes. */
+  /** Characters in a key. Task keys are the longest and are ASCII, so kind and key fit in 1024 bytes. */
   key: 1000,
   /** Characters of an overlay's name. */
   overlayName: 63,
-  /** Characters of an id, a name, a label's value. */
+  /** Characters in an ID, name or label value. */
   text: 1024,
-  /** Characters of an error or a refusal in words. */
+  /** Characters in an error message. */
   sentence: 4096,
-  /** Characters of a label's value that is a word or a number. */
+  /** Characters in a keyword or numeric label value. */
   word: 64,
-  /** Characters of a named virtual IP: with its zone it is a name in DNS. */
+  /** Characters in a virtual IP name, which becomes part of a DNS name. */
   vipName: 253,
   /** Addresses of a node or a container. */
   addresses: 64,
   ports: 512,
-  /** Ports of the node that one task was given. */
+  /** Host ports allocated to one task. */
   agentPorts: 1024,
   /** VIP labels of one port. */
   vips: 64,
-  /** Labels for layer 7 of one task; characters of a name, of a value, and of all together, which leaves room for the
-   *  rest of the fact. */
+  /**
+   * Layer 7 labels per task, then characters per name, per value and in total. The total leaves room for the rest of
+   * the fact.
+   */
   l7Labels: 64,
   l7Name: 128,
   l7Value: 1024,
   l7Characters: 8192,
   overlays: 256,
-  /** Characters of a pool document of layer 7. */
+  /** Characters in a layer 7 pool definition. */
   document: 30_000,
-  /** Challenges of an ACME server for one certificate. */
+  /** ACME challenges per certificate. */
   answers: 16,
-  /** Agents that one node speaks for. */
+  /** Agents for which one node is authoritative. */
   agents: 64,
   versions: 32,
-  /** What a node says of its own troubles. */
+  /** Problems listed in a node fact. */
   troubles: 4,
 } as const;

@@ -5,14 +5,16 @@ import type { SourceSink, TaskDelta } from "./sources/source.ts";
 import { keyOfTask, type Task, taskKey } from "./task.ts";
 
 export interface PublishingSink extends SourceSink {
-  /** Tasks that the source reports. */
+  /** Number of tasks that the source reports. */
   readonly size: number;
   /** True when the source reports the task with this key. */
   has(key: string): boolean;
 }
 
-/** A sink that publishes what one source reports. Several sources share a publisher, which makes one word of theirs.
- *  `onOver` is called when a task that couldn't be published can be, or is gone, with the problem of another one. */
+/**
+ * Creates a sink that publishes one source's tasks. The shared publisher merges the reports of all sources. When a
+ * rejected task is fixed or removed, `onOver` is called with a remaining problem, if any.
+ */
 export function publishingSink(
   publisher: Publisher,
   onProblem: (error: NetError) => void,

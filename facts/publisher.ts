@@ -4,24 +4,24 @@ import { type Fact, type FactKind, type FactOf, factName, KIND_BY_NAME } from ".
 import type { GossipedValue } from "./gossiped.ts";
 import { TaskWords } from "./task-words.ts";
 
-/** Writes of one batch at most. */
+/** Maximum writes per batch. */
 const BATCH = 4096;
 
-/** What a node has to say, before it is numbered and dated. */
+/** A fact before it receives its owner, version and timestamp. */
 export type Statement = { [K in FactKind]: Pick<FactOf<K>, "kind" | "key" | "body"> }[FactKind];
 
 export interface PublisherOptions {
-  /** Id of this node. */
+  /** This node's ID. */
   readonly owner: string;
-  /** Wall clock, milliseconds since 1970. */
+  /** Returns Unix time in milliseconds. */
   readonly now: () => number;
-  /** Takes one batch of writes: gossip. Throws a NetError, taking nothing of it, when there is no room. */
+  /** Writes a batch to gossip. If the batch does not fit, writes nothing and throws a NetError. */
   readonly write: (values: readonly GossipedValue[]) => void;
 }
 
-/** What this node says to the cluster. A statement that is made again unchanged costs nothing and keeps its date. */
+/** Publishes this node's facts. Repeating an unchanged statement causes no write and keeps its timestamp. */
 export class Publisher {
-  /** Of tasks several sources may tell. */
+  /** Merges task reports from multiple sources. */
   readonly tasks = new TaskWords(this);
   readonly #options: PublisherOptions;
   readonly #said = new Map<string, Fact>();
@@ -35,8 +35,10 @@ export class Publisher {
     this.#options = options;
   }
 
-  /** Notes a statement for the next `flush`, in the place of the last one under its kind and key. Throws a NetError
-   *  `invalid`, and takes back what was said before, for one that other nodes would refuse. */
+  /**
+   * Queues a statement for the next `flush`, replacing any with the same kind and key. If it is invalid, withdraws the
+   * previous statement and throws a NetError `invalid`.
+   */
   put(statement: Statement): void {
     const name = factName(statement);
     const before = this.#said.get(name);
@@ -50,7 +52,7 @@ export class Publisher {
         ...statement,
       } as Fact);
       if (before !== undefined && Bun.deepEquals(before.body, fact.body, true)) return;
-      // Whoever made the statement has its body in memory already.
+      // Share the caller's body object to save memory.
       const isCanonical = Bun.deepEquals(fact.body, statement.body, true);
       const shared = isCanonical ? ({ ...fact, body: statement.body } as Fact) : fact;
       this.#said.set(name, shared);
@@ -82,35 +84,33 @@ export class Publisher {
     return this.#said.size;
   }
 
-  /** True when something is said under this name (`factName`). */
+  /** Returns true if a statement exists under this `factName`. */
   says(name: string): boolean {
     return this.#said.has(name);
   }
 
-  /** The fact that these very bytes stand for, while `flush` writes them: so that who shows this node's own facts needs
-   *  neither read nor hold them twice. */
+  /** During `flush`, returns the fact encoded in this exact buffer, so the local view need not decode a second copy. */
   writes(bytes: Uint8Array): Fact | undefined {
     return this.#written.get(bytes);
   }
 
-  /** Notes that a statement is taken back. */
+  /** Queues the withdrawal of a statement. */
   take(statement: Pick<Statement, "kind" | "key">): void {
     const name = factName(statement);
     if (this.#said.delete(name)) this.#noted.set(name, undefined);
   }
 
-  /** Statements that are noted and not published: since the last `flush`, or because that was refused. */
+  /** Number of queued writes, including any that gossip rejected. */
   get waiting(): number {
     return this.#noted.size;
   }
 
-  /** Why the last `flush` left something; undefined when it left nothing. */
+  /** The error that prevented the last `flush` from completing, if any. */
   get problem(): NetError | undefined {
     return this.#problem;
   }
 
-  /** Publishes what was noted, in batches; what is taken back comes first, since it makes room. What gossip refuses
-   *  stays noted for the next call. */
+  /** Publishes queued writes in batches, starting with withdrawals to free space. Rejected writes stay queued. */
   flush(): void {
     this.#problem = undefined;
     if (this.#noted.size === 0) return;
@@ -126,7 +126,7 @@ export class Publisher {
         size = Math.min(BATCH, size * 2);
       } else {
         this.#problem = refusal;
-        // The part that fits is published; of what is refused one by one, what follows may still fit.
+        // Halve the batch to publish as much as fits. Skip a single rejected write unless gossip is full.
         if (batch.length === 1 && refusal.code === "exhausted") return;
         if (batch.length === 1) at += 1;
         size = Math.max(1, Math.floor(batch.length / 2));

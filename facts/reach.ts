@@ -1,22 +1,22 @@
 import { type Ip, parseIp } from "../lib/address.ts";
 import type { Task, TaskPort } from "./task.ts";
 
-// Which address and port of a task counts, for whom: names, virtual IPs and balancers all ask here.
+// Selects the addresses and ports at which tasks are reachable. Shared by DNS and both load balancers.
 
-/** Where a port of a task is reached. */
+/** An address and port at which a task is reachable. */
 export interface Place {
   readonly ip: Ip;
   /** 1 … 65535. */
   readonly port: number;
 }
 
-/** A way to a task: its addresses, canonical text, and the number that a port of it has there, if any. */
+/** One way to reach a task: canonical addresses, and a function that returns the port number to use with them. */
 export interface Reach {
   readonly addresses: readonly string[];
   readonly portOf: (port: TaskPort) => number | undefined;
 }
 
-/** At its node: one address of each family, the host's ports. */
+/** Reaches a task through host ports, with one node address per family. */
 export function atNode({ agent, mode }: Task): Reach {
   return {
     addresses: oneOfEachFamily(agent.addresses),
@@ -24,29 +24,25 @@ export function atNode({ agent, mode }: Task): Reach {
   };
 }
 
-/** At its container, wherever that is reached from. */
+/** Reaches a task at its container addresses, which may be routable only on its node. */
 export function atContainer({ addresses }: Task): Reach {
   return { addresses: addresses.map(({ address }) => address), portOf: ({ container }) => container };
 }
 
-/** Where others reach it best, as one way for all of its ports: at its node when any of them is mapped. */
+/** Chooses one way for remote clients to reach all of a task's ports. Uses the node if any port is mapped. */
 export function fromOthers(task: Task): Reach {
   const isMapped = task.ports.some(({ host }) => host !== undefined);
   return isMapped || task.addresses.length === 0 ? atNode(task) : atContainer(task);
 }
 
 /**
- * Where a node sends connections to a port of a task, `isOwn` when the task runs on it
- * (dcos_l4lb_mesos_poller:backends/3):
- *
- * - A mapped port is reached at the task's node, since its container's address may be known there only. On that node
- *   itself what was translated once isn't translated again, so the container's own address is taken; but not Docker's,
- *   so that a container reaches itself through the engine's own mapping.
- * - A port in the node's own network is reached at the node.
- * - Every other is reached at all addresses of its container.
- *
- * Of a node one address of each family counts. The reference knows nodes by IPv4 only; here a mapped port is reached
- * over IPv6 too, where node and container both have it.
+ * Returns the backend endpoints for a task port, like dcos_l4lb_mesos_poller:backends/3. `isOwn` marks a local task.
+ * - A remote mapped port uses the node address, because the container address may not be routable.
+ * - A local mapped port uses the container address, because DNAT applies only once.
+ * - A Docker mapping always uses the node address, so that a container can reach itself through the mapping.
+ * - A host-mode port uses the node address.
+ * - Any other port uses all container addresses.
+ * One node address per family is used. Unlike DC/OS, mapped ports also use IPv6 if both node and container have it.
  */
 export function placesOf(task: Task, port: TaskPort, isOwn: boolean): Place[] {
   const { host, container } = port;

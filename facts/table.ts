@@ -2,19 +2,20 @@ import { type Changes, type Entry, NO_CHANGES, type Replacement } from "./delta.
 import { TrieMap } from "./trie.ts";
 
 export interface TableRules<F, V> {
-  /** What is shown of the facts that the owners have for one key; undefined for nothing. Must depend on nothing but
-   *  them and what is handed to it, never on their order. */
+  /** Selects the visible value for a key, if any. Must be deterministic and independent of the candidates' order. */
   readonly choose: (candidates: Iterable<F>, key: string) => V | undefined;
   readonly same: (a: V, b: V) => boolean;
   /** The fact that was chosen. */
   readonly factOf: (shown: V) => F;
 }
 
-/** One kind of facts: for each key what every owner says, and what is shown of it. Keys are noted when something that
- *  matters to them changes, and looked at once, when the batch ends: the cost is that of the keys noted. */
+/**
+ * Holds each owner's facts of one kind, and the visible value for each key. Changed keys are marked dirty and evaluated
+ * once per batch, so the cost is proportional to the number of dirty keys.
+ */
 export class Table<F extends { readonly owner: string }, V> {
   readonly #rules: TableRules<F, V>;
-  /** By key: the fact of each owner. Most keys have one, which is shown: those aren't here. */
+  /** Each owner's fact, by key. Omits the common case of a key whose only fact is visible. */
   readonly #candidates = new Map<string, readonly F[]>();
   readonly #dirty = new Set<string>();
   #shown = TrieMap.empty<V>();
@@ -27,7 +28,7 @@ export class Table<F extends { readonly owner: string }, V> {
     return this.#shown;
   }
 
-  /** In the place of what its owner said before. */
+  /** Adds or replaces the owner's fact. */
   put(key: string, fact: F): void {
     this.replace(key, [...this.candidates(key).filter(({ owner }) => owner !== fact.owner), fact]);
   }
@@ -39,7 +40,7 @@ export class Table<F extends { readonly owner: string }, V> {
     );
   }
 
-  /** In the place of what all owners said before. */
+  /** Replaces the facts of all owners. */
   replace(key: string, facts: readonly F[]): void {
     if (facts.length === 0 && this.candidates(key).length === 0) return;
     this.#candidates.set(key, facts);
@@ -57,13 +58,12 @@ export class Table<F extends { readonly owner: string }, V> {
     for (const key of [...this.#candidates.keys(), ...this.#shown.keys()]) this.#dirty.add(key);
   }
 
-  /** Notes that what is shown for this key may have changed for a reason outside of this table. */
+  /** Marks a key dirty because of a change outside this table. */
   touch(key: string): void {
     this.#dirty.add(key);
   }
 
-  /** Looks at what was noted, and makes the next snapshot. `onLooked` gets each key that was looked at, with what is
-   *  shown of it now. */
+  /** Evaluates the dirty keys and builds the next snapshot. The callback receives each key and its visible value. */
   settle(onLooked?: (key: string, shown: V | undefined) => void): Changes<V> {
     if (this.#dirty.size === 0) return NO_CHANGES;
     const added: Entry<V>[] = [];

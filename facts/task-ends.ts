@@ -8,7 +8,7 @@ import type { TaskVoice } from "./task-words.ts";
 import type { FactView } from "./view.ts";
 
 export interface TaskEndsOptions {
-  /** Id of this node. */
+  /** This node's ID. */
   readonly owner: string;
   readonly publisher: Publisher;
   readonly view: Pick<FactView, "snapshot" | "wordsOf" | "reportedByMasters" | "subscribe">;
@@ -21,16 +21,18 @@ export type Suspects = ReadonlyMap<string, number>;
 interface End {
   readonly at: number;
   readonly observer: Observer;
-  /** Monotonic time until which it is remembered. */
+  /** Monotonic expiry time. */
   readonly until: number;
 }
 
-/** How long a late word can be contradicted that a task is alive, milliseconds: longer than an agent is asked for. */
+/** How long an end is retained to override late reports. Exceeds the Mesos agent request timeout. */
 const REMEMBER_MS = 60_000;
 const SWEEP_MS = 2_000;
 
-/** Says that tasks have ended, for as long as another node takes them for alive. That a source tells of a task no
- *  longer takes back its own word alone; this one outdates those of others who haven't heard yet, or can't. */
+/**
+ * Publishes an end marker for a task while another node still reports it as alive. A source can withdraw only its own
+ * report; the marker also overrides stale reports from lagging or disconnected nodes.
+ */
 export class TaskEnds {
   readonly #options: TaskEndsOptions;
   readonly #said: TaskVoice;
@@ -58,7 +60,7 @@ export class TaskEnds {
     for (const cancel of this.#cancels) cancel();
   }
 
-  /** A source saw tasks end; to be called when it has taken back its own words. */
+  /** Records ended tasks. Call this after the source has withdrawn its own reports. */
   ended(ends: readonly TaskEnd[], observer: Observer): void {
     if (ends.length === 0) return;
     for (const end of ends) {
@@ -69,8 +71,10 @@ export class TaskEnds {
     this.#options.publisher.flush();
   }
 
-  /** This node's own agent had no other tasks at this moment than those that it `has`. One that was missing before and
-   *  is there now hadn't ended but not begun: executors may date states by whole seconds. */
+  /**
+   * Ends tasks missing from the local agent's complete list at `moment`. Revives a task that appears later: executors
+   * may round timestamps to seconds, so a task that had not started can look as if it had ended.
+   */
   whole(agent: string, moment: number, has: (key: string) => boolean): void {
     for (const key of this.#options.view.reportedByMasters(agent)) {
       if (has(key)) continue;
@@ -108,7 +112,7 @@ export class TaskEnds {
     this.#judge(key);
   }
 
-  /** Readers of the view mustn't publish. */
+  /** Defers the update, because view subscribers must not publish. */
   #note(key: string): void {
     if (!this.#ended.has(key)) return;
     this.#reported.add(key);
@@ -120,7 +124,7 @@ export class TaskEnds {
     });
   }
 
-  /** Says the end if an earlier word takes the task for alive, and else doesn't. */
+  /** Publishes the end marker if an older report still shows the task as alive. Otherwise withdraws it. */
   #judge(key: string): void {
     const end = this.#ended.get(key);
     const living = end && [...this.#words(key)].find(({ at }) => at <= end.at)?.task;
@@ -130,7 +134,7 @@ export class TaskEnds {
     this.#options.publisher.tasks.say(key);
   }
 
-  /** What others, and the other sources of this node, tell of a task that they take for alive. */
+  /** Yields the reports from other nodes and local sources that show the task as alive. */
   *#words(key: string): Generator<{ readonly at: number; readonly task: Task }> {
     const { owner, view, publisher } = this.#options;
     for (const fact of view.wordsOf(key)) {

@@ -1,14 +1,14 @@
 import { objectOf } from "../lib/object.ts";
 
-/** A JSON object of which nothing is known yet. */
+/** An unvalidated JSON object. */
 export type JsonObject = Readonly<Record<string, unknown>>;
 
-/** The value as a list; an empty one when it is anything else. */
+/** Returns the value if it is an array, or else an empty array. */
 export function listOf(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : [];
 }
 
-/** The value as text; undefined when it is anything else. */
+/** Returns the value if it is a string. */
 export function textOf(value: unknown): string | undefined {
   return typeof value === "string" ? value : undefined;
 }
@@ -20,15 +20,15 @@ export function memberOf(value: unknown, ...keys: readonly string[]): unknown {
   return at;
 }
 
-/** The text in `{"value": "…"}`, the form of every Mesos identifier; undefined when it isn't Unicode (a lone
- *  surrogate), for no key could be made of it. */
+/** Reads a Mesos ID, `{"value": "…"}`. Returns undefined for lone surrogates, which cannot be encoded in a key. */
 export function idOf(value: unknown): string | undefined {
   const text = textOf(memberOf(value, "value"));
   return text?.isWellFormed() ? text : undefined;
 }
 
-/** A whole number from `least` to `most`; undefined when the value is anything else. Digits in a string count too:
- *  JSON printers of protocol buffers write 64-bit numbers so. */
+/**
+ * Returns the value if it is an integer in range. Accepts digit strings, which protobuf JSON uses for 64-bit values.
+ */
 export function wholeOf(value: unknown, least: number, most: number): number | undefined {
   const number = typeof value === "string" && /^\d{1,15}$/.test(value) ? Number(value) : value;
   return typeof number === "number" && Number.isInteger(number) && number >= least && number <= most

@@ -2,7 +2,7 @@ import { LIMIT } from "./limit.ts";
 import { balanceOf, type Protocol, type TaskPort } from "./task.ts";
 import { labelsOf, listOf, memberOf, textOf, wholeOf } from "./task-mesos-json.ts";
 
-/** One port as one of its sources tells it. */
+/** A port from a mapping, a task label or discovery information. */
 export interface MesosPort extends TaskPort {
   /** Container network it is published for (discovery label `network-name`). */
   readonly network?: string;
@@ -12,7 +12,7 @@ const HIGHEST_PORT = 65_535;
 
 const PROTOCOLS: Readonly<Record<string, Protocol>> = { tcp: "tcp", udp: "udp", sctp: "sctp" };
 
-/** `port_mappings` of a Docker or CNI container. Without protocol a mapping is TCP, as Mesos' port mapper has it. */
+/** Parses Docker or CNI `port_mappings`. The protocol defaults to TCP, as in the Mesos port mapper. */
 export function mappedPorts(mappings: unknown): MesosPort[] {
   return listOf(mappings).flatMap((mapping) => {
     const protocol = PROTOCOLS[(textOf(memberOf(mapping, "protocol")) ?? "tcp").toLowerCase()];
@@ -23,9 +23,10 @@ export function mappedPorts(mappings: unknown): MesosPort[] {
   });
 }
 
-/** Ports of discovery information. A port without protocol is there as tcp and as udp. One with a protocol we don't
- *  know, with number 0, or with a contradictory scope is left out; upstream loses all ports of the task by such a
- *  scope. */
+/**
+ * Parses discovery ports. A port without a protocol yields both TCP and UDP. Skips ports with an unknown protocol,
+ * number 0 or an invalid scope. (DC/OS drops all of a task's ports if one scope is invalid.)
+ */
 export function publishedPorts(ports: unknown): MesosPort[] {
   return listOf(ports).flatMap((port) => {
     const number = portOf(memberOf(port, "number"));
@@ -46,7 +47,7 @@ export function publishedPorts(ports: unknown): MesosPort[] {
   });
 }
 
-/** The `ports` resources as single numbers, in order, at most as many as a task may have. */
+/** Expands the `ports` resources to individual numbers, in order, up to the per-task limit. */
 export function resourcePorts(resources: unknown): number[] {
   const numbers: number[] = [];
   for (const resource of listOf(resources)) {
@@ -64,10 +65,10 @@ export function resourcePorts(resources: unknown): number[] {
 }
 
 /**
- * Folds `additions` into `base`: an addition overlays every entry of the same protocol with the same container port or
- * the same host port (its fields win, VIPs are united); one that fits nowhere comes first. Upstream overlays only the
- * first such entry, so that of two published ports that one mapping joins (one by its host port, one by its container
- * port) the second stayed without host port and its VIP led to an address that other nodes can't reach.
+ * Merges each addition into every entry with the same protocol and the same container or host port. The addition's
+ * fields win, and VIPs are combined. Unmatched additions are prepended.
+ * DC/OS merges only the first match. If one mapping matches two discovery ports, that leaves the second without a host
+ * port, and its VIP points to an address that other nodes cannot reach.
  */
 export function mergePorts(additions: readonly MesosPort[], base: readonly MesosPort[]): MesosPort[] {
   let merged: MesosPort[] = [...base];
@@ -78,8 +79,7 @@ export function mergePorts(additions: readonly MesosPort[], base: readonly Mesos
   return uniteEqual(merged, (port) => `${port.protocol} ${port.host} ${port.container} ${port.name}`);
 }
 
-/** The ports of a task in the node's own network: every host port is its port, and there is one entry for a number and
- *  protocol, the earlier one's name winning. */
+/** Converts host ports to container ports for a host-mode task. Merges duplicates, keeping the first name. */
 export function hostModePorts(ports: readonly MesosPort[]): MesosPort[] {
   const own = ports.map(({ host, ...port }) => (host === undefined ? port : { ...port, container: host }));
   return uniteEqual(own, (port) => `${port.protocol} ${port.container}`);

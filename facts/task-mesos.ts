@@ -2,7 +2,7 @@ import { type NetworkMode, type Observer, type Runtime, type Task, type TaskAgen
 import { hostModePorts, mergePorts } from "./task-mesos-ports.ts";
 import { healthOf, type MesosTask } from "./task-mesos-read.ts";
 
-/** What a task needs to be known besides itself. */
+/** The context needed to derive a task. */
 export interface TaskSurroundings {
   /** Name of the task's framework. */
   readonly frameworkName: string;
@@ -11,9 +11,8 @@ export interface TaskSurroundings {
 }
 
 /**
- * The published task that follows from what Mesos says of it, by the rules of the DC/OS listener (port mappings, then
- * VIP labels of the task, then discovery information). Pure: a new address, port or state of a running task gives
- * another result, where upstream acts on changes of state only.
+ * Derives the published task with the DC/OS listener's merge order: port mappings, VIP labels, then discovery
+ * information. DC/OS reacts only to state changes; this pure function also reflects new addresses and ports.
  */
 export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: TaskSurroundings): Task {
   const mode = modeOf(task, agent);
@@ -45,8 +44,10 @@ export function momentOf({ status }: MesosTask): number {
 
 const RUNTIMES: Readonly<Record<string, Runtime>> = { MESOS: "mesos", DOCKER: "docker" };
 
-/** A task whose addresses are all its node's shares the node's network, whatever it asked for. Otherwise its container
- *  says, and for tasks of a pod, whose container is their executor's, the network that the status names. */
+/**
+ * A task that has only node addresses is in host mode, regardless of its definition. Otherwise the container definition
+ * decides. Pod tasks share the executor's container, so the network in the status decides for them.
+ */
 function modeOf({ attachment, status }: MesosTask, agent: TaskAgent): NetworkMode {
   const { addresses } = status;
   if (addresses.length > 0 && addresses.every(({ address }) => agent.addresses.includes(address))) return "host";

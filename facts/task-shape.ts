@@ -25,7 +25,7 @@ import type {
   TaskPort,
 } from "./task.ts";
 
-/** Port number of a transport protocol; 0 means none and is refused. */
+/** A transport port number. Rejects 0, which means no port. */
 export const portNumber = integer(1, 65_535);
 export const protocol: Parser<Protocol> = oneOf("tcp", "udp", "sctp");
 export const label = text(LIMIT.text);
@@ -66,7 +66,7 @@ const port: Parser<TaskPort> = (value, at) => {
   return found;
 };
 
-/** A task of unknown origin in canonical form: fields in one order, addresses in canonical text, sets sorted. */
+/** Validates an untrusted task and returns its canonical form: fixed field order, canonical addresses, sorted sets. */
 export const taskShape: Parser<Task> = object<Task>({
   id: label,
   framework,

@@ -1,40 +1,42 @@
 import { asNetError } from "../lib/error.ts";
 import type { Task } from "./task.ts";
 
-/** What one source of this node tells of tasks, by their keys. */
+/** One local source's tasks, by key. */
 export type TaskVoice = Map<string, Task>;
 
-/** Where the one word for each task goes: the publisher. */
+/** The part of Publisher that receives merged tasks. */
 interface TaskPublisher {
   put(statement: { readonly kind: "task"; readonly key: string; readonly body: Task }): void;
   take(statement: { readonly kind: "task"; readonly key: string }): void;
 }
 
-/** Makes one word for each task of what this node's sources tell: the latest. No source hides, delays or takes back
- *  what another one tells. */
+/**
+ * Publishes the latest report of each task across local sources. No source can hide, delay or withdraw another source's
+ * report.
+ */
 export class TaskWords {
   readonly #publisher: TaskPublisher;
   readonly #voices: TaskVoice[] = [];
-  /** How many of the first voices are of sources that have stopped. */
+  /** Number of leading entries that belong to stopped sources. */
   #former = 0;
 
   constructor(publisher: TaskPublisher) {
     this.#publisher = publisher;
   }
 
-  /** A place for another source: whoever changes it calls `say` for the key. */
+  /** Adds a source and returns its map. After changing an entry, call `publish` with its key. */
   voice(): TaskVoice {
     const voice: TaskVoice = new Map();
     this.#voices.push(voice);
     return voice;
   }
 
-  /** All sources have stopped. What they reported stays until others have taken their place. */
+  /** Marks all sources as stopped. Their tasks stay published until `dropRetired` is called. */
   retire(): void {
     this.#former = this.#voices.length;
   }
 
-  /** The sources that began since `retire` have reported all: what only the former ones reported is taken back. */
+  /** Withdraws tasks that only retired sources reported. Call this once the new sources have reported all tasks. */
   succeed(): void {
     const former = this.#voices.splice(0, this.#former);
     this.#former = 0;
@@ -42,13 +44,13 @@ export class TaskWords {
       try {
         this.say(key);
       } catch (error) {
-        // What can't be published was logged when its source reported it.
+        // The error was already logged when the source reported the task.
         asNetError(error);
       }
     }
   }
 
-  /** What each source tells of a task now. */
+  /** Yields each source's current report of a task. */
   *of(key: string): Generator<Task> {
     for (const voice of this.#voices) {
       const task = voice.get(key);
@@ -56,7 +58,7 @@ export class TaskWords {
     }
   }
 
-  /** Notes for publishing what counts of a task now. Throws as `Publisher.put`. */
+  /** Queues the task's latest report for publication. Throws like `Publisher.put`. */
   say(key: string): void {
     let last: Task | undefined;
     let isOwn = false;
@@ -65,7 +67,7 @@ export class TaskWords {
       if (last === undefined || isLater(task, last)) last = task;
     }
     if (last === undefined) this.#publisher.take({ kind: "task", key });
-    // What a master reported first is this node's own word all the same: older versions ask for that.
+    // Older releases expect observer "node" for a local task, even if the master reported the state first.
     else
       this.#publisher.put({
         kind: "task",
@@ -80,7 +82,7 @@ function isLater(a: Task, b: Task): boolean {
   return order > 0;
 }
 
-/** A state without a date is the one that its source sees now. */
+/** A state without a timestamp is treated as current. */
 function momentOf({ at = Number.MAX_SAFE_INTEGER }: Task): number {
   return at;
 }

@@ -1,52 +1,55 @@
 import type { L7Labels } from "./l7-labels.ts";
 import { LIMIT } from "./limit.ts";
 
-/** Transport protocols that ports and virtual IPs know. */
+/** Transport protocols supported by ports and virtual IPs. */
 export type Protocol = "tcp" | "udp" | "sctp";
 
-/** Where a task is in its life. Only `running` has names; `running` and `killing` are backends of virtual IPs,
- *  `killing` with weight 0. Mesos: TASK_RUNNING → running, TASK_KILLING → killing, every final state → terminal, the
- *  rest → preparing. */
+/**
+ * Lifecycle state. Only `running` tasks have DNS records. `killing` tasks remain virtual IP backends with weight 0.
+ * Mesos TASK_RUNNING and TASK_KILLING map directly, final states map to `terminal`, and the rest to `preparing`.
+ */
 export type TaskState = "preparing" | "running" | "killing" | "terminal";
 
-/** What the task's own health check says; `unknown` when it has none, which counts as healthy. */
+/** Health check result. A task without a check is `unknown` and is treated as healthy. */
 export type Health = "healthy" | "unhealthy" | "unknown";
 
-/** Who started the container. Docker's host ports are reached through the host even on their own node. */
+/** The container runtime. Docker host ports are reached through the node address, even locally. */
 export type Runtime = "mesos" | "docker" | "other";
 
-/** How the task's ports are reached: `host`, it shares the node's network; `bridge`, through host ports that are
- *  mapped to its own address, which other nodes can't reach; `container`, at its own address from everywhere. */
+/**
+ * How clients reach the task: in the node's network namespace (`host`), through mapped host ports (`bridge`), or at its
+ * own cluster-wide address (`container`).
+ */
 export type NetworkMode = "host" | "bridge" | "container";
 
-/** How far the framework wants the task to be found (DiscoveryInfo.Visibility of Mesos). */
+/** The Mesos DiscoveryInfo.Visibility value. */
 export type Visibility = "framework" | "cluster" | "external";
 
-/** Who saw the task: its own node (the Mesos agent, the Docker engine or the files there), or the leading Mesos
- *  master. */
+/** The origin of a report: the task's own node (Mesos agent, Docker or task files) or the leading Mesos master. */
 export type Observer = "node" | "master";
 
 /** An address of a task's container, in the order in which the runtime reports them. */
 export interface TaskAddress {
   /** IPv4 or IPv6 address in canonical text (`formatIp`), without prefix length. */
   readonly address: string;
-  /** Name of the container network (CNI, Docker) that it is on; absent when the runtime doesn't say. */
+  /** The CNI or Docker network name, if the runtime reports it. */
   readonly network?: string;
 }
 
-/** How the virtual IPs of a port balance, as its labels say it: unread text, since what reads virtual IPs also names
- *  the bad ones. */
+/** A port's load balancing labels. Values stay unparsed so that the load balancer can report invalid ones. */
 export interface PortBalance {
   /** Label `L4LB_SCHEDULER`: `wlc`, `rr`, `sh`, `mh`. */
   readonly scheduler?: string;
   /** Label `L4LB_AFFINITY`: seconds. */
   readonly affinity?: string;
-  /** Label `L4LB_WEIGHT`: of this task among the others. */
+  /** Label `L4LB_WEIGHT`: the task's relative weight. */
   readonly weight?: string;
 }
 
-/** What the labels of a port say of balance, longer values cut, so that what reads them refuses them by name; undefined
- *  when they say nothing. `labelOf` gives the value of a label. */
+/**
+ * Reads the load balancing labels through `labelOf`, or returns undefined if none is set. Truncates long values so that
+ * the load balancer can still reject them by label name.
+ */
 export function balanceOf(labelOf: (name: string) => string | undefined): PortBalance | undefined {
   const said = BALANCE_LABELS.flatMap(([field, name]) => {
     const value = labelOf(name);
@@ -61,23 +64,21 @@ const BALANCE_LABELS = [
   ["weight", "L4LB_WEIGHT"],
 ] as const;
 
-/** One port after merging what mappings, resources and discovery say of it (for Mesos: the merge of the DC/OS
- *  listener). At least one of the two numbers is there. */
+/** A port merged from mappings, resources and discovery information. At least one of `host` and `container` is set. */
 export interface TaskPort {
   readonly protocol: Protocol;
-  /** Port at the node's addresses that leads to this port of the container, 1 … 65535. Absent in host mode, where
-   *  `container` is the node's port, and when nothing is mapped. */
+  /** The mapped host port, 1 to 65535. Absent if unmapped, and in host mode, where `container` is the node's port. */
   readonly host?: number;
   /** Port at the container's own addresses, 1 … 65535. */
   readonly container?: number;
   readonly name?: string;
-  /** Values of the VIP labels of this port, as written: `/app:80`, `10.1.2.3:80`. Sorted, each once. */
+  /** Raw VIP label values, such as `/app:80` or `10.1.2.3:80`. Sorted and unique. */
   readonly vips: readonly string[];
-  /** Absent when no label says anything. */
+  /** Absent if no load balancing label is set. */
   readonly balance?: PortBalance;
 }
 
-/** A port with the fields that are given, in their canonical order: gossip then needs no bytes beside the task. */
+/** Builds a port with canonical field order, so that gossip need not retain an encoded copy of the task. */
 export function taskPort(
   given: Pick<TaskPort, "protocol" | "vips"> & { readonly [K in keyof TaskPort]: TaskPort[K] | undefined },
 ): TaskPort {
@@ -92,41 +93,43 @@ export function taskPort(
   };
 }
 
-/** One port as discovery information publishes it, before any merge: what service records are made of. */
+/** An unmerged port from discovery information, used for SRV records. */
 export interface DiscoveryPort {
   readonly protocol: Protocol;
   /** 1 … 65535; at the node's addresses when `scope` is `host`, otherwise at the container's. */
   readonly number: number;
   readonly scope: "host" | "container";
   readonly name?: string;
-  /** Container network that it is published for (label `network-name`), when said. */
+  /** The container network from the `network-name` label. */
   readonly network?: string;
 }
 
 export interface Discovery {
-  /** Name to be found by instead of the task's own. */
+  /** Overrides the task name in DNS. */
   readonly name?: string;
   readonly visibility: Visibility;
-  /** In the order of the framework. A port published without protocol is here twice, as tcp and as udp. */
+  /** In the framework's order. A port without a protocol appears twice, as TCP and UDP. */
   readonly ports: readonly DiscoveryPort[];
 }
 
 export interface Framework {
-  /** Unique in the cluster. Sources without frameworks of their own make one for each node: `docker.<agent id>`. */
+  /** Unique in the cluster. Non-Mesos sources generate per-node IDs with `localFrameworkId`. */
   readonly id: string;
-  /** Name in DNS; several frameworks may have the same. */
+  /** The name used in DNS. Not necessarily unique. */
   readonly name: string;
 }
 
 export interface TaskAgent {
   /** Mesos agent id, or the node's name for sources without Mesos. */
   readonly id: string;
-  /** Addresses of the node in canonical text, best first; empty when its name can't be resolved. */
+  /** Canonical node addresses in order of preference. Empty if the hostname does not resolve. */
   readonly addresses: readonly string[];
 }
 
-/** One task, as much of it as names, service records and virtual IPs are derived from. Plain data: addresses are
- *  canonical text, so that equal tasks are equal JSON. What a task may hold at most is in facts/limit.ts. */
+/**
+ * The task data needed for DNS and load balancing. Addresses are canonical strings, so equal tasks have equal JSON. See
+ * facts/limit.ts for size limits.
+ */
 export interface Task {
   /** Unique within its framework only. */
   readonly id: string;
@@ -138,21 +141,22 @@ export interface Task {
   readonly mode: NetworkMode;
   readonly runtime: Runtime;
   readonly ports: readonly TaskPort[];
-  /** Ports of the node that the task was given (Mesos `ports` resources), in order: service records of tasks without
-   *  discovery information. */
+  /** Allocated host ports (Mesos `ports` resources), in order. Used for SRV records if `discovery` is absent. */
   readonly agentPorts: readonly number[];
-  /** Absent when no label is for layer 7. */
+  /** Absent if the task has no layer 7 labels. */
   readonly l7?: L7Labels;
   readonly state: TaskState;
   readonly health: Health;
   readonly observer: Observer;
-  /** When the state that this reports began, by the clock of the task's own host: microseconds since 1970, 0 before
-   *  the first state. Of two words on one task the later one counts, whoever said it. Absent where the source dates
-   *  nothing. A task that is `terminal` with this is one that another node still takes for alive, and isn't shown. */
+  /**
+   * When this state began on the task's host, as Unix time in microseconds; 0 before the first status. The latest
+   * report wins, regardless of owner. Absent if the source has no timestamps. A `terminal` task with this field is an
+   * end marker and is hidden from the view.
+   */
   readonly at?: number;
 }
 
-/** What tells tasks apart: task ids alone are not unique. */
+/** Identifies a task. Task IDs are unique only within a framework. */
 export interface TaskRef {
   readonly frameworkId: string;
   readonly taskId: string;
@@ -171,7 +175,7 @@ export function keyOfTask(task: Task): string {
   return taskKey(refOf(task));
 }
 
-/** The name that DNS and Mesos-DNS know the task by. An empty discovery name counts as none. */
+/** Returns the name used by DNS and Mesos-DNS. Ignores an empty discovery name. */
 export function discoveryName(task: Task): string {
   return task.discovery?.name || task.name;
 }

@@ -2,7 +2,7 @@
 const BITS = 5;
 const MASK = 31;
 
-/** An entry. Those whose keys have one hash follow each other, sorted by key; nearly always there is one. */
+/** An entry. Hash collisions form a linked list sorted by key. */
 interface Leaf<T> {
   readonly hash: number;
   readonly key: string;
@@ -10,7 +10,7 @@ interface Leaf<T> {
   readonly next: Leaf<T> | undefined;
 }
 
-/** One bit of `bitmap` for each child that is there, children in the order of the bits. */
+/** `bitmap` has one set bit per child, and `children` is in bit order. */
 interface Branch<T> {
   readonly bitmap: number;
   readonly children: readonly TrieNode<T>[];
@@ -18,17 +18,18 @@ interface Branch<T> {
 
 type TrieNode<T> = Leaf<T> | Branch<T>;
 
-/** An entry that two maps don't share; undefined stands for "not there". */
+/** An entry that differs between two maps. Undefined means absent. */
 export interface Difference<T> {
   readonly key: string;
   readonly before: T | undefined;
   readonly after: T | undefined;
 }
 
-/** An immutable map from text. `with` and `without` give a new map that shares all but one path with the old one: their
- *  cost grows with the logarithm of the size to base 32, so that a snapshot after each change is cheap and old
- *  snapshots stay as they were. A hash array mapped trie (Bagwell, "Ideal Hash Trees", 2001) in canonical form: equal
- *  contents have one structure and one order of iteration, whatever happened before. */
+/**
+ * An immutable map with string keys, implemented as a hash array mapped trie (Bagwell, "Ideal Hash Trees", 2001).
+ * `with` and `without` copy one path in O(log32 n), which makes snapshots cheap. The form is canonical: equal contents
+ * have the same structure and iteration order, regardless of history.
+ */
 export class TrieMap<T> {
   readonly size: number;
   readonly #root: TrieNode<T> | undefined;
@@ -56,13 +57,13 @@ export class TrieMap<T> {
     return new TrieMap(root, this.has(key) ? this.size : this.size + 1);
   }
 
-  /** The same map when the key isn't there. */
+  /** Returns this map if the key is absent. */
   without(key: string): TrieMap<T> {
     if (this.#root === undefined || !this.has(key)) return this;
     return new TrieMap(remove(this.#root, hashOf(key), key, 0), this.size - 1);
   }
 
-  /** What is other here than in `before`. What both share isn't looked at, so that it costs what has changed. */
+  /** Yields the differences from `before`. Skips shared subtrees, so the cost is proportional to the changes. */
   *since(before: TrieMap<T>): Generator<Difference<T>> {
     yield* differences(before.#root, this.#root);
   }
@@ -75,7 +76,7 @@ export class TrieMap<T> {
     for (const [, value] of this) yield value;
   }
 
-  /** In the order of the keys' hashes: the same for equal contents, and of no further meaning. */
+  /** Iterates in hash order, which is arbitrary but deterministic. */
   *[Symbol.iterator](): Generator<readonly [string, T]> {
     if (this.#root !== undefined) yield* walk(this.#root);
   }
@@ -102,14 +103,14 @@ function insert<T>(node: TrieNode<T>, leaf: Leaf<T>, shift: number): TrieNode<T>
   return { bitmap: node.bitmap, children: node.children.with(position, insert(child, leaf, shift + BITS)) };
 }
 
-/** The entries of one hash with one more, or with another value for its key. */
+/** Inserts or replaces an entry in a collision list. */
 function merge<T>(first: Leaf<T> | undefined, added: Leaf<T>): Leaf<T> {
   if (first === undefined || added.key < first.key) return { ...added, next: first };
   if (added.key === first.key) return { ...added, next: first.next };
   return { ...first, next: merge(first.next, added) };
 }
 
-/** The entries of one hash without one of them. */
+/** Removes an entry from a collision list. */
 function drop<T>(first: Leaf<T>, key: string): Leaf<T> | undefined {
   if (first.key === key) return first.next;
   return { ...first, next: first.next && drop(first.next, key) };
@@ -125,7 +126,7 @@ function isLeaf<T>(node: TrieNode<T>): node is Leaf<T> {
   return "key" in node;
 }
 
-/** Two leaves of different hashes, which part at this level or deeper. */
+/** Builds a branch for two leaves whose hashes diverge at this level or deeper. */
 function split<T>(a: Leaf<T>, b: Leaf<T>, shift: number): Branch<T> {
   const bitA = bitOf(a.hash, shift);
   const bitB = bitOf(b.hash, shift);
@@ -133,8 +134,7 @@ function split<T>(a: Leaf<T>, b: Leaf<T>, shift: number): Branch<T> {
   return { bitmap: bitA | bitB, children: bitA >>> 0 < bitB >>> 0 ? [a, b] : [b, a] };
 }
 
-/** The node without a key that is in it. A branch with nothing but one leaf becomes that leaf, which keeps the form
- *  canonical. */
+/** Removes an existing key. Collapses a branch with a single leaf to keep the form canonical. */
 function remove<T>(node: TrieNode<T>, hash: number, key: string, shift: number): TrieNode<T> | undefined {
   if (isLeaf(node)) return drop(node, key);
   const bit = bitOf(hash, shift);
@@ -147,7 +147,7 @@ function remove<T>(node: TrieNode<T>, hash: number, key: string, shift: number):
   return { bitmap: left === undefined ? node.bitmap & ~bit : node.bitmap, children };
 }
 
-/** Without recursion: each entry would pass through a generator on every level. */
+/** Iterative, because recursion would pass each entry through one generator per level. */
 function* walk<T>(root: TrieNode<T>): Generator<readonly [string, T]> {
   const stack = [root];
   for (let node = stack.pop(); node !== undefined; node = stack.pop()) {
@@ -195,8 +195,7 @@ function positionOf(bitmap: number, bit: number): number {
   return count;
 }
 
-/** FNV-1a over UTF-16 units, then mixed once more, because its low bits alone are weak for keys that differ at the
- *  end. */
+/** FNV-1a over UTF-16 code units. The final mix strengthens the low bits for keys that differ only at the end. */
 function hashOf(key: string): number {
   let hash = 0x811c9dc5;
   for (let index = 0; index < key.length; index++) hash = Math.imul(hash ^ key.charCodeAt(index), 0x01000193);

@@ -17,7 +17,7 @@ import type { TaskAgent } from "./task.ts";
 import type { TrieMap } from "./trie.ts";
 import { Voices } from "./voices.ts";
 
-/** A node as the cluster sees it. An unreachable one stays, with its assignment, until it is forgotten. */
+/** A node and its liveness. An unreachable node and its assignment remain until the node is forgotten. */
 export interface NodeView {
   readonly fact: NodeFact;
   readonly liveness: Liveness;
@@ -43,30 +43,29 @@ const SHARED_KEYS: ReadonlySet<string> = new Set(KINDS.filter(({ choose }) => ch
 /** A table of any kind. It must only be given facts of that kind. */
 type AnyTable = Pick<Table<Fact, unknown>, "put" | "drop" | "candidates" | "touch" | "touchAll" | "settle" | "shown">;
 
-/** What can happen to the facts of the cluster. Of one fact they come in the order of its owner. */
+/** An update to the view. Updates to one fact arrive in the order in which its owner wrote them. */
 export type FactChange =
-  /** Takes the place of the fact of that name (`factName`), whatever the version: an owner that lost its memory may
-   *  count from 1 again. */
+  /** Replaces the fact regardless of version, because an owner that lost its state may restart at version 1. */
   | { readonly type: "put"; readonly fact: Fact }
   | { readonly type: "remove"; readonly owner: string; readonly name: string }
-  /** What the failure detector says; owners that it said nothing of are alive. `forgotten`: all that they said is
-   *  gone. */
+  /** A failure detector update. Owners are alive by default. `forgotten` removes all of the owner's facts. */
   | { readonly type: "owner"; readonly owner: string; readonly liveness: Liveness | "forgotten" };
 
-/** Called with each delta, after the snapshot has changed. Notes what it needs and returns: it doesn't throw, nor call
- *  `apply`. */
+/** Called with each delta after the snapshot is updated. Must return promptly, and must not throw or call `apply`. */
 export type ViewReader = (delta: ViewDelta, snapshot: Snapshot) => void;
 
-/** Merges the facts of all owners. One change costs what it changes, however many facts there are; only two claims in
- *  node facts (another master's word, another overlay epoch) cost as much as there are tasks from masters, or
- *  assignments. What is shown depends on which facts and verdicts have come, not on the order in which they came. */
+/**
+ * Merges the facts of all owners. The result is independent of arrival order. An update costs time proportional to the
+ * entries it affects. A new master snapshot reevaluates all master-reported tasks, and a new overlay epoch reevaluates
+ * all assignments.
+ */
 export class FactView {
   readonly #owned = new IndexedKeys<Fact>();
   readonly #liveness = new Map<string, Liveness>();
   readonly #voices = new Voices();
   /** Keys of the tasks that masters reported, by their agent's id and its addresses. */
   readonly #fromMasters = new IndexedKeys();
-  /** Keys of lost tasks, denied ones included, by their agent's id, and the reverse. */
+  /** Two-way index of lost tasks and agent IDs, including tasks that an authoritative node no longer lists. */
   readonly #agentOfLost = new Map<string, string>();
   readonly #lost = new IndexedKeys();
   readonly #readers = new Set<ViewReader>();
@@ -105,20 +104,22 @@ export class FactView {
     return this.#snapshot;
   }
 
-  /** Calls `reader` with each delta from now on, until the function that it returns is called. A reader that starts
-   *  from `snapshot()` in the same turn misses nothing. */
+  /**
+   * Calls `reader` with each future delta and returns an unsubscribe function. To miss no update, read `snapshot()` in
+   * the same event loop turn.
+   */
   subscribe(reader: ViewReader): () => void {
     this.#readers.add(reader);
     return () => this.#readers.delete(reader);
   }
 
-  /** True while a node that is alive has the word of a Mesos master. */
+  /** Returns true if the node with the latest Mesos master snapshot is alive. */
   hearsMaster(): boolean {
     const { master, livenessOf } = this.#context;
     return master !== undefined && livenessOf(master.owner) === "alive";
   }
 
-  /** What an owner says under a name (`factName`), shown or not. */
+  /** Returns an owner's fact by `factName`, even if it is not visible. */
   said(owner: string, name: string): Fact | undefined {
     const slash = name.indexOf("/");
     return slash < 0 ? undefined : this.#find({ owner, kind: name.slice(0, slash), key: name.slice(slash + 1) });
@@ -129,7 +130,7 @@ export class FactView {
     return [...this.#owned.at(owner)].filter((fact): fact is FactOf<K> => fact.kind === kind);
   }
 
-  /** What each owner says of a task, ends of it included. */
+  /** Returns every owner's report of a task, including end markers. */
   wordsOf(task: string): Iterable<TaskFact> {
     return this.#tasks.candidates(task);
   }
@@ -139,13 +140,13 @@ export class FactView {
     return this.#fromMasters.at(agent);
   }
 
-  /** Takes changes that are shown with the next `apply`. */
+  /** Stages changes that become visible with the next `apply`. */
   stage(batch: Iterable<FactChange>): void {
     if (this.#isNotifying) throw new Error("a reader of the view must not change it");
     for (const change of batch) this.#take(change);
   }
 
-  /** Takes a batch of changes as one: one snapshot, and one delta if anything that is shown became different. */
+  /** Applies a batch atomically. Produces one snapshot and one delta if any visible entry changed. */
   apply(batch: Iterable<FactChange>): void {
     this.stage(batch);
     let delta: Record<string, unknown> | undefined;
@@ -234,13 +235,13 @@ export class FactView {
     for (const place of [...body.speaks.agents, ...body.addresses]) this.#touchPlace(place);
   }
 
-  /** An agent's id, or an address of a node. */
+  /** Marks the tasks indexed under an agent ID or node address as dirty. */
   #touchPlace(place: string): void {
     for (const key of this.#fromMasters.at(place)) this.#tasks.touch(key);
     for (const key of this.#lost.at(place)) this.#tasks.touch(key);
   }
 
-  /** Looks whether a task that was looked at is a lost one now. */
+  /** Updates the lost task table for a reevaluated task. */
   #noteLost(key: string, shown: TaskFact | undefined): void {
     const lost = shown === undefined ? chooseLostTask(this.#tasks.candidates(key), this.#context) : undefined;
     const before = this.#agentOfLost.get(key);
@@ -293,7 +294,7 @@ export class FactView {
     if (body.observer === "master") for (const place of placesOf(body.agent)) this.#fromMasters.add(place, key);
   }
 
-  /** Another master may have reported the same task there: then it stays. */
+  /** Keeps index entries that another master's report of the same task still needs. */
   #unindexFromMaster({ key, body }: TaskFact): void {
     if (body.observer !== "master") return;
     const others = this.#tasks.candidates(key).filter((fact) => fact.body.observer === "master");
@@ -302,12 +303,12 @@ export class FactView {
   }
 }
 
-/** A table that shows facts as they are: the only one of each key, unless `choose` says which. */
+/** Creates a table that exposes facts unchanged. By default, it selects each key's only fact. */
 function tableOf<F extends Fact>(choose = ([fact]: Iterable<F>): F | undefined => fact): Table<F, F> {
   return new Table<F, F>({ choose, same: Object.is, factOf: (fact) => fact });
 }
 
-/** What tells a fact from all others. The kind may be one that only newer releases know. */
+/** Uniquely identifies a fact. The kind may come from a newer release. */
 type NamedFact = Readonly<Record<"owner" | "kind" | "key", string>>;
 
 function tableKey({ owner, kind, key }: NamedFact): string {

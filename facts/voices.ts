@@ -2,17 +2,17 @@ import { IndexedKeys } from "../lib/indexed-keys.ts";
 import type { NodeFact } from "./fact.ts";
 import type { MasterVoice } from "./kind.ts";
 
-/** What of the claims in node facts became different. */
+/** The effects of a change to a node's claims. */
 export interface VoiceChange {
-  /** Ids of agents that a node began or ceased to speak for, and addresses that it got or lost. */
+  /** Agent IDs and addresses that the node added or removed. */
   readonly places: readonly string[];
-  /** Another snapshot is the master's word. */
+  /** True if the authoritative master snapshot changed. */
   readonly master: boolean;
-  /** Another epoch of the overlay's leadership is the complete one. */
+  /** True if the latest fully published overlay epoch changed. */
   readonly epoch: boolean;
 }
 
-/** Who has the say about what, from the claims that nodes make in their facts (`NodeVoice`), and where they are. */
+/** Indexes the authority claims (`NodeAuthority`) and addresses in node facts. */
 export class Voices {
   readonly #speakers = new IndexedKeys();
   readonly #hosts = new IndexedKeys();
@@ -26,7 +26,7 @@ export class Voices {
     return this.#master;
   }
 
-  /** Greatest epoch of which all assignments are published; 0 when none is. */
+  /** The highest fully published epoch, or 0 if there is none. */
   get epoch(): number {
     return this.#epoch;
   }
@@ -41,7 +41,7 @@ export class Voices {
     return this.#hosts.at(address);
   }
 
-  /** Takes the claims of one node as they were and as they are. */
+  /** Replaces one node's claims. */
   update(owner: string, before: NodeFact | undefined, after: NodeFact | undefined): VoiceChange {
     const [master, epoch] = [this.#master, this.#epoch];
     note(this.#masters, owner, after?.body.speaks.masterSince);
@@ -62,7 +62,7 @@ function note(claims: Map<string, number>, owner: string, claim: number | undefi
   else claims.set(owner, claim);
 }
 
-/** The owner with the greatest claim; of equal ones the one whose id sorts first. */
+/** Returns the latest claim. Ties go to the lower owner ID. */
 function greatest(claims: ReadonlyMap<string, number>): MasterVoice | undefined {
   let best: MasterVoice | undefined;
   for (const [owner, since] of claims) {

@@ -18,35 +18,38 @@ export interface OverlayOptions {
   readonly kernel: Kernel;
   readonly files: Files;
   readonly metrics: OverlayMetrics;
-  /** Folder of CNI configurations to keep, and the folder of leases that they name; no files are written when
-   *  undefined. */
+  /** The CNI configuration and lease directories. If undefined, no files are written. */
   readonly cni: { readonly dir: string; readonly dataDir: string | undefined } | undefined;
-  /** Nodes to which less passes than the links say, as known now: {@link TableInput.narrow}. */
+  /** Returns the current reduced path MTUs. See {@link TableInput.narrow}. */
   readonly narrow?: () => ReadonlyMap<string, number>;
 }
 
-/** What one pass did. */
+/** The result of one reconciliation pass. */
 export interface OverlayReport {
   readonly desired: DesiredState;
-  /** The steps taken; all empty when the kernel was as it should be. */
+  /** The applied steps. Empty if the kernel was in sync. */
   readonly plan: Plan;
   /** Paths. */
   readonly filesWritten: readonly string[];
   readonly filesRemoved: readonly string[];
-  /** What stands in the way and was left alone, in sentences. */
+  /** Messages about conflicting resources that were left unchanged. */
   readonly conflicts: readonly string[];
 }
 
-/** Keeps one node's kernel and CNI configuration as the cluster demands. */
+/** Keeps a node's kernel state and CNI configuration in sync with the cluster. */
 export interface OverlayKeeper {
-  /** One pass: reads the kernel once, plans, carries out. `self` is the name of this node. Everything that can be
-   *  done is done, and then what failed is thrown as one NetError with the first as its cause; `not-found` when the
-   *  cluster has no such node; `conflict`, with nothing touched, when another owner's network lives here. The CNI
-   *  configuration of an overlay appears only after this node's own part of it stands, and goes before it goes. With
-   *  `removing` false, nothing that is there is taken away: for a cluster that may be known in part only. */
+  /**
+   * Reads the kernel once, plans, and applies the plan for the node named `self`. CNI files are written after the local
+   * overlay is ready and removed before it is torn down. If `removing` is false, nothing is deleted; use this while the
+   * cluster view may be incomplete.
+   * Attempts every step, then throws one NetError with the first failure as its cause. Throws `not-found` for an
+   * unknown node, and `conflict`, before any change, if another program manages a conflicting network.
+   */
   reconcile(cluster: Cluster, self: string, removing?: boolean): OverlayReport;
-  /** True when something of ours was changed that the kernel's change notices (Kernel.changed) don't cover: the
-   *  isolation table, a kernel setting, a CNI file. Costs a few small reads. False before the first pass. */
+  /**
+   * Checks cheaply for drift that Kernel.changed does not cover: the isolation table, sysctls and CNI files. Returns
+   * false before the first pass.
+   */
   disturbed(): boolean;
 }
 
@@ -56,15 +59,16 @@ export function overlayKeeper(options: OverlayOptions): OverlayKeeper {
 
 class Keeper implements OverlayKeeper {
   readonly #options: OverlayOptions;
-  /** The last table with what it was computed from: computing it for 4,000 peers costs more than all the rest of a
-   *  quiet pass. */
+  /** The cached desired state and its inputs. With thousands of peers, recomputing it would dominate an idle pass. */
   #table:
     | { readonly key: string; readonly narrow: string; readonly cluster: Cluster; readonly desired: DesiredState }
     | undefined;
-  /** How nft lists our table after these commands. nft writes rules in its own words, which differ between versions,
-   *  so the listing is compared with itself and not with the commands. */
+  /**
+   * The table listing taken after these commands ran. nft formats rules differently in each version, so drift detection
+   * compares listings instead of commands.
+   */
   #isolation: { readonly commands: string; readonly listing: string | undefined } | undefined;
-  /** The table of the last good pass: a change found while it stays the same is a foreign one. */
+  /** The desired state of the last successful pass. While it is unchanged, any difference is drift. */
   #settled: DesiredState | undefined;
   readonly #list: () => string | undefined;
   readonly #cniFiles = memoLast(cniFiles);
@@ -176,7 +180,7 @@ class Keeper implements OverlayKeeper {
   ): void {
     const { kernel, files: disk, cni } = this.#options;
     if (files !== undefined) attempt(failures, "remove CNI configuration", () => removeCniFiles(disk, files));
-    // A table that was kept for want of knowledge isn't what the commands made, so nothing is noted of it.
+    // Do not record a table that was kept because the view is incomplete: it does not match the commands.
     if (removing || desired.isolation.length > 0) {
       attempt(failures, "set up isolation", () => this.#isolate(plan, desired));
     }
@@ -219,7 +223,7 @@ class Keeper implements OverlayKeeper {
   }
 }
 
-/** `isWanted`: there is something to isolate. */
+/** `isWanted` is true if any overlay is isolated. */
 function withoutRemovals(plan: Plan, isWanted: boolean): Plan {
   const kept = (operations: readonly Operation[]) =>
     operations.filter((operation) => !operation.do.endsWith(".delete"));
@@ -260,11 +264,11 @@ function isMoot(operation: Operation, error: Error): boolean {
 
 function summary(failures: readonly FailedStep[]): NetError {
   const first = failures[0];
-  const more = failures.length > 1 ? ` (and ${failures.length - 1} more steps refused)` : "";
+  const more = failures.length > 1 ? ` (and ${failures.length - 1} more steps failed)` : "";
   return new NetError("kernel", {
-    tried: `bring the overlay into force at step ${first?.what ?? ""}`,
+    tried: `configure the overlay at step ${first?.what ?? ""}`,
     said: `${messageOf(first?.error)}${more}`,
-    remedy: "what could be done is done, the rest is tried again",
+    remedy: "wait for the agent to retry the failed steps; the other steps were applied",
     cause: first?.error,
   });
 }

@@ -1,27 +1,25 @@
 import type { Ip, Prefix } from "../lib/address.ts";
 
-/** One overlay network: an address space that is cut into one subnet for each node. At least one family is given. */
+/** An overlay network, divided into one subnet per node. Has at least one address family. */
 export interface Overlay {
   /** Also the CNI network name and the Docker network name. */
   readonly name: string;
   readonly v4: OverlayRange | undefined;
   readonly v6: OverlayRange | undefined;
-  /** Its containers reach, and are reached by, only their own overlay, the DNS addresses and destination-translated
-   *  flows. */
+  /** Restricts container traffic to this overlay, the DNS addresses and DNAT flows. */
   readonly isolated: boolean;
-  /** False: nodes that have a subnet keep it, so that its containers go on talking, but no other node gets one and no
-   *  container is attached any more. */
+  /** If false, existing subnets and containers keep working, but no new ones are added. */
   readonly enabled: boolean;
 }
 
 /** The addresses of one family of an overlay. */
 export interface OverlayRange {
   readonly subnet: Prefix;
-  /** Prefix length of each node's part. */
+  /** Prefix length of each node's subnet. */
   readonly nodeLength: number;
 }
 
-/** One node's part of one overlay, families as the overlay has them. */
+/** A node's subnets in one overlay. */
 export interface NodeSubnets {
   readonly v4: Prefix | undefined;
   readonly v6: Prefix | undefined;
@@ -36,19 +34,18 @@ export interface Vtep {
 
 export interface ClusterNode {
   readonly name: string;
-  /** Address of the node on the underlay, where tunnel packets go: of IPv4, or of IPv6 on an underlay without that. */
+  /** The underlay destination for tunnel packets. IPv4, unless the underlay is IPv6-only. */
   readonly address: Ip;
-  /** Another one, of IPv6. */
+  /** An additional IPv6 address. */
   readonly address6: Ip | undefined;
   readonly vtep: Vtep;
   /** By overlay name. */
   readonly subnets: ReadonlyMap<string, NodeSubnets>;
-  /** Largest IP packet that the path to this node takes, bytes, where it is less than the links' own MTU says. */
+  /** Path MTU to this node in bytes, if lower than the link MTU. */
   readonly pathMtu: number | undefined;
 }
 
-/** Everything a node has to know of the cluster to build its overlay: what the nodes file says, or the facts of the
- *  nodes. */
+/** The cluster data needed to configure the overlay, from the nodes file or from facts. */
 export interface Cluster {
   /** VXLAN network identifier; the device is `vtep<vni>`. */
   readonly vni: number;
@@ -56,7 +53,7 @@ export interface Cluster {
   readonly port: number;
   /** MTU of bridges and containers, bytes; derived from link and path when undefined. */
   readonly overlayMtu: number | undefined;
-  /** MTU of the tunnel device, bytes; as the overlay's when undefined. */
+  /** MTU of the tunnel device in bytes. Defaults to the overlay MTU. */
   readonly vtepMtu: number | undefined;
   /** Enabled overlays, and disabled ones in which a node has a subnet still. */
   readonly overlays: readonly Overlay[];

@@ -1,51 +1,54 @@
 import { formatIp, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
 
-/** One node's part of one overlay, as its containers are to be attached. */
+/** The parameters for attaching local containers to an overlay. */
 export interface LocalNetwork {
   readonly name: string;
   readonly bridge: string;
   /** Bytes. */
   readonly mtu: number;
-  /** The lower half of the node's subnet and its gateway, one of each family that the overlay has. */
+  /** The lower half of the node's subnet and its gateway, per address family. */
   readonly ranges: readonly { readonly subnet: Prefix; readonly gateway: Ip }[];
-  /** Every overlay's addresses: packets to them keep their source address. */
+  /** All overlay ranges. Traffic to them is not masqueraded. */
   readonly inside: readonly Prefix[];
 }
 
-/** Name of the file with the list of an overlay. Runtimes other than podman take the first file that names the network,
- *  in the order of bytes, so this one has to come before `<overlay>.conf`. */
+/**
+ * Returns the conflist file name. It must sort before `<overlay>.conf`, because runtimes other than Podman use the
+ * first matching file in byte order.
+ */
 export function listFile(overlay: string): string {
   return `${overlay}-net.conflist`;
 }
 
-/** How a list begins that runtimes of all ages read: those that know only `cniVersion` take results up to 0.4.0, the
- *  others choose the highest of `cniVersions`. */
+/**
+ * Returns the conflist header. Old runtimes read `cniVersion` and support up to 0.4.0; newer ones select the highest of
+ * `cniVersions`.
+ */
 export function listHead(name: string) {
   return { cniVersion: "0.4.0", cniVersions: ["0.4.0", "1.0.0", "1.1.0"], name };
 }
 
-/** Where our mark is in a file: `"dcosNet": {"managed": true}`. */
+/** The ownership marker in generated files. */
 export const MARK = { dcosNet: { managed: true } } as const;
 
-/** What runtimes may ask of our plugin in a list. */
+/** The capabilities that the plugin advertises in a conflist. */
 export const CAPABILITIES = { portMappings: true, ips: true, mac: true, bandwidth: true } as const;
 
 /**
- * CNI configuration of these networks: file name → text. Two files for each network: `<name>.conf` is what Mesos
- * reads, one plugin and no `cniVersion`, so that results have the only shape that Mesos parses (0.2.0); the list
- * ({@link listFile}) is what podman, containerd and others read, which also lets them hand over port mappings,
- * addresses and a hardware address. Mesos skips a list, so one folder can serve both.
- *
- * `dataDir` is the folder of the address leases; the plugin's default when undefined.
+ * Generates two CNI files per network and returns their contents by file name.
+ * `<name>.conf` is for Mesos. It has one plugin and omits `cniVersion`, because Mesos parses only 0.2.0 results. The
+ * conflist ({@link listFile}) is for Podman, containerd and others, and lets them pass port mappings, IP addresses and
+ * a MAC address. Mesos ignores conflists, so both can share a directory.
+ * `dataDir` overrides the plugin's default lease directory.
  */
 export function cniFiles(networks: readonly LocalNetwork[], dataDir: string | undefined): Map<string, string> {
   const files = new Map<string, string>();
   for (const network of networks) {
     const plugin = pluginConfig(network, dataDir);
-    // Mesos looks for the IPAM plugin before it takes the file, and ours is there wherever `dcos` is.
+    // Mesos accepts the file only if the IPAM plugin exists, and `dcos-ipam` is always installed with `dcos`.
     const own = { ...plugin, ipam: { ...plugin.ipam, type: "dcos-ipam" } };
     files.set(`${network.name}.conf`, json({ name: network.name, ...own, ...MARK }));
-    // Several runtimes share it, and each would take the others' containers for garbage.
+    // Disable GC: runtimes share this network and would collect each other's containers.
     files.set(
       listFile(network.name),
       json({

@@ -1,28 +1,30 @@
 import type { Files } from "../lib/files.ts";
 import { isObject, objectOf } from "../lib/object.ts";
 
-/** Far above any CNI configuration; a bigger file isn't one of ours. */
+/** Far larger than any generated CNI configuration. */
 const MAX_FILE = 1024 * 1024;
 /** Runtimes that run as other users read these files; they hold no secrets. */
 const MODE = 0o644;
 
-/** What a pass over the folder of CNI configurations finds to do; paths. */
+/** Pending changes to the CNI configuration directory, by path. */
 export interface CniFileChanges {
   readonly write: readonly { readonly path: string; readonly text: string }[];
   readonly remove: readonly string[];
-  /** Files of ours under a name that they no longer have: they go when the network's new file is there. */
+  /** Managed files with obsolete names. They are removed after their replacements are written. */
   readonly superseded: readonly string[];
-  /** Files of others that have a name we need, in sentences. */
+  /** Messages about unmanaged files that occupy a required name. */
   readonly conflicts: readonly string[];
 }
 
-/** Compares the folder with what it should hold (`wanted`: file name → text). Only files with our mark are ever
- *  replaced or removed, and those of DC/OS' overlay module for the same network, which it writes again whenever its
- *  Mesos agent registers; a folder that isn't there is empty. */
+/**
+ * Compares the directory with `wanted` (contents by file name). A missing directory is treated as empty. Changes only
+ * files with the ownership marker, and the DC/OS overlay module's file for the same network, which the module rewrites
+ * whenever its Mesos agent registers.
+ */
 export function cniFileChanges(files: Files, dir: string, wanted: ReadonlyMap<string, string>): CniFileChanges {
   const write: { path: string; text: string }[] = [];
   const conflicts: string[] = [];
-  /** Those that have their new files after this. */
+  /** Networks that will have current files after these changes. */
   const networks = new Set<unknown>();
   for (const [name, text] of wanted) {
     const path = `${dir}/${name}`;
@@ -30,7 +32,8 @@ export function cniFileChanges(files: Files, dir: string, wanted: ReadonlyMap<st
     if (present === undefined || present === text || isManaged(present)) networks.add(membersOf(text)["name"]);
     if (present === text) continue;
     if (present === undefined || isManaged(present) || isOfModule(present)) write.push({ path, text });
-    else conflicts.push(`${path} was not written by us and stays as it is: move it away or rename the overlay`);
+    else
+      conflicts.push(`${path} is not managed by dcos-net and was left unchanged: move the file or rename the overlay`);
   }
   const [remove, superseded]: [string[], string[]] = [[], []];
   for (const name of files.list(dir)) {
@@ -43,8 +46,7 @@ export function cniFileChanges(files: Files, dir: string, wanted: ReadonlyMap<st
   return { write, remove, superseded, conflicts };
 }
 
-/** Writes each file in one step: a runtime that reads the folder meanwhile sees the old or the new text, never half
- *  of one. */
+/** Writes each file atomically, so that runtimes never read a partial file. */
 export function writeCniFiles(files: Files, dir: string, { write, superseded }: CniFileChanges): void {
   if (write.length > 0) files.makeDirectory(dir);
   for (const { path, text } of write) files.replace(path, text, MODE);
@@ -65,7 +67,7 @@ function isManaged(text: string): boolean {
   return isObject(mark) && mark["managed"] === true;
 }
 
-/** The module's file has the port mapper in front of a bridge that is named after the network, as its chain is. */
+/** Recognizes the DC/OS module's file: a port mapper whose chain and delegate bridge are named after the network. */
 function isOfModule(text: string): boolean {
   const { type, name, chain, delegate } = membersOf(text);
   const bridge = `m-${name}`;
@@ -77,7 +79,7 @@ function isOfModule(text: string): boolean {
   );
 }
 
-/** None when the text isn't a JSON object, and so not of any use here. */
+/** Returns an empty object if the text is not a JSON object. */
 function membersOf(text: string): Readonly<Record<string, unknown>> {
   try {
     return objectOf(JSON.parse(text));

@@ -7,9 +7,9 @@ import { addressKey } from "./key.ts";
 import { bridgeName, rangeOf } from "./subnet.ts";
 import type { DesiredState } from "./table.ts";
 
-/** Where DC/OS keeps the leases of its containers; gone after a reboot, as the containers are. */
+/** The DC/OS lease directory. Like the containers, it does not survive a reboot. */
 export const DCOS_LEASES = "/var/run/dcos/cni/networks";
-/** Start of the alias of every link that any part of ours makes. */
+/** Alias prefix of links created by dcos-net. */
 const OUR_ALIAS = "dcos-net ";
 
 interface HostLinks {
@@ -18,9 +18,8 @@ interface HostLinks {
 }
 
 /**
- * What another owner has put where this node's overlays belong, with other values than they would get; in sentences.
- * Containers live on it, so nothing of the overlays may be touched as long as there is any: a gateway that is "set
- * right" cuts them off. Whatever has the right values is adopted by the plan instead.
+ * Describes overlay links that another program configured with conflicting values. While any exist, the overlay must
+ * not be modified: correcting a gateway would disconnect running containers. The plan adopts links that already match.
  */
 export function foreignOwner(cluster: Cluster, self: string, desired: DesiredState, living: HostLinks): string[] {
   const subnets = cluster.nodes.find(({ name }) => name === self)?.subnets;
@@ -40,23 +39,23 @@ export function foreignOwner(cluster: Cluster, self: string, desired: DesiredSta
   ];
 }
 
-/** Leases of DC/OS' containers, where our own go elsewhere and would give the same addresses again; in sentences. */
+/** Describes DC/OS leases outside `dataDir`, whose addresses would otherwise be allocated twice. */
 export function foreignLeases(files: Files, dataDir: string | undefined, { networks }: DesiredState): string[] {
   if (dataDir !== undefined && samePlace(dataDir) === samePlace(DCOS_LEASES)) return [];
   return networks.flatMap(({ name }) => {
     const leases = files.list(`${DCOS_LEASES}/${name}`).filter((file) => tryParseIp(file) !== undefined);
-    return leases.length === 0 ? [] : `${DCOS_LEASES}/${name} has ${leases.length} leases, which data_dir leaves out`;
+    return leases.length === 0 ? [] : `${DCOS_LEASES}/${name} has ${leases.length} leases outside data_dir`;
   });
 }
 
-/** The refusal to touch anything, with what to do. */
+/** Builds the error for a conflicting network. */
 export function foreignRefusal(found: readonly string[]): NetError {
   return new NetError("conflict", {
-    tried: "bring the overlay into force",
-    said: `another owner's network is in use here, with other values: ${found.join("; ")}`,
+    tried: "configure the overlay",
+    said: `another program manages a conflicting network on this node: ${found.join("; ")}`,
     remedy:
-      "nothing was touched; `dcos-net migrate plan` says how to take a DC/OS node over with its addresses; " +
-      "if no container needs the old network any more, remove these by hand",
+      "run `dcos-net migrate plan` to migrate a DC/OS node with its addresses, or remove the listed resources " +
+      "if no container needs them; nothing was changed",
   });
 }
 
@@ -67,23 +66,23 @@ function foreignTunnel(link: Link, desired: DesiredState, living: HostLinks): st
   if (vtep === undefined || !isUsed) return addresses;
   const { vni, port } = link.vxlan ?? {};
   const differences = [
-    ...(link.mac === vtep.mac ? [] : [`hardware address ${link.mac}, not ${vtep.mac}`]),
+    ...(link.mac === vtep.mac ? [] : [`MAC address ${link.mac}, not ${vtep.mac}`]),
     ...(vni === vtep.vni ? [] : [`VNI ${vni}, not ${vtep.vni}`]),
     ...(port === vtep.port ? [] : [`port ${port}, not ${vtep.port}`]),
   ];
   return [...addresses, ...differences.map((difference) => `${link.name} has ${difference}`)];
 }
 
-/** Addresses that this link is not to have. */
+/** Describes addresses on the link that are not in the desired state. */
 function unwanted({ name }: Link, { addresses }: DesiredState, living: HostLinks): string[] {
   const wanted = [...addresses.values()].filter(({ dev }) => dev === name).map(({ address }) => formatPrefix(address));
-  const instead = wanted.length === 0 ? "where it is to have none" : `not ${wanted.join(" and ")}`;
+  const instead = wanted.length === 0 ? "but should have no address" : `not ${wanted.join(" and ")}`;
   return living.addresses
     .filter((entry) => entry.dev === name && entry.scope !== "link" && !addresses.has(addressKey(entry)))
     .map(({ address }) => `${name} has ${formatPrefix(address)}, ${instead}`);
 }
 
-/** Docker's own network of that name is left to Docker; it must only lie in this node's part of the overlay. */
+/** Docker manages its own bridge, so only check that its addresses are in this node's subnet. */
 function outside({ name }: Link, overlay: Overlay, own: NodeSubnets | undefined, living: HostLinks): string[] {
   return living.addresses.flatMap(({ dev, address }) => {
     const { family } = address.ip;
@@ -92,12 +91,12 @@ function outside({ name }: Link, overlay: Overlay, own: NodeSubnets | undefined,
     const subnet = family === 4 ? own?.v4 : own?.v6;
     if (subnet !== undefined && contains(subnet, address.ip)) return [];
     const part =
-      subnet === undefined ? "this node has no part of the overlay" : `this node has ${formatPrefix(subnet)}`;
+      subnet === undefined ? "this node has no subnet in the overlay" : `this node has ${formatPrefix(subnet)}`;
     return `${name} has ${formatPrefix(address)}, but ${part}`;
   });
 }
 
-/** `/var/run` leads to `/run` on every distribution of today. */
+/** `/var/run` is a symlink to `/run` on current distributions. */
 function samePlace(path: string): string {
   return path.replace(/^\/var\/run\//, "/run/").replace(/\/+$/, "");
 }

@@ -2,26 +2,22 @@ import { type Family, formatIp, formatPrefix, type Prefix, parseIp } from "../li
 import type { Overlay } from "./cluster.ts";
 import { bridgeName, rangeOf } from "./subnet.ts";
 
-/** Our one nftables table; whatever is in it is ours. */
+/** The overlay's nftables table. dcos-net owns all of its contents. */
 export const ISOLATION_TABLE = "dcos_overlay";
 
-/** Where the node's DNS server listens, the addresses of DC/OS. */
+/** The DNS server's listen addresses, inherited from DC/OS. */
 const DNS = {
   4: ["198.51.100.1", "198.51.100.2", "198.51.100.3"],
   6: ["fd01:d::c633:6401", "fd01:d::c633:6402", "fd01:d::c633:6403"],
 } as const;
 
 /**
- * nft commands that replace the whole isolation table, as one transaction; none when no overlay is isolated.
- *
- * The check happens on the node where a connection starts, by the bridge that its packets come from: there the
- * destination is seen before and after translation, so VIPs and host ports can be told from direct access, and a
- * forged source address changes nothing. The rule that lets replies pass stands first. A packet costs one look-up of
- * its bridge when it isn't from a container, and a fixed number of look-ups otherwise, however many overlays there
- * are.
- *
- * An isolated overlay is closed both ways: containers of other overlays can't start connections into it either. The
- * nodes' own processes can, for health checks.
+ * Returns nft commands that replace the isolation table atomically, or none if no overlay is isolated.
+ * The originating node filters by ingress bridge. There it can distinguish VIP and host port traffic from direct
+ * access, and source address spoofing has no effect. Replies are accepted first. Non-container packets need one lookup,
+ * and container packets a fixed number, regardless of the number of overlays.
+ * Isolation also blocks inbound connections from other overlays. Host processes can connect, which allows health
+ * checks.
  */
 export function isolationCommands(overlays: readonly Overlay[]): string[] {
   const isolated = overlays.filter((overlay) => overlay.isolated);
@@ -49,19 +45,19 @@ export function isolationCommands(overlays: readonly Overlay[]): string[] {
     rule("input", "iifname @isolated_bridges goto from_isolated"),
     rule("from_isolated", "ct state established,related accept"),
     rule("from_isolated", "ct status dnat accept"),
-    // Without neighbour discovery (RFC 4861) a container can't find its gateway's hardware address.
+    // Containers need neighbor discovery (RFC 4861) to resolve the gateway's MAC address.
     rule("from_isolated", "icmpv6 type { nd-router-solicit, nd-neighbor-solicit, nd-neighbor-advert } accept"),
     rule("from_isolated", "icmp type echo-request iifname . ip daddr @own4 accept"),
     rule("from_isolated", "icmpv6 type echo-request iifname . ip6 daddr @own6 accept"),
     rule("from_isolated", "ip daddr @dns4 meta l4proto { tcp, udp } th dport 53 accept"),
     rule("from_isolated", "ip6 daddr @dns6 meta l4proto { tcp, udp } th dport 53 accept"),
     rule("from_isolated", "goto refuse"),
-    // Told at once, instead of waiting for a timeout.
+    // Reject instead of dropping, so that clients fail immediately.
     rule("refuse", "reject with icmpx type admin-prohibited"),
   ];
 }
 
-/** nft commands that remove the table whether it is there or not: `delete` alone would fail when it isn't. */
+/** Returns commands that remove the table. Adding it first prevents an error if it does not exist. */
 export function isolationRemoval(): string[] {
   return [`add table inet ${ISOLATION_TABLE}`, `delete table inet ${ISOLATION_TABLE}`];
 }

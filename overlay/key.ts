@@ -1,13 +1,14 @@
 import type { FdbEntry, Neighbor, Route, Rule } from "../kernel/kernel.ts";
 import type { Ip, Prefix } from "../lib/address.ts";
 
-/** Routing table of the packets that containers send to other nodes' own addresses; the reference's number. */
+/** Routing table for traffic from containers to other nodes' underlay addresses. DC/OS uses the same number. */
 export const AGENT_TABLE = 42;
 export const MAIN_TABLE = 254;
 
-/** Map keys under which desired and observed kernel objects meet. Two objects with one key want the same place in the
- *  kernel. They are made 20,000 times in a pass with 4,000 peers, so they are built from the address's number and not
- *  from its text. */
+/**
+ * The keys in this file match desired kernel objects to observed ones. A pass with 4,000 peers builds 20,000 keys, so
+ * they use the numeric address to avoid formatting costs.
+ */
 export function ipKey(ip: Ip): string {
   return `${ip.family}:${ip.value.toString(16)}`;
 }
@@ -23,7 +24,7 @@ export function routeKey(route: Route): string {
   return `${route.table ?? MAIN_TABLE} ${prefixKey(route.dst)} ${priority}`;
 }
 
-/** A rule's meaning; its position doesn't count, so that one placed by the reference is taken as it is. */
+/** Ignores the priority, so that a rule created by DC/OS is adopted unchanged. */
 export function ruleKey({ family, from, to, table }: Rule): string {
   return `${family} ${from === undefined ? "" : prefixKey(from)} ${to === undefined ? "" : prefixKey(to)} ${table}`;
 }

@@ -1,26 +1,26 @@
-/** Numbers of the overlay since the start of the process, for the metrics page and `dcos-net status`. */
+/** Overlay statistics since process start, for metrics and `dcos-net status`. */
 export interface OverlayMetrics {
-  /** Passes begun. */
+  /** Reconciliation passes started. */
   passes: number;
-  /** Passes that ended with at least one refusal. */
+  /** Passes with at least one failure. */
   failedPasses: number;
   /** Passes that found nothing to do. */
   quietPasses: number;
   /** Changes made to the kernel: operations, kernel settings and nftables transactions. */
   changes: number;
-  /** Of these, the ones made after a first good pass for an unchanged cluster: another program changed our objects. */
+  /** Changes that corrected drift: the desired state was the same as in the last successful pass. */
   repairs: number;
   /** Changes that the kernel refused. */
   refusals: number;
   /** CNI configuration files written or removed. */
   files: number;
-  /** Other nodes of the present cluster. */
+  /** Number of other nodes in the cluster. */
   peers: number;
   /** Overlays that this node takes part in. */
   overlays: number;
-  /** MTU in force, bytes. */
+  /** Current MTU in bytes. */
   mtu: number;
-  /** Objects that we must not touch and that stand in the way of ours, at the last pass. */
+  /** Conflicting resources left unchanged in the last pass. */
   conflicts: number;
 }
 

@@ -1,36 +1,38 @@
 /** Outer IPv4 (20), UDP (8), VXLAN (8) and inner Ethernet (14) headers: RFC 7348 section 5. */
 const OVERHEAD_IPV4 = 50;
-/** The same with an outer IPv6 header of 40 bytes. */
+/** Overhead with a 40-byte outer IPv6 header. */
 const OVERHEAD_IPV6 = 70;
-/** What DC/OS gives containers everywhere: 1500 less room for VXLAN and for a cloud's own encapsulation. */
+/** The DC/OS container MTU: 1500 minus headroom for VXLAN and cloud provider encapsulation. */
 const FALLBACK = 1420;
-/** Every IPv6 link must carry this (RFC 8200 section 5); the kernel takes IPv6 off a link below it. */
+/** RFC 8200 section 5. The kernel disables IPv6 on a link with a lower MTU. */
 export const MIN_MTU_IPV6 = 1280;
-/** The least MTU that an overlay may have, bytes, as in DC/OS. */
+/** Minimum overlay MTU in bytes, as in DC/OS. */
 export const MIN_MTU = 552;
-/** The largest, bytes: an IP packet can't be longer (RFC 791 section 3.1). */
+/** Maximum IP packet size in bytes (RFC 791 section 3.1). */
 export const MAX_MTU = 65_535;
 
 export interface MtuInput {
-  /** What the operator set; wins over everything. */
+  /** The configured MTU, which takes precedence. */
   readonly override: number | undefined;
-  /** MTU of the link that carries the tunnel; undefined when the node's address is on none. */
+  /** MTU of the underlay link. Undefined if no link has the node's address. */
   readonly link: number | undefined;
-  /** Smallest known IP packet size of a path to a peer; undefined when nothing limits paths below the link. */
+  /** The lowest known path MTU to any peer. */
   readonly path: number | undefined;
   /** Family of the outer packets. */
   readonly underlay: 4 | 6;
 }
 
 export interface MtuChoice {
-  /** Bytes of the largest IP packet in the overlay. */
+  /** Overlay MTU in bytes. */
   readonly mtu: number;
-  /** The calculation in words, for status output and the log. */
+  /** Explains the calculation in status output and logs. */
   readonly reason: string;
 }
 
-/** The MTU for containers, bridges and tunnel device, so that a full-sized packet fits the path with its outer
- *  headers: the tunnel never fragments, and packets that don't fit vanish without notice where ICMP is filtered. */
+/**
+ * Computes an overlay MTU that leaves room for encapsulation. The tunnel never fragments, so oversized packets are
+ * silently lost if ICMP is filtered.
+ */
 export function overlayMtu({ override, link, path, underlay }: MtuInput): MtuChoice {
   if (override !== undefined) return { mtu: override, reason: `${override} as configured` };
   if (link === undefined) return { mtu: FALLBACK, reason: `${FALLBACK}, the default: no link has this node's address` };
@@ -38,7 +40,7 @@ export function overlayMtu({ override, link, path, underlay }: MtuInput): MtuCho
   const [limit, source] = path !== undefined && path < link ? [path, "path"] : [link, "link"];
   const fitting = limit - overhead;
   if (fitting < MIN_MTU) {
-    return { mtu: MIN_MTU, reason: `${MIN_MTU}, the least allowed: ${source} MTU ${limit} leaves only ${fitting}` };
+    return { mtu: MIN_MTU, reason: `${MIN_MTU}, the minimum: ${source} MTU ${limit} leaves only ${fitting}` };
   }
   return { mtu: fitting, reason: `${fitting} = ${source} MTU ${limit} - ${overhead} for VXLAN over IPv${underlay}` };
 }

@@ -6,14 +6,13 @@ import { bridgeName, type NamedPrefix, overlayNameProblem, rangeProblems, unusab
 const MAX_OVERLAYS = 64;
 const OVERLAY_KEYS = ["name", "subnet", "prefix", "subnet6", "prefix6", "enabled", "isolated"] as const;
 
-/** An overlay of a configuration, with the key that it stands under: `overlays[1]`. */
+/** An overlay and its configuration key, such as `overlays[1]`. */
 export interface Definition {
   readonly key: string;
   readonly overlay: Overlay;
 }
 
-/** The list `overlays` of DC/OS' `dcos_overlay_network`; undefined when the key is absent. Overlays whose name can't be
- *  used are reported and left out. */
+/** Parses the `overlays` list, if present. Reports and skips overlays with invalid names. */
 export function readOverlays(file: Section): Definition[] | undefined {
   const names = new Map<string, string>();
   const devices = new Map<string, string>();
@@ -29,7 +28,7 @@ export function readOverlays(file: Section): Definition[] | undefined {
   });
 }
 
-/** The address spaces of overlays, with the keys that they stand under. */
+/** Returns the overlays' address ranges with their configuration keys. */
 export function overlaySpaces(definitions: readonly Definition[]): NamedPrefix[] {
   return definitions.flatMap(({ key, overlay: { v4, v6 } }) => [
     ...(v4 === undefined ? [] : [{ key: `${key}.subnet`, prefix: v4.subnet }]),
@@ -43,7 +42,7 @@ export function readPool(file: Section, key: string, family: Family): Prefix | u
   if (prefix === undefined) return undefined;
   const unusable = unusableProblem(prefix);
   if (unusable !== undefined) file.problem(key, unusable);
-  // The hardware address carries 24 bits of the IPv4 endpoint: a wider pool would give two nodes one hardware address.
+  // The MAC address contains 24 bits of the IPv4 endpoint, so a pool wider than /8 would produce duplicates.
   const [widest, narrowest] = family === 4 ? [8, 30] : [0, 126];
   if (prefix.length < widest || prefix.length > narrowest) {
     file.problem(key, `must be /${widest} to /${narrowest}, not /${prefix.length}`);
@@ -51,7 +50,7 @@ export function readPool(file: Section, key: string, family: Family): Prefix | u
   return prefix;
 }
 
-/** Vendor part of the tunnel endpoints' hardware addresses, lower case: `70:b3:d5`. */
+/** Returns the lowercase OUI for tunnel endpoint MAC addresses, such as `70:b3:d5`. */
 export function readOui(file: Section): string | undefined {
   const text = file.text("vtep_mac_oui");
   if (text === undefined) return undefined;
@@ -61,12 +60,12 @@ export function readOui(file: Section): string | undefined {
   }
   // The lowest bit of the first byte marks group addresses, which no device can own (IEEE 802).
   if ((Number.parseInt(oui.slice(0, 2), 16) & 1) === 1) {
-    return file.problem("vtep_mac_oui", "must not be a group address: make the first byte even");
+    return file.problem("vtep_mac_oui", "must not be a multicast address: make the first byte even");
   }
   return oui;
 }
 
-/** `names` and `devices` say which key has taken a name, and which name a bridge device. */
+/** Detects duplicates with `names` (overlay name to key) and `devices` (bridge name to overlay name). */
 function readName(section: Section, names: Map<string, string>, devices: Map<string, string>): string | undefined {
   section.required("name");
   const name = section.text("name");
@@ -74,7 +73,7 @@ function readName(section: Section, names: Map<string, string>, devices: Map<str
   const problem = overlayNameProblem(name);
   if (problem !== undefined) return section.problem("name", `${JSON.stringify(name)} ${problem}`);
   const same = names.get(name);
-  if (same !== undefined) return section.problem("name", `"${name}" is the name of ${same} already`);
+  if (same !== undefined) return section.problem("name", `"${name}" is already used by ${same}`);
   names.set(name, section.path("name"));
   const device = bridgeName("m", name);
   const other = devices.get(device);
@@ -90,7 +89,7 @@ function readRange(section: Section, key: string, lengthKey: string, family: Fam
   const nodeLength = section.integer(lengthKey, 0, family === 4 ? 32 : 128);
   if (section.has(key) !== section.has(lengthKey)) {
     const [missing, present] = section.has(key) ? [lengthKey, key] : [key, lengthKey];
-    return section.problem(missing, `is required beside ${present}`);
+    return section.problem(missing, `is required with ${present}`);
   }
   if (subnet === undefined || nodeLength === undefined) return undefined;
   const range = { subnet, nodeLength };

@@ -31,7 +31,7 @@ const FILE_KEYS = [
 ] as const;
 const NODE_KEYS = ["name", "address", "address6", "index", "subnets", "subnets6", "path_mtu"] as const;
 
-/** What DC/OS installs by default (its `dcos_overlay_network`), with the constants of its overlay module. */
+/** The DC/OS `dcos_overlay_network` defaults and overlay module constants. */
 const DEFAULTS = {
   vtepSubnet: parsePrefix("44.128.0.0/20"),
   vtepSubnet6: parsePrefix("fd01:a::/64"),
@@ -63,15 +63,11 @@ interface TunnelPool {
 }
 
 /**
- * Reads the static nodes file: JSON, or YAML by its name, with the names of DC/OS' `dcos_overlay_network` and a list
- * `nodes`; README.md shows all keys.
- *
- * Addresses follow from a node's index: tunnel endpoint number index + 1 of the pool, and subnet number index of each
- * overlay, both as DC/OS hands them out. A node without `index` gets the lowest one that no node claims, in the order
- * of the file; `subnets` and `subnets6` fix single subnets. Nothing depends on the reading node, so all nodes that
- * read one file agree.
- *
- * Throws a NetError `invalid` that lists every problem with the key it is in; then nothing of the file counts.
+ * Parses a nodes file (see docs/overlays.md) as JSON or YAML, depending on its extension.
+ * As in DC/OS, the node with index n gets tunnel endpoint n + 1 and subnet n of each overlay. Nodes without `index` get
+ * the lowest free one in file order. `subnets` and `subnets6` override individual subnets. Every node derives the same
+ * result from the same file.
+ * Any error rejects the whole file with a NetError `invalid` that lists all invalid keys.
  */
 export function parseNodesFile(content: Uint8Array | string, source = "nodes file"): Cluster {
   const problems: Problem[] = [];
@@ -110,7 +106,7 @@ function defaultOverlays(): Definition[] {
   return DEFAULTS.overlays.map((overlay) => ({ key: `default overlay ${overlay.name}`, overlay }));
 }
 
-/** Every address space of the file. Disabled overlays count: enabling one later must not break the rest. */
+/** Returns all address ranges. Includes disabled overlays, so that enabling one cannot cause an overlap. */
 function spacesOf(pool: TunnelPool, definitions: readonly Definition[]): NamedPrefix[] {
   return [
     { key: "vtep_subnet", prefix: pool.v4 },
@@ -137,14 +133,14 @@ function readNodes(sections: readonly Section[], pool: TunnelPool, overlays: rea
   return nodes;
 }
 
-/** Remembers which value was used where, for the refusal of the second use. */
+/** Reports duplicate values along with the key that first used them. */
 class Uniqueness {
   readonly #users = new Map<string, string>();
 
   claim(section: Section, key: string, value: string): void {
     const user = this.#users.get(value);
     if (user === undefined) this.#users.set(value, section.path(key));
-    else section.problem(key, `${value} is used by ${user} already`);
+    else section.problem(key, `${value} is already used by ${user}`);
   }
 }
 
@@ -161,7 +157,7 @@ function readIdentity(
   const name = section.text("name");
   if (name !== undefined) {
     if (!/^[A-Za-z0-9][A-Za-z0-9_.-]{0,252}$/.test(name)) {
-      section.problem("name", "must be 1 to 253 letters, digits, '_', '.', '-', the first a letter or digit");
+      section.problem("name", "must be 1 to 253 letters, digits, '_', '.' or '-' and start with a letter or digit");
     }
     unique.claim(section, "name", name);
   }
@@ -191,7 +187,7 @@ function assignIndices(sections: readonly Section[]): number[] {
     if (index === undefined) continue;
     const owner = owners.get(index);
     if (owner === undefined) owners.set(index, section);
-    else section.problem("index", `${index} is that of ${owner.path("index")} already`);
+    else section.problem("index", `${index} is already used by ${owner.path("index")}`);
   }
   let next = 0;
   return explicit.map((index) => {
@@ -219,7 +215,7 @@ function vtepAt(section: Section, pool: TunnelPool, index: number): Vtep | undef
   };
 }
 
-/** Each node's part of one overlay, by position. */
+/** Returns each node's subnets in one overlay, in file order. */
 function assignSubnets(sections: readonly Section[], indices: readonly number[], overlay: Overlay): NodeSubnets[] {
   const v4 = assignFamily(sections, indices, overlay, 4);
   const v6 = assignFamily(sections, indices, overlay, 6);
@@ -249,7 +245,7 @@ function assignFamily(
     const id = subnet.ip.value.toString(16);
     const owner = owners.get(id);
     if (owner !== undefined) {
-      const where = `is that of ${owner.where} already: fix one of them by ${key}.${overlay.name} or index`;
+      const where = `is already used by ${owner.where}: change ${key}.${overlay.name} or index on one of the nodes`;
       return section.problem(`${key}.${overlay.name}`, `${formatPrefix(subnet)} ${where}`);
     }
     owners.set(id, section);
@@ -268,8 +264,10 @@ function fixedSubnet(section: Section, key: string, overlay: string, range: Over
   return subnet;
 }
 
-/** `subnets` and `subnets6` may name only overlays of the file that have that family; also disabled ones, so that
- *  switching an overlay off needs no other change. */
+/**
+ * Checks that `subnets` and `subnets6` name only overlays of that family. Accepts disabled overlays, so that disabling
+ * one needs no other edit.
+ */
 function checkOverlayKeys(sections: readonly Section[], definitions: readonly Definition[]): void {
   for (const family of [4, 6] as const) {
     const names = definitions.filter(({ overlay }) => rangeOf(overlay, family) !== undefined);

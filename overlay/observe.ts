@@ -3,11 +3,11 @@ import { AGENT_TABLE, MAIN_TABLE } from "./key.ts";
 import type { KernelState } from "./plan.ts";
 import type { DesiredState } from "./table.ts";
 
-/** The part of the kernel's state that doesn't depend on what is wanted; the table is computed from it. */
+/** The kernel state needed to compute the desired state. */
 export interface Surroundings {
   readonly links: readonly Link[];
   readonly addresses: readonly LinkAddress[];
-  /** Of the main table. */
+  /** Routes in the main table. */
   readonly routes: readonly Route[];
   readonly ipv6: boolean;
 }
@@ -21,7 +21,7 @@ export function surroundings(kernel: Kernel): Surroundings {
   };
 }
 
-/** Adds the rest of what a plan needs. */
+/** Reads the remaining kernel state needed for planning. */
 export function observe(
   kernel: Kernel,
   around: Surroundings,

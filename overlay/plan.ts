@@ -18,53 +18,54 @@ import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from 
 import { planPorts } from "./ports.ts";
 import { type DesiredState, OVER_IPV6, OWNER_ALIAS, ROUTE_PROTOCOL, RULE_PRIORITY, type Sysctl } from "./table.ts";
 
-/** RTPROT_KERNEL: the routes that come and go with a link's addresses. */
+/** RTPROT_KERNEL, used for connected routes. */
 const KERNEL_PROTOCOL = 2;
 /** The metric that the kernel gives the connected route of an IPv6 address. */
 const IPV6_CONNECTED_METRIC = 256;
 const IPV6_FORWARDING = "net/ipv6/conf/all/forwarding";
 
-/** What the kernel says, read once for a pass. */
+/** Observed kernel state, read once per pass. */
 export interface KernelState {
   readonly links: readonly Link[];
   readonly addresses: readonly LinkAddress[];
-  /** Of the main table and of table 42, both families. */
+  /** IPv4 and IPv6 routes in the main table and table 42. */
   readonly routes: readonly Route[];
   /** Both families. */
   readonly rules: readonly Rule[];
-  /** Of the tunnel device. */
+  /** Neighbor entries on the tunnel device. */
   readonly neighbors: readonly Neighbor[];
-  /** Of the tunnel device. */
+  /** FDB entries on the tunnel device. */
   readonly fdb: readonly FdbEntry[];
-  /** Value by path; undefined when the kernel hasn't it. */
+  /** Returns a sysctl value, or undefined if the path does not exist. */
   readonly sysctl: (path: string) => string | undefined;
-  /** The isolation table: not there, as last confirmed for the same wish, or anything else. */
+  /** State of the isolation table. `fits` means unchanged since the same commands were last applied. */
   readonly isolation: "absent" | "fits" | "differs";
 }
 
-/** Steps in the order in which to take them. All empty when the kernel is as it should be. */
+/** Steps in execution order. Empty if the kernel is in sync. */
 export interface Plan {
-  /** One nftables transaction; first, so that no container of an isolated overlay is ever reachable without it. */
+  /** One nftables transaction. Runs first so that isolated containers are never exposed. */
   readonly isolation: readonly string[];
   readonly links: readonly Operation[];
   /** After the links, because some belong to a link. */
   readonly sysctls: readonly Sysctl[];
   /** This node's own addresses and rules. */
   readonly local: readonly Operation[];
-  /** Ways to the other nodes. */
+  /** Neighbor entries, FDB entries and routes for other nodes. */
   readonly peers: readonly Operation[];
-  /** What we must not touch and what stands in the way, in sentences. */
+  /** Messages about conflicting resources that must be left unchanged. */
   readonly conflicts: readonly string[];
 }
 
 /**
- * The steps from observed to desired. Pure, and linear in the number of objects.
- *
- * Ours, and so removed when not desired, are: routes with our protocol number or through our tunnel device (but the
- * kernel's own), in the main table and in table 42; permanent neighbours and all forwarding entries of the tunnel
- * device; addresses, other than link-local ones, of the tunnel device and of bridges with our alias; rules that look up
- * table 42 at our priority; VXLAN devices and bridges with our alias, bridges only when no port is left; the isolation
- * table. Nothing else is ever removed.
+ * Computes the steps from the observed to the desired state. Pure, and linear in the number of objects.
+ * Only these resources are ever removed:
+ * - routes in the main table and table 42 that have ROUTE_PROTOCOL or use the tunnel device, except kernel routes;
+ * - permanent neighbors and all FDB entries on the tunnel device;
+ * - addresses on the tunnel device and managed bridges, except link-local ones;
+ * - rules for table 42 at RULE_PRIORITY;
+ * - VXLAN devices and empty bridges that have OWNER_ALIAS;
+ * - the isolation table.
  */
 export function planOverlay(desired: DesiredState, observed: KernelState): Plan {
   const links = planLinks(desired, observed);
@@ -85,14 +86,13 @@ export function planOverlay(desired: DesiredState, observed: KernelState): Plan 
   };
 }
 
-/** True when there is nothing to do. */
 export function isEmpty(plan: Plan): boolean {
   return plan.isolation.length + plan.links.length + plan.sysctls.length + plan.local.length + plan.peers.length === 0;
 }
 
 interface LinkPlan {
   readonly operations: readonly Operation[];
-  /** Names of links that the operations create or delete: whatever was observed on them is gone. */
+  /** Links that the operations create or delete. State observed on them is obsolete. */
   readonly replaced: ReadonlySet<string>;
   readonly conflicts: readonly string[];
 }
@@ -106,7 +106,7 @@ function planLinks(desired: DesiredState, observed: KernelState): LinkPlan {
   for (const link of observed.links) {
     if (names.has(link.name) || !isOwnLink(link)) continue;
     if (link.kind === "bridge" && hasPort(link, observed))
-      conflicts.push(`${link.name} stays: containers are still on it`);
+      conflicts.push(`${link.name} was not removed: containers are still attached`);
     else operations.push({ do: "link.delete", dev: link.name });
   }
   for (const spec of wanted) {
@@ -122,13 +122,12 @@ function planLinks(desired: DesiredState, observed: KernelState): LinkPlan {
   return { operations, replaced: replacedBy(operations), conflicts };
 }
 
-/** The kind counts too: the alias of a container's link begins likewise when its network is called `overlay`. */
+/** Also checks the kind, because a container's veth has the same alias prefix if its network is named `overlay`. */
 export function isOwnLink({ kind, alias }: Link): boolean {
   return (kind === "bridge" || kind === "vxlan") && alias?.startsWith(OWNER_ALIAS) === true;
 }
 
-/** A bridge follows the smallest MTU of its ports until one is set on it, and the one that it is created with doesn't
- *  count. */
+/** Sets a bridge's MTU separately. An MTU given at creation does not stop it from tracking its ports' lowest MTU. */
 function makeLink(spec: LinkSpec): Operation[] {
   if (spec.kind !== "bridge") return [{ do: "link.add", link: spec }];
   const { mtu, ...link } = spec;
@@ -149,15 +148,14 @@ function hasPort(bridge: Link, observed: KernelState): boolean {
   return observed.links.some((link) => link.master === bridge.index);
 }
 
-/** What can't be changed on a VXLAN device that lives. Setting another MAC could be done, but flushes its permanent
- *  neighbours. */
+/** Compares the attributes that require recreating the device. Changing the MAC in place would flush its neighbors. */
 function vxlanFits(spec: VxlanSpec, link: Link): boolean {
   const isOverIpv6 = link.alias?.endsWith(OVER_IPV6) === true;
   if (isOverIpv6 !== (spec.local?.family === 6)) return false;
   return link.vxlan?.vni === spec.vni && link.vxlan.port === spec.port && link.mac === spec.mac;
 }
 
-/** In-place changes. A bridge keeps the hardware address that it has: its containers know it. */
+/** Plans in-place changes. A bridge keeps its MAC address, which containers have cached. */
 function adjustLink(spec: LinkSpec, link: Link): Operation[] {
   const set: LinkChanges = {
     ...(spec.alias !== undefined && spec.alias !== link.alias ? { alias: spec.alias } : {}),
@@ -167,7 +165,7 @@ function adjustLink(spec: LinkSpec, link: Link): Operation[] {
   return Object.keys(set).length === 0 ? [] : [{ do: "link.set", dev: spec.name, set }];
 }
 
-/** The observation less everything on links that are about to go. */
+/** Drops the state observed on links that will be replaced. */
 function withoutLinks(observed: KernelState, replaced: ReadonlySet<string>): KernelState {
   if (replaced.size === 0) return observed;
   const stays = ({ dev }: { readonly dev?: string }) => dev === undefined || !replaced.has(dev);
@@ -189,8 +187,10 @@ function planSysctls(desired: DesiredState, observed: KernelState, replaced: Rea
   return [...keepRouterAdvertisements(observed), ...changes];
 }
 
-/** A forwarding host ignores router advertisements unless told otherwise (accept_ra 2), and the kernel drops the
- *  default route that it has learned when forwarding goes on. So links that accept them now are told first. */
+/**
+ * Enabling IPv6 forwarding drops learned default routes and ignores router advertisements unless accept_ra is 2. Set
+ * that value first on links that currently accept them.
+ */
 function keepRouterAdvertisements(observed: KernelState): Sysctl[] {
   return observed.links
     .filter((link) => !link.loopback && !isOwnLink(link))
@@ -248,8 +248,7 @@ function renewed(address: AddressSpec): Operation[] {
   return [{ do: "address.delete", address }, added(address)];
 }
 
-/** The tunnel device, and bridges that carry our alias. A bridge that another program made joins at the pass after it
- *  was given the alias. */
+/** Returns the tunnel device and managed bridges. An adopted bridge is included one pass after it gets the alias. */
 function ownLinks(desired: DesiredState, observed: KernelState): Set<string> {
   const bridges = new Map<string, BridgeSpec>(desired.bridges.map((bridge) => [bridge.name, bridge]));
   const names = observed.links
@@ -274,7 +273,7 @@ function planRules(desired: DesiredState, observed: KernelState): Operation[] {
   return operations;
 }
 
-/** Entries that the kernel made itself (it resolves multicast groups) are not permanent; they are left to it. */
+/** Leaves non-permanent entries alone. The kernel creates them for multicast groups. */
 function planNeighbors(desired: DesiredState, observed: KernelState): Operation[] {
   const present = new Map<string, Neighbor>();
   const operations: Operation[] = [];
@@ -307,8 +306,10 @@ function planFdb(desired: DesiredState, observed: KernelState): Operation[] {
   return operations;
 }
 
-/** One hardware address may have several remote endpoints, of which frames take the first. One wrong endpoint is
- *  replaced in one step, so that a moved node loses nothing; of several, the kernel would replace only the first. */
+/**
+ * A MAC address can have several remotes, and frames use the first. A single stale remote is replaced atomically to
+ * avoid packet loss. Multiple remotes need explicit deletion, because a replace affects only the first.
+ */
 function fdbChanges(entry: FdbEntry, present: readonly FdbEntry[]): Operation[] {
   const wrong = present.filter(({ remote }) => !equalIp(remote, entry.remote));
   if (wrong.length === present.length && wrong.length <= 1) return [{ do: "fdb.replace", entry }];
@@ -316,8 +317,7 @@ function fdbChanges(entry: FdbEntry, present: readonly FdbEntry[]): Operation[] 
   return wrong.length < present.length ? removals : [...removals, { do: "fdb.add", entry }];
 }
 
-/** What isn't wanted goes last: a subnet that moved to another node may have another metric there, and is never without
- *  a way. */
+/** Deletes last, so that a subnet stays routable when it moves to a node with a different metric. */
 function planRoutes(desired: DesiredState, observed: KernelState): Operation[] {
   const present = new Map<string, Route[]>();
   const removals: Operation[] = [];
@@ -333,8 +333,10 @@ function planRoutes(desired: DesiredState, observed: KernelState): Operation[] {
   return [...changes, ...removals];
 }
 
-/** What else is in a wanted slot are equal-cost paths to a subnet that only its own node has. Replacing is one step
- *  for the first of them, so that a subnet that moved to another node is never without a way. */
+/**
+ * Removes extra equal-cost paths, since a subnet belongs to one node. Replaces the first path atomically so that a
+ * moved subnet stays routable.
+ */
 function routeChanges(route: Route, present: readonly Route[]): Operation[] {
   const wrong = present.filter((other) => !sameWay(route, other));
   const removed = wrong.length < present.length ? wrong : wrong.slice(1);
@@ -347,7 +349,7 @@ function isOwnRoute(route: Route, desired: DesiredState): boolean {
   return route.dev !== undefined && route.dev === desired.vtep?.name && route.protocol !== KERNEL_PROTOCOL;
 }
 
-/** The protocol counts too: a route of the reference (boot) becomes ours, to be removed later when it isn't needed. */
+/** Also compares the protocol, so that DC/OS routes (proto boot) are adopted and can be removed later. */
 function sameWay(wanted: Route, found: Route): boolean {
   const isSame = wanted.dev === found.dev && found.protocol === wanted.protocol && found.mtu === wanted.mtu;
   return isSame && sameGateway(wanted.gateway, found.gateway);

@@ -2,12 +2,10 @@ import type { Link, Operation } from "../kernel/kernel.ts";
 import type { LocalNetwork } from "./cni-config.ts";
 
 /**
- * Puts containers back onto their overlay's bridge: deleting a bridge frees its ports, and the bridge that is made in
- * its place has none. A container's end on the host carries the alias `dcos-net <network> <container> <interface>`,
- * and the network of an overlay is named as the overlay. An end that is on any other bridge was put there on purpose,
- * and stays.
- *
- * `links` are those observed; the bridges may still have to be made.
+ * Reattaches containers to their overlay bridge, for example after the bridge was deleted and recreated. Finds
+ * host-side veths by the alias `dcos-net <network> <container> <interface>`, where the network is the overlay name. A
+ * veth on another bridge is assumed to be there on purpose.
+ * `links` is the observed state, so the bridges may not exist yet.
  */
 export function planPorts(networks: readonly LocalNetwork[], links: readonly Link[]): Operation[] {
   const free = links.filter(({ kind, master }) => kind === "veth" && master === undefined);
@@ -20,7 +18,7 @@ export function planPorts(networks: readonly LocalNetwork[], links: readonly Lin
     );
 }
 
-/** With the port setting of the CNI configuration that we write: a container reaches its own host ports. */
+/** Enables hairpin mode, as the CNI configuration does, so that a container can reach its own host ports. */
 function join(dev: string, bridge: string): Operation[] {
   return [
     { do: "link.set", dev, set: { master: bridge } },

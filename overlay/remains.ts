@@ -7,19 +7,19 @@ import { observe, surroundings } from "./observe.ts";
 import { isOwnLink, planOverlay } from "./plan.ts";
 import type { DesiredState } from "./table.ts";
 
-/** What overlays have left on a node that is to have none. */
+/** Overlay resources left on a node that should have none. */
 export interface OverlayRemains {
-  /** CNI configurations; paths. */
+  /** Paths of CNI configuration files. */
   readonly files: readonly string[];
-  /** Bridges with containers still on them; names. */
+  /** Names of bridges that still have containers attached. */
   readonly inUse: readonly string[];
-  /** Steps that take links, addresses, rules and routes away, but not the bridges in use. */
+  /** Operations that remove links, addresses, rules and routes, except bridges in use. */
   readonly operations: readonly Operation[];
-  /** True when our nftables table is there. */
+  /** True if the isolation table exists. */
   readonly isolation: boolean;
 }
 
-/** The table of a node without any overlay. */
+/** The desired state of a node without overlays. */
 const NOTHING: DesiredState = {
   vtep: undefined,
   bridges: [],
@@ -35,7 +35,7 @@ const NOTHING: DesiredState = {
   omitted: [],
 };
 
-/** Looks, by our marks alone and thus without knowing any cluster, what is left of overlays. Changes nothing. */
+/** Finds leftover resources by their ownership markers. Read-only, and needs no cluster data. */
 export function overlayRemains(kernel: Kernel, files: Files, cniDir: string): OverlayRemains {
   const around = surroundings(kernel);
   const isolation = hasTable(kernel, ISOLATION_TABLE);

@@ -13,11 +13,12 @@ export interface Problem {
   readonly message: string;
 }
 
-/** One JSON object of a configuration file under checking. A getter gives the value, or undefined when the key is
- *  absent or wrong; what is wrong is added to the shared list of problems as `<path>: <reason>`, so that all are
- *  reported at once. */
+/**
+ * Validates one object in a configuration file. Getters return undefined for an absent or invalid key. Errors are
+ * collected in a shared list as `<path>: <reason>`, so that they can be reported together.
+ */
 export class Section {
-  /** Where the object stands: `nodes[3]`; empty for the file itself. */
+  /** The object's path, such as `nodes[3]`. Empty for the root. */
   readonly where: string;
   readonly #values: Readonly<Record<string, unknown>>;
   readonly #problems: Problem[];
@@ -46,10 +47,10 @@ export class Section {
     return Object.keys(this.#values);
   }
 
-  /** Refuses every other key: a misspelt one would otherwise be ignored in silence. */
+  /** Rejects all other keys, so that typos are not silently ignored. */
   allow(keys: readonly string[]): void {
     for (const key of this.keys()) {
-      if (!keys.includes(key)) this.problem(key, `is not known here; known are ${keys.join(", ")}`);
+      if (!keys.includes(key)) this.problem(key, `is unknown; valid keys are ${keys.join(", ")}`);
     }
   }
 
@@ -60,7 +61,7 @@ export class Section {
   text(key: string): string | undefined {
     const value = this.#values[key];
     if (value === undefined) return undefined;
-    // No value here begins or ends with a space, but copied ones do.
+    // Surrounding whitespace is never meaningful here, but is common in pasted values.
     if (typeof value === "string") return value.trim();
     return this.problem(key, `must be text, not ${shown(value)}`);
   }
@@ -86,7 +87,7 @@ export class Section {
     return ip?.family === family ? ip : this.problem(key, `must be an IPv${family} address, not ${shown(text)}`);
   }
 
-  /** A network; host bits are cleared, as the reference does. */
+  /** Reads a prefix and clears its host bits, as DC/OS does. */
   network(key: string, family: Family): Prefix | undefined {
     const text = this.text(key);
     if (text === undefined) return undefined;
@@ -102,7 +103,7 @@ export class Section {
     return this.problem(key, `must be an object, not ${shown(value)}`);
   }
 
-  /** The objects of a list of at most `most`. An element that is no object is reported and left out. */
+  /** Reads a bounded list of objects. Reports and skips elements of other types. */
   sections(key: string, most: number): Section[] | undefined {
     const value = this.#values[key];
     if (value === undefined) return undefined;
@@ -126,8 +127,9 @@ export interface ObjectFile {
   readonly document: Document;
 }
 
-/** Reads the content of a configuration file: JSON, or YAML when `source` is the name of such a file. Throws a NetError
- *  `invalid` that says where the mistake is. */
+/**
+ * Parses JSON or YAML, depending on the extension of `source`. Throws a NetError `invalid` with the error's position.
+ */
 export function readObject(content: Uint8Array | string, source: string): ObjectFile {
   try {
     const document = readDocument(content, syntaxOf(source));
@@ -136,13 +138,12 @@ export function readObject(content: Uint8Array | string, source: string): Object
     throw new Mistake(`must be a JSON object, not ${shown(value)}`, document.placeOf(""));
   } catch (error) {
     if (!(error instanceof Mistake)) throw error;
-    const remedy = "correct the file; the present configuration stays in force";
+    const remedy = "correct the file; the current configuration remains in effect";
     throw new NetError("invalid", { tried: `use ${source}`, said: error.message, remedy });
   }
 }
 
-/** The NetError `invalid` for a configuration from `source` with these problems, each named once, and with its place
- *  when the file that they are in is given. */
+/** Builds a NetError `invalid` that lists each distinct problem, with its position if `file` is given. */
 export function refusal(source: string, problems: readonly Problem[], file?: ObjectFile): NetError {
   const distinct = [...new Map(problems.map((problem) => [problem.message, problem])).values()];
   const shown = distinct
@@ -152,7 +153,7 @@ export function refusal(source: string, problems: readonly Problem[], file?: Obj
   return new NetError("invalid", {
     tried: `use ${source}`,
     said: `${shown.join("; ")}${more > 0 ? `; and ${more} more problems` : ""}`,
-    remedy: "correct the keys named; the present configuration stays in force",
+    remedy: "correct the listed keys; the current configuration remains in effect",
   });
 }
 

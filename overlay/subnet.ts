@@ -16,10 +16,10 @@ import type { Problem } from "./section.ts";
 const MAX_PLAIN_NAME = 13;
 const MAX_NAME = 63;
 
-/** Docker's and Mesos' own network names, refused by the reference too. */
+/** Network names reserved by Docker and Mesos. DC/OS rejects them too. */
 const RESERVED: ReadonlySet<string> = new Set(["host", "bridge", "default", "none"]);
 
-/** Address space in which unicast containers can't live. */
+/** Ranges that cannot provide unicast container addresses. */
 const UNUSABLE: readonly (readonly [Prefix, string])[] = [
   [parsePrefix("0.0.0.0/8"), '"this network" (RFC 1122)'],
   [parsePrefix("127.0.0.0/8"), "loopback (RFC 1122)"],
@@ -30,27 +30,32 @@ const UNUSABLE: readonly (readonly [Prefix, string])[] = [
   [parsePrefix("ff00::/8"), "multicast (RFC 4291)"],
 ];
 
-/** Why `name` can't be an overlay's name; undefined when it can. It becomes a file name, a CNI network name (CNI 1.1.0,
- *  section 1: alphanumeric first, then also `_`, `.`, `-`), a Docker network name and part of device names. */
+/**
+ * Returns an error message if the overlay name is invalid. The name is used for files, devices, Docker networks and CNI
+ * networks (CNI 1.1.0, section 1).
+ */
 export function overlayNameProblem(name: string): string | undefined {
   if (RESERVED.has(name)) return "is reserved by Docker or Mesos (host, bridge, default, none)";
   if (name.length > MAX_NAME) return `has ${name.length} characters, at most ${MAX_NAME} are allowed`;
   if (!/^[A-Za-z0-9][A-Za-z0-9_.-]*$/.test(name))
-    return "must be letters, digits, '_', '.', '-', the first a letter or digit";
+    return "must be letters, digits, '_', '.' or '-' and start with a letter or digit";
   return undefined;
 }
 
-/** Device name of an overlay's bridge: `m-<name>` for Mesos and CNI, `d-<name>` for Docker, as the reference, and
- *  `p-<name>` for a network that podman has on this host alone. A name that does not fit keeps its first five
- *  characters, followed by a dash and a hash of the whole in seven digits of base 36, so that it is the same on every
- *  node and at every start. */
+/**
+ * Returns a bridge name: `m-<name>` for Mesos and CNI and `d-<name>` for Docker, as in DC/OS, or `p-<name>` for a
+ * single-host Podman network. A long name is shortened deterministically to five characters, a dash and a seven-digit
+ * base-36 hash.
+ */
 export function bridgeName(kind: "m" | "d" | "p", overlay: string): string {
   if (overlay.length <= MAX_PLAIN_NAME) return `${kind}-${overlay}`;
   return `${kind}-${overlay.slice(0, 5)}-${fnv1a(overlay).toString(36).padStart(7, "0")}`;
 }
 
-/** The hardware address of a tunnel endpoint: three bytes of vendor prefix, then the low 24 bits of its IPv4 address
- *  (44.128.0.1 → 70:b3:d5:80:00:01), as the reference derives it. `oui` is `70:b3:d5`, lower case. */
+/**
+ * Derives an endpoint's MAC address as DC/OS does: the lowercase `oui`, then the low 24 bits of the IPv4 address
+ * (44.128.0.1 → 70:b3:d5:80:00:01).
+ */
 export function vtepMac(oui: string, ip: Ip): string {
   const low = Number(ip.value & 0xffffffn);
   const bytes = [low >>> 16, (low >>> 8) & 0xff, low & 0xff];
@@ -62,9 +67,10 @@ export function blockCount(subnet: Prefix, length: number): bigint {
   return length < subnet.length ? 0n : 1n << BigInt(length - subnet.length);
 }
 
-/** The `index`-th aligned subnet of `length`, counted from 0: block 256 of 9.0.0.0/8 in /24 is 9.1.0.0/24. Undefined
- *  past the last one. Plain arithmetic on the whole address, so it carries across bytes and works for lengths off
- *  byte borders. */
+/**
+ * Returns the subnet at a zero-based index, or undefined if out of range. For example, /24 number 256 of 9.0.0.0/8 is
+ * 9.1.0.0/24. The length need not be byte-aligned.
+ */
 export function nthBlock(subnet: Prefix, length: number, index: number): Prefix | undefined {
   if (BigInt(index) >= blockCount(subnet, length)) return undefined;
   const { ip } = networkOf(subnet);
@@ -72,7 +78,7 @@ export function nthBlock(subnet: Prefix, length: number, index: number): Prefix 
   return { ip: { family: ip.family, value: ip.value + (BigInt(index) << hostBits) }, length };
 }
 
-/** Why these addresses can't be an overlay's, in words that follow the name of the key; empty when they can. */
+/** Validates an overlay range. Each returned message is worded to follow the key name. */
 export function rangeProblems({ subnet, nodeLength }: OverlayRange): string[] {
   const problems: string[] = [];
   const longest = widthOf(subnet.ip.family) - 3;
@@ -89,7 +95,7 @@ export function rangeProblems({ subnet, nodeLength }: OverlayRange): string[] {
   return problems;
 }
 
-/** Why no unicast address can live in `subnet`; undefined when they can. */
+/** Returns an error message if `subnet` overlaps a reserved range. */
 export function unusableProblem(subnet: Prefix): string | undefined {
   const unusable = UNUSABLE.find(([space]) => overlaps(space, subnet));
   if (unusable === undefined) return undefined;
@@ -103,8 +109,7 @@ export interface NamedPrefix {
   readonly prefix: Prefix;
 }
 
-/** A problem for each pair of spaces that share addresses. Sorted by first address, so only neighbours need comparing
- *  with the widest space that is still open: n log n. */
+/** Reports overlapping ranges in O(n log n): sorts by first address and compares each with the widest open range. */
 export function overlapProblems(spaces: readonly NamedPrefix[]): Problem[] {
   const problems: Problem[] = [];
   const sorted = [...spaces].sort(byFirstAddress);
@@ -112,7 +117,7 @@ export function overlapProblems(spaces: readonly NamedPrefix[]): Problem[] {
   for (const space of sorted) {
     if (open !== undefined && overlaps(open.prefix, space.prefix)) {
       const [one, other] = [space, open].map(({ key, prefix }) => `${key} ${formatPrefix(prefix)}`);
-      problems.push({ key: space.key, message: `${one} overlaps ${other}: give each its own addresses` });
+      problems.push({ key: space.key, message: `${one} overlaps ${other}: use separate address ranges` });
     } else {
       open = space;
     }
@@ -120,7 +125,7 @@ export function overlapProblems(spaces: readonly NamedPrefix[]): Problem[] {
   return problems;
 }
 
-/** The overlay of these whose addresses include `ip`. */
+/** Returns the overlay that contains `ip`. */
 export function overlayOf(overlays: readonly Overlay[], ip: Ip): Overlay | undefined {
   return overlays.find((overlay) => {
     const range = rangeOf(overlay, ip.family);
@@ -140,7 +145,7 @@ function byFirstAddress(a: NamedPrefix, b: NamedPrefix): number {
   return left.length - right.length;
 }
 
-/** FNV-1a, 32 bits: small, and never changes between versions of anything. */
+/** 32-bit FNV-1a, implemented here so that the result is stable across runtime versions. */
 function fnv1a(text: string): number {
   let hash = 0x811c9dc5;
   for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);

@@ -9,23 +9,25 @@ import { MIN_MTU_IPV6, type MtuChoice, overlayMtu } from "./mtu.ts";
 import { bridgeName, rangeOf } from "./subnet.ts";
 import type { Underlay } from "./underlay.ts";
 
-/** Our number in a route's protocol field, which distinguishes our routes from all others. Free in linux/rtnetlink.h
- *  and in iproute2's rt_protos; routing daemons leave protocols that they don't know alone. */
+/**
+ * The protocol number that marks managed routes. It is unassigned in linux/rtnetlink.h and iproute2's rt_protos, and
+ * routing daemons ignore unknown protocols.
+ */
 export const ROUTE_PROTOCOL = 171;
-/** Position of our policy rules: before the main table's (32766), and the mark of the rules that are ours. */
+/** The priority that marks managed policy rules. Precedes the main table's rule (32766). */
 export const RULE_PRIORITY = 32_042;
-/** Start of the alias of every link that we make or adopt. */
+/** Alias prefix of every created or adopted link. */
 export const OWNER_ALIAS = "dcos-net overlay";
 
 /** A kernel setting that the overlay needs. */
 export interface Sysctl {
   readonly path: string;
   readonly value: string;
-  /** The link that it belongs to, whose creation resets it. */
+  /** The associated link. Recreating the link resets the value. */
   readonly dev?: string;
 }
 
-/** Everything that one node's kernel should hold for the overlay. Maps are keyed as overlay/key.ts says. */
+/** A node's desired kernel state for the overlay. See overlay/key.ts for the map keys. */
 export interface DesiredState {
   readonly vtep: VxlanSpec | undefined;
   readonly bridges: readonly BridgeSpec[];
@@ -37,10 +39,10 @@ export interface DesiredState {
   readonly sysctls: readonly Sysctl[];
   /** nft commands that replace our table; empty when no overlay is isolated. */
   readonly isolation: readonly string[];
-  /** What CNI configuration describes: this node's part of each overlay. */
+  /** The local networks that get CNI configuration files. */
   readonly networks: readonly LocalNetwork[];
   readonly mtu: MtuChoice;
-  /** What of the cluster's definition this node can't have, in sentences. */
+  /** Messages about parts of the configuration that this node cannot apply. */
   readonly omitted: readonly string[];
 }
 
@@ -50,11 +52,11 @@ export interface TableInput {
   readonly underlay: Underlay;
   /** Whether this kernel has IPv6. */
   readonly ipv6: boolean;
-  /** Nodes to which less passes than the links say, with the largest packet that does, in bytes. */
+  /** Maximum packet size in bytes, for each node whose path supports less than the link MTU. */
   readonly narrow?: ReadonlyMap<string, number>;
 }
 
-/** What is collected while the table is built. */
+/** Mutable maps used to build the desired state. */
 interface StateMaps {
   readonly addresses: Map<string, AddressSpec>;
   readonly rules: Map<string, Rule>;
@@ -63,11 +65,11 @@ interface StateMaps {
   readonly fdb: Map<string, FdbEntry>;
 }
 
-/** How the alias of a tunnel device ends that sends over IPv6: the kernel doesn't tell it of one without an address. */
+/** Alias suffix for an IPv6 underlay. The kernel does not report the family of a device without a local address. */
 export const OVER_IPV6 = " over IPv6";
 const ANY_IPV6 = parseIp("::");
 
-/** Name of the tunnel device of a cluster: `vtep1024`, as the reference. */
+/** Returns the tunnel device name, such as `vtep1024`, as in DC/OS. */
 function vtepName(cluster: Cluster): string {
   return `vtep${cluster.vni}`;
 }
@@ -79,8 +81,7 @@ export function gatewayOf(subnet: Prefix): Prefix {
   return { ip, length: lower.length };
 }
 
-/** Computes the table. Pure: the same cluster, node and underlay give the same table on every call. A cluster without
- *  overlays gives an empty table, which takes everything down. */
+/** Computes the desired state. Pure. A cluster without overlays yields an empty state, which tears down the overlay. */
 export function tableOf({ cluster, self, underlay, ipv6, narrow }: TableInput): DesiredState {
   const mtu = overlayMtu({
     override: cluster.overlayMtu,
@@ -112,7 +113,7 @@ export function tableOf({ cluster, self, underlay, ipv6, narrow }: TableInput): 
         });
     }
   }
-  // A node without a part of an overlay, such as a master, has routes into it and nothing to attach containers to.
+  // A node without a subnet, such as a master, gets routes to the overlay but no bridge.
   const own = overlays.filter((overlay) => listed(subnetsOf(self, overlay)).length > 0);
   const bridges = own.map((overlay) => addBridge(draft, overlay, self, mtu.mtu));
   return {
@@ -127,27 +128,27 @@ export function tableOf({ cluster, self, underlay, ipv6, narrow }: TableInput): 
   };
 }
 
-/** Nodes to which the tunnel doesn't lead, because they have no address of the family over which this one sends. */
+/** Reports peers that are unreachable because they have no address in this node's underlay family. */
 function unlike({ nodes }: Cluster, self: ClusterNode): string[] {
   const names = nodes.filter((node) => remoteOf(self, node) === undefined).map(({ name }) => name);
   if (names.length === 0) return [];
   return [
-    `no tunnel to ${names.join(", ")}: this node sends over IPv${self.address.family}, where they have no address`,
+    `no tunnel to ${names.join(", ")}: this node uses an IPv${self.address.family} underlay, and those nodes have no address in that family`,
   ];
 }
 
-/** Why IPv6 overlays are impossible; undefined when they aren't or when there are none. */
+/** Returns the reason that configured IPv6 overlays cannot be used, if any. */
 function ipv6Problem(cluster: Cluster, mtu: MtuChoice, ipv6: boolean): string | undefined {
   const names = cluster.overlays.filter((overlay) => overlay.v6 !== undefined).map((overlay) => overlay.name);
   if (names.length === 0) return undefined;
-  const without = `IPv6 of overlay ${names.join(", ")} left out`;
+  const without = `IPv6 is disabled for overlay ${names.join(", ")}`;
   if (!ipv6) return `${without}: this kernel runs without IPv6`;
   const smallest = Math.min(mtu.mtu, cluster.vtepMtu ?? mtu.mtu);
-  if (smallest < MIN_MTU_IPV6) return `${without}: MTU ${smallest} is below ${MIN_MTU_IPV6}, the least for IPv6`;
+  if (smallest < MIN_MTU_IPV6) return `${without}: MTU ${smallest} is below ${MIN_MTU_IPV6}, the minimum for IPv6`;
   return undefined;
 }
 
-/** The overlay with the families that this node can serve; none when nothing is left. */
+/** Restricts the overlay to the supported families. Returns an empty list if none remains. */
 function usable(overlay: Overlay, ipv6: boolean): Overlay[] {
   if (ipv6) return [overlay];
   return overlay.v4 === undefined ? [] : [{ ...overlay, v6: undefined }];
@@ -159,7 +160,7 @@ function vtepLink(cluster: Cluster, self: ClusterNode, mtu: number): VxlanSpec {
     name: vtepName(cluster),
     vni: cluster.vni,
     port: cluster.port,
-    // The table names every endpoint, so that addresses seen in packets need not be believed.
+    // All endpoints are configured statically, so addresses in received packets need not be trusted.
     learning: false,
     // A device sends over one family. The kernel chooses the source address with the route.
     ...(self.address.family === 6 ? { local: ANY_IPV6 } : {}),
@@ -175,8 +176,7 @@ function addOwn(draft: StateMaps, self: ClusterNode, dev: string, v6: boolean): 
   if (v6 && self.vtep.ip6 !== undefined) addAddress(draft, dev, self.vtep.ip6);
 }
 
-/** IPv6 addresses go without duplicate detection: they are ours by assignment, and on a bridge without ports it never
- *  ends. */
+/** Skips IPv6 duplicate address detection: assigned addresses are unique, and it never finishes on an empty bridge. */
 function addAddress(draft: StateMaps, dev: string, address: Prefix): void {
   const spec: AddressSpec = address.ip.family === 6 ? { dev, address, noDad: true } : { dev, address };
   draft.addresses.set(addressKey(spec), spec);
@@ -199,11 +199,13 @@ function addRules(draft: StateMaps, overlay: Overlay): void {
   }
 }
 
-/** Peers whose routes share a metric. Linux compares a new gateway with those of all IPv4 routes of the same link and
- *  metric, one by one (fib_find_info): without this 16,000 peers take 13 s, and with it 1 s. */
+/**
+ * Number of peers that share a route metric. Linux scans all IPv4 routes with the same link and metric when it adds a
+ * gateway (fib_find_info), so a single metric would make setup time quadratic.
+ */
 const PEERS_OF_METRIC = 256n;
 
-/** The metric of the routes to a peer, by the number of its tunnel endpoint. Nothing else depends on it. */
+/** Derives the route metric from the peer's endpoint number. The metric serves only to speed up insertion. */
 export function metricOf({ vtep: { ip } }: ClusterNode, family: Family): Pick<Route, "priority"> {
   if (family === 6) return {};
   const priority = Number((ip.ip.value - firstOf(ip).value) / PEERS_OF_METRIC);
@@ -213,9 +215,9 @@ export function metricOf({ vtep: { ip } }: ClusterNode, family: Family): Pick<Ro
 interface Tunnel {
   readonly dev: string;
   readonly v6: boolean;
-  /** Longest packet that the way to the peer takes, when that is less than the link's MTU, bytes. */
+  /** Maximum packet size to the peer in bytes, if lower than the link MTU. */
   readonly most: number | undefined;
-  /** Where the tunnel's packets to the peer go; undefined when it has no address of the family that is used here. */
+  /** The peer's underlay address in this node's family, if it has one. */
   readonly remote: Ip | undefined;
 }
 
@@ -223,9 +225,10 @@ function remoteOf({ address }: ClusterNode, peer: ClusterNode): Ip | undefined {
   return [peer.address, peer.address6].find((ip) => ip?.family === address.family);
 }
 
-/** What makes one peer's containers and its own addresses reachable: where its endpoint is, and what lies behind it.
- *  Where less passes than the links say, the routes carry that, so that this host answers what is too long itself:
- *  containers learn it at once, whatever firewalls do with such answers from further away. */
+/**
+ * Adds a peer's FDB entry, neighbors and routes. Routes carry any reduced path MTU, so this host generates the ICMP
+ * errors for oversized packets. Containers then learn the MTU immediately, even if firewalls drop remote ICMP.
+ */
 function addPeer(
   draft: StateMaps,
   peer: ClusterNode,
@@ -261,13 +264,13 @@ function addNeighbor(draft: StateMaps, dev: string, ip: Ip, mac: string): void {
   draft.neighbors.set(neighborKey(neighbor), neighbor);
 }
 
-/** `onlink`, so that a route can stand while the device's own address is being restored. */
+/** Uses `onlink` so that the route stays valid while the device's address is being restored. */
 function addRoute(draft: StateMaps, route: Route): void {
   const own: Route = { ...route, onlink: true, protocol: ROUTE_PROTOCOL };
   draft.routes.set(routeKey(own), own);
 }
 
-/** A node's subnets of an overlay, without the families that the overlay has lost on this node. */
+/** Returns a node's subnets in the families that are usable locally. */
 function subnetsOf(node: ClusterNode, overlay: Overlay): NodeSubnets {
   const subnets = node.subnets.get(overlay.name);
   return {
@@ -293,16 +296,16 @@ function networkOf(overlay: Overlay, all: readonly Overlay[], self: ClusterNode,
 function sysctlsFor(vtep: string, own: readonly Overlay[], v6: boolean): Sysctl[] {
   const list: Sysctl[] = [
     { path: "net/ipv4/ip_forward", value: "1" },
-    // Loose: a peer's host sends from its underlay address through the tunnel, and strict checking (RFC 3704) would
-    // look for the way back in the main table, find the underlay link and drop the packet.
+    // Use loose mode. Peers send through the tunnel from their underlay addresses. Strict mode (RFC 3704) would drop
+    // those packets, because the main table's reverse path is the underlay link.
     { path: `net/ipv4/conf/${vtep}/rp_filter`, value: "2", dev: vtep },
   ];
   if (!v6) return list;
   list.push({ path: "net/ipv6/conf/all/forwarding", value: "1" });
   const bridges = withFamily(own, 6).map((overlay) => bridgeName("m", overlay.name));
   for (const dev of [vtep, ...bridges]) list.push({ path: `net/ipv6/conf/${dev}/disable_ipv6`, value: "0", dev });
-  // A bridge gets its link-local address with its first port, and asks for neighbours with it. Looking for a duplicate
-  // first would keep the first container waiting for a second.
+  // A bridge gets its link-local address with its first port and needs it for neighbor discovery. Duplicate address
+  // detection would delay the first container by a second.
   for (const dev of bridges) list.push({ path: `net/ipv6/conf/${dev}/accept_dad`, value: "0", dev });
   return list;
 }

@@ -6,20 +6,20 @@ import type { Plan } from "./plan.ts";
 import { bridgeName, overlayOf, rangeOf } from "./subnet.ts";
 import { type DesiredState, gatewayOf, metricOf } from "./table.ts";
 
-/** One kernel object on the way of a packet. */
+/** A kernel object on a packet's path. */
 export interface TraceStep {
   /** As the `ip` or `bridge` command would print it. */
   readonly object: string;
-  /** False when the present plan would have to make or correct it. */
+  /** False if the object is missing or incorrect. */
   readonly present: boolean;
 }
 
 export interface Trace {
-  /** What the address is: `9.0.2.5 is in overlay dcos on node n2`. */
+  /** Describes the address: `9.0.2.5 is in overlay dcos on node n2`. */
   readonly about: string;
-  /** In the order in which a packet meets them; empty when the overlay has nothing to do with the address. */
+  /** Objects in path order. Empty if the address does not use the overlay. */
   readonly steps: readonly TraceStep[];
-  /** The first step that is missing, which is what to look at. */
+  /** The first missing object, if any. */
   readonly missing: string | undefined;
 }
 
@@ -27,12 +27,14 @@ export interface TraceInput {
   readonly cluster: Cluster;
   readonly self: ClusterNode;
   readonly desired: DesiredState;
-  /** From the kernel's present state; an object that it makes or corrects counts as missing. */
+  /** The plan for the current kernel state. Objects that it creates or corrects are reported as missing. */
   readonly plan: Plan;
 }
 
-/** Walks from an address to the kernel objects of this node that a container's packet to it uses. Pure: the same plan
- *  that repairs also says what is missing, so the two can't disagree. */
+/**
+ * Lists the local kernel objects that carry a container's packets to `ip`. Pure. Uses the reconciliation plan, so
+ * tracing and repair always agree.
+ */
 export function traceAddress(ip: Ip, input: TraceInput): Trace {
   const { about, objects } = explain(ip, input);
   const planned = plannedObjects(input.plan);
@@ -41,10 +43,10 @@ export function traceAddress(ip: Ip, input: TraceInput): Trace {
   return { about, steps, missing: steps.find((step) => !step.present)?.object };
 }
 
-/** How a step finds its object in the table and its operation in the plan. */
+/** Identifies an object in both the desired state and the plan. */
 interface ObjectId {
   readonly kind: "link" | "address" | "route" | "rule" | "neighbor" | "fdb";
-  /** Name of a link, else the key of overlay/key.ts. */
+  /** A link name, or a key from overlay/key.ts. */
   readonly key: string;
 }
 
@@ -72,7 +74,10 @@ function explain(ip: Ip, input: TraceInput): Explanation {
       };
     }
     if (equalIp(node.address, ip) || (node.address6 !== undefined && equalIp(node.address6, ip))) {
-      return { about: `${text} is the own address of ${own}`, objects: node === self ? [] : toAgent(node, ip, input) };
+      return {
+        about: `${text} is the underlay address of ${own}`,
+        objects: node === self ? [] : toAgent(node, ip, input),
+      };
     }
   }
   return { about: `${text} belongs to no overlay, tunnel endpoint or node of this cluster`, objects: [] };
@@ -112,7 +117,7 @@ function onBridge(overlay: Overlay, subnet: Prefix): Step[] {
   ];
 }
 
-/** Device, neighbour entry, forwarding entry: from a tunnel endpoint's address to the packet on the underlay. */
+/** Returns the encapsulation steps: device, neighbor entry and FDB entry. */
 function tunnel(node: ClusterNode, endpoint: Ip, { desired }: TraceInput): Step[] {
   const dev = desired.vtep?.name;
   if (dev === undefined) return [];
@@ -128,7 +133,7 @@ function tunnel(node: ClusterNode, endpoint: Ip, { desired }: TraceInput): Step[
   ];
 }
 
-/** Containers reach another node's own address through the tunnel, by the rule of their overlay. */
+/** The overlay's policy rule sends container traffic for another node's underlay address through the tunnel. */
 function toAgent(node: ClusterNode, ip: Ip, input: TraceInput): Step[] {
   const dev = input.desired.vtep?.name;
   const gateway = vtepAddress(node, ip);
@@ -167,7 +172,7 @@ function idText({ kind, key }: ObjectId): string {
   return `${kind} ${key}`;
 }
 
-/** Whether the table has an object: a family that this node does without isn't in it. */
+/** Returns a membership test for the desired state, which excludes locally unsupported families. */
 function wantedObjects(desired: DesiredState): (id: ObjectId) => boolean {
   const links = new Set(
     [...desired.bridges, ...(desired.vtep === undefined ? [] : [desired.vtep])].map(({ name }) => name),
@@ -183,7 +188,7 @@ function wantedObjects(desired: DesiredState): (id: ObjectId) => boolean {
   return ({ kind, key }) => maps[kind].has(key);
 }
 
-/** What an operation makes or corrects; nothing for those that only remove. */
+/** Returns the object that an operation creates or corrects. Empty for deletions. */
 function objectOf(operation: Operation): ObjectId[] {
   switch (operation.do) {
     case "link.add":

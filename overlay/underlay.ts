@@ -2,17 +2,17 @@ import type { Link, LinkAddress, Route } from "../kernel/kernel.ts";
 import { contains, equalIp } from "../lib/address.ts";
 import type { ClusterNode } from "./cluster.ts";
 
-/** What the tunnel runs over, as far as packet sizes go. */
+/** The underlay's MTU constraints. */
 export interface Underlay {
   /** Name of the link with the node's own address. */
   readonly dev: string | undefined;
-  /** Its MTU, bytes. */
+  /** Link MTU in bytes. */
   readonly linkMtu: number | undefined;
-  /** The smallest limit on a path to a peer, bytes: an `mtu` on the route that leads there, or a node's `path_mtu`. */
+  /** The lowest path MTU to any peer in bytes, from a route's `mtu` or a node's `path_mtu`. */
   readonly pathMtu: number | undefined;
 }
 
-/** Finds the underlay of `self`. `routes` are those of the main table that are not the overlay's own. */
+/** Finds the underlay of `self`. `routes` is the main table without the overlay's routes. */
 export function underlayOf(
   self: ClusterNode,
   peers: readonly ClusterNode[],
@@ -31,8 +31,7 @@ export function underlayOf(
   return { dev, linkMtu, pathMtu: limits.reduce<number | undefined>(smaller, undefined) };
 }
 
-/** True when some peer's packets take this route: it covers the peer, and no longer prefix does. Asked only for
- *  routes with an MTU of their own, which are few. */
+/** Returns true if this route is the longest prefix match for any peer. Called only for the few routes with an MTU. */
 function leadsToPeer({ dst }: Route, routes: readonly Route[], peers: readonly ClusterNode[]): boolean {
   const narrower = routes.filter((route) => route.dst.length > dst.length && contains(dst, route.dst.ip));
   return peers.some(({ address }) => contains(dst, address) && !narrower.some((route) => contains(route.dst, address)));

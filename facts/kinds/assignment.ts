@@ -4,22 +4,22 @@ import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
 import { portNumber } from "../task-shape.ts";
 
-/** What the overlay leader gave to a node. Key: that node's id. Owner: the leader. */
+/** A node's overlay allocation. Key: the node ID. Owner: the leader. */
 export interface AssignmentFact extends FactHead {
   readonly kind: "assignment";
   readonly body: AssignmentBody;
 }
 
 export interface AssignmentBody {
-  /** Id of the node that it is for. */
+  /** ID of the node that receives the allocation. */
   readonly node: string;
-  /** Leadership that decided it; whatever a lower one said doesn't count. 1 … 2^53−1. */
+  /** Leadership epoch, from 1 to 2^53−1. Higher epochs override lower ones. */
   readonly epoch: number;
-  /** Absent when the node was refused as a whole. */
+  /** Absent if the leader rejected the node. */
   readonly vtep?: VtepAssignment;
-  /** By name; empty when the node was refused as a whole. */
+  /** Sorted by name. Empty if the leader rejected the node. */
   readonly overlays: readonly OverlayAssignment[];
-  /** Why the node was refused as a whole, with the remedy. */
+  /** The reason for rejecting the node, with a suggested fix. */
   readonly refusal?: string;
 }
 
@@ -31,19 +31,19 @@ export interface VtepAssignment {
   /** Address with the prefix length of the pool: `44.128.0.1/20`. */
   readonly ip: string;
   readonly ip6?: string;
-  /** Six bytes, lower case hexadecimal, joined by colons. */
+  /** Lowercase, colon-separated MAC address. */
   readonly mac: string;
   /** MTU of the tunnel device, bytes. */
   readonly mtu?: number;
 }
 
-/** One overlay with the node's part of it. A family is there with all its fields or not at all. */
+/** An overlay and the node's subnets in it. Each address family is either complete or absent. */
 export interface OverlayAssignment {
   readonly name: string;
-  /** The whole overlay: `9.0.0.0/8`, and the prefix length of each node's part. */
+  /** The overlay's range, such as `9.0.0.0/8`, and the per-node prefix length. */
   readonly range?: OverlayRangeText;
   readonly range6?: OverlayRangeText;
-  /** The node's part: `9.0.1.0/24`. Absent when the node gets none (its wish, or the pool is used up). */
+  /** The node's subnet, such as `9.0.1.0/24`. Absent if none was requested or the pool is exhausted. */
   readonly subnet?: string;
   readonly subnet6?: string;
   readonly isolated: boolean;
@@ -51,7 +51,7 @@ export interface OverlayAssignment {
   /** Whether the node has the lower half for Mesos and CNI, and the upper half for Docker. */
   readonly mesosBridge: boolean;
   readonly dockerBridge: boolean;
-  /** Why the node has no part of it although it asked, with the remedy; absent when all is well. */
+  /** The reason a requested subnet was not allocated, with a suggested fix. */
   readonly refusal?: string;
 }
 
@@ -87,7 +87,7 @@ const assignmentBody = object<AssignmentBody>({
       port: portNumber,
       ip: prefixText(4),
       ip6: maybe(prefixText(6)),
-      mac: matching(/^[0-9a-f]{2}(:[0-9a-f]{2}){5}$/, "six lower case bytes such as 70:b3:d5:80:00:01", 17),
+      mac: matching(/^[0-9a-f]{2}(:[0-9a-f]{2}){5}$/, "a lowercase MAC address such as 70:b3:d5:80:00:01", 17),
       mtu: maybe(mtu),
     }),
   ),
@@ -110,9 +110,10 @@ function overlaysByName(value: unknown, at: string): readonly OverlayAssignment[
   return [...overlays].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** The assignment of one node: the one of the highest epoch, unless a later leadership has published all of its own.
- *  Leaders may come and go; what they assigned stays. Of one epoch the one that was observed last counts, and of those
- *  the one whose owner's id sorts first. */
+/**
+ * Selects the assignment with the highest epoch. An assignment outlives its leader until a later leader has published a
+ * complete set. Ties go to the later observation, then to the lower owner ID.
+ */
 function chooseAssignment(candidates: Iterable<AssignmentFact>, epoch: number): AssignmentFact | undefined {
   let best: AssignmentFact | undefined;
   for (const fact of candidates) {

@@ -4,46 +4,48 @@ import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
 import { label } from "../task-shape.ts";
 
-/** How a balancer stands with a certificate that it wants of an ACME server (RFC 8555). Keys are never in it: balancers
- *  hand them on by themselves. Key: the host name. */
+/**
+ * The state of an ACME (RFC 8555) certificate on one load balancer. Key: the hostname. Never contains private keys,
+ * which load balancers exchange directly.
+ */
 export interface CertificateFact extends FactHead {
   readonly kind: "certificate";
   readonly body: CertificateBody;
 }
 
 export interface CertificateBody {
-  /** Host name. */
+  /** Hostname. */
   readonly name: string;
-  /** Host name of the ACME server: certificates of a test server are no good for others. */
+  /** Hostname of the ACME server, so that staging certificates are not used in production. */
   readonly server: string;
-  /** Set while this node asks the server for one: wall clock when it began, milliseconds since 1970. */
+  /** Start of this node's pending order, as Unix time in milliseconds. */
   readonly asking?: number;
-  /** What every balancer answers to the server's challenges: token, `.` and thumbprint. All of it is public. */
+  /** Public challenge responses (`<token>.<thumbprint>`) that every load balancer serves. */
   readonly answers?: readonly string[];
   readonly has?: CertificateInHand;
   readonly refusal?: CertificateRefusal;
 }
 
-/** A certificate that others can get of this node, with its key. */
+/** A certificate that other nodes can fetch from this node, along with its private key. */
 export interface CertificateInHand {
-  /** SHA-1 of it, upper-case hexadecimal. */
+  /** SHA-1 fingerprint in uppercase hexadecimal. */
   readonly fingerprint: string;
-  /** Its life, milliseconds since 1970. */
+  /** Validity period, as Unix time in milliseconds. */
   readonly from: number;
   readonly until: number;
 }
 
 export interface CertificateRefusal {
-  /** Why the server gave none. */
+  /** The reason the order failed. */
   readonly said: string;
-  /** Refusals in a row. */
+  /** Number of consecutive failures. */
   readonly times: number;
-  /** No balancer asks before, milliseconds since 1970. */
+  /** Earliest retry by any load balancer, as Unix time in milliseconds. */
   readonly until: number;
 }
 
 const certificateBody = object<CertificateBody>({
-  name: matching(/^[a-z0-9_-]+(\.[a-z0-9_-]+)*$/, "a host name in lower letters", 253),
+  name: matching(/^[a-z0-9_-]+(\.[a-z0-9_-]+)*$/, "a lowercase hostname", 253),
   server: label,
   asking: maybe(natural),
   answers: maybe(textSet(matching(/^[\w-]+\.[\w-]+$/, "a token and a thumbprint", LIMIT.text), LIMIT.answers)),

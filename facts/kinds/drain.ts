@@ -3,18 +3,20 @@ import { natural } from "../fields.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
 
-/** What an operator drains: no new connections to it through virtual IPs. Key: `node/<id>` or `task/<key of the
- *  task>`. Owner: the node where it was asked for. */
+/**
+ * Stops new virtual IP connections to a node or task. Key: `node/<id>` or `task/<key>`. Owner: the node that received
+ * the drain request.
+ */
 export interface DrainFact extends FactHead {
   readonly kind: "drain";
   readonly body: DrainBody;
 }
 
 export interface DrainBody {
-  /** Kind and id of what is drained; the id of a task is its key (`keyOfTask`). */
+  /** The type of object that `id` identifies. For a task, `id` is its `keyOfTask`. */
   readonly target: "node" | "task";
   readonly id: string;
-  /** Wall clock, milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly since: number;
 }
 

@@ -4,7 +4,7 @@ import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
 import { label } from "../task-shape.ts";
 
-/** What a node says of itself. Key: the node's id, which is the owner. */
+/** A node's self-description. The key and the owner are both the node ID. */
 export interface NodeFact extends FactHead {
   readonly kind: "node";
   readonly body: NodeBody;
@@ -14,53 +14,56 @@ export interface NodeBody {
   /** Host name, for display. */
   readonly name: string;
   readonly role: "master" | "agent";
-  /** Addresses on the underlay in canonical text, best first, at least one. */
+  /** One or more canonical underlay addresses, in order of preference. */
   readonly addresses: readonly string[];
-  /** What it asks of the overlay leader. */
+  /** The node's allocation request to the overlay leader. */
   readonly wish: OverlayWish;
   /** Version by program: `dcos-net`, `linux`. */
   readonly versions: Readonly<Record<string, string>>;
   readonly speaks: NodeVoice;
-  /** What is wrong on it that other nodes notice, too, worst first; absent when nothing is. */
+  /** Problems that affect other nodes, most severe first. Absent if there are none. */
   readonly troubles?: readonly NodeTrouble[];
 }
 
-/** Something that isn't as it should be on a node, in sentences for people. */
+/** A human-readable description of a problem on a node. */
 export interface NodeTrouble {
   readonly object: string;
   readonly cause: string;
   readonly remedy: string;
-  /** Wall clock of the node, milliseconds since 1970. */
+  /** Unix time in milliseconds, on the node's clock. */
   readonly since: number;
 }
 
-/** The wish of a node for subnets (AgentNetworkConfig of the DC/OS overlay module). */
+/** A node's subnet request (AgentNetworkConfig in the DC/OS overlay module). */
 export interface OverlayWish {
-  /** False: a tunnel endpoint only. */
+  /** If false, the node requests only a tunnel endpoint. */
   readonly allocateSubnet: boolean;
   readonly mesosBridge: boolean;
   readonly dockerBridge: boolean;
 }
 
-/** Whose tasks this node knows completely, so that what it doesn't mention isn't there. */
+/**
+ * The sets that this node has published completely, so that a missing entry implies removal. Each claim is published
+ * after the facts that it covers.
+ */
 export interface NodeVoice {
-  /** Agent ids whose complete task list is among the task facts of this owner. Published after these facts. */
+  /** IDs of the agents whose complete task lists this node publishes. */
   readonly agents: readonly string[];
-  /** Set while this node's task facts hold the complete snapshot of the leading Mesos master, published after these
-   *  facts: wall clock when the snapshot came, milliseconds since 1970. The greatest in the cluster is the master's
-   *  word. */
+  /**
+   * Set while this node publishes a complete snapshot from the leading Mesos master: the snapshot's arrival, as Unix
+   * time in milliseconds. The latest snapshot in the cluster is authoritative.
+   */
   readonly masterSince?: number;
-  /** The leading Mesos master as this node was led to it. */
+  /** The leading Mesos master, as discovered by this node. */
   readonly leading?: LeadingMaster;
-  /** Set while this node's assignment facts are all that the overlay's leader decided up to this epoch, published after
-   *  these facts: whatever an earlier epoch said doesn't count any more. */
+  /** Set while this node publishes all assignments up to this epoch. Invalidates assignments from earlier epochs. */
   readonly overlayEpoch?: number;
 }
 
 export interface LeadingMaster {
   /** IPv4 or IPv6 address in canonical text. */
   readonly address: string;
-  /** Wall clock when this node was led there, milliseconds since 1970: the newest word of a live node counts. */
+  /** Discovery time, as Unix time in milliseconds. The latest report from a live node wins. */
   readonly since: number;
 }
 

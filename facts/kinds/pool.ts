@@ -3,8 +3,10 @@ import { natural } from "../fields.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
 
-/** A pool document of layer 7, as a node knows it. Key: the pool's name. Every node that serves it says the same, so
- *  that it outlives the one where it was written; the latest word counts. */
+/**
+ * A layer 7 pool definition. Key: the pool name. Every node that serves the pool republishes it, so it outlives the
+ * node that created it. The latest write wins.
+ */
 export interface PoolFact extends FactHead {
   readonly kind: "pool";
   readonly body: PoolBody;
@@ -12,7 +14,7 @@ export interface PoolFact extends FactHead {
 
 export interface PoolBody {
   readonly name: string;
-  /** Wall clock when it was written or deleted, milliseconds since 1970. */
+  /** Time of the last write or deletion, as Unix time in milliseconds. */
   readonly at: number;
   /** JSON; absent once it is deleted. */
   readonly document?: string;

@@ -3,7 +3,7 @@ import { natural, overlayName } from "../fields.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
 
-/** How an overlay stands on a node. Key: the overlay's name. Owner: the node. */
+/** An overlay's status on a node. Key: the overlay name. Owner: the node. */
 export interface StatusFact extends FactHead {
   readonly kind: "status";
   readonly body: StatusBody;
@@ -12,9 +12,9 @@ export interface StatusFact extends FactHead {
 export interface StatusBody {
   readonly overlay: string;
   readonly state: "configuring" | "ok" | "failed";
-  /** Why it failed, in a sentence; absent otherwise. */
+  /** The cause, if the state is `failed`. */
   readonly error?: string;
-  /** Containers that are attached to it on the node; absent when that isn't known. */
+  /** Number of local containers attached to the overlay, if known. */
   readonly containers?: number;
 }
 

@@ -4,19 +4,21 @@ import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
 import { vipKey } from "../vip-key.ts";
 
-/** The address that a named virtual IP has, as a node says that hosts a backend of it. Key: `<family>/<name>`. All
- *  nodes compute the addresses from these claims, so that a name has the same address everywhere. */
+/**
+ * An address claim for a named virtual IP, published by each node that hosts a backend. Key: `<family>/<name>`. All
+ * nodes derive addresses from these claims, so a name has the same address everywhere.
+ */
 export interface VipFact extends FactHead {
   readonly kind: "vip";
   readonly body: VipBody;
 }
 
 export interface VipBody {
-  /** The name in DNS before the zone: `app.marathon`. */
+  /** DNS name without the zone, such as `app.marathon`. */
   readonly name: string;
   /** IPv4 or IPv6 address in canonical text. */
   readonly address: string;
-  /** Wall clock of the node that claimed it first, milliseconds since 1970; nodes that join the claim keep it. */
+  /** Time of the first claim, as Unix time in milliseconds. Nodes that join the claim copy this value. */
   readonly since: number;
 }
 

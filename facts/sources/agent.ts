@@ -1,16 +1,14 @@
 import type { DiscoveryPort, TaskAgent, TaskPort } from "../task.ts";
 
-/** The node that a local source runs on, as its tasks name it. */
+/** The local node, as recorded in tasks from local sources. */
 export type LocalAgent = TaskAgent;
 
-/** Framework id of the tasks that a source on this node calls by one framework name: different on every node, so that
- *  equal task ids of two nodes stay two tasks. */
+/** Returns a node-specific framework ID, so that equal task IDs on different nodes do not collide. */
 export function localFrameworkId(source: string, agent: LocalAgent, name: string): string {
   return `${source}.${agent.id}.${name}`;
 }
 
-/** Service records' ports of a task that has no discovery information of a framework: each port where others reach
- *  it. */
+/** Derives SRV ports for a task without discovery information. Prefers the host port if one is mapped. */
 export function publishedPorts(ports: readonly TaskPort[]): DiscoveryPort[] {
   return ports.flatMap(({ protocol, host, container, name }) => {
     const number = host ?? container;
@@ -20,7 +18,7 @@ export function publishedPorts(ports: readonly TaskPort[]): DiscoveryPort[] {
   });
 }
 
-/** Ports of the node that the ports' mappings take, ascending, each once. */
+/** Returns the distinct host ports in ascending order. */
 export function nodePorts(ports: readonly TaskPort[]): number[] {
   return [...new Set(ports.flatMap(({ host }) => host ?? []))].sort((a, b) => a - b);
 }

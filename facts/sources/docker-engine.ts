@@ -3,11 +3,11 @@ import { openDockerClient } from "../../lib/docker-client.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { ContainerInspection } from "./docker-task.ts";
 
-/** Something that happened to a container. */
+/** A container event. */
 export interface EngineEvent {
   /** Container id. */
   readonly id: string;
-  /** The engine's word for it: `start`, `kill`, `die`, `health_status: healthy`, or `connect` of a network. */
+  /** Docker's action name, such as `start`, `kill`, `die`, `health_status: healthy` or a network `connect`. */
   readonly action: string;
   /** Signal number of a `kill`. */
   readonly signal?: string;
@@ -15,27 +15,30 @@ export interface EngineEvent {
 
 export interface EngineListener {
   event(event: EngineEvent): void;
-  /** The stream of events is over, with the reason if there is one; called once, never after `close`. */
+  /** Called once when the stream ends, unless the caller closed it. */
   end(error?: unknown): void;
 }
 
-/** What the source asks of a Docker engine. Every call rejects with a NetError, `unavailable` when the engine can't be
- *  reached and `timeout` when it doesn't answer in time. */
+/** The Docker API calls that the source needs. Failures reject with a NetError `unavailable` or `timeout`. */
 export interface DockerEngine {
-  /** Ids of the containers that run. */
+  /** Returns the IDs of running containers. */
   list(): Promise<readonly string[]>;
-  /** undefined when there is no such container (any more). A container in another's network has that one's addresses
-   *  and ports. */
+  /**
+   * Returns undefined if the container does not exist. A container that shares another container's network inherits its
+   * addresses and ports.
+   */
   inspect(id: string): Promise<ContainerInspection | undefined>;
-  /** Starts to listen; from when this resolves on, no event is missed until `end`. Gives back `close`. */
+  /** Subscribes to events and resolves to a close function. From then on, no event is missed until `end`. */
   listen(listener: EngineListener): Promise<() => void>;
 }
 
-/** Bytes of one event at most. */
+/** Maximum event size. */
 const EVENT_BYTES = 1024 * 1024;
 
-/** The engine that listens on a unix socket (`/var/run/docker.sock`). Its client is loaded with the first call,
- *  because it takes more memory than all of our own code. `timeoutMs` is for one answer. */
+/**
+ * Connects to Docker on a Unix socket. The client library loads on first use because of its memory cost. `timeoutMs`
+ * applies to each request.
+ */
 export function dockerEngine(socketPath: string, timeoutMs: number): DockerEngine {
   return new SocketEngine(socketPath, timeoutMs);
 }
@@ -106,7 +109,7 @@ class SocketEngine implements DockerEngine {
     }
   }
 
-  /** One question with its time limit. */
+  /** Runs one request with a timeout. */
   async #ask<T>(tried: string, question: (docker: Docker, abort: AbortSignal) => Promise<T>): Promise<T> {
     this.#client ??= openDockerClient(this.#socketPath);
     const abort = new AbortController();
@@ -123,17 +126,20 @@ class SocketEngine implements DockerEngine {
   #failure(tried: string, error: unknown, timedOut: boolean): NetError {
     const place = `${tried} of the Docker engine at ${this.#socketPath}`;
     if (timedOut) {
-      const [said, remedy] = [`no answer in ${this.#timeoutMs} ms`, "restart the engine; tasks stay as last seen"];
+      const [said, remedy] = [
+        `no answer in ${this.#timeoutMs} ms`,
+        "restart Docker; tasks keep their last known state",
+      ];
       return new NetError("timeout", { tried: place, said, remedy, cause: error });
     }
     const status = typeof error === "object" && error !== null && "statusCode" in error ? error.statusCode : undefined;
     if (status === 404) return new NetError("not-found", { tried: place, said: messageOf(error), cause: error });
-    const remedy = "start the engine or name its socket; tasks stay as last seen";
+    const remedy = "start Docker or correct the socket path; tasks keep their last known state";
     return new NetError("unavailable", { tried: place, said: messageOf(error), remedy, cause: error });
   }
 }
 
-/** Cuts the stream of events, one JSON object a line, at its line ends. */
+/** Parses the newline-delimited JSON event stream. */
 class EventLines {
   readonly #tell: (event: EngineEvent) => void;
   readonly #decoder = new TextDecoder();
@@ -163,7 +169,7 @@ class EventLines {
   }
 }
 
-/** An event as the engine writes it (`GET /events`). */
+/** An event from `GET /events`. */
 interface EngineMessage {
   readonly Type?: string;
   readonly Action?: string;

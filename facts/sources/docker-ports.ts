@@ -1,25 +1,27 @@
 import { ShapeError } from "../../lib/shape.ts";
 import { balanceOf, type Protocol, type TaskPort } from "../task.ts";
 
-/** One port of a container before its labels are known. */
+/** A container port before labels are applied. */
 export interface ContainerPort {
   readonly protocol: Protocol;
   readonly container: number;
-  /** Port of the node that leads to it, reachable from other nodes. */
+  /** The mapped host port, if other nodes can reach it. */
   readonly host?: number;
 }
 
-/** A binding as the engine says it: `{"HostIp": "0.0.0.0", "HostPort": "31000"}`. */
+/** A Docker port binding: `{"HostIp": "0.0.0.0", "HostPort": "31000"}`. */
 export interface PortBinding {
   readonly HostIp?: string;
   readonly HostPort?: string;
 }
 
-/** Ports by the engine's name for them (`80/tcp`), each with its bindings. */
+/** Bindings by Docker port name, such as `80/tcp`. */
 export type PortMap = Readonly<Record<string, readonly PortBinding[] | null | undefined>>;
 
-/** The ports of a container, exposed or published, sorted. A port that is bound to loopback only counts as not
- *  published, since no other node can use it. `reachable` says whether other nodes reach the node at an address. */
+/**
+ * Returns a container's exposed and published ports, sorted. A port is treated as unpublished if `reachable` rejects
+ * all of its bind addresses, as it does for loopback.
+ */
 export function containerPorts(map: PortMap, reachable: (hostIp: string) => boolean): ContainerPort[] {
   const ports = new Map<string, ContainerPort>();
   for (const [name, bindings] of Object.entries(map)) {
@@ -33,14 +35,11 @@ export function containerPorts(map: PortMap, reachable: (hostIp: string) => bool
 }
 
 /**
- * The ports with the names and virtual IPs of the container's labels:
- *
- * - `VIP_<anything>=<name or address>:<port>` puts a virtual IP on the port that `VIP_<anything>.port=8080/tcp` names;
- *   else on the only port of the container; else on those with the number of the virtual IP's own port.
- * - `L4LB_SCHEDULER`, `L4LB_AFFINITY` and `L4LB_WEIGHT` say how the virtual IPs of all its ports balance.
- * - `dcos.port.8080/tcp=<name>` names a port (`/tcp` may be left out).
- *
- * A port that a label names need not be exposed. Throws a ShapeError that names the label.
+ * Applies container labels to ports. A labeled port need not be exposed. Throws a ShapeError for an invalid label.
+ * - `VIP_<x>=<name or address>:<port>` declares a virtual IP.
+ * - `VIP_<x>.port=8080/tcp` selects its target. The default is the only port, or else the virtual IP's port number.
+ * - `L4LB_SCHEDULER`, `L4LB_AFFINITY` and `L4LB_WEIGHT` configure load balancing for all ports.
+ * - `dcos.port.8080/tcp=<name>` names a port. `/tcp` is optional.
  */
 export function labelledPorts(ports: readonly ContainerPort[], labels: Readonly<Record<string, string>>): TaskPort[] {
   const drafts = ports.map((port) => ({ ...port, vips: new Set<string>(), name: undefined as string | undefined }));
@@ -94,7 +93,7 @@ function vipTargets(
   if (equal.length > 0) return equal;
   throw new ShapeError(
     label,
-    `the container has the ports ${[...distinct].join(", ")}: say which with '${label}.port'`,
+    `the container has the ports ${[...distinct].join(", ")}: select one with '${label}.port'`,
   );
 }
 

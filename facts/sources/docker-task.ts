@@ -5,7 +5,7 @@ import { taskShape } from "../task-shape.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "./agent.ts";
 import { containerPorts, isVipLabel, labelledPorts, type PortMap } from "./docker-ports.ts";
 
-/** What is used of the engine's answer to `GET /containers/{id}/json` (Docker Engine API 1.24 and later). */
+/** The fields used from `GET /containers/{id}/json` (Docker Engine API 1.24 and later). */
 export interface ContainerInspection {
   readonly Id: string;
   readonly Name: string;
@@ -29,9 +29,10 @@ interface NetworkInspection {
   readonly GlobalIPv6Address?: string;
 }
 
-/** The task that a container is, or undefined for one that isn't ours to tell of: without any of our labels, started
- *  by Mesos (whose own source knows more), or not running. `stopping`: it was asked to end. Throws a ShapeError that
- *  names the label for labels that make no sense. */
+/**
+ * Converts a container to a task. Returns undefined if it has no dcos-net labels, is not running, or belongs to Mesos,
+ * which has its own source. `stopping` means that it received a stop signal. Throws a ShapeError for an invalid label.
+ */
 export function taskOfContainer(
   container: ContainerInspection,
   agent: LocalAgent,
@@ -74,7 +75,7 @@ function stateOf({ State: { Status } }: ContainerInspection, stopping: boolean):
   return Status === "restarting" ? "preparing" : undefined;
 }
 
-/** A container that has a health check is healthy only when that says so; a paused one answers nobody. */
+/** A container is unhealthy while it is paused or until its health check passes. */
 function healthOf({ State: { Status, Health: check } }: ContainerInspection): Health {
   if (Status === "paused") return "unhealthy";
   if (check === undefined || check.Status === "none" || check.Status === "") return "unknown";
@@ -90,14 +91,14 @@ function modeOf({ HostConfig, NetworkSettings }: ContainerInspection): NetworkMo
     : "container";
 }
 
-/** In host mode nothing is mapped: what the image exposes are ports of the node. */
+/** In host mode, the image's exposed ports are node ports and have no mappings. */
 function portsOf({ Config, NetworkSettings }: ContainerInspection, mode: NetworkMode, agent: LocalAgent) {
   const exposed = Object.fromEntries(Object.keys(Config.ExposedPorts ?? {}).map((name) => [name, null]));
   const published = mode === "host" ? {} : (NetworkSettings.Ports ?? {});
   return containerPorts({ ...exposed, ...published }, (hostIp) => isReachable(hostIp, agent));
 }
 
-/** Whether other nodes reach what is bound to this address of the node. */
+/** Returns true if other nodes can reach a port bound to this address. */
 function isReachable(hostIp: string, agent: LocalAgent): boolean {
   return hostIp === "" || hostIp === "0.0.0.0" || hostIp === "::" || agent.addresses.includes(canonical(hostIp) ?? "");
 }

@@ -10,32 +10,34 @@ import { taskOfContainer } from "./docker-task.ts";
 import { Problems } from "./problems.ts";
 import { diffTasks, isEmptyDelta, type Source, type SourceSink, type TaskMap } from "./source.ts";
 
-/** Questions to the engine at a time. */
+/** Maximum concurrent Docker requests. */
 const AT_ONCE = 8;
-/** What happens inside or beside a container and changes nothing that we tell of. */
+/** Events that cannot change a task. */
 const IRRELEVANT = /^(?:exec_|attach|detach|copy|archive-path|export|resize|top|commit|create$|oom$)/;
-/** Signals that ask a container to end, when it names no other. */
+/** Default stop signals. */
 const ENDING = new Set([constants.signals.SIGTERM, constants.signals.SIGKILL, constants.signals.SIGINT]);
 
 export interface DockerSourceOptions {
   readonly engine: DockerEngine;
   readonly agent: LocalAgent;
   readonly clock: Clock;
-  /** 0 ≤ number < 1, as Math.random. */
+  /** Returns a number in [0, 1). */
   readonly random: () => number;
-  /** Time between complete lists without a sign of change, milliseconds. Default 60 s. */
+  /** Interval between full listings when no events arrive. Default: 60 s. */
   readonly listEveryMs?: number;
-  /** Longest wait before the engine is tried again, milliseconds. Default 5 s. */
+  /** Maximum retry delay. Default: 5 s. */
   readonly maxRetryMs?: number;
 }
 
-/** The containers of the local Docker engine that carry our labels, as tasks. */
+/** Reports local Docker containers that have dcos-net labels as tasks. */
 export function dockerSource(options: DockerSourceOptions): Source {
   return new DockerSource(options);
 }
 
-/** Listens first and lists then, so that nothing that happens in between is lost. While the engine is away the tasks
- *  stay as last seen: containers may outlive it. */
+/**
+ * Subscribes before listing so that no event is lost. Keeps the last known tasks while Docker is down, because
+ * containers can outlive the daemon.
+ */
 class DockerSource implements Source {
   readonly name = "docker";
   readonly #options: DockerSourceOptions;
@@ -43,11 +45,11 @@ class DockerSource implements Source {
     (error) => this.#sink?.problem(error),
     (rest) => this.#sink?.over?.(rest),
   );
-  /** Containers that something happened to since they were looked at. */
+  /** Containers with events since their last inspection. */
   readonly #dirty = new Set<string>();
-  /** Containers that were sent a signal to end. */
+  /** Containers that received a stop signal. */
   readonly #stopping = new Set<string>();
-  /** What is told of each container. */
+  /** Tasks by container ID. */
   #tasks = new Map<string, Task>();
   #told: TaskMap | undefined;
   #sink: SourceSink | undefined;
@@ -83,8 +85,8 @@ class DockerSource implements Source {
 
   #failed(error: unknown): void {
     this.#hangUp();
-    const tried = "see the containers of the Docker engine";
-    const remedy = "see whether it runs; tasks stay as last seen";
+    const tried = "watch Docker containers";
+    const remedy = "check that Docker is running; tasks keep their last known state";
     const unknown = () => new NetError("unavailable", { tried, said: messageOf(error), remedy, cause: error });
     this.#problems.note("engine", error instanceof NetError ? error : unknown());
   }
@@ -107,7 +109,7 @@ class DockerSource implements Source {
     const close = await this.#options.engine.listen({
       event: (event) => this.#happened(event),
       end: (error) => {
-        this.#failed(error ?? new Error("the stream of events ended"));
+        this.#failed(error ?? new Error("the event stream ended"));
         this.#loop?.request();
       },
     });
@@ -139,7 +141,7 @@ class DockerSource implements Source {
     await this.#lookAt(ids, this.#tasks);
   }
 
-  /** Puts the tasks that these containers are into `found`. */
+  /** Inspects the containers and adds their tasks to `found`. */
   async #lookAt(ids: readonly string[], found: Map<string, Task>): Promise<void> {
     const rest = ids.values();
     const worker = async (): Promise<void> => {
@@ -161,7 +163,7 @@ class DockerSource implements Source {
     } catch (error) {
       if (!(error instanceof ShapeError)) throw error;
       const tried = `use the labels of container ${container?.Name.replace(/^\//, "") ?? id}`;
-      const remedy = "make the container anew with other labels; it is left out until then";
+      const remedy = "recreate the container with valid labels to register it";
       this.#problems.note(id, new NetError("invalid", { tried, said: error.message, remedy }));
       return undefined;
     }

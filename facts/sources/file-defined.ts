@@ -1,7 +1,7 @@
 import { keyOfTask, refOf, type Task } from "../task.ts";
 import { sameTask, type TaskDelta } from "./source.ts";
 
-/** A task that a file defines, but that another one has defined too, which counts. */
+/** A task definition that another file overrides. */
 export interface Twice {
   readonly id: string;
   /** Name of the other file. */
@@ -13,23 +13,25 @@ interface Definition {
   readonly task: Task;
 }
 
-/** The tasks that several files define together. Of a task that two define, that of the file whose name sorts first
- *  counts. A change of one file costs what there is in that file. */
+/**
+ * Merges task definitions from multiple files. For duplicates, the file whose name sorts first wins. The cost of an
+ * update is proportional to the size of the changed file.
+ */
 export class DefinedTasks {
   readonly #files = new Map<string, readonly Task[]>();
-  /** By key: the definition that counts, and where there are others, those in their order. */
+  /** The active definition of each task, by key. `#overruled` holds the others in order of precedence. */
   readonly #counting = new Map<string, Definition>();
   readonly #overruled = new Map<string, readonly Definition[]>();
-  /** What was told last of the tasks that may have changed since. */
+  /** The last reported value of each task that may have changed. */
   readonly #told = new Map<string, Task | undefined>();
 
-  /** Takes what a file defines now: nothing for one that is gone. */
+  /** Replaces a file's tasks. Pass an empty list for a deleted file. */
   set(file: string, tasks: readonly Task[]): void {
     const gone = new Map(this.definedIn(file).map((task) => [keyOfTask(task), task]));
     const defined = [...new Map(tasks.map((task) => [keyOfTask(task), task]))].map(([key, task]) => {
       const before = gone.get(key);
       gone.delete(key);
-      // Others hold the former object, too.
+      // Reuse the existing object, which other components also reference.
       if (before !== undefined && sameTask(before, task)) return before;
       this.#define(key, file, task);
       return task;
@@ -43,7 +45,7 @@ export class DefinedTasks {
     return this.#files.get(file) ?? [];
   }
 
-  /** For each file with such a task, one of them. */
+  /** Returns one overridden task for each file that has any. */
   twice(): Map<string, Twice> {
     const found = new Map<string, Twice>();
     for (const [key, definitions] of this.#overruled) {
@@ -55,7 +57,7 @@ export class DefinedTasks {
     return found;
   }
 
-  /** What is different since the last call. */
+  /** Returns the changes since the last call. */
   settle(): TaskDelta {
     const put: Task[] = [];
     const removed: ReturnType<typeof refOf>[] = [];

@@ -30,10 +30,9 @@ import {
 import { portNumber, protocol } from "../task-shape.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "./agent.ts";
 
-/** Tasks of one file at most. */
+/** Maximum tasks per file. */
 const MAX_TASKS = 10_000;
 
-/** A port as the file says it. */
 interface PortDefinition {
   readonly name?: string;
   readonly protocol?: Protocol;
@@ -55,7 +54,7 @@ interface TaskDefinition {
   readonly ports?: readonly PortDefinition[];
   readonly state?: TaskState;
   readonly health?: Health;
-  /** For balancers of layer 7, as Marathon's labels. */
+  /** Marathon-style labels for the layer 7 load balancer. */
   readonly labels?: Readonly<Record<string, string>>;
 }
 
@@ -64,12 +63,12 @@ interface FileDefinition {
   readonly tasks: readonly unknown[];
 }
 
-/** A definition with a mistake. */
+/** An invalid task definition. */
 export interface RefusedTask {
   readonly mistake: ShapeError;
-  /** The id that it would have, which a task of an earlier content may have. */
+  /** Used to find the task's last valid definition. */
   readonly id: string;
-  /** Undefined when that is the mistake. */
+  /** Undefined if the name is missing or is not a string. */
   readonly name: string | undefined;
 }
 
@@ -119,9 +118,10 @@ const file = object<FileDefinition>(
   "strict",
 );
 
-/** The tasks that the content of a file defines, as facts/README.md says, and those that it would without a mistake:
- *  each is judged by itself. `stem` is the file's name without its ending: tasks without an id of their own are
- *  `<stem>.<position>`. Throws a ShapeError that names the place for a mistake outside of the tasks. */
+/**
+ * Parses a task file (see docs/task-files.md), validating each task separately. The default task ID is
+ * `<stem>.<index>`, where `stem` is the file name without its extension. Throws a ShapeError for a top-level error.
+ */
 export function tasksOf(content: unknown, stem: string, agent: LocalAgent): TaskDefinitions {
   const { framework: name = "file", tasks: entries } = file(content, "");
   const framework = { id: localFrameworkId("file", agent, name), name };
@@ -170,7 +170,7 @@ function taskOf(definition: TaskDefinition, id: string, framework: Framework, ag
   };
 }
 
-/** Without addresses of its own a task is the node's; with host ports its addresses are behind these. */
+/** Infers the network mode from the task's addresses and host ports. */
 function modeOf({ addresses = [], ports = [] }: TaskDefinition): NetworkMode {
   if (addresses.length === 0) return "host";
   return ports.some(({ host }) => host !== undefined) ? "bridge" : "container";
@@ -178,7 +178,7 @@ function modeOf({ addresses = [], ports = [] }: TaskDefinition): NetworkMode {
 
 function hostAddresses(definition: TaskDefinition, agent: LocalAgent, at: string): TaskAddress[] {
   if (definition.addresses !== undefined && definition.addresses.length > 0)
-    throw new ShapeError(`${at}.addresses`, "are given, but a task in host mode has the addresses of its node");
+    throw new ShapeError(`${at}.addresses`, "must be omitted in host mode, where a task uses the node's addresses");
   return agent.addresses.map((node) => ({ address: node }));
 }
 
@@ -186,7 +186,7 @@ function portOf(definition: PortDefinition, mode: NetworkMode, at: string): Task
   const { container, host, name, vips = [] } = definition;
   if (container === undefined && host === undefined) throw new ShapeError(at, "needs 'container' or 'host'");
   if (mode === "host" && container !== undefined && host !== undefined && container !== host)
-    throw new ShapeError(at, "has two port numbers, but a task in host mode has only those of its node");
+    throw new ShapeError(at, "must have equal 'container' and 'host' ports in host mode");
   const numbers = mode === "host" ? { container: container ?? host } : { host, container };
   return taskPort({
     protocol: definition.protocol ?? "tcp",

@@ -5,17 +5,17 @@ import type { Task } from "../task.ts";
 import type { LocalAgent } from "./agent.ts";
 import { tasksOf } from "./file-definition.ts";
 
-/** What stands in the way of using a file. */
+/** An error in a task file. */
 export interface FileProblem {
-  /** Both from 1. */
+  /** Line and column are 1-based. */
   readonly line: number;
   readonly column: number;
-  /** Place in the content: `tasks[3].ports[0].protocol`; empty for the file as a whole, or when it isn't YAML. */
+  /** Key path, such as `tasks[3].ports[0].protocol`. Empty for syntax errors and whole-file errors. */
   readonly key: string;
   readonly said: string;
 }
 
-/** A task that isn't used because of its definition. */
+/** An error that invalidates one task. */
 export interface TaskProblem extends FileProblem {
   readonly id: string;
   readonly name: string | undefined;
@@ -25,7 +25,7 @@ export type FileContent =
   | { readonly tasks: readonly Task[]; readonly refused: readonly TaskProblem[] }
   | { readonly problem: FileProblem };
 
-/** The tasks in the content of a file, and what is wrong with the others; or with the file as a whole. */
+/** Returns the file's valid tasks and per-task errors, or one error if the whole file is invalid. */
 export function readDefinitions(bytes: Uint8Array, stem: string, agent: LocalAgent): FileContent {
   try {
     const document = readDocument(bytes, "yaml");

@@ -2,8 +2,7 @@ import { watch } from "node:fs";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { WatchDirectory } from "./file.ts";
 
-/** Watches with the kernel's inotify(7). When the watch breaks later, nothing is told any more: whoever watches looks
- *  now and then by himself. */
+/** Watches a directory with inotify(7). A broken watch stops delivering events, so the caller must also poll. */
 export const watchDirectory: WatchDirectory = (path, onChange) => {
   try {
     const watcher = watch(path, { persistent: false }, onChange);

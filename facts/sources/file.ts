@@ -10,20 +10,21 @@ import { type FileProblem, readDefinitions, type TaskProblem } from "./file-text
 import { Problems } from "./problems.ts";
 import { isEmptyDelta, type Source, type SourceSink } from "./source.ts";
 
-/** Bytes of a file at most. */
+/** Maximum file size. */
 const FILE_BYTES = 4 * 1024 * 1024;
-/** Files of a directory at most. */
+/** Maximum files per directory. */
 const MAX_FILES = 4096;
-/** A file that was written less than this many milliseconds ago may be written still; it is read when it has rested. */
+/** How long a file must be unchanged before it is read, to avoid reading a partial write. */
 const REST_MS = 30;
-/** Tasks with a mistake that are named for each file; the others are counted. */
+/** Maximum invalid tasks reported individually per file. The rest are only counted. */
 const MAX_NAMED = 8;
-/** Names of definitions; what editors leave beside them starts or ends otherwise. */
+/** Matches task files, but not editor backup and swap files. */
 const DEFINITION = /^[^.#].*\.(?:ya?ml|json)$/i;
 
-/** Calls `onChange` whenever something in a directory may have changed, until the function that it gives back is
- *  called. Throws when the directory can't be watched. May call too often; what it misses is found by looking
- *  regularly. */
+/**
+ * Calls `onChange` when a directory may have changed, and returns a function that stops watching. Throws if the
+ * directory cannot be watched. Spurious calls are allowed, and polling catches missed changes.
+ */
 export type WatchDirectory = (path: string, onChange: () => void) => () => void;
 
 export interface FileSourceOptions {
@@ -32,13 +33,13 @@ export interface FileSourceOptions {
   readonly files: Files;
   readonly watch: WatchDirectory;
   readonly clock: Clock;
-  /** 0 ≤ number < 1, as Math.random. */
+  /** Returns a number in [0, 1). */
   readonly random: () => number;
-  /** Time between looks without a sign of change, milliseconds. Default 10 s. */
+  /** Polling interval when no events arrive. Default: 10 s. */
   readonly lookEveryMs?: number;
 }
 
-/** Tasks from a directory of YAML and JSON files, watched. */
+/** Watches a directory of YAML and JSON task files. */
 export function fileSource(options: FileSourceOptions): Source {
   return new FileSource(options);
 }
@@ -46,7 +47,7 @@ export function fileSource(options: FileSourceOptions): Source {
 class FileSource implements Source {
   readonly name = "file";
   readonly #options: FileSourceOptions;
-  /** Files as they were read last. One that became bad keeps the tasks that it had when it was good. */
+  /** File metadata at the last read. A file that becomes invalid keeps its last valid tasks. */
   readonly #known = new Map<string, FileStat>();
   readonly #defined = new DefinedTasks();
   #sink: SourceSink | undefined;
@@ -88,11 +89,11 @@ class FileSource implements Source {
   #failure(error: unknown): NetError {
     if (error instanceof NetError) return error;
     const tried = `read task definitions in ${this.#options.directory}`;
-    const remedy = "see whether the directory can be read; tasks stay as last read";
+    const remedy = "check that the directory is readable; tasks keep their last valid definitions";
     return new NetError("io", { tried, said: String(error), remedy, cause: error });
   }
 
-  /** One look at the directory: reads what is new or different, and tells what came of it. */
+  /** Reads new and modified files and reports the resulting changes. */
   #look(): void {
     this.#watchDirectory();
     const names = this.#names();
@@ -102,7 +103,7 @@ class FileSource implements Source {
     this.#tell();
   }
 
-  /** Watches the directory that is there now: one that was replaced is another one, and nobody tells about the old. */
+  /** Renews the watch if the directory was replaced, because inotify follows the old inode. */
   #watchDirectory(): void {
     const { directory, files, watch } = this.#options;
     const stat = files.stat(directory);
@@ -110,8 +111,8 @@ class FileSource implements Source {
       this.#watched = undefined;
       throw new NetError("not-found", {
         tried: `read task definitions in ${directory}`,
-        said: stat === undefined ? "there is no such directory" : `it is a ${stat.type}`,
-        remedy: "make the directory; tasks that were read before stay until then",
+        said: stat === undefined ? "no such directory" : `the path is a ${stat.type}`,
+        remedy: "create the directory; previously loaded tasks remain registered",
       });
     }
     const identity = `${stat.device}:${stat.inode}`;
@@ -127,7 +128,7 @@ class FileSource implements Source {
     if (names.length > MAX_FILES)
       throw new NetError("exhausted", {
         tried: `read task definitions in ${directory}`,
-        said: `there are ${names.length} files, more than ${MAX_FILES}`,
+        said: `the directory has ${names.length} files, more than ${MAX_FILES}`,
         remedy: "put several tasks into one file",
       });
     return names.sort();
@@ -157,10 +158,10 @@ class FileSource implements Source {
     if (tasks !== undefined) this.#defined.set(name, tasks);
   }
 
-  /** The tasks of a file; undefined when it has just gone, or can't be used, which has been told then. */
+  /** Returns a file's tasks, or undefined if the file has disappeared or is invalid. Reports any error. */
   #read(name: string, stat: FileStat): readonly Task[] | undefined {
     try {
-      if (stat.type !== "file") throw this.#refusal(name, `it is a ${stat.type}`, "put the file itself there");
+      if (stat.type !== "file") throw this.#refusal(name, `the path is a ${stat.type}`, "use a regular file");
       const bytes = this.#options.files.read(this.#pathOf(name), FILE_BYTES);
       if (bytes === undefined) return undefined;
       const tasks = this.#tasksIn(name, bytes);
@@ -177,7 +178,7 @@ class FileSource implements Source {
     const content = readDefinitions(bytes, stem, this.#options.agent);
     this.#noteRefused(name, "problem" in content ? [] : content.refused);
     if ("problem" in content) {
-      const remedy = "correct it; until then the tasks of this file stay as last read";
+      const remedy = "correct the file; its tasks keep their last valid definitions";
       throw this.#refusal(placeIn(name, content.problem), content.problem.said, remedy);
     }
     const ids = new Set(content.tasks.map(({ id }) => id));
@@ -186,20 +187,22 @@ class FileSource implements Source {
   }
 
   #noteRefused(name: string, refused: readonly TaskProblem[]): void {
-    const remedy = "correct it; until then this task stays as last read, and the others of the file count";
+    const remedy = "correct the task; it keeps its last valid definition, and the file's other tasks are loaded";
     for (let index = 0; index < MAX_NAMED; index++) {
       const problem = refused[index];
       const error = problem && this.#refusal(placeIn(name, problem), problem.said, remedy);
       this.#problems.set(`${name} task ${index}`, error);
     }
     const more = refused.length - MAX_NAMED;
-    const said = `${more} more of its tasks have mistakes`;
-    const rest = more > 0 ? this.#refusal(name, said, "correct those that are named first") : undefined;
+    const said = `${more} more tasks in the file are invalid`;
+    const rest = more > 0 ? this.#refusal(name, said, "correct the reported tasks first") : undefined;
     this.#problems.set(`${name} more`, rest);
   }
 
-  /** What the file said of tasks before their definitions had a mistake. Where the id comes from the position, another
-   *  task may stand there now. */
+  /**
+   * Returns the last valid definitions of rejected tasks. Compares names too, because an index-based ID may now belong
+   * to a different task.
+   */
   #lastRead(name: string, refused: readonly TaskProblem[]): Task[] {
     if (refused.length === 0) return [];
     const before = new Map(this.#defined.definedIn(name).map((task) => [task.id, task]));
@@ -227,8 +230,8 @@ class FileSource implements Source {
       this.#problems.gone(`${name} twice`);
       return;
     }
-    const said = `the task ${JSON.stringify(twice.id)} is also defined in ${twice.other}, which counts`;
-    this.#problems.note(`${name} twice`, this.#refusal(name, said, "give it another id or remove one of them"));
+    const said = `the task ${JSON.stringify(twice.id)} is also defined in ${twice.other}, which takes precedence`;
+    this.#problems.note(`${name} twice`, this.#refusal(name, said, "change the task's id or remove one definition"));
   }
 
   #pathOf(name: string): string {

@@ -2,9 +2,9 @@ import { l7LabelsOf } from "../l7-labels.ts";
 import type { DiscoveryPort, Health, NetworkMode, Protocol, Task, TaskPort, TaskState } from "../task.ts";
 import { taskShape } from "../task-shape.ts";
 
-// Tasks as Mesos would tell of them, from applications as `GET /v2/apps?embed=apps.tasks` of Marathon does.
+// Converts Marathon's `GET /v2/apps?embed=apps.tasks` response to the tasks that Mesos would report.
 
-/** Ports of the old and the new form. */
+/** A port in either the legacy or the current format. */
 interface Mapping {
   readonly containerPort?: number | undefined;
   readonly hostPort?: number | null;
@@ -14,7 +14,7 @@ interface Mapping {
   readonly name?: string;
 }
 
-/** As much of an application as its tasks follow from. */
+/** The application fields needed to derive tasks. */
 export interface MarathonApp {
   readonly id: string;
   readonly labels?: Readonly<Record<string, string>> | null;
@@ -44,8 +44,10 @@ interface MarathonTask {
 const STATES: Readonly<Record<string, TaskState>> = { TASK_RUNNING: "running", TASK_KILLING: "killing" };
 const ENDED = /FINISHED|FAILED|KILLED|ERROR|DROPPED|GONE|LOST/;
 
-/** The tasks of an application, those that have ended left out. `addressOf` gives the address of a node by its host
- *  name; a task whose node has none is left out, too. Throws for what isn't an application. */
+/**
+ * Returns an application's tasks, omitting those that have ended or whose host `addressOf` cannot resolve. Throws if
+ * the application is invalid.
+ */
 export function tasksOfApp(app: MarathonApp, addressOf = (host: string): string | undefined => host): Task[] {
   return (app.tasks ?? []).flatMap((task) =>
     ENDED.test(task.state ?? "") ? [] : taskOf(app, task, addressOf(task.host)),
@@ -85,7 +87,7 @@ function modeOf(app: MarathonApp): NetworkMode {
   return old === "USER" || (app.ipAddress && old !== "HOST") ? "container" : "host";
 }
 
-/** In the order of the definition; one for two protocols is here once, as TCP. */
+/** Returns ports in definition order. A port with two protocols appears once, as TCP. */
 function portsOf(app: MarathonApp, task: MarathonTask, mode: NetworkMode): TaskPort[] {
   const given: readonly number[] = task.ports ?? [];
   if (mode === "host") {
@@ -116,7 +118,7 @@ function published({ protocol, name, host, container = 0 }: TaskPort, mode: Netw
   return { protocol, number: scope === "host" ? (host ?? 0) : container, scope, ...(name && { name }) };
 }
 
-/** Only checks by Mesos itself are in what Mesos tells. */
+/** Mesos reports only the health checks that it runs itself. */
 function healthOf(app: MarathonApp, task: MarathonTask): Health {
   if (!(app.healthChecks ?? []).some(({ protocol }) => /^MESOS_|COMMAND/.test(protocol))) return "unknown";
   const results = task.healthCheckResults ?? [];

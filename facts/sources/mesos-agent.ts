@@ -11,38 +11,36 @@ export interface MesosAgentOptions {
   readonly caller: Caller;
   /** Base URL of the agent on this node: `http://10.0.0.5:5051`. */
   readonly base: string;
-  /** This node's own address, which counts when the agent's host name can't be resolved. */
+  /** This node's address, so that tasks have one even if the Mesos agent's hostname does not resolve. */
   readonly nodeAddress?: string;
   readonly resolve: Resolve;
-  /** 0 ≤ number < 1, as Math.random. */
+  /** Returns a number in [0, 1). */
   readonly random: () => number;
-  /** True while a master tells the cluster of changes sooner than this source can, which then asks less often. */
+  /** Returns true while the cluster has a master event stream. The stream is faster, so polling slows down. */
   readonly hearsMaster?: () => boolean;
   readonly limits?: Partial<AgentLimits>;
 }
 
 export interface AgentLimits {
-  /** Time between polls while a master is heard, milliseconds; each is a tenth shorter or longer at random. */
+  /** Polling interval while a master stream is available, with ±10% jitter. */
   readonly pollMs: number;
-  /** Least time between two polls, milliseconds. */
+  /** Minimum polling interval. */
   readonly quickMs: number;
-  /** While no master is heard, the time between polls is as many times that of an answer: so the agent spends no more
-   *  than a part of its time on them. */
+  /** Polling interval without a master stream, as a multiple of the response time. Limits load on the Mesos agent. */
   readonly rest: number;
-  /** Longest wait between attempts while the agent fails, milliseconds. */
+  /** Maximum retry delay. */
   readonly maxRetryMs: number;
-  /** Time to an answer's headers, milliseconds. */
+  /** Timeout for the response headers. */
   readonly answerMs: number;
-  /** Time of a whole call, milliseconds. */
+  /** Timeout for the whole request. */
   readonly callMs: number;
-  /** Bytes of an answer. */
+  /** Maximum response size. */
   readonly bodyBytes: number;
 }
 
-/** Answers by which the cost of one is judged. */
+/** Number of response times sampled to estimate the cost of a poll. */
 const ANSWER_TIMES = 8;
 
-/** The agent's API has no stream of events. */
 const DEFAULT_AGENT_LIMITS: AgentLimits = {
   pollMs: 2_000,
   quickMs: 40,
@@ -53,7 +51,7 @@ const DEFAULT_AGENT_LIMITS: AgentLimits = {
   bodyBytes: 64 * 1024 * 1024,
 };
 
-/** Tasks of one node by its own Mesos agent. */
+/** Polls the local Mesos agent for tasks, because its API has no event stream. */
 export class MesosAgentSource implements Source {
   readonly name = "mesos-agent";
   readonly #options: MesosAgentOptions;
@@ -68,7 +66,7 @@ export class MesosAgentSource implements Source {
   readonly #stopping = new AbortController();
   #loop: Loop | undefined;
   #agentId: string | undefined;
-  /** Hashes of the last answers: nothing is read twice. */
+  /** Hashes of the last responses, used to skip parsing unchanged ones. */
   #seenState: number | bigint | undefined;
   #seenAgent: number | bigint | undefined;
   /** Monotonic time of the last GET_AGENT. */
@@ -76,7 +74,7 @@ export class MesosAgentSource implements Source {
   /** Wall clock before the last GET_STATE, as `Task.at`. */
   #moment = 0;
   #told = false;
-  /** How long the last answers took, milliseconds. */
+  /** Recent response times in milliseconds. */
   #answerTimes: readonly number[] = [];
 
   constructor(options: MesosAgentOptions) {
@@ -99,7 +97,7 @@ export class MesosAgentSource implements Source {
     });
   }
 
-  /** Id of the agent whose tasks were told completely; undefined before the first answer of a registered agent. */
+  /** The Mesos agent's ID. Undefined until a registered agent has responded. */
   get agentId(): string | undefined {
     return this.#agentId;
   }
@@ -139,11 +137,11 @@ export class MesosAgentSource implements Source {
     await this.#loop?.stop();
   }
 
-  /** The random part keeps the polls of many nodes from falling into step. */
+  /** Adds jitter so that nodes do not poll in lockstep. */
   #gapMs(): number {
     const { pollMs, quickMs, rest } = this.#limits;
     const { random, hearsMaster } = this.#options;
-    // The least of them is what an answer costs; the others waited for a busy machine.
+    // The fastest response best reflects the cost; slower ones include scheduling delays.
     const quick = rest * Math.min(pollMs, ...this.#answerTimes);
     const gap = hearsMaster === undefined || hearsMaster() ? pollMs : Math.min(pollMs, Math.max(quickMs, quick));
     return gap * (0.9 + random() / 5);
@@ -198,7 +196,7 @@ export class MesosAgentSource implements Source {
     this.#publish();
   }
 
-  /** The first set waits for the agent's address: a set without its tasks would say that they are gone. */
+  /** Delays the first report until the agent's address is known. An incomplete set would mark tasks as ended. */
   #publish(): void {
     if (this.#sink === undefined) return;
     const { put, removed } = this.#cluster.publish();
@@ -216,7 +214,7 @@ export class MesosAgentSource implements Source {
     const { answerMs, callMs, bodyBytes } = this.#limits;
     const url = `${base.replace(/\/+$/, "")}/api/v1`;
     const late = new AbortController();
-    const cancel = caller.clock.schedule(callMs, () => late.abort(new Error(`not done within ${callMs} ms`)));
+    const cancel = caller.clock.schedule(callMs, () => late.abort(new Error(`timed out after ${callMs} ms`)));
     const signal = AbortSignal.any([this.#stopping.signal, late.signal]);
     try {
       const answer = await callMesos(caller, { url, type, timeoutMs: answerMs, signal });
@@ -225,7 +223,7 @@ export class MesosAgentSource implements Source {
     } catch (error) {
       if (error instanceof NetError) throw error;
       const said = messageOf(late.signal.aborted ? late.signal.reason : error);
-      const remedy = "see that the Mesos agent runs; tasks stay as last seen";
+      const remedy = "check that the Mesos agent is running; tasks keep their last known state";
       throw new NetError("unavailable", { tried: `read the ${type} of ${url}`, said, remedy, cause: error });
     } finally {
       cancel();
@@ -237,8 +235,8 @@ function parse(body: Uint8Array, type: string): unknown {
   try {
     return JSON.parse(new TextDecoder().decode(body));
   } catch (error) {
-    const tried = `read the Mesos agent's answer to ${type}`;
-    const remedy = "name the Mesos agent of this node in mesos_agent: something else answers there";
+    const tried = `read the Mesos agent's response to ${type}`;
+    const remedy = "set mesos_agent to the URL of this node's Mesos agent";
     throw new NetError("invalid", { tried, said: messageOf(error), remedy, cause: error });
   }
 }

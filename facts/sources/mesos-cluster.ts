@@ -8,7 +8,7 @@ import { type MesosTask, readTask } from "../task-mesos-read.ts";
 import { taskShape } from "../task-shape.ts";
 import type { TaskDelta, TaskEnd } from "./source.ts";
 
-/** An agent as far as addresses go. */
+/** A Mesos agent's identity and address. */
 export interface MesosAgentEntry {
   readonly id: string;
   readonly hostname: string;
@@ -16,7 +16,7 @@ export interface MesosAgentEntry {
   readonly pidAddress?: string;
 }
 
-/** `agent_info` with the `pid` beside it; undefined without id: an agent that hasn't registered yet. */
+/** Parses `agent_info` and `pid`. Returns undefined for an unregistered agent, which has no ID. */
 export function readAgent(agentInfo: unknown, pid: unknown): MesosAgentEntry | undefined {
   const id = idOf(memberOf(agentInfo, "id"));
   if (!id) return undefined;
@@ -26,7 +26,7 @@ export function readAgent(agentInfo: unknown, pid: unknown): MesosAgentEntry | u
   return ip === undefined ? { id, hostname } : { id, hostname, pidAddress: formatIp(ip) };
 }
 
-/** The id and name of `framework_info`; undefined without id. */
+/** Parses `framework_info`. Returns undefined if it has no ID. */
 export function readFramework(info: unknown): { readonly id: string; readonly name: string } | undefined {
   const id = idOf(memberOf(info, "id"));
   return id ? { id, name: textOf(memberOf(info, "name")) ?? "" } : undefined;
@@ -34,16 +34,15 @@ export function readFramework(info: unknown): { readonly id: string; readonly na
 
 export interface ClusterOptions {
   readonly observer: Observer;
-  /** Addresses of a host name; undefined while they aren't known yet, and its tasks wait unpublished. */
+  /** Returns a hostname's addresses, or undefined while the lookup is pending. Dependent tasks wait for the result. */
   readonly lookup: (hostname: string) => readonly string[] | undefined;
-  /** Told of a task that can't be published, by its key, and with undefined when that has ended. */
+  /** Called when a task cannot be published, and again with undefined when the problem is resolved. */
   readonly onProblem: (key: string, error: NetError | undefined) => void;
 }
 
 /**
- * What is known of agents, frameworks and tasks, and the published tasks that follow from it. Changes are collected:
- * {@link publish} derives only the tasks that something touched since the last time, so that an event costs the same
- * whatever the size of the cluster.
+ * Stores Mesos agents, frameworks and tasks. {@link publish} derives only the tasks affected since its last call, so
+ * the cost of an event is independent of cluster size.
  */
 export class MesosCluster {
   readonly #options: ClusterOptions;
@@ -54,8 +53,7 @@ export class MesosCluster {
   readonly #byFramework = new Map<string, Set<string>>();
   readonly #touched = new Set<string>();
   readonly #published = new Map<string, Task>();
-  /** Tasks that ended since the last publishing, also those that were never published: others may take them for alive.
-   *  */
+  /** Tasks that ended since the last `publish`. Includes unpublished ones, which other nodes may still report. */
   readonly #ends = new Map<string, TaskEnd>();
   /** Keys of tasks that can't be published. */
   readonly #refused = new Set<string>();
@@ -69,12 +67,12 @@ export class MesosCluster {
     return [...this.#published.values()];
   }
 
-  /** True when something was touched that isn't derived yet. */
+  /** True if changes are waiting for `publish`. */
   get hasNews(): boolean {
     return this.#touched.size > 0;
   }
 
-  /** Derives what was touched since the last call, at most so many tasks, and tells what became different. */
+  /** Derives the affected tasks, up to the given limit, and returns the changes. */
   publish(most = Number.POSITIVE_INFINITY): TaskDelta {
     const put: Task[] = [];
     const removed: TaskEnd[] = [];
@@ -99,7 +97,7 @@ export class MesosCluster {
     return { put, removed };
   }
 
-  /** Keys of the tasks of an agent, or of all. */
+  /** Returns the task keys of one agent, or of all agents. */
   keys(agentId?: string): readonly string[] {
     return [...(agentId === undefined ? this.#tasks.keys() : (this.#byAgent.get(agentId) ?? []))];
   }
@@ -108,7 +106,7 @@ export class MesosCluster {
     return this.#tasks.get(key);
   }
 
-  /** Adds a task or takes its place; one in a final state is removed. Gives its key. */
+  /** Adds or replaces a task and returns its key. Removes a task that is in a terminal state. */
   putTask(task: MesosTask): string {
     const key = taskKey({ frameworkId: task.frameworkId, taskId: task.id });
     this.removeTask(key);
@@ -131,7 +129,7 @@ export class MesosCluster {
     unindex(this.#byFramework, task.frameworkId, key);
   }
 
-  /** Without an address of its process, as a master that has just begun to lead lists it, the agent is where it was. */
+  /** Keeps the previous PID address if the entry has none, as happens just after a master failover. */
   putAgent(agent: MesosAgentEntry): void {
     const pidAddress = agent.pidAddress ?? this.#agents.get(agent.id)?.pidAddress;
     this.#agents.set(agent.id, { ...agent, ...(pidAddress !== undefined && { pidAddress }) });
@@ -156,7 +154,7 @@ export class MesosCluster {
     for (const key of [...(this.#byFramework.get(id) ?? [])]) this.removeTask(key);
   }
 
-  /** Forgets agents and frameworks that are in neither of the sets and have no task here. */
+  /** Removes agents and frameworks that are not in the given sets and have no tasks. */
   retain(agents: ReadonlySet<string>, frameworks: ReadonlySet<string>): void {
     for (const id of [...this.#agents.keys()]) {
       if (!agents.has(id) && !this.#byAgent.has(id)) this.#agents.delete(id);
@@ -171,17 +169,17 @@ export class MesosCluster {
     return new Set([...this.#agents.values()].map(({ hostname }) => hostname));
   }
 
-  /** False while the addresses of an agent are still asked for. */
+  /** Returns false while any agent is waiting for a hostname lookup. */
   allResolved(): boolean {
     return this.#agents.values().every((agent) => this.#addressesOf(agent) !== undefined);
   }
 
-  /** True when the host name is all that is known of where an agent is. */
+  /** Returns true if an agent has no PID address and therefore depends on this hostname. */
   needs(hostname: string): boolean {
     return this.#agents.values().some((agent) => agent.hostname === hostname && agent.pidAddress === undefined);
   }
 
-  /** Says that the addresses of a host name have changed. */
+  /** Marks the tasks on this host for recomputation. */
   hostnameChanged(hostname: string): void {
     for (const agent of this.#agents.values()) {
       if (agent.hostname === hostname) this.#touch(this.#byAgent.get(agent.id));
@@ -209,8 +207,10 @@ export class MesosCluster {
     }
   }
 
-  /** The address at which the master reaches the agent is the one that others reach too: a host name may lead to
-   *  127.0.1.1, to another network, or nowhere. It adds what else the host has, or counts alone. */
+  /**
+   * Prefers the PID address, which the master is known to reach. A hostname can resolve to 127.0.1.1, to another
+   * network or not at all, so it only supplies additional addresses or serves as a fallback.
+   */
   #addressesOf({ hostname, pidAddress }: MesosAgentEntry): readonly string[] | undefined {
     const found = this.#options.lookup(hostname);
     if (pidAddress === undefined) return found;
@@ -237,7 +237,7 @@ function unpublishable(task: MesosTask, error: unknown): NetError {
   return new NetError("invalid", {
     tried: `publish task ${task.id.slice(0, 100)} of framework ${task.frameworkId.slice(0, 100)}`,
     said: messageOf(error),
-    remedy: "change the task's definition; until then it has no names and no virtual IPs",
+    remedy: "correct the task's definition; until then, the task has no DNS records or virtual IPs",
     cause: error,
   });
 }

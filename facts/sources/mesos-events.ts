@@ -5,40 +5,41 @@ import { idOf, type JsonObject, listOf, memberOf, textOf } from "../task-mesos-j
 import { readTask, updateTask } from "../task-mesos-read.ts";
 import { type MesosCluster, readAgent, readFramework, readTasks } from "./mesos-cluster.ts";
 
-/** How long tasks are served that the master has lost sight of, milliseconds. */
+/** How long unconfirmed tasks remain published. */
 export interface Patience {
   /** Tasks of agents that the master expects back (`recovered_agents`) or lost contact with. Mesos itself waits 10
    *  minutes for them (`--agent_reregister_timeout`). */
   readonly expectedMs: number;
-  /** Tasks of agents that a new snapshot doesn't mention: they are removed, or just about to register again. */
+  /** Tasks of agents missing from a new snapshot. Such agents were removed or are about to reregister. */
   readonly unmentionedMs: number;
-  /** Tasks of an agent that has just registered again and that haven't come with it. */
+  /** Tasks still missing after their agent has reregistered. */
   readonly registeredMs: number;
 }
 
 const DEFAULT_PATIENCE: Patience = { expectedMs: 600_000, unmentionedMs: 60_000, registeredMs: 1000 };
 
 /**
- * Brings the events of a master's SUBSCRIBE stream into a cluster.
- *
- * A master that has just become leader knows no tasks until their agents have registered again, so a task that a
- * snapshot lacks isn't gone by that alone. It stays, unconfirmed, until the master says more: its agent is registered
- * (then the snapshot is complete for that agent; in a stream TASK_ADDED comes just before or after AGENT_ADDED), or it
- * is listed as unreachable or completed, or its agent or framework is removed, or patience ends.
+ * Applies a master's SUBSCRIBE events to a MesosCluster.
+ * A new leader knows no tasks until their agents reregister, so a task missing from a snapshot remains as unconfirmed.
+ * The task is removed when:
+ * - its agent registers without it (TASK_ADDED arrives just before or after AGENT_ADDED);
+ * - it is listed as unreachable or completed;
+ * - its agent or framework is removed; or
+ * - its grace period expires.
  */
 export class MesosEvents {
   readonly #cluster: MesosCluster;
   readonly #clock: Clock;
   readonly #patience: Patience;
   readonly #onExpiry: () => void;
-  /** Monotonic time at which an unconfirmed task goes, by key. */
+  /** Monotonic expiry time of each unconfirmed task, by key. */
   readonly #unconfirmed = new Map<string, number>();
-  /** Monotonic time until which an agent is expected back that the master knows from before, by id. */
+  /** Monotonic deadline for each recovered agent to reregister, by ID. */
   readonly #awaited = new Map<string, number>();
   #registered = new Set<string>();
   #cancel: Cancel = () => {};
 
-  /** `onExpiry` is called after patience with some tasks ended and they were removed from the cluster. */
+  /** `onExpiry` is called after expired tasks have been removed. */
   constructor(cluster: MesosCluster, clock: Clock, onExpiry: () => void, patience: Patience = DEFAULT_PATIENCE) {
     this.#cluster = cluster;
     this.#clock = clock;
@@ -46,22 +47,21 @@ export class MesosEvents {
     this.#patience = patience;
   }
 
-  /** Tasks that are served although the master doesn't mention them. */
+  /** Number of published tasks that the master has not confirmed. */
   get unconfirmed(): number {
     return this.#unconfirmed.size;
   }
 
-  /** True when the master knows the tasks of all agents: none is expected back. */
+  /** True if the master is not waiting for any agent to reregister. */
   get isWhole(): boolean {
     return this.#awaited.size === 0;
   }
 
-  /** True while the master is in touch with the agent. */
   isRegistered(agent: string): boolean {
     return this.#registered.has(agent);
   }
 
-  /** One event, in steps between which others may go on. Types that we don't need are passed over. */
+  /** Applies one event, yielding between steps so that other work can run. Ignores irrelevant event types. */
   *apply(event: JsonObject): Generator<void, void> {
     const type = textOf(event["type"]) ?? "";
     const body = objectOf(event[type.toLowerCase()]);
@@ -76,7 +76,7 @@ export class MesosEvents {
     }
   }
 
-  /** The state with which a stream begins. Until its end nothing is taken away. */
+  /** Applies the stream's initial snapshot. Missing tasks are removed only at the end. */
   *#snapshot(getState: unknown): Generator<void, void> {
     const frameworks = listOf(memberOf(getState, "get_frameworks", "frameworks"))
       .map((framework) => readFramework(memberOf(framework, "framework_info")))
@@ -176,12 +176,12 @@ export class MesosEvents {
     this.#cluster.removeTask(key);
   }
 
-  /** Doubt that is already there keeps its end: masters that change often don't keep a dead task alive. */
+  /** Keeps an existing deadline, so that repeated failovers cannot keep a dead task published. */
   #doubt(key: string, patienceMs: number): void {
     if (!this.#unconfirmed.has(key)) this.#unconfirmed.set(key, this.#clock.monotonic() + patienceMs);
   }
 
-  /** Sets the one timer to the moment when patience ends with the next task. */
+  /** Sets the timer to the earliest deadline. */
   #schedule(): void {
     this.#cancel();
     this.#cancel = () => {};

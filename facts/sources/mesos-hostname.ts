@@ -2,30 +2,30 @@ import { formatIp, tryParseIp } from "../../lib/address.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 
-/** Addresses of a host name by the node's own resolver; rejects or gives none when it doesn't know the name. */
+/** Resolves a hostname with the system resolver. Rejects or returns an empty list for an unknown name. */
 export type Resolve = (hostname: string) => Promise<readonly string[]>;
 
 export interface HostnameOptions {
   readonly resolve: Resolve;
   readonly clock: Clock;
-  /** Told when the answer of {@link Hostnames.lookup} for `hostname` has become another one. */
+  /** Called when the result of {@link Hostnames.lookup} changes. */
   readonly onChange: (hostname: string) => void;
-  /** Told of a name that can't be resolved, and with undefined when it can. */
+  /** Called after each lookup with the error, or with undefined on success. */
   readonly onProblem: (hostname: string, error: NetError | undefined) => void;
 }
 
-/** How long the resolver may take, how old an answer gets, and how soon a failure is tried again, milliseconds. */
+/** Lookup timeout, refresh interval and retry delay. */
 const MAX_RESOLVE_MS = 5_000;
 const REFRESH_MS = 300_000;
 const RETRY_MS = 30_000;
 
 interface Entry {
-  /** undefined until the first attempt has ended; then sorted, so that a resolver's rotation changes nothing. */
+  /** Undefined until the first lookup finishes. Sorted so that round-robin DNS causes no changes. */
   addresses: readonly string[] | undefined;
   cancel: Cancel;
 }
 
-/** What the host names of agents stand for, remembered and asked again now and then. */
+/** Caches and periodically refreshes the addresses of Mesos agent hostnames. */
 export class Hostnames {
   readonly #options: HostnameOptions;
   readonly #entries = new Map<string, Entry>();
@@ -34,8 +34,10 @@ export class Hostnames {
     this.#options = options;
   }
 
-  /** Addresses of a host in canonical text; empty when the name can't be resolved, undefined while that isn't known
-   *  yet. A literal address stands for itself. */
+  /**
+   * Returns canonical addresses, an empty list if resolution failed, or undefined while it is pending. An IP literal
+   * resolves to itself.
+   */
   lookup(hostname: string): readonly string[] | undefined {
     const literal = tryParseIp(hostname);
     if (literal !== undefined) return [formatIp(literal)];
@@ -48,7 +50,7 @@ export class Hostnames {
     return undefined;
   }
 
-  /** Forgets every name but these. */
+  /** Evicts all other names. */
   retain(hostnames: ReadonlySet<string>): void {
     for (const [hostname, { cancel }] of this.#entries) {
       if (hostnames.has(hostname)) continue;
@@ -57,7 +59,7 @@ export class Hostnames {
     }
   }
 
-  /** Asks nothing more. */
+  /** Cancels all refreshes. */
   stop(): void {
     this.retain(new Set());
   }
@@ -79,14 +81,14 @@ export class Hostnames {
         const ips = texts.flatMap((text) => tryParseIp(text) ?? []).map(formatIp);
         const others = [...new Set(ips)].filter((address) => !isLoopback(address));
         const sorted = others.sort((a, b) => rank(a) - rank(b) || (a < b ? -1 : 1));
-        const said = ips.length > 0 ? `only ${ips.join(" and ")}, where every host finds itself` : "no address";
+        const said = ips.length > 0 ? `the name resolves only to loopback (${ips.join(" and ")})` : "no address";
         settle(sorted, sorted.length > 0 ? undefined : said);
       },
       (error) => settle([], messageOf(error)),
     );
   }
 
-  /** A name that stops resolving keeps the addresses that it had: the host hasn't moved because a resolver is down. */
+  /** Keeps the previous addresses after a failure, because a resolver outage does not mean that the host moved. */
   #settled(hostname: string, entry: Entry, found: readonly string[], said: string | undefined): void {
     const before = entry.addresses;
     entry.addresses = said !== undefined && before !== undefined ? before : found;
@@ -99,7 +101,7 @@ function unresolved(hostname: string, said: string): NetError {
   return new NetError("not-found", {
     tried: `resolve the Mesos agent's host name ${hostname}`,
     said,
-    remedy: "start the agent with --hostname=<its address>, or make the name known to this node's resolver",
+    remedy: "start the Mesos agent with --hostname=<its address>, or make the name resolvable on this node",
   });
 }
 
@@ -107,7 +109,7 @@ function isLoopback(address: string): boolean {
   return address.startsWith("127.") || address === "::1";
 }
 
-/** IPv4 before IPv6: a backend behind a host port is an IPv4 one where there is a choice. */
+/** Sorts IPv4 first, so that host port backends prefer IPv4. */
 function rank(address: string): number {
   return address.includes(":") ? 1 : 0;
 }

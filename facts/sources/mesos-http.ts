@@ -8,7 +8,7 @@ export interface HttpRequest {
   readonly url: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string;
-  /** Ends the request and, later, the reading of its answer. */
+  /** Aborts the request, including reading the response body. */
   readonly signal: AbortSignal;
 }
 
@@ -16,30 +16,31 @@ export interface HttpAnswer {
   readonly status: number;
   /** Value of a header, by its lower-case name. */
   readonly header: (name: string) => string | undefined;
-  /** Pieces of the body as they arrive; at most once. */
+  /** Body chunks. Can be iterated only once. */
   readonly body: AsyncIterable<Uint8Array>;
 }
 
-/** Sends one request without following redirects; resolves when the answer's headers are there. Rejects when there is
- *  no answer or `signal` ends it. */
+/** Sends a request without following redirects. Resolves when the headers arrive; rejects on failure or abort. */
 export type HttpSend = (request: HttpRequest) => Promise<HttpAnswer>;
 
 export interface TlsOptions {
-  /** File with the certificates (PEM) of the authorities to trust, read for each request; the system's when absent. */
+  /** PEM file of trusted CA certificates, read for each request. Defaults to the system CAs. */
   readonly caFile?: string;
-  /** Files (PEM) with our own certificate and its key, read for each request: for servers that want one. */
+  /** PEM files with the client certificate and key, read for each request. */
   readonly certFile?: string;
   readonly keyFile?: string;
-  /** False accepts every certificate: the other side may be anybody. True when absent. */
+  /** If false, the server is not authenticated. Default: true. */
   readonly verify?: boolean;
-  /** Names of the host that has an address. Certificates name hosts, and masters are found by address; so one of an
-   *  authority of `caFile` may name any of these instead. */
+  /**
+   * Reverse lookup. Masters are discovered by address, but their certificates contain hostnames. If `caFile` is set, a
+   * certificate may match any of the returned names.
+   */
   readonly namesOf?: (address: string) => Promise<readonly string[]>;
 }
 
-/** Requests over the network, with `tls` for https. */
+/** Creates an HTTP client that applies `tls` to HTTPS requests. */
 export function networkHttp(tls: TlsOptions = {}): HttpSend {
-  /** Names in certificates, by the address that was asked. */
+  /** The certificate name that matched for each address. */
   const names = new Map<string, string>();
   return async (request) => {
     if (!request.url.startsWith("https:")) return send(request);
@@ -59,7 +60,7 @@ export function networkHttp(tls: TlsOptions = {}): HttpSend {
   };
 }
 
-/** The answer of the server if its certificate has one of these names. */
+/** Tries each TLS server name and returns the first response. */
 async function sendByName(request: HttpRequest, options: TlsContent, names: readonly string[]) {
   for (const name of names) {
     const answer = await send(request, { ...options, serverName: name }).catch(() => undefined);
@@ -78,17 +79,19 @@ async function send({ method, url, headers, body, signal }: HttpRequest, tls?: T
   };
 }
 
-/** Who asks, and what for: the parts of a request that stay the same for a source. */
+/** Request settings shared by all calls from one source. */
 export interface Caller {
   readonly http: HttpSend;
   readonly clock: Clock;
-  /** Value of the Authorization header, asked for at each request so that it may be renewed: `token=…` (DC/OS),
-   *  `Bearer …`, `Basic …`. undefined sends none. */
+  /**
+   * Returns the Authorization header, if any: `token=…` (DC/OS), `Bearer …` or `Basic …`. Called for each request so
+   * that credentials can rotate.
+   */
   readonly authorization?: () => string | undefined;
   readonly userAgent?: string;
 }
 
-/** One call of the Mesos v1 API. Throws a NetError `unavailable` when no answer's headers come within `timeoutMs`. */
+/** Calls the Mesos v1 API. Throws a NetError `unavailable` if no headers arrive within `timeoutMs`. */
 export async function callMesos(
   caller: Caller,
   call: { readonly url: string; readonly type: string; readonly timeoutMs: number; readonly signal: AbortSignal },
@@ -96,7 +99,7 @@ export async function callMesos(
   return ask(caller, { method: "POST", body: JSON.stringify({ type: call.type }), ...call });
 }
 
-/** One request, with the same bound on the time to the headers as {@link callMesos}. */
+/** Sends a request with the same header timeout as {@link callMesos}. */
 export async function ask(
   caller: Caller,
   request: Pick<HttpRequest, "method" | "url" | "body" | "signal"> & { readonly timeoutMs: number },
@@ -126,17 +129,17 @@ export async function ask(
   }
 }
 
-/** The whole body, of at most `limit` bytes. Throws a NetError `exhausted` beyond that, without reading on. */
+/** Reads the body. Stops and throws a NetError `exhausted` if it exceeds `limit` bytes. */
 export async function readBody(answer: HttpAnswer, url: string, limit: number): Promise<Uint8Array> {
   const whole = await readWhole(answer.body, limit);
   if (whole !== undefined) return whole;
-  const remedy = "let Mesos forget what has ended sooner (its flags --max_completed_…)";
-  throw new NetError("exhausted", { tried: `read the answer of ${url}`, said: `more than ${limit} bytes`, remedy });
+  const remedy = "lower the Mesos --max_completed_… flags to retain less history";
+  throw new NetError("exhausted", { tried: `read the response from ${url}`, said: `more than ${limit} bytes`, remedy });
 }
 
 const SHOWN_BYTES = 300;
 
-/** The error that an answer other than 200 stands for, with what the other side wrote. */
+/** Converts a non-200 response to an error that quotes the start of the body. */
 export async function refusalOf(answer: HttpAnswer, url: string): Promise<NetError> {
   const body = await readStart(answer);
   const said = `HTTP ${answer.status}${body === "" ? "" : `: ${body}`}`;
@@ -144,13 +147,13 @@ export async function refusalOf(answer: HttpAnswer, url: string): Promise<NetErr
     return new NetError("permission", {
       tried: `call ${url}`,
       said,
-      remedy: "put a login that Mesos accepts into the file of the setting mesos_token_file",
+      remedy: "put valid Mesos credentials in the file named by mesos_token_file",
     });
   }
   const remedy =
     answer.status < 500
-      ? "name a Mesos there: something else answers"
-      : "the log of Mesos there says why; it is asked again";
+      ? "check that the URL points to Mesos"
+      : "check the Mesos log on that host; the request is retried automatically";
   return new NetError("unavailable", { tried: `call ${url}`, said, remedy });
 }
 
@@ -163,7 +166,7 @@ async function readStart(answer: HttpAnswer): Promise<string> {
       if (text.length >= SHOWN_BYTES) break;
     }
   } catch {
-    // A body that breaks off is shown as far as it came; the status alone tells the failure.
+    // A truncated body is acceptable, because the status identifies the failure.
   }
   return text.slice(0, SHOWN_BYTES).replace(/\s+/g, " ").trim();
 }
@@ -191,18 +194,18 @@ async function contentOf(path: string | undefined): Promise<string | undefined> 
   try {
     return await Bun.file(path).text();
   } catch (error) {
-    const remedy = "put the file there, or correct mesos_ca_file, mesos_cert_file or mesos_key_file";
+    const remedy = "create the file, or correct mesos_ca_file, mesos_cert_file or mesos_key_file";
     throw new NetError("io", { tried: `read ${path} for TLS`, said: messageOf(error), remedy, cause: error });
   }
 }
 
-const CA_REMEDY = "set mesos_ca_file to the certificates of the authority that Mesos' own come from";
+const CA_REMEDY = "set mesos_ca_file to the certificate of the CA that signed the Mesos certificates";
 
-/** What to do about failures of fetch, by their codes. */
+/** Suggested fixes by fetch error code. */
 const REMEDIES: Readonly<Record<string, string>> = {
-  ECONNREFUSED: "see that Mesos runs there",
-  ConnectionRefused: "see that Mesos runs there",
-  ERR_TLS_CERT_ALTNAME_INVALID: "name the masters by URL in mesos_master, as their certificates do",
+  ECONNREFUSED: "check that Mesos is running at that address",
+  ConnectionRefused: "check that Mesos is running at that address",
+  ERR_TLS_CERT_ALTNAME_INVALID: "set mesos_master to URLs with the hostnames in the masters' certificates",
   DEPTH_ZERO_SELF_SIGNED_CERT: CA_REMEDY,
   SELF_SIGNED_CERT_IN_CHAIN: CA_REMEDY,
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: CA_REMEDY,
@@ -213,7 +216,7 @@ function codeOf(error: unknown): string | undefined {
   return error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : undefined;
 }
 
-/** Without the advice of fetch for programmers. */
+/** Returns the message without Bun's debugging hint. */
 function saidOf(error: unknown): string {
   return messageOf(error).replace(/ For more information, pass `verbose: true`.*$/s, "");
 }

@@ -3,17 +3,19 @@ import { ask, type Caller, refusalOf } from "./mesos-http.ts";
 
 /** Finds the leading Mesos master. */
 export interface LeaderFinder {
-  /** Base URL (`http://10.0.0.1:5050`) of the leader, or of a master that will name it. Throws a NetError `unavailable`
-   *  when there is none now; to be asked again later, also after that master has failed. */
+  /**
+   * Returns the base URL of the leader, or of a master that redirects to it. Throws a NetError `unavailable` if none is
+   * found. Call again after an error or after that master fails.
+   */
   find(signal: AbortSignal): Promise<string>;
-  /** Calls `changed` when another master leads; only finders that are told by somebody ever do. Once only. */
+  /** Registers the single callback for leader changes. Finders without change notifications never call it. */
   watch(changed: () => void): void;
   stop(): Promise<void>;
 }
 
 const REDIRECT_TIMEOUT_MS = 5_000;
 
-/** Masters given as base URLs (one may stand for all: `http://leader.mesos:5050`), asked in turn at `/redirect`. */
+/** Queries `/redirect` on each base URL in turn. One shared URL, such as `http://leader.mesos:5050`, also works. */
 export function redirectingMasters(bases: readonly string[], caller: Caller): LeaderFinder {
   const next = turns(bases);
   return {
@@ -30,17 +32,19 @@ export function redirectingMasters(bases: readonly string[], caller: Caller): Le
   };
 }
 
-/** Where a 307 of `url` leads; Mesos writes it without scheme (`//host:port/path`). undefined when the answer is no
- *  redirect. Throws a NetError `permission` for one that would leave https: the token would go out in clear. */
+/**
+ * Returns the redirect target, or undefined if the response is not a redirect. Mesos omits the scheme
+ * (`//host:port/path`). Throws a NetError `permission` for a downgrade from HTTPS, which would expose the token.
+ */
 export function redirectTarget(url: string, status: number, location: string | undefined): string | undefined {
   if ((status !== 307 && status !== 308) || location === undefined) return undefined;
   const target = URL.parse(location, url);
   if (target === null || (target.protocol !== "http:" && target.protocol !== "https:")) return undefined;
   if (url.startsWith("https:") && target.protocol !== "https:") {
     throw new NetError("permission", {
-      tried: `follow the redirect of ${url}`,
-      said: `it leads to ${target.origin}, without TLS`,
-      remedy: "let all masters use https",
+      tried: `follow the redirect from ${url}`,
+      said: `the redirect points to ${target.origin}, without TLS`,
+      remedy: "enable HTTPS on all Mesos masters",
     });
   }
   return target.href;

@@ -1,10 +1,11 @@
 import { memberOf, textOf } from "../task-mesos-json.ts";
 
-/** The Authorization header that a file with a login for Mesos stands for; undefined when it is empty. The file has
- *
- * - the header itself: `Basic …`, `Bearer …`, `token=…`;
- * - a line `SERVICE_AUTH_TOKEN=…`, as DC/OS writes it for its own services;
- * - or a credential as Mesos reads them: `{"principal": "…", "secret": "…"}`. */
+/**
+ * Converts a Mesos credentials file to an Authorization header, or undefined if the file is empty. Accepts:
+ * - a header value: `Basic …`, `Bearer …` or `token=…`;
+ * - a DC/OS `SERVICE_AUTH_TOKEN=…` line;
+ * - a Mesos credential: `{"principal": "…", "secret": "…"}`.
+ */
 export function authorizationOf(content: string): string | undefined {
   const text = content.trim();
   const [, , token] = /^(?:export\s+)?SERVICE_AUTH_TOKEN=(["']?)(.*?)\1\s*$/m.exec(text) ?? [];
@@ -25,7 +26,7 @@ function credentialOf(text: string): { readonly principal: string; readonly secr
     const [principal, secret] = [textOf(memberOf(value, "principal")), textOf(memberOf(value, "secret"))];
     return principal === undefined || secret === undefined ? undefined : { principal, secret };
   } catch {
-    // Whatever it is, Mesos will refuse it, and that is told.
+    // Mesos will reject the malformed value, and the source reports that error.
     return undefined;
   }
 }

@@ -15,33 +15,33 @@ export interface MesosMasterOptions {
   readonly caller: Caller;
   readonly leader: LeaderFinder;
   readonly resolve: Resolve;
-  /** 0 ≤ number < 1, as Math.random. */
+  /** Returns a number in [0, 1). */
   readonly random: () => number;
   readonly limits?: Partial<SubscribeLimits>;
   readonly patience?: Patience;
 }
 
 export interface MesosMasterStatus {
-  /** Wall clock when the present stream's snapshot came, milliseconds since 1970; undefined while not subscribed. */
+  /** Arrival of the current stream's snapshot, as Unix time in milliseconds. Undefined while not subscribed. */
   readonly since: number | undefined;
   /** Wall clock of the last event, heartbeats included; undefined before the first. */
   readonly lastEvent: number | undefined;
   readonly events: number;
-  /** Streams that ended, and attempts that got none. */
+  /** Number of ended streams and failed connection attempts. */
   readonly failures: number;
-  /** Tasks that are served although the master doesn't mention them (yet). */
+  /** Number of published tasks that the master has not confirmed. */
   readonly unconfirmed: number;
 }
 
-/** Tasks that are told together at most: who is told makes names and virtual IPs of them before it returns. */
+/** Maximum tasks per report. The sink computes DNS records and virtual IPs synchronously. */
 const PART = 32;
-/** Waits after failures, milliseconds: the first, doubling up to the longest. The half of each is random. */
+/** Exponential backoff bounds. Jitter shortens each delay by up to half. */
 const FIRST_WAIT_MS = 1_000;
 const MAX_WAIT_MS = 15_000;
 
 /**
- * Tasks of the whole cluster by the leading master's event stream. When the stream breaks, or another master leads, it
- * subscribes anew and goes on serving what it knows; the new snapshot changes only what differs (see MesosEvents).
+ * Reports all cluster tasks from the leading master's event stream. After a disconnect or failover, it keeps the known
+ * tasks, resubscribes, and applies only the differences (see MesosEvents).
  */
 export class MesosMasterSource implements Source {
   readonly name = "mesos-master";
@@ -58,20 +58,19 @@ export class MesosMasterSource implements Source {
   #wake: () => void = () => {};
   #running: Promise<void> | undefined;
   #since: number | undefined;
-  /** When the last snapshot came of a master that knew the tasks of all agents, whether its stream still runs or not.
-   *  */
+  /** Arrival time of the last snapshot that covered all agents. Kept after a disconnect. */
   #snapshotAt: number | undefined;
-  /** Host of the leading master, and when it was found, whether its stream still runs or not. */
+  /** The leader's host and discovery time. Kept after a disconnect. */
   #leader: string | undefined;
   #ledAt: number | undefined;
   #lastEvent: number | undefined;
   #eventCount = 0;
   #failures = 0;
-  /** The first snapshot came. */
+  /** True once the first snapshot has arrived. */
   #known = false;
-  /** The whole set was told to the sink. */
+  /** True once the sink has received the complete set. */
   #complete = false;
-  /** Calls off telling the rest of what is new. */
+  /** Cancels the scheduled publication of the remaining changes. */
   #cancelRest: Cancel = () => {};
 
   constructor(options: MesosMasterOptions) {
@@ -112,7 +111,7 @@ export class MesosMasterSource implements Source {
     await this.#running;
   }
 
-  /** Kept while the stream is away: until somebody else has a newer snapshot, ours is the master's last word. */
+  /** The claim survives a disconnect: this snapshot is authoritative until another node has a newer one. */
   voice(): SourceVoice {
     const address = this.#leader === undefined ? undefined : this.#hostnames.lookup(this.#leader)?.[0];
     const isElsewhere = address !== undefined && !/^(127\.|::1$)/.test(address);
@@ -136,7 +135,7 @@ export class MesosMasterSource implements Source {
     };
   }
 
-  /** Not a loop of lib/loop.ts: news of another leader must cut a wait short. */
+  /** Does not use lib/loop.ts, because a leader change must interrupt the backoff. */
   async #run(): Promise<void> {
     let failuresInARow = 0;
     while (this.#sink !== undefined) {
@@ -147,7 +146,7 @@ export class MesosMasterSource implements Source {
     }
   }
 
-  /** One subscription from beginning to end; true when its snapshot came. */
+  /** Runs one subscription until it ends. Returns true if it delivered a snapshot. */
   async #session(signal: AbortSignal): Promise<boolean> {
     const { caller, leader, limits } = this.#options;
     try {
@@ -185,8 +184,10 @@ export class MesosMasterSource implements Source {
     this.#hostnames.retain(this.#cluster.hostnames().add(this.#leader ?? ""));
   }
 
-  /** Tells what is new, in parts between which others go on. That the set is whole waits for the last of them, and for
-   *  the addresses of all agents: without their tasks it would say that they are gone. */
+  /**
+   * Reports changes in batches, yielding to the event loop. Declares the set complete only after the last batch and all
+   * agent lookups, because an incomplete set would mark tasks as ended.
+   */
   #publish(): void {
     if (!this.#known) return;
     const { clock } = this.#options.caller;
@@ -197,8 +198,8 @@ export class MesosMasterSource implements Source {
       const isLast = !this.#cluster.hasNews;
       const isWhole = isLast && (this.#complete || this.#cluster.allResolved());
       const isFirst = isWhole && !this.#complete;
-      // Before the sink is told, which asks then what it may claim. A master that has just begun to lead learns from
-      // the agents what runs: its snapshot isn't complete before.
+      // Update the claim first, because the sink reads it. A new leader's snapshot is incomplete until all agents have
+      // reregistered.
       if (isWhole && this.#events.isWhole && this.#since !== undefined) this.#snapshotAt = this.#since;
       this.#complete ||= isWhole;
       if (isFirst) this.#sink?.replace(this.#cluster.published());
@@ -218,7 +219,7 @@ export class MesosMasterSource implements Source {
   }
 
   #leaderChanged(): void {
-    this.#stream.abort(new Error("another master leads"));
+    this.#stream.abort(new Error("the leading master changed"));
     this.#wake();
   }
 

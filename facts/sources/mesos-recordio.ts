@@ -3,13 +3,12 @@ import { NetError } from "../../lib/error.ts";
 const NEWLINE = 0x0a;
 const ZERO = 0x30;
 const NINE = 0x39;
-/** No record that fits into memory has a longer length line, leading zeros included. */
+/** Maximum digits in a length header, including leading zeros. */
 const MAX_HEADER = 20;
 
 /**
- * Takes a RecordIO stream apart: `<decimal length>\n` and that many bytes, with nothing between records (Mesos
- * `docs/recordio.md`). Pieces may be cut anywhere; a record may be empty. What is held between pieces is never more
- * than one unfinished record of at most `longestRecord` bytes.
+ * Decodes RecordIO (Mesos `docs/recordio.md`): a decimal length, a newline and that many bytes, with no separator
+ * between records. Chunks may split anywhere, and records may be empty. Buffers at most one partial record.
  */
 export class RecordDecoder {
   readonly #longestRecord: number;
@@ -20,14 +19,15 @@ export class RecordDecoder {
   #parts: Uint8Array[] = [];
   #failure: NetError | undefined;
 
-  /** `longestRecord` in bytes: a longer one is refused when its length has been read, before its content arrives. */
+  /** A record larger than `maxRecordBytes` is rejected at its header, before its content arrives. */
   constructor(longestRecord: number) {
     this.#longestRecord = longestRecord;
   }
 
-  /** Records that `piece` completes, in order. They may share memory with `piece`. Throws a NetError `invalid` for a
-   *  length that isn't a number or is too large; such a stream has lost its borders, so every later call throws it
-   *  too. */
+  /**
+   * Yields the records that `piece` completes, which may share its memory. Throws a NetError `invalid` for a malformed
+   * or excessive length. Framing is then lost, so all later calls throw too.
+   */
   *push(piece: Uint8Array): Generator<Uint8Array, void> {
     let at = 0;
     while (at < piece.length) {
@@ -38,7 +38,7 @@ export class RecordDecoder {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  /** True between records: a stream that ends here has lost nothing. */
+  /** True between records, where the stream can end without data loss. */
   get atBorder(): boolean {
     return this.#missing === undefined && this.#headerDigits === 0;
   }

@@ -7,13 +7,13 @@ import { redirectTarget } from "./mesos-leader.ts";
 import { RecordDecoder } from "./mesos-recordio.ts";
 
 export interface SubscribeLimits {
-  /** Bytes of the largest record; the first one holds the whole cluster. */
+  /** Maximum record size. The first record contains the whole cluster state. */
   readonly recordBytes: number;
-  /** Time to an answer's headers, milliseconds. */
+  /** Timeout for the response headers. */
   readonly answerMs: number;
   /** Time from the headers to the end of the first record, milliseconds. */
   readonly snapshotMs: number;
-  /** Heartbeats that may be missing before the stream counts as dead. */
+  /** Number of missed heartbeats after which the stream is considered dead. */
   readonly heartbeats: number;
 }
 
@@ -24,7 +24,7 @@ export const DEFAULT_LIMITS: SubscribeLimits = {
   heartbeats: 3,
 };
 
-/** Heartbeat interval when SUBSCRIBED names none, and the bounds between which we believe it, seconds. */
+/** The default heartbeat interval, and the bounds applied to the interval in SUBSCRIBED. */
 const HEARTBEAT_SECONDS = { usual: 15, least: 1, most: 300 };
 const MAX_REDIRECT_CHAIN = 3;
 
@@ -35,25 +35,27 @@ export interface Subscription {
   /** Ends the subscription. */
   readonly signal: AbortSignal;
   readonly limits: SubscribeLimits;
-  /** Base URL of the leader, when it has accepted. */
+  /** Called with the leader's base URL once it accepts the subscription. */
   readonly onOpen?: (base: string) => void;
-  /** Each event in order, heartbeats included; the next one waits until it is dealt with. */
+  /** Called and awaited for each event in order, including heartbeats. */
   readonly onEvent: (event: JsonObject) => void | Promise<void>;
-  /** After the events that arrived together. */
+  /** Called after each group of events that arrived together. */
   readonly onPause: () => void;
 }
 
-const AGAIN = "see that the master runs; it is asked again, and tasks stay as last seen";
+const AGAIN = "check that the Mesos master is running; tasks keep their last known state until the agent reconnects";
 
-/** Subscribes to a master's operator events and hands them on until the stream ends, which it always does by throwing:
- *  a NetError that tells why, `unavailable` for everything that another attempt may mend. */
+/**
+ * Delivers a master's operator events until the stream ends. Always ends by throwing a NetError, with the code
+ * `unavailable` if a retry may succeed.
+ */
 export async function subscribe(subscription: Subscription): Promise<never> {
   const { url, answer } = await open(subscription);
   subscription.onOpen?.(new URL(url).origin);
   const { clock } = subscription.caller;
   const silence = new AbortController();
   let allowedMs = subscription.limits.snapshotMs;
-  const onSilence = (): void => silence.abort(new Error(`nothing for ${allowedMs} ms`));
+  const onSilence = (): void => silence.abort(new Error(`no events for ${allowedMs} ms`));
   let cancel = clock.schedule(allowedMs, onSilence);
   const decoder = new RecordDecoder(subscription.limits.recordBytes);
   const takePiece = async (piece: Uint8Array): Promise<void> => {
@@ -75,7 +77,7 @@ export async function subscribe(subscription: Subscription): Promise<never> {
   } finally {
     cancel();
   }
-  const said = decoder.atBorder ? "the master ended the stream" : "the stream broke off inside a record";
+  const said = decoder.atBorder ? "the master ended the stream" : "the stream ended inside a record";
   throw new NetError("unavailable", { tried: `read the events of ${url}`, said, remedy: AGAIN });
 }
 
@@ -92,12 +94,14 @@ async function open({ caller, base, signal, limits }: Subscription): Promise<{ u
   throw new NetError("unavailable", {
     tried: `find the leading Mesos master from ${base}`,
     said: `more than ${MAX_REDIRECT_CHAIN} redirects, the last to ${url}`,
-    remedy: "name the masters themselves in mesos_master, not what stands before them",
+    remedy: "set mesos_master to the masters' own URLs instead of a proxy",
   });
 }
 
-/** Hands on pieces until the body ends. An end of `signal` counts at once, even if the body goes on waiting. Not by
- *  Promise.race with one promise for the signal: that promise would hold every piece until the stream ends. */
+/**
+ * Reads chunks until the body ends or `signal` aborts, even during a blocked read. Avoids Promise.race, because a
+ * long-lived abort promise would retain every chunk.
+ */
 async function readPieces(
   answer: HttpAnswer,
   signal: AbortSignal,
@@ -117,7 +121,7 @@ async function readPieces(
       await take(next.value);
     }
   } finally {
-    // A body whose connection is gone may never answer; nobody waits for it.
+    // Not awaited, because it may never settle on a dead connection.
     pieces.return?.()?.catch(() => {});
   }
 }
@@ -128,7 +132,7 @@ async function eventOf(record: Uint8Array, url: string): Promise<JsonObject> {
   try {
     return objectOf(await parseLargeJson(record));
   } catch (error) {
-    const remedy = "name a Mesos master in mesos_master: something else answers there";
+    const remedy = "set mesos_master to the URL of a Mesos master";
     throw new NetError("invalid", { tried: `read an event of ${url}`, said: messageOf(error), remedy, cause: error });
   }
 }

@@ -2,29 +2,30 @@ import { tryParseIp } from "../../lib/address.ts";
 import { parseZooKeeperUrl as parse, type ZooKeeperUrl } from "../../lib/zookeeper-url.ts";
 import { memberOf, textOf, wholeOf } from "../task-mesos-json.ts";
 
-/** Reads where Mesos masters elect their leader, `zk://[user:password@]host[:port],…/path`, the form of Mesos' `--zk` and
- *  `--master`; below the path are the candidates. Throws a NetError `invalid`, without repeating the password. */
+/**
+ * Parses a Mesos `--zk` or `--master` URL: `zk://[user:password@]host[:port],…/path`. Throws a NetError `invalid` that
+ * omits the password.
+ */
 export function parseZooKeeperUrl(text: string): ZooKeeperUrl {
   return parse(text, {
     tried: "read the ZooKeeper address of the Mesos masters",
-    remedy: "write zk://host1:2181,host2:2181/mesos, as the masters' --zk",
+    remedy: "use the value of the masters' --zk flag, such as zk://host1:2181,host2:2181/mesos",
     segment: /./,
     host: /^[\w.-]+$/,
   });
 }
 
-/** The znodes of masters among the children of their path, by sequence number. Mesos keeps other things there too
- *  (`log_replicas`). */
+/** Returns the master znodes in sequence order, ignoring other children such as `log_replicas`. */
 export function candidatesAmong(children: readonly string[]): string[] {
   return children.filter((name) => /^json\.info_\d{10}$/.test(name)).sort();
 }
 
-/** The znode of the leader, which has the smallest sequence number; undefined when no master is there. */
+/** Returns the leader's znode, which has the lowest sequence number, if any. */
 export function leadingCandidate(children: readonly string[]): string | undefined {
   return candidatesAmong(children)[0];
 }
 
-/** The base URL of a master by its MasterInfo in JSON; undefined when that names no address. */
+/** Returns the base URL from a JSON MasterInfo, or undefined if it has no address. */
 export function masterBase(info: unknown, scheme: "http" | "https"): string | undefined {
   const [, pidHost, pidPort] = /@\[?([^\]]+?)\]?:(\d+)$/.exec(textOf(memberOf(info, "pid")) ?? "") ?? [];
   const host = textOf(memberOf(info, "address", "ip")) ?? pidHost;
@@ -34,7 +35,7 @@ export function masterBase(info: unknown, scheme: "http" | "https"): string | un
   return `${scheme}://${ip.family === 6 ? `[${host}]` : host}:${port}`;
 }
 
-/** True when there are candidates, but only of Mesos before 0.24, which wrote no JSON. */
+/** Returns true if candidates exist but all predate Mesos 0.24, which introduced JSON znodes. */
 export function onlyOldCandidates(children: readonly string[]): boolean {
   const old = children.filter((name) => /^(info_)?\d{10}$/.test(name));
   return old.length > 0 && leadingCandidate(children) === undefined;

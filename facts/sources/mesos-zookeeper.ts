@@ -7,22 +7,21 @@ import { candidatesAmong, leadingCandidate, masterBase, onlyOldCandidates } from
 
 export interface ZooKeeperLeaderOptions {
   readonly place: ZooKeeperUrl;
-  /** Of the masters' HTTP servers. */
+  /** URL scheme of the masters' API. */
   readonly scheme: "http" | "https";
   readonly clock: Clock;
-  /** Told the base URLs of all masters, the leader's first, whenever they are others than before. */
+  /** Called with all masters' base URLs, leader first, whenever the list changes. */
   readonly onMasters?: (bases: readonly string[]) => void;
 }
 
-/** As long as the masters' own sessions (`--zk_session_timeout`), and the longest wait for an answer. */
+/** Session and request timeout. Matches the masters' `--zk_session_timeout`. */
 const SESSION_MS = 10_000;
-/** Time between looks without being told of a change, milliseconds, with and without a known leader. */
+/** Polling intervals with and without a known leader. */
 const POLL_INTERVAL_MS = { known: 20_000, unknown: 1_000 };
 /** How long {@link LeaderFinder.find} waits for a first leader, milliseconds. */
 const FIND_MS = 5_000;
 
-/** The leading master by the znodes that Mesos masters write. A leader stays known while ZooKeeper is away: the
- *  masters may well go on without it for us. */
+/** Finds the leading master in ZooKeeper. Keeps the last leader during an outage, since it may still be running. */
 export function zooKeeperLeader(options: ZooKeeperLeaderOptions): LeaderFinder {
   return new ZooKeeperLeader(options);
 }
@@ -31,13 +30,13 @@ class ZooKeeperLeader implements LeaderFinder {
   readonly #options: ZooKeeperLeaderOptions;
   /** Base URL of the leader. */
   #leader: string | undefined;
-  /** Base URLs of all masters, as they were last told. */
+  /** The last reported list of master URLs. */
   #masters = "";
   /** Why there is no leader. */
   #problem: Pick<NetError, "said" | "remedy"> = { said: "no connection yet", remedy: undefined };
   #changed: () => void = () => {};
   readonly #stopping = new AbortController();
-  /** Called when a leader is found, and at the end. */
+  /** Called when a leader is found. */
   readonly #waiting = new Set<() => void>();
   #isRunning = false;
 
@@ -67,7 +66,7 @@ class ZooKeeperLeader implements LeaderFinder {
     this.#stopping.abort();
   }
 
-  /** One session after the other: one that has ended can't be used again. */
+  /** Opens a new session whenever one ends, because sessions cannot be reused. */
   async #run(): Promise<void> {
     if (this.#isRunning) return;
     this.#isRunning = true;
@@ -76,7 +75,7 @@ class ZooKeeperLeader implements LeaderFinder {
     while (!signal.aborted) {
       try {
         const session = await ZooKeeperSession.open({ url, clock, sessionMs: SESSION_MS }, signal);
-        // Nobody waits for the end of it, which takes long when the server hangs.
+        // Closing is not awaited, because it is slow if the server hangs.
         await this.#follow(session, signal).finally(() => void session.close());
       } catch (error) {
         this.#problem = asNetError(error);
@@ -85,7 +84,7 @@ class ZooKeeperLeader implements LeaderFinder {
     }
   }
 
-  /** Looks whenever the masters may be others. Throws when the session has ended. */
+  /** Rereads the masters on each change or poll. Throws when the session ends. */
   async #follow(session: ZooKeeperSession, signal: AbortSignal): Promise<void> {
     const changes = new Set<() => void>();
     let isNew = false;
@@ -101,8 +100,7 @@ class ZooKeeperLeader implements LeaderFinder {
     }
   }
 
-  /** True when there is a leader now. Without one the last one stays in use: a subscription to it is better than
-   *  none. */
+  /** Returns true if a leader is registered. Otherwise the previous leader stays in use as a fallback. */
   async #look(session: ZooKeeperSession, onChange: () => void): Promise<boolean> {
     const { path } = this.#options.place;
     try {
@@ -127,7 +125,7 @@ class ZooKeeperLeader implements LeaderFinder {
     this.#options.onMasters?.(bases);
   }
 
-  /** Undefined for a master that went away meanwhile, or whose znode names no address. */
+  /** Returns undefined if the znode has disappeared or contains no address. */
   async #baseOf(session: ZooKeeperSession, znode: string): Promise<string | undefined> {
     const content = await session.read(znode);
     try {
@@ -145,7 +143,7 @@ class ZooKeeperLeader implements LeaderFinder {
     if (!isFirst) this.#changed();
   }
 
-  /** Until the time is over, `signal` or `stop` ends it, or somebody calls what is put into `wakes`. */
+  /** Sleeps until the timeout, an abort, `stop`, or a call to the function added to `wakes`. */
   async #pause(ms: number, signal: AbortSignal, wakes = new Set<() => void>()): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const wake = (): void => resolve();
@@ -163,8 +161,8 @@ class ZooKeeperLeader implements LeaderFinder {
 
 function whyNone(names: readonly string[]): string {
   const first = leadingCandidate(names);
-  if (first !== undefined) return `${first} names no address of a master`;
+  if (first !== undefined) return `znode ${first} contains no master address`;
   return onlyOldCandidates(names)
-    ? "only masters older than Mesos 0.24, whose znodes aren't JSON"
-    : "no master has registered there";
+    ? "all masters are older than Mesos 0.24 and do not write JSON znodes"
+    : "no master has registered at this path";
 }

@@ -1,21 +1,21 @@
 import type { NetError } from "../../lib/error.ts";
 
-/** As many problems as are remembered; the earliest goes first, and may be told again. */
+/** Maximum tracked problems. The oldest is evicted first and may then be reported again. */
 const LIMIT = 1024;
 
-/** Tells each problem once, until it reads differently or has been gone in between. */
+/** Reports each problem once, unless its message changes or it recurs after being resolved. */
 export class Problems {
   readonly #told = new Map<string, NetError>();
   readonly #tell: (error: NetError) => void;
   readonly #over: (rest: NetError | undefined) => void;
 
-  /** `over` is told when a problem is gone, with one that isn't, if there is any. */
+  /** The second callback runs when a problem is resolved and receives a remaining problem, if any. */
   constructor(tell: (error: NetError) => void, over: (rest: NetError | undefined) => void = () => {}) {
     this.#tell = tell;
     this.#over = over;
   }
 
-  /** `subject` is what the problem is about: there is one problem at a time with each. */
+  /** Records a problem. Each subject has at most one. */
   note(subject: string, error: NetError): void {
     if (this.#told.get(subject)?.message === error.message) return;
     const [first] = this.#told.keys();
@@ -28,7 +28,7 @@ export class Problems {
     if (this.#told.delete(subject)) this.#over([...this.#told.values()].at(-1));
   }
 
-  /** Notes the error, or that it is gone when there is none. */
+  /** Records the error, or clears the subject's problem if `error` is undefined. */
   set(subject: string, error: NetError | undefined): void {
     if (error === undefined) this.gone(subject);
     else this.note(subject, error);

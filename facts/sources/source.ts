@@ -2,74 +2,72 @@ import type { NetError } from "../../lib/error.ts";
 import type { LeadingMaster } from "../fact.ts";
 import { refOf, type Task, type TaskRef } from "../task.ts";
 
-/** What became different in a set of tasks. */
+/** Changes to a set of tasks. */
 export interface TaskDelta {
-  /** New tasks, and tasks that are no longer as they were. */
+  /** Added and modified tasks. */
   readonly put: readonly Task[];
   readonly removed: readonly TaskEnd[];
 }
 
 export interface TaskEnd extends TaskRef {
-  /** When it ended, as `Task.at`; absent when that isn't known. */
+  /** The end time, if known, in the same unit as `Task.at`. */
   readonly at?: number;
 }
 
-/** Where a source reports to. No call throws. */
+/** Receives a source's reports. Methods never throw. */
 export interface SourceSink {
-  /** The whole set of this source's tasks: what isn't in it is gone. Every source begins with this when it knows the
-   *  set, and does it again whenever it may have missed something. A set equal to the last one changes nothing. */
+  /**
+   * Replaces the source's entire task set; idempotent. Called once the set is first known, and again whenever the
+   * source may have missed a change.
+   */
   replace(tasks: readonly Task[]): void;
-  /** A change of the set. Parts of the first set may be told before it is replaced: a large one takes long. */
+  /** Applies changes. A large initial set may arrive in batches through this method before `replace`. */
   change(delta: TaskDelta): void;
-  /** Something went wrong. The tasks stay as last told and the source goes on by itself. The same problem is told once
-   *  until it changes or goes away. */
+  /** Reports a problem, once until it changes or is resolved. The source keeps its tasks and retries automatically. */
   problem(error: NetError): void;
-  /** What was told was all there is at this moment, as `Task.at`: for sources that look from time to time. */
+  /** Called by polling sources to confirm that the set was complete at `moment`, in the same unit as `Task.at`. */
   whole?(moment: number): void;
-  /** Something that went wrong is over; `rest` is what still is wrong, if anything. */
+  /** Reports that a problem is resolved. `rest` is a remaining problem, if any. */
   over?(rest: NetError | undefined): void;
 }
 
-/** The part of a node's claims (NodeVoice) that one source can answer for. */
+/** One source's contribution to the node's NodeAuthority. */
 export interface SourceVoice {
   readonly agents?: readonly string[];
   readonly masterSince?: number | undefined;
   readonly leading?: LeadingMaster | undefined;
 }
 
-/** A place where tasks are seen: the Mesos agent, the leading Mesos master, the Docker engine, a directory of files. */
+/** A task provider: a Mesos agent, the leading Mesos master, Docker or a directory of task files. */
 export interface Source {
   /** For messages and metrics: `docker`, `file`, `mesos-agent`, `mesos-master`. */
   readonly name: string;
-  /** Whose tasks the sink has been told completely, for the node's claim; sources without it claim nothing. */
+  /** Returns the task sets that were reported completely. A source without this method claims no authority. */
   voice?(): SourceVoice;
-  /** True while the source hears at once of every task of this agent. */
+  /** Returns true while the source receives immediate updates for all tasks of this agent. */
   knows?(agent: string): boolean;
-  /** Looks at once, for sources that look from time to time: somebody else tells of a later state. */
+  /** Requests an immediate poll, because another source has reported a newer state. */
   look?(): void;
-  /** Begins to report; once only. What fails is told to the sink, not thrown, and tried again. */
+  /** Starts the source. Call only once. Failures are reported to the sink and retried, never thrown. */
   start(sink: SourceSink): void;
-  /** Reports nothing more from the moment of the call; resolves when connections, watches and timers are closed. */
+  /** Stops reporting immediately. Resolves when connections, watches and timers are closed. */
   stop(): Promise<void>;
 }
 
 /** Tasks by `keyOfTask`. */
 export type TaskMap = ReadonlyMap<string, Task>;
 
-/** What leads from one set to the other. Pure; costs one pass over both. Tasks are equal when all their fields are,
- *  whatever the order in which an object's fields were set. */
+/** Computes the delta between two sets in linear time. Compares tasks by value, ignoring field order. */
 export function diffTasks(before: TaskMap, after: TaskMap): TaskDelta {
   const put = [...after].filter(([key, task]) => !sameTask(before.get(key), task)).map(([, task]) => task);
   const removed = [...before].filter(([key]) => !after.has(key)).map(([, task]) => refOf(task));
   return { put, removed };
 }
 
-/** True when a delta says nothing. */
 export function isEmptyDelta(delta: TaskDelta): boolean {
   return delta.put.length === 0 && delta.removed.length === 0;
 }
 
-/** True for two tasks of which nothing differs. */
 export function sameTask(a: Task | undefined, b: Task): boolean {
   return a === b || (a !== undefined && Bun.deepEquals(a, b, true));
 }

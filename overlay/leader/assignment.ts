@@ -5,7 +5,7 @@ import type { Assignment, Refusal } from "./types.ts";
 
 const NO_WISH = { allocateSubnet: false, mesosBridge: false, dockerBridge: false } as const;
 
-/** What the leader publishes of a node: its record, if it has one, and what it was refused. */
+/** Builds a node's assignment from its record, if any, and its rejected requests. */
 export function assignmentOf(
   node: string,
   record: NodeRecord | undefined,
@@ -34,10 +34,9 @@ export function assignmentOf(
 }
 
 /**
- * What of all assignments that a reader has ever got still counts, one for each node, sorted by node. For one node the
- * highest epoch wins; and an assignment is void as soon as one of a higher epoch gives any piece of it to another node.
- * So a deposed leader that goes on publishing changes nothing, and while a new one publishes, the nodes that it has not
- * come to yet stay reachable under the old one's word.
+ * Returns the valid assignment of each node, sorted by node. The highest epoch wins. An assignment is also invalid if a
+ * higher epoch gives any of its resources to another node. A deposed leader therefore has no effect, and nodes stay
+ * reachable while a new leader republishes.
  */
 export function currentAssignments(all: Iterable<Assignment>): Assignment[] {
   const newest = new Map<string, Assignment>();
@@ -57,7 +56,7 @@ export function currentAssignments(all: Iterable<Assignment>): Assignment[] {
     .sort((a, b) => (a.node < b.node ? -1 : 1));
 }
 
-/** Everything that only one node may have, as text. */
+/** Returns the assignment's exclusive resources as strings. */
 function piecesOf({ vtep, subnets }: Assignment): string[] {
   if (vtep === undefined) return [];
   const endpoint = { ip: vtep.ip.ip, ip6: vtep.ip6?.ip, mac: vtep.mac };

@@ -12,22 +12,23 @@ import {
   unreadable,
 } from "./stored.ts";
 
-/** Everything that has been handed out. */
 export interface Allocations {
-  /** Of the leadership that did it. */
+  /** The epoch of the leader that published the allocations. */
   readonly epoch: number;
   readonly network: OverlayNetwork;
   readonly records: readonly NodeRecord[];
 }
 
-/** The allocations as a file of their own, to read and keep. */
+/** Serializes allocations as a human-readable backup. */
 export function backupText({ epoch, network, records }: Allocations): string {
   const nodes = records.toSorted((a, b) => (a.id < b.id ? -1 : 1)).map(storedRecord);
   return `${JSON.stringify({ format: STORED_FORMAT, epoch, network: storedNetwork(network), nodes }, null, 2)}\n`;
 }
 
-/** Reads what {@link backupText} made. Throws a NetError: `invalid` for anything else, `unsupported` for a file of a
- *  newer release, `conflict` when two nodes hold the same. */
+/**
+ * Parses {@link backupText} output. Throws a NetError: `invalid` if malformed, `unsupported` for a newer format, or
+ * `conflict` for duplicate allocations.
+ */
 export function parseBackup(bytes: Uint8Array, source: string): Allocations {
   const { epoch, network, nodes } = parseStored(bytes, source);
   if (typeof epoch !== "number" || !Number.isSafeInteger(epoch) || epoch < 0 || !Array.isArray(nodes)) {
@@ -38,8 +39,9 @@ export function parseBackup(bytes: Uint8Array, source: string): Allocations {
   return allocations;
 }
 
-/** Puts allocations into a store that holds none. Throws a NetError `already-exists`, changing nothing, when it holds
- *  some. */
+/**
+ * Imports allocations into an empty store. Otherwise keeps the existing ones and throws a NetError `already-exists`.
+ */
 export async function restoreAllocations(
   store: LeaderStore,
   { epoch, network, records }: Allocations,
@@ -51,8 +53,8 @@ export async function restoreAllocations(
     if (term.stored.network !== undefined || present > 0) {
       throw new NetError("already-exists", {
         tried: "restore allocations",
-        said: `the store has some already, of ${present} nodes`,
-        remedy: "nothing was changed; if they are wrong, move the store away first",
+        said: `the store already has allocations for ${present} nodes`,
+        remedy: "to replace the allocations, move the existing store aside first; nothing was changed",
       });
     }
     const changes: Change[] = records.map((record) => ({ do: "put", record }));

@@ -7,35 +7,36 @@ import type { NodeRequest } from "./types.ts";
 
 export interface CampaignOptions extends Omit<LeaderOptions, "term"> {
   readonly store: LeaderStore;
-  /** Every node that is alive, asked at the start of a term. */
+  /** Returns all live nodes. Called at the start of each term. */
   readonly nodes: () => Iterable<NodeRequest>;
   readonly clock: Clock;
-  /** 0 ≤ number < 1, as Math.random. */
+  /** Returns a number in [0, 1). */
   readonly random: () => number;
 }
 
-/** A process that leads whenever it can. */
+/** This process's ongoing participation in leader election. */
 export interface Campaign {
-  /** The leader of the present term; undefined while another process leads or the store is away. */
+  /** Returns the local leader, or undefined if another process leads or the store is unavailable. */
   leader(): OverlayLeader | undefined;
-  /** Why this process could not lead when it last tried; undefined when nothing is wrong. */
+  /** Returns the error from the last attempt to lead, if any. */
   problem(): string | undefined;
-  /** Tells of a node that is new or says something else than before. Nothing is lost when this process does not lead:
-   *  the next term begins with all nodes. */
+  /** Registers a new or changed node. Followers can ignore this, because each term starts by registering all nodes. */
   observe(node: NodeRequest): void;
-  /** Another configuration, for this term and later ones. Rejects as {@link OverlayLeader.reconfigure} when this
-   *  process leads; otherwise it is put in force when its turn comes. */
+  /**
+   * Sets the configuration for this and later terms. On the leader, rejects like {@link OverlayLeader.reconfigure}. A
+   * follower applies the configuration once elected.
+   */
   reconfigure(network: OverlayNetwork): Promise<void>;
-  /** Gives leadership or candidacy up. */
+  /** Resigns or leaves the election. */
   stop(): Promise<void>;
 }
 
-/** A refused configuration is tried again this often: containers end, and nodes report what they run. */
+/** Retry interval for a rejected configuration, which can become valid as containers exit and nodes report. */
 const NETWORK_RETRY_MS = 5000;
 const FIRST_RETRY_MS = 500;
 const MAX_RETRY_MS = 15_000;
 
-/** Runs for leadership until stopped: term after term, with a pause that grows while terms fail at once. */
+/** Runs for leader until stopped, backing off after consecutive failures. */
 export function startCampaign(options: CampaignOptions): Campaign {
   return new Runner(options);
 }
@@ -70,7 +71,7 @@ class Runner implements Campaign {
 
   async reconfigure(network: OverlayNetwork): Promise<void> {
     await this.#leader?.reconfigure(network);
-    // Only what was accepted is wanted from now on: a refused change must not come true unasked, hours later.
+    // Keep only accepted changes, so that a rejected one cannot take effect unexpectedly hours later.
     this.#network = network;
   }
 
@@ -120,12 +121,12 @@ class Runner implements Campaign {
     }
   }
 
-  /** As long as `leader` leads, and one look at a time. */
+  /** Retries a rejected configuration, one attempt at a time, until the term ends. */
   #reviewNetwork(leader: OverlayLeader): void {
     this.#options.clock.schedule(NETWORK_RETRY_MS, () => {
       if (this.#leader !== leader) return;
       const attempt = leader.networkProblem === undefined ? Promise.resolve() : leader.reconfigure(this.#network);
-      // Whether it was refused again is in the leader's networkProblem.
+      // The leader records any new rejection in networkProblem.
       void attempt.catch(() => undefined).then(() => this.#reviewNetwork(leader));
     });
   }
@@ -135,8 +136,7 @@ class Runner implements Campaign {
     this.#options.log.error("can't lead the overlay", { problem: this.#problem });
   }
 
-  /** A random half to whole of a wait that doubles with each failure, so that candidates which failed together don't
-   *  retry together. */
+  /** Exponential backoff. Jitter shortens the delay by up to half, so that candidates do not retry in lockstep. */
   #pause(failures: number): Promise<void> {
     const { clock, random } = this.#options;
     const longest = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.max(0, failures - 1));

@@ -7,7 +7,7 @@ import type { Assignment, LeaderNetwork } from "./types.ts";
 export interface ClusterFacts {
   readonly networks: Iterable<LeaderNetwork>;
   readonly assignments: Iterable<Assignment>;
-  /** What a node itself says of its addresses, which is newer than the leader's word while masters are away. */
+  /** Returns a node's self-reported addresses, which stay current while the masters are down. */
   readonly addressesOf: (node: string) => NodeAddresses | undefined;
   /** VXLAN network identifier, UDP port, and MTU of bridges: settings of the node, as in the nodes file. */
   readonly vni: number;
@@ -21,9 +21,8 @@ export interface NodeAddresses {
 }
 
 /**
- * The cluster as the data plane takes it, from facts instead of the static nodes file; nodes are named by their ids.
- * Undefined before any leader has spoken. A disabled overlay is in it as long as any node has a subnet there, so that
- * its containers go on talking.
+ * Builds the data plane's Cluster from facts, using node IDs as names. Returns undefined until a leader has published.
+ * Includes a disabled overlay while any node has a subnet in it, so that its containers stay connected.
  */
 export function clusterOf(facts: ClusterFacts): Cluster | undefined {
   let newest: LeaderNetwork | undefined;
@@ -46,7 +45,7 @@ function overlaysInUse(network: OverlayNetwork, assignments: readonly Assignment
   return network.overlays.filter(({ enabled, name }) => enabled || held.has(name));
 }
 
-/** Two nodes can't be behind one address. The leader's word on whose it is comes before the nodes' own. */
+/** If two nodes claim one address, prefers the node that the leader recorded at that address. */
 function nodesOf(
   network: OverlayNetwork,
   assignments: readonly Assignment[],
@@ -73,7 +72,7 @@ function nodesOf(
   return [...byAddress.values()].map(({ node }) => node).sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Leaves out what an older leader gave from an overlay that has been replaced since. */
+/** Drops subnets that an earlier leader allocated from a range that has since been replaced. */
 function subnetsWithin(
   network: OverlayNetwork,
   subnets: ReadonlyMap<string, NodeSubnets>,

@@ -3,13 +3,15 @@ import type { NodeAddresses } from "./cluster-view.ts";
 
 const PREFIX = "dcos-";
 
-/** The id of a node that comes from DC/OS, which knows its nodes by their addresses. */
+/** Returns the ID for a node imported from DC/OS, which identifies nodes by address. */
 export function dcosNodeId(address: string): string {
   return `${PREFIX}${address}`;
 }
 
-/** Where a node with such an id is that has never said anything: it is still under DC/OS' own daemon, and its
- *  containers are reached there. Undefined for every other id. */
+/**
+ * Extracts the address from an imported node's ID, or returns undefined for other IDs. This keeps a node reachable
+ * while it still runs the DC/OS daemon and publishes no facts.
+ */
 export function dcosNodeAddress(id: string): NodeAddresses | undefined {
   const address = id.startsWith(PREFIX) ? tryParseIp(id.slice(PREFIX.length)) : undefined;
   return address?.family === 4 ? { address, address6: undefined } : undefined;

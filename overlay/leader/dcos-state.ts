@@ -9,15 +9,17 @@ import { type NodeRecord, registryOf } from "./registry.ts";
 const MAX_NODES = 65_536;
 const MAX_OVERLAYS = 1000;
 
-/** What a master of DC/OS has handed out. */
+/** The allocations made by a DC/OS master. */
 export interface DcosAllocations {
   readonly network: OverlayNetwork;
   /** One for each node, with the id {@link dcosNodeId}. */
   readonly records: readonly NodeRecord[];
 }
 
-/** Reads the body of DC/OS' `/overlay-master/state`. Throws a NetError `invalid` with every problem and the key it is
- *  in, `conflict` when two nodes have the same address or subnet. */
+/**
+ * Parses the DC/OS `/overlay-master/state` response. Throws a NetError `invalid` that lists all invalid keys, or
+ * `conflict` if two nodes share an address or subnet.
+ */
 export function parseDcosState(value: unknown, source: string): DcosAllocations {
   if (!isObject(value)) throw refusal(source, [{ message: "must be an object with network and agents" }]);
   const network = parseOverlayNetwork(value["network"], `network in ${source}`);
@@ -34,10 +36,10 @@ function recordOf(agent: Section): NodeRecord | undefined {
   const address = agent.ip("ip", 4);
   const overlays = agent.sections("overlays", MAX_OVERLAYS) ?? [];
   const [first] = overlays;
-  // A node that got nothing has nothing to keep.
+  // Skip nodes without allocations.
   if (address === undefined || first === undefined) return undefined;
   const vxlan = first.section("backend")?.section("vxlan");
-  if (vxlan === undefined) return first.problem("backend", "must have the tunnel endpoint, vxlan");
+  if (vxlan === undefined) return first.problem("backend", "must have a vxlan key with the tunnel endpoint");
   const ip = endpoint(vxlan, "vtep_ip");
   const mac = vxlan.text("vtep_mac")?.toLowerCase();
   if (ip === undefined || mac === undefined || !/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/.test(mac)) {

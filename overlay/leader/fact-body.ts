@@ -4,16 +4,16 @@ import type { NodeSubnets, Overlay, OverlayRange } from "../cluster.ts";
 import type { OverlayNetwork } from "./network.ts";
 import type { Assignment, LeaderNetwork, Refusal } from "./types.ts";
 
-/** Settings of the tunnel that are the same on all nodes and not the leader's. */
+/** Cluster-wide tunnel settings that are not part of the overlay definition. */
 export interface Tunnel {
   readonly vni: number;
   readonly port: number;
 }
 
 /**
- * An assignment as the body of a fact that gossip carries. Each has all overlays with their ranges, so that a node
- * needs only its own to know the configuration. A node that was refused as a whole learns why. Undefined when another
- * one has its address now.
+ * Converts an assignment to a fact body. The body includes all overlay ranges, so a node can derive the configuration
+ * from its own assignment. A rejected node receives the reason. Returns undefined if another node has taken its
+ * address.
  */
 export function assignmentBody(
   assignment: Assignment,
@@ -40,8 +40,9 @@ export function assignmentBody(
   };
 }
 
-/** The assignment in a fact's body, which the facts' codec has checked. What only the leader knows is left open: the
- *  addresses come from the node's own fact. */
+/**
+ * Converts a validated fact body to an assignment. Leaves the underlay addresses unset; the node fact supplies them.
+ */
 export function assignmentOfBody({ node, epoch, vtep, overlays }: AssignmentBody): Assignment {
   const subnets = new Map<string, NodeSubnets>();
   for (const { name, subnet, subnet6 } of overlays) {
@@ -64,7 +65,7 @@ export function assignmentOfBody({ node, epoch, vtep, overlays }: AssignmentBody
   };
 }
 
-/** The configuration as a node knows it from its own assignment; undefined when the node was refused as a whole. */
+/** Derives the configuration from an assignment. Returns undefined if the node was rejected. */
 export function networkOfBody({ epoch, vtep, overlays }: AssignmentBody): LeaderNetwork | undefined {
   if (vtep === undefined) return undefined;
   const ip6 = prefixOf(vtep.ip6);

@@ -21,19 +21,17 @@ const MAX_FILE = 64 << 20;
 const EMPTY: StoredState = { network: undefined, records: [] };
 
 /**
- * A store in one file, for clusters with a single leader: the one process that holds the lock beside the file. Each
- * commit replaces the file in one step and is over when the disk has it, so that a crash or a power cut leaves the old
- * content or the new, and nothing that was published is lost.
- *
- * The file is two lines: a header `{"format": 1, "checksum": …}` and the state; the checksum is over the second line.
- * The epoch in it grows with each term.
+ * Creates a single-master store. The process that holds the lock file is the leader. Each commit replaces the file
+ * atomically and syncs it to disk, so published allocations survive a crash or power loss.
+ * The first line is `{"format": 1, "checksum": …}`. The checksum covers the second line, which holds the state and an
+ * epoch that increases with each term.
  */
 export function fileStore(files: Files, path: string): LeaderStore {
   return {
     async lead(signal, _onWaiting, above = () => 0) {
       signal.throwIfAborted();
       const slash = path.lastIndexOf("/");
-      // For the lock.
+      // The lock file needs the directory.
       if (slash > 0) files.makeDirectory(path.slice(0, slash), 0o700);
       const lock = takeLock(files, path);
       try {
@@ -67,9 +65,9 @@ class FileTerm implements Term {
   readonly #lock: FileLock;
   readonly #lose: (reason: NetError) => void;
   #state: StoredState;
-  /** The last write, which the lock must outlive: it would undo what the next leader stores. */
+  /** The pending write. Hold the lock until it finishes, or it could overwrite the next leader's data. */
   #writing: Promise<void> = Promise.resolve();
-  /** What tells the file as we wrote it from another. */
+  /** File metadata after the last write, used to detect replacement. */
   #mark = "";
   #over = false;
 
@@ -86,16 +84,16 @@ class FileTerm implements Term {
     this.#state = before.state;
   }
 
-  /** Makes the epoch this term's own. */
+  /** Persists this term's epoch. */
   begin(): Promise<void> {
     return this.#write(this.#state);
   }
 
   async commit(changes: readonly Change[]): Promise<void> {
     try {
-      if (this.#over) throw foreign(this.#path, "this leadership has ended");
+      if (this.#over) throw foreign(this.#path, "this leadership term has ended");
       if (markOf(this.#files.stat(this.#path)) !== this.#mark) {
-        throw foreign(this.#path, "another process has replaced it");
+        throw foreign(this.#path, "another process has replaced the file");
       }
       const next = withChanges(this.#state, changes);
       await this.#write(next);
@@ -107,7 +105,7 @@ class FileTerm implements Term {
   }
 
   async resign(): Promise<void> {
-    await this.#end(foreign(this.#path, "leadership was given up"));
+    await this.#end(foreign(this.#path, "the leader resigned"));
   }
 
   async #write(state: StoredState): Promise<void> {
@@ -131,9 +129,9 @@ function takeLock(files: Files, path: string): FileLock {
   } catch (error) {
     if (!(error instanceof NetError) || error.code !== "busy") throw error;
     throw new NetError("busy", {
-      tried: `lead with the store ${path}`,
-      said: "another process leads with it",
-      remedy: "one process is enough; this one takes over when that one ends",
+      tried: `lock the allocation store ${path}`,
+      said: "another process holds the lock",
+      remedy: "run only one process per store; this process takes over when the other exits",
       cause: error,
     });
   }
@@ -153,10 +151,10 @@ function readContent(files: Files, path: string): Content {
   const bytes = files.read(path, MAX_FILE);
   if (bytes === undefined) return { epoch: 0, state: EMPTY };
   const newline = bytes.indexOf(10);
-  if (newline < 0) throw unreadable(path, "it ends within its first line");
+  if (newline < 0) throw unreadable(path, "the file is truncated within its first line");
   const header = parseStored(bytes.subarray(0, newline), path);
   const body = new TextDecoder().decode(bytes.subarray(newline + 1)).trimEnd();
-  if (header["checksum"] !== checksum(body)) throw unreadable(path, "its checksum does not fit its content");
+  if (header["checksum"] !== checksum(body)) throw unreadable(path, "the checksum does not match the content");
   const { epoch, network, nodes } = JSON.parse(body);
   if (!Number.isSafeInteger(epoch) || epoch < 1 || !Array.isArray(nodes))
     throw unreadable(path, "epoch or nodes missing");
@@ -169,6 +167,6 @@ function markOf(stat: FileStat | undefined): string {
 }
 
 function foreign(path: string, said: string): NetError {
-  const remedy = "the stored state is read again with the next leadership";
+  const remedy = "wait for the next leadership term, which reloads the store";
   return new NetError("conflict", { tried: `store allocations in ${path}`, said, remedy });
 }

@@ -4,8 +4,10 @@ import { type Draft, freeAddress, holdingsOf, type Registry } from "./registry.t
 
 const NAMES_SHOWN = 10;
 
-/** Frees everything that a node holds. Unknown nodes are ignored, as the reference does. Whether the node may be
- *  forgotten is the caller's question: see {@link decideDelete}. */
+/**
+ * Releases a node's allocations. Ignores unknown nodes, as DC/OS does. The caller must check that removal is safe; see
+ * {@link decideDelete}.
+ */
 export function forget(draft: Draft, id: string): void {
   draft.refusals.delete(id);
   const record = draft.records.get(id);
@@ -20,17 +22,15 @@ export function forget(draft: Draft, id: string): void {
   draft.changes.push({ do: "remove", id });
 }
 
-/** The answer to `POST /overlay-master/agents/delete`: which nodes to forget, after which the answer is 200 with the
- *  master's state; or the status and sentence of the refusal. */
+/** The outcome of `POST /overlay-master/agents/delete`: the nodes to forget before returning 200, or an error. */
 export type DeleteDecision =
   | { readonly forget: readonly string[] }
   | { readonly status: 409 | 503; readonly message: string };
 
 /**
- * Selects the nodes to forget. As in the reference, the entries of `agents` are IPv4 addresses of nodes,
- * unknown ones are ignored, and until the stored state is there (`registry` undefined, or this is not the leading
- * master) the answer is 503. Unlike it, a node that may be alive is never forgotten: its containers would go on using
- * addresses that belong to another node by then. One such node refuses the whole request, and nothing is done.
+ * Selects the nodes to forget. As in DC/OS, `agents` lists IPv4 addresses, unknown ones are ignored, and the status is
+ * 503 unless this master leads and has loaded the store. Unlike DC/OS, the whole request fails if any node may be
+ * alive, because its containers would keep using reallocated addresses.
  */
 export function decideDelete(
   registry: Registry | undefined,
@@ -38,14 +38,17 @@ export function decideDelete(
   isAlive: (id: string) => boolean,
 ): DeleteDecision {
   if (registry === undefined) {
-    return { status: 503, message: "allocations are not loaded, or another master leads: ask the leading master" };
+    return {
+      status: 503,
+      message: "allocations are not loaded, or this master is not the leader: send the request to the leading master",
+    };
   }
   const addresses = new Set(agents);
   const ids = [...registry.records.values()]
     .filter(({ address }) => addresses.has(formatIp(address)))
     .map(({ id }) => id);
   const alive = ids.filter((id) => isAlive(id));
-  // A dead node whose address another one took over can be meant, so the owner of the address then doesn't matter.
+  // If a live node has taken over a dead node's address, the request refers to the dead node.
   const meant = ids.filter((id) => !isAlive(id));
   const hit = new Set(meant.map((id) => addressOf(registry, id)));
   const refused = alive.filter((id) => !hit.has(addressOf(registry, id)));
@@ -57,7 +60,7 @@ function aliveMessage(registry: Registry, ids: readonly string[]): string {
   const shown = ids.slice(0, NAMES_SHOWN).map((id) => `${addressOf(registry, id)} (${id})`);
   const more = ids.length > shown.length ? ` and ${ids.length - shown.length} more` : "";
   const nodes = `${shown.join(", ")}${more}`;
-  return `alive: ${nodes}. Stop the agent there and wait until it is seen as gone; nothing was deleted`;
+  return `alive: ${nodes}. Stop the agent on these nodes and wait until they are unreachable; nothing was deleted`;
 }
 
 function addressOf(registry: Registry, id: string): string {

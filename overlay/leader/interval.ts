@@ -1,6 +1,7 @@
-/** Which numbers of a pool are taken, as ascending ranges `[first, end)` that neither overlap nor touch. Because the
- *  lowest free number is always handed out, there are few ranges however many numbers are taken, and the size of the
- *  pool (2^64 for IPv6) costs nothing. Immutable: a change gives a new list. */
+/**
+ * The allocated numbers of a pool, as an immutable sorted list of disjoint, non-adjacent ranges `[first, end)`.
+ * Allocating the lowest free number keeps the list short, regardless of pool size (2^64 for IPv6).
+ */
 export type TakenNumbers = readonly Range[];
 
 interface Range {
@@ -9,21 +10,23 @@ interface Range {
   readonly end: bigint;
 }
 
-/** The lowest number from `least` to `most` that is not taken, in constant time; undefined when all are. Nothing
- *  below `least` may be taken. */
+/**
+ * Returns the lowest free number within the bounds, if any, in constant time. No number below the lower bound may be
+ * allocated.
+ */
 export function lowestFree(taken: TakenNumbers, least: bigint, most: bigint): bigint | undefined {
   const head = taken[0];
   const free = head === undefined || head.first > least ? least : head.end;
   return free <= most ? free : undefined;
 }
 
-/** True when `number` is taken; by bisection. */
+/** Uses binary search. */
 export function isTaken(taken: TakenNumbers, number: bigint): boolean {
   const range = taken[lastStartingAtOrBelow(taken, number)];
   return range !== undefined && number < range.end;
 }
 
-/** The list with `number` taken too. Throws when it is taken already: handing something out twice is our own mistake. */
+/** Returns the list with `number` added. Throws on double allocation, which indicates a bug. */
 export function take(taken: TakenNumbers, number: bigint): TakenNumbers {
   const position = lastStartingAtOrBelow(taken, number);
   const before = taken[position];
@@ -51,7 +54,6 @@ export function release(taken: TakenNumbers, number: bigint): TakenNumbers {
   return taken.toSpliced(position, 1, ...rest);
 }
 
-/** How many numbers are taken. */
 export function countTaken(taken: TakenNumbers): bigint {
   return taken.reduce((sum, { first, end }) => sum + end - first, 0n);
 }

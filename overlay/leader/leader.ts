@@ -9,9 +9,9 @@ import { type Change, type Draft, draftOf, type Registry, registryOf } from "./r
 import type { Term } from "./store.ts";
 import { type Assignment, isNodeId, type LeaderNetwork, type NodeRequest } from "./types.ts";
 
-/** What a leader tells the cluster. All of it is stored. */
+/** An update for the cluster, published after its allocations are stored. */
 export interface Publication {
-  /** New or changed; of the leader's epoch. */
+  /** New or changed assignments in the leader's epoch. */
   readonly assignments: readonly Assignment[];
   /** Nodes that have been forgotten. */
   readonly withdrawn: readonly string[];
@@ -21,7 +21,7 @@ export interface Publication {
 
 export interface LeaderOptions {
   readonly term: Term;
-  /** Configuration that should be in force. */
+  /** The desired configuration. */
   readonly network: OverlayNetwork;
   readonly live: LiveNodes;
   readonly containers: ContainerCount;
@@ -30,10 +30,10 @@ export interface LeaderOptions {
   readonly log: Log;
 }
 
-/** Operations of one store write: bounds its size, and how long the first of a crowd waits. */
+/** Maximum operations per commit. Bounds write size and latency. */
 const MAX_BATCH = 256;
 
-/** Requests that may wait: more than a cluster has nodes. */
+/** Maximum queued requests. Larger than any cluster's node count. */
 const MAX_QUEUE = 65_536;
 
 interface Operation {
@@ -43,9 +43,9 @@ interface Operation {
 }
 
 /**
- * One term of leadership: takes requests in order, computes what they change, stores that, and only then makes it count
- * and publishes it. A request that is refused changes nothing. When the store fails, what it holds is unknown: the
- * leader takes back what it computed, refuses everything from then on, and the next term begins with what is stored.
+ * Serves one leadership term. Processes requests in order and stores the changes before applying and publishing them. A
+ * rejected request changes nothing. After a store failure, the stored state is unknown, so the leader discards its
+ * draft and rejects all further requests. The next term reloads the store.
  */
 export class OverlayLeader {
   readonly #options: LeaderOptions;
@@ -53,12 +53,11 @@ export class OverlayLeader {
   #registry: Registry;
   #pump: Promise<void> | undefined;
   #over: NetError | undefined;
-  /** Breaks off the wait for the store. */
+  /** Aborts the wait for a commit. */
   #interrupt: (reason: NetError) => void = () => undefined;
-  /** Why the wanted configuration is not the one in force. */
   #networkProblem: string | undefined;
 
-  /** Throws a NetError `conflict` when the stored state contradicts itself. */
+  /** Throws a NetError `conflict` if the stored state is inconsistent. */
   constructor(options: LeaderOptions) {
     const { term, network } = options;
     this.#options = options;
@@ -73,18 +72,19 @@ export class OverlayLeader {
     return this.#options.term.epoch;
   }
 
-  /** What is stored and in force. */
+  /** The committed state. */
   get registry(): Registry {
     return this.#registry;
   }
 
-  /** Why the wanted configuration was refused; undefined when it is in force. */
+  /** The reason the desired configuration was rejected, if it was. */
   get networkProblem(): string | undefined {
     return this.#networkProblem;
   }
 
-  /** Brings the wanted configuration into force if it can be, then publishes everything under the new epoch. Rejects
-   *  when the store fails. */
+  /**
+   * Applies the desired configuration if possible, then republishes under the new epoch. Rejects if the store fails.
+   */
   async start(): Promise<void> {
     const { term, network, log } = this.#options;
     const unchanged = term.stored.network !== undefined && Bun.deepEquals(term.stored.network, network);
@@ -97,14 +97,16 @@ export class OverlayLeader {
     this.#publishAll();
   }
 
-  /** Allocates what the node asks for and lacks. Resolves when that is stored and published, also when the node was
-   *  refused something. Rejects with NetError `invalid` when its id can't be one. */
+  /**
+   * Allocates the node's missing resources. Resolves once the result is stored and published, even if part of the
+   * request was denied. Rejects with a NetError `invalid` for a malformed ID.
+   */
   register(node: NodeRequest): Promise<void> {
     if (!isNodeId(node.id)) return Promise.reject(badId(node.id));
     return this.#ask((draft) => register(draft, node, this.#options.live));
   }
 
-  /** Frees what these nodes hold. Rejects with NetError `busy`, freeing nothing, when one of them is alive. */
+  /** Releases the nodes' allocations. If any node is alive, releases nothing and rejects with a NetError `busy`. */
   forget(ids: readonly string[]): Promise<void> {
     return this.#ask((draft) => {
       const alive = ids.filter((id) => this.#options.live(id) !== undefined);
@@ -114,8 +116,10 @@ export class OverlayLeader {
     });
   }
 
-  /** Puts another configuration in force. Rejects with NetError `conflict`, changing nothing, when containers or
-   *  allocations stand against it. */
+  /**
+   * Applies a configuration. If containers or allocations prevent that, changes nothing and rejects with a NetError
+   * `conflict`.
+   */
   async reconfigure(network: OverlayNetwork): Promise<void> {
     try {
       await this.#ask((draft) => {
@@ -134,7 +138,7 @@ export class OverlayLeader {
     if (this.#over !== undefined) reject(this.#over);
     else if (this.#queue.length >= MAX_QUEUE) reject(tooMany());
     else this.#queue.push({ apply, done: resolve, failed: reject });
-    // The pump starts in a later turn, so that requests which come together are stored together.
+    // Defer processing so that simultaneous requests share one commit.
     this.#pump ??= Promise.resolve().then(() => this.#work());
     return promise;
   }
@@ -144,8 +148,7 @@ export class OverlayLeader {
     this.#pump = undefined;
   }
 
-  /** One batch: compute, store, make it count, publish. In this order, and nothing of the later when the earlier
-   *  failed. */
+  /** Computes, stores, applies and publishes one batch, stopping at the first failed stage. */
   async #step(batch: readonly Operation[]): Promise<void> {
     const draft = draftOf(this.#registry);
     const accepted = batch.filter((operation) => attempt(draft, operation));
@@ -163,7 +166,7 @@ export class OverlayLeader {
     for (const { done } of accepted) done();
   }
 
-  /** Rejects as soon as the term is lost, also when the store never answers. */
+  /** Rejects as soon as the term is lost, even if the store never responds. */
   async #store(changes: readonly Change[]): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.#interrupt = reject;
@@ -207,7 +210,7 @@ export class OverlayLeader {
     return [assignmentOf(id, record, refused, network, this.epoch)];
   }
 
-  /** Whoever was refused may have its wish now. */
+  /** Retries rejected nodes, since resources may now be free. */
   #retryRefused(draft: Draft): void {
     this.#registerAll(draft, [...draft.refusals.keys()]);
   }
@@ -231,7 +234,7 @@ export class OverlayLeader {
   }
 }
 
-/** Runs one request on the draft. A refused one leaves the draft as it was, and is out of the batch. */
+/** Applies one request to the draft. Returns false if it was rejected, which leaves the draft unchanged. */
 function attempt(draft: Draft, { apply, failed }: Operation): boolean {
   try {
     apply(draft);
@@ -246,25 +249,25 @@ function aliveError(ids: readonly string[]): NetError {
   const more = ids.length > 10 ? ` and ${ids.length - 10} more` : "";
   return new NetError("busy", {
     tried: "forget nodes",
-    said: `${ids.slice(0, 10).join(", ")}${more} may be alive, and would go on using their addresses`,
-    remedy: "stop the agent there and wait until it is seen as gone; nothing was forgotten",
+    said: `${ids.slice(0, 10).join(", ")}${more} may be alive and still using their addresses`,
+    remedy: "stop the agent on these nodes and wait until they are unreachable; no node was removed",
   });
 }
 
-/** The id becomes part of a path in the store, so this is no formality. */
+/** IDs must be validated because they become part of a store path. */
 function badId(id: string): NetError {
   return new NetError("invalid", {
     tried: `register node ${JSON.stringify(id.slice(0, 140))}`,
-    said: "an id has 1 to 128 letters, digits, '_', '.', '-', the first a letter or digit",
+    said: "a node ID must have 1 to 128 letters, digits, '_', '.' or '-' and start with a letter or digit",
     remedy: "correct the node's id file",
   });
 }
 
 function tooMany(): NetError {
   return new NetError("busy", {
-    tried: "take a request of the overlay leader",
-    said: `${MAX_QUEUE} are waiting for the store`,
-    remedy: "it is made again by itself; see why the store is slow",
+    tried: "queue a request for the overlay leader",
+    said: `${MAX_QUEUE} requests are waiting for the store`,
+    remedy: "check why the store is slow; the request is retried automatically",
   });
 }
 

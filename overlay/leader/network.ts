@@ -6,13 +6,13 @@ import { overlaySpaces, readOui, readOverlays, readPool } from "../network-keys.
 import { type ObjectFile, type Problem, readObject, refusal, Section } from "../section.ts";
 import { overlapProblems } from "../subnet.ts";
 
-/** The leader's configuration: what DC/OS calls `dcos_overlay_network`. */
+/** The leader's configuration, called `dcos_overlay_network` in DC/OS. */
 export interface OverlayNetwork {
   readonly vtepSubnet: Prefix;
   readonly vtepSubnet6: Prefix | undefined;
-  /** Vendor part of the tunnel endpoints' hardware addresses, lower case: `70:b3:d5`. */
+  /** Lowercase OUI of the tunnel endpoints' MAC addresses, such as `70:b3:d5`. */
   readonly macOui: string;
-  /** MTU of the tunnel device, bytes; as the overlay's when undefined. */
+  /** MTU of the tunnel device in bytes. Defaults to the overlay MTU. */
   readonly vtepMtu: number | undefined;
   /** In the order of the configuration. */
   readonly overlays: readonly Overlay[];
@@ -20,7 +20,7 @@ export interface OverlayNetwork {
 
 const NETWORK_KEYS = ["vtep_subnet", "vtep_subnet6", "vtep_mac_oui", "vtep_mtu", "overlays"] as const;
 
-/** What DC/OS installs when its operator says nothing. */
+/** The DC/OS defaults. */
 export const DEFAULT_NETWORK = {
   vtep_subnet: "44.128.0.0/20",
   vtep_subnet6: "fd01:a::/64",
@@ -32,12 +32,10 @@ export const DEFAULT_NETWORK = {
 } as const;
 
 /**
- * Checks the parsed JSON or YAML of a `dcos_overlay_network`. Beyond what the reference checks, every key must be
- * known, ranges must hold at least one node's subnet of usable size, names must be safe as file and device names, no
- * range may overlap another one or the tunnel endpoints', and IPv6 overlays need `vtep_subnet6`, or no node could be
- * reached in them.
- *
- * Throws a NetError `invalid` with every problem and the key it is in; `source` says where the value came from.
+ * Validates a parsed `dcos_overlay_network`. In addition to the DC/OS checks, it rejects unknown keys, ranges too small
+ * for one usable subnet, names unsafe for files or devices, overlapping ranges, and IPv6 overlays without
+ * `vtep_subnet6`, which would be unreachable.
+ * Throws a NetError `invalid` that names `source` and lists all invalid keys.
  */
 export function parseOverlayNetwork(
   value: unknown,
@@ -56,7 +54,7 @@ export function parseOverlayNetwork(
   const vtepMtu = section.integer("vtep_mtu", MIN_MTU, MAX_MTU);
   const definitions = readOverlays(section) ?? [];
   if (Array.isArray(value["overlays"]) && value["overlays"].length === 0) {
-    section.problem("overlays", "must list at least one overlay; to take one out of use give it enabled: false");
+    section.problem("overlays", "must list at least one overlay; to disable an overlay, set enabled: false");
   }
   const overlays = definitions.map(({ overlay }) => overlay);
   const spaces = overlaySpaces(definitions);
@@ -68,7 +66,7 @@ export function parseOverlayNetwork(
   return { vtepSubnet, vtepSubnet6, macOui, vtepMtu, overlays };
 }
 
-/** Reads the content of a configuration file. Throws as {@link parseOverlayNetwork}, with places. */
+/** Parses a configuration file. Throws like {@link parseOverlayNetwork}, adding line and column numbers. */
 export function parseOverlayNetworkText(content: Uint8Array | string, source: string): OverlayNetwork {
   const file = readObject(content, source);
   return parseOverlayNetwork(file.values, source, file);

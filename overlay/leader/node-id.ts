@@ -4,9 +4,8 @@ import type { Files } from "../../lib/files.ts";
 import { isNodeId } from "./types.ts";
 
 /**
- * The id of this node, kept in the file `path`; made with `fresh` (a UUID) when there is none yet, and on the disk when
- * this resolves. By it the leader recognises the node after its address or host name has changed, so the file must
- * outlive reboots. Rejects as {@link storedNodeId}.
+ * Loads the node ID from `path`, or generates a UUID with `fresh` and stores it durably. The file must survive reboots:
+ * the leader uses the ID to recognize the node after an address or hostname change. Fails like {@link storedNodeId}.
  */
 export async function nodeId(files: Files, path: string, fresh: () => string): Promise<string> {
   const stored = storedNodeId(files, path);
@@ -16,8 +15,10 @@ export async function nodeId(files: Files, path: string, fresh: () => string): P
   return id;
 }
 
-/** The id in the file; undefined when there is no file. Throws a NetError `invalid` for a file that holds no id: making a
- *  new one unasked would give the node a second allocation. */
+/**
+ * Returns the stored ID, or undefined if the file is missing. Throws a NetError `invalid` for malformed content,
+ * because silently generating a new ID would give the node a second allocation.
+ */
 export function storedNodeId(files: Files, path: string): string | undefined {
   const bytes = files.read(path, 1024);
   if (bytes === undefined) return undefined;
@@ -25,7 +26,7 @@ export function storedNodeId(files: Files, path: string): string | undefined {
   if (isNodeId(id)) return id;
   throw new NetError("invalid", {
     tried: `read this node's id from ${path}`,
-    said: "it holds no id",
-    remedy: "write the id there that the overlay's state shows for this node, or remove the file to join as a new node",
+    said: "the file contains no valid node ID",
+    remedy: "write this node's ID from the overlay state to the file, or remove the file to join as a new node",
   });
 }

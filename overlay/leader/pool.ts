@@ -4,21 +4,22 @@ import { blockCount, rangeOf } from "../subnet.ts";
 import { countTaken, isTaken, lowestFree, release, type TakenNumbers, take } from "./interval.ts";
 import type { OverlayNetwork } from "./network.ts";
 
-/** Something handed out to nodes, one piece each: tunnel endpoint addresses, or the subnets of an overlay. Pieces are
- *  numbered from the start of the space; the lowest free one is handed out, as the reference does. Immutable. */
+/**
+ * An immutable pool of blocks: tunnel endpoint addresses or overlay subnets. Blocks are numbered from the start of the
+ * range, and each node gets the lowest free one, as in DC/OS.
+ */
 export interface Pool {
   /** Names the pool in the configuration: `vtep_subnet`, `overlay dcos subnet`. */
   readonly key: string;
   readonly space: Prefix;
-  /** Prefix length of a piece; that of one address for endpoints. */
+  /** Prefix length of a block. Endpoints use /32 or /128. */
   readonly length: number;
-  /** Lowest and highest number that may be handed out. */
+  /** The lowest and highest allocatable block numbers. */
   readonly least: bigint;
   readonly most: bigint;
   readonly taken: TakenNumbers;
 }
 
-/** How full a pool is. */
 export interface PoolUsage {
   readonly key: string;
   readonly space: string;
@@ -26,7 +27,7 @@ export interface PoolUsage {
   readonly used: bigint;
 }
 
-/** A pool by the family and, for subnets, the overlay. */
+/** Returns the key of an overlay's subnet pool, or of the endpoint pool if `overlay` is omitted. */
 export function poolKey(family: Family, overlay?: string): string {
   const suffix = family === 6 ? "6" : "";
   return overlay === undefined ? `vtep_subnet${suffix}` : `overlay ${overlay} subnet${suffix}`;
@@ -42,31 +43,31 @@ export function emptyPools(network: OverlayNetwork): Map<string, Pool> {
   return new Map(pools.map((pool) => [pool.key, pool]));
 }
 
-/** The piece with the lowest free number and the pool without it; undefined when the pool is exhausted. */
+/** Allocates the lowest free block and returns it with the updated pool. Returns undefined if the pool is exhausted. */
 export function handOut(pool: Pool): { readonly piece: Prefix; readonly rest: Pool } | undefined {
   const number = lowestFree(pool.taken, pool.least, pool.most);
   if (number === undefined) return undefined;
   return { piece: pieceOf(pool, number), rest: { ...pool, taken: take(pool.taken, number) } };
 }
 
-/** Why `piece` can't be one of this pool's; undefined when it can, taken or not. */
+/** Returns an error message if `piece` is not a valid block of this pool. */
 export function misfit(pool: Pool, piece: Prefix): string | undefined {
   const number = numberOf(pool, piece);
   if (number !== undefined && number >= pool.least && number <= pool.most) return undefined;
-  return `${formatPrefix(piece)} is no piece /${pool.length} of ${formatPrefix(pool.space)}`;
+  return `${formatPrefix(piece)} is not an allocatable /${pool.length} in ${formatPrefix(pool.space)}`;
 }
 
-/** The pool without `piece`; undefined when it is no piece of the pool, or taken. */
+/** Returns the pool with `piece` allocated, or undefined if that block is invalid or in use. */
 export function reserve(pool: Pool, piece: Prefix): Pool | undefined {
   const number = numberOf(pool, piece);
   if (number === undefined || misfit(pool, piece) !== undefined || isTaken(pool.taken, number)) return undefined;
   return { ...pool, taken: take(pool.taken, number) };
 }
 
-/** The pool with `piece` free again. Throws when it was not taken: that is our own mistake. */
+/** Returns the pool with `piece` released. Throws if it was not allocated, which indicates a bug. */
 export function giveBack(pool: Pool, piece: Prefix): Pool {
   const number = numberOf(pool, piece);
-  if (number === undefined) throw new Error(`${formatPrefix(piece)} is not of pool ${pool.key}`);
+  if (number === undefined) throw new Error(`${formatPrefix(piece)} is not in pool ${pool.key}`);
   return { ...pool, taken: release(pool.taken, number) };
 }
 
@@ -75,13 +76,12 @@ export function usageOf(pool: Pool): PoolUsage {
   return { key, space: formatPrefix(space), size: most - least + 1n, used: countTaken(taken) };
 }
 
-/** One address as a piece of an endpoint pool. */
+/** Converts an address to an endpoint pool block. */
 export function endpointPiece(ip: Ip): Prefix {
   return { ip, length: widthOf(ip.family) };
 }
 
-/** Neither the first address nor the last, which is an IPv4 subnet's broadcast address; the reference treats IPv6
- *  likewise. */
+/** Excludes the network and broadcast addresses. As in DC/OS, IPv6 pools also exclude their first and last address. */
 function endpoints(space: Prefix, family: Family): Pool {
   const most = sizeOf(space) - 2n;
   return { key: poolKey(family), space: networkOf(space), length: widthOf(family), least: 1n, most, taken: [] };
@@ -100,7 +100,7 @@ function pieceOf({ space, length }: Pool, number: bigint): Prefix {
   return { ip: { family, value: value + (number << BigInt(widthOf(family) - length)) }, length };
 }
 
-/** Undefined when `piece` isn't of this pool's length and family, starts before the pool, or is off its borders. */
+/** Returns undefined if `piece` has the wrong length or family, starts before the pool, or is misaligned. */
 function numberOf({ space, length }: Pool, piece: Prefix): bigint | undefined {
   const { family, value } = space.ip;
   if (piece.length !== length || piece.ip.family !== family || piece.ip.value < value) return undefined;

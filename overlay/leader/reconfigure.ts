@@ -6,26 +6,28 @@ import type { OverlayNetwork } from "./network.ts";
 import { emptyPools, endpointPiece, misfit, poolKey } from "./pool.ts";
 import { type Draft, type NodeRecord, putRecord, type Registry, registryOf } from "./registry.ts";
 
-/** How many containers a node has in an overlay, as it last reported; undefined when it never did. */
+/** Returns a node's last reported container count for an overlay, if any. */
 export type ContainerCount = (node: string, overlay: string) => number | undefined;
 
-/** Why a new configuration can't take the place of the present one. */
+/** A reason to reject a configuration change. */
 export interface Obstacle {
   /** Key in the configuration, or the overlay that is missing from it. */
   readonly key: string;
   readonly reason: string;
   readonly remedy: string;
-  /** Ids of the nodes that are in the way, sorted. */
+  /** Sorted IDs of the nodes that block the change. */
   readonly nodes: readonly string[];
 }
 
 const NODES_SHOWN = 20;
 
 /**
- * What stands against putting `next` in force; empty when nothing does. Allowed are: adding, enabling and disabling
- * overlays, widening or narrowing ranges as long as every piece that is held stays a piece of its pool, another OUI or
- * MTU, and taking out an overlay (or one family of it) that is disabled and has no container anywhere. Disabling
- * first closes the overlay to new nodes, so that the number of containers can only fall.
+ * Returns the reasons to reject `next`. These changes are allowed:
+ * - adding, enabling or disabling an overlay;
+ * - resizing a range, if all allocations still fit;
+ * - changing the OUI or MTU;
+ * - removing an overlay or one of its families, if the overlay is disabled and has no containers.
+ * An overlay must be disabled before removal so that its container count cannot increase.
  */
 export function obstaclesTo(registry: Registry, next: OverlayNetwork, containers: ContainerCount): Obstacle[] {
   const records = [...registry.records.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
@@ -46,9 +48,9 @@ export function obstaclesTo(registry: Registry, next: OverlayNetwork, containers
 }
 
 /**
- * Puts `next` in force. Throws a NetError `conflict` with every obstacle and its nodes; then the draft is as before.
- * New overlays are given to nodes when they register again, as in the reference. The nodes' records are changed
- * before the configuration, so that storing only a beginning leaves a consistent state.
+ * Applies `next`, or leaves the draft unchanged and throws a NetError `conflict` that lists all obstacles. As in DC/OS,
+ * nodes get subnets in new overlays when they reregister. Records change before the configuration, so a partial commit
+ * is consistent.
  */
 export function reconfigure(draft: Draft, next: OverlayNetwork, containers: ContainerCount): void {
   const obstacles = obstaclesTo(draft, next, containers);
@@ -68,19 +70,19 @@ function endpointObstacles(records: readonly NodeRecord[], next: OverlayNetwork)
   const pools = emptyPools(next);
   return ([4, 6] as const).flatMap((family): Obstacle[] => {
     const pool = pools.get(poolKey(family));
-    // Without vtep_subnet6 no overlay has IPv6 (the configuration's check sees to that), so nothing needs the endpoint.
+    // Validation ensures that no overlay uses IPv6 without vtep_subnet6, so the endpoint is not needed.
     if (pool === undefined) return [];
     const nodes = records.filter(({ vtep }) => {
       const ip = family === 4 ? vtep.ip : vtep.ip6;
       return ip !== undefined && misfit(pool, endpointPiece(ip)) !== undefined;
     });
     const reason = `tunnel endpoints lie outside ${formatPrefix(pool.space)}`;
-    const remedy = "choose a range that includes the present one";
+    const remedy = "choose a range that includes the current range";
     return [{ key: pool.key, reason, remedy, nodes: nodes.map(({ id }) => id) }];
   });
 }
 
-/** A range over the address of a node would draw the tunnel's own packets into the tunnel. */
+/** A range that contains a node's address would route encapsulated packets back into the tunnel. */
 function addressObstacles(records: readonly NodeRecord[], next: OverlayNetwork): Obstacle[] {
   const byReason = new Map<string, string[]>();
   for (const { id, address, address6 } of records) {
@@ -96,7 +98,7 @@ function addressObstacles(records: readonly NodeRecord[], next: OverlayNetwork):
       byReason.set(same, [...(byReason.get(same) ?? []), id]);
     }
   }
-  const remedy = "choose a range apart from the nodes'";
+  const remedy = "choose a range that excludes the nodes' addresses";
   return [...byReason].map(([reason, nodes]) => ({ key: "address", reason, remedy, nodes }));
 }
 
@@ -108,8 +110,8 @@ function withdrawalObstacles(
 ): Obstacle[] {
   const key = poolKey(family, overlay.name);
   if (overlay.enabled) {
-    const reason = `it is enabled, and ${holders.length} nodes have a subnet of it`;
-    const remedy = "first set enabled: false, then wait until its containers have ended, then take it out";
+    const reason = `the overlay is enabled, and ${holders.length} nodes have a subnet in it`;
+    const remedy = "first set enabled: false, wait for the overlay's containers to exit, and then remove the overlay";
     return [{ key, reason, remedy, nodes: holders.map(({ id }) => id) }];
   }
   const nodesWhere = (test: (count: number | undefined) => boolean) =>
@@ -117,14 +119,14 @@ function withdrawalObstacles(
   return [
     {
       key,
-      reason: "containers still run in it",
-      remedy: "move or stop them, then try again",
+      reason: "containers still run in the overlay",
+      remedy: "move or stop the containers, then try again",
       nodes: nodesWhere((count) => count !== undefined && count > 0),
     },
     {
       key,
-      reason: "it is not known whether containers still run in it",
-      remedy: "wait until these nodes have reported, or forget those that are gone for good",
+      reason: "the overlay's container count is unknown",
+      remedy: "wait for these nodes to report, or forget decommissioned nodes",
       nodes: nodesWhere((count) => count === undefined),
     },
   ];
@@ -142,12 +144,12 @@ function misfitObstacles(
     const held = subnetOf(record, overlay.name, family);
     return held !== undefined && (pool === undefined || misfit(pool, held) !== undefined);
   });
-  const reason = `subnets are not of ${formatPrefix(range.subnet)} in pieces of /${range.nodeLength}`;
-  const remedy = "keep the prefix and include the present range, or add another overlay and retire this one";
+  const reason = `allocated subnets are not /${range.nodeLength} blocks of ${formatPrefix(range.subnet)}`;
+  const remedy = "keep the prefix and include the current range, or add another overlay and retire this one";
   return [{ key: poolKey(family, overlay.name), reason, remedy, nodes: nodes.map(({ id }) => id) }];
 }
 
-/** The record without what the new configuration doesn't have any more; the same object when it has all. */
+/** Removes allocations whose pools no longer exist. Returns the same object if nothing changes. */
 function without(record: NodeRecord, next: OverlayNetwork): NodeRecord {
   const dropsIp6 = record.vtep.ip6 !== undefined && next.vtepSubnet6 === undefined;
   const subnets = new Map<string, NodeSubnets>();

@@ -5,15 +5,16 @@ import { handOut, type Pool, poolKey } from "./pool.ts";
 import { type Draft, type NodeRecord, putRecord } from "./registry.ts";
 import type { NodeRequest, Refusal } from "./types.ts";
 
-/** The last word of a node that is or may be alive; undefined for one that is gone. It must not be asked before the
- *  membership is known: a node that is not known yet would pass for gone. */
+/**
+ * Returns the latest request of a node that may be alive, or undefined for a dead node. Call only after the initial
+ * sync, or undiscovered nodes appear dead.
+ */
 export type LiveNodes = (id: string) => NodeRequest | undefined;
 
 /**
- * Gives a node what it asks for and does not hold yet, or takes note of its new address or wish. A node keeps whatever
- * it has, so registering again is harmless; it never gets part of what belongs together: a tunnel endpoint of both
- * families or none, an overlay's subnets of both families or none. What it could not get is noted in the draft's
- * refusals.
+ * Allocates a node's missing resources and records its current address and request. Idempotent: existing allocations
+ * are kept. An endpoint or overlay is allocated in all of its address families or in none. Failures are recorded in the
+ * draft's `refusals`.
  */
 export function register(draft: Draft, node: NodeRequest, live: LiveNodes): void {
   const problem = addressProblem(draft, node, live);
@@ -28,32 +29,22 @@ export function register(draft: Draft, node: NodeRequest, live: LiveNodes): void
   else draft.refusals.set(node.id, refusals);
 }
 
-/** Why the node can't be at its address: packets to it would go into the tunnel that they should carry, or to another
- *  node. A node that is gone, or that says itself to be elsewhere, gives its address up. */
+/**
+ * Rejects an address that would be routed into the tunnel or that belongs to another node. A node that is dead or has
+ * moved loses its claim to an address.
+ */
 function addressProblem({ network, byAddress }: Draft, node: NodeRequest, live: LiveNodes): Refusal | undefined {
   const inside = ownSpace(network, node);
   if (inside !== undefined) {
     const reason = `the node's address ${inside}`;
-    return refusal(
-      "invalid",
-      "address",
-      undefined,
-      reason,
-      "give the node another address, or the overlay another range",
-    );
+    return refusal("invalid", "address", undefined, reason, "change the node's address or the overlay's range");
   }
   const owner = byAddress.get(formatIp(node.address));
   if (owner === undefined || owner === node.id) return undefined;
   const other = live(owner);
   if (other === undefined || !equalIp(other.address, node.address)) return undefined;
   const reason = `${formatIp(node.address)} is the address of node ${owner}, which is alive`;
-  return refusal(
-    "conflict",
-    "address",
-    undefined,
-    reason,
-    "two hosts have one address or one node id: give each its own",
-  );
+  return refusal("conflict", "address", undefined, reason, "give each host a unique address and node ID");
 }
 
 function ownSpace({ vtepSubnet, vtepSubnet6, overlays }: Draft["network"], node: NodeRequest): string | undefined {
@@ -62,13 +53,15 @@ function ownSpace({ vtepSubnet, vtepSubnet6, overlays }: Draft["network"], node:
     const overlay = overlayOf(overlays, ip);
     if (overlay !== undefined) return `${formatIp(ip)} lies inside overlay ${overlay.name}`;
     const pool = [vtepSubnet, vtepSubnet6].find((subnet) => subnet !== undefined && contains(subnet, ip));
-    if (pool !== undefined) return `${formatIp(ip)} lies inside the tunnel endpoints' ${formatPrefix(pool)}`;
+    if (pool !== undefined) return `${formatIp(ip)} lies inside the tunnel endpoint range ${formatPrefix(pool)}`;
   }
   return undefined;
 }
 
-/** The node's record with address, wish and a tunnel endpoint of every family that is configured; undefined when a new
- *  node can have no endpoint. `pools` collects what is used up. */
+/**
+ * Returns the updated record with an endpoint in each configured family, or undefined if a new node cannot get one.
+ * Collects modified pools in `pools`.
+ */
 function place(
   draft: Draft,
   pools: Map<string, Pool>,
@@ -117,7 +110,7 @@ function missingFamilies(overlay: Overlay, held: NodeSubnets | undefined): Famil
   });
 }
 
-/** Takes one piece of each family, or none at all: `pools` changes only when every family has one. */
+/** Allocates one block per family. Updates `pools` only if all allocations succeed. */
 function claim(
   draft: Draft,
   pools: Map<string, Pool>,
@@ -143,7 +136,7 @@ function claim(
   return pieces;
 }
 
-/** Makes the result count, if it differs from what is stored. */
+/** Writes the record to the draft if it has changed. */
 function settle(
   draft: Draft,
   pools: ReadonlyMap<string, Pool>,
@@ -181,8 +174,8 @@ function sameIp(a: Ip | undefined, b: Ip | undefined): boolean {
 }
 
 function exhausted({ key, space, most, least }: Pool, overlay: string | undefined): Refusal {
-  const reason = `all ${most - least + 1n} of ${key} ${formatPrefix(space)} are handed out`;
-  const remedy = "forget nodes that are gone for good, or widen the range in the configuration";
+  const reason = `all ${most - least + 1n} entries of ${key} ${formatPrefix(space)} are allocated`;
+  const remedy = "forget decommissioned nodes, or widen the range in the configuration";
   return refusal("exhausted", key, overlay, reason, remedy);
 }
 

@@ -5,42 +5,42 @@ import type { OverlayNetwork } from "./network.ts";
 import { emptyPools, endpointPiece, type Pool, poolKey, reserve } from "./pool.ts";
 import type { NodeWish, Refusal } from "./types.ts";
 
-/** What a node holds, as it is stored. */
+/** A node's stored allocations. */
 export interface NodeRecord {
   readonly id: string;
-  /** As the node last reported. */
+  /** The node's last reported address. */
   readonly address: Ip;
   readonly address6: Ip | undefined;
-  /** Another node has been seen at this node's address since. */
+  /** True if another node has taken over this address. */
   readonly superseded: boolean;
   readonly wish: NodeWish;
-  /** Prefix lengths are those of the pools. */
+  /** Uses the prefix lengths of the endpoint pools. */
   readonly vtep: { readonly ip: Ip; readonly ip6: Ip | undefined; readonly mac: string };
   /** By overlay name. */
   readonly subnets: ReadonlyMap<string, NodeSubnets>;
 }
 
-/** Everything that the leader knows of allocations: the overlays in force, the nodes' records, and what follows from
- *  them. Immutable; changed through a {@link Draft}. */
+/**
+ * The leader's immutable state: active overlays, node records and derived indexes. Modify it through a {@link Draft}.
+ */
 export interface Registry {
   readonly network: OverlayNetwork;
   readonly records: ReadonlyMap<string, NodeRecord>;
-  /** What the records leave free. */
+  /** Pool usage, derived from the records. */
   readonly pools: ReadonlyMap<string, Pool>;
-  /** Owner of each underlay address, nodes that lost theirs to another one left out. */
+  /** Node IDs by underlay address, excluding superseded nodes. */
   readonly byAddress: ReadonlyMap<string, string>;
-  /** By node: why it got less than it asked for. Not stored, because it follows again when the node registers. */
+  /** Denied requests by node. Not stored, because registration recomputes them. */
   readonly refusals: ReadonlyMap<string, readonly Refusal[]>;
 }
 
-/** A step from one stored state to the next. A list of changes may be stored in several parts: every beginning of the
- *  list leaves a consistent state. */
+/** One store update. A list of changes can be committed in parts, because every prefix leaves a consistent state. */
 export type Change =
   | { readonly do: "put"; readonly record: NodeRecord }
   | { readonly do: "remove"; readonly id: string }
   | { readonly do: "network"; readonly network: OverlayNetwork };
 
-/** A registry under change. What it collects counts only once its changes are stored. */
+/** A mutable copy of the registry. It takes effect only after its changes are stored. */
 export interface Draft {
   network: OverlayNetwork;
   readonly records: Map<string, NodeRecord>;
@@ -51,7 +51,7 @@ export interface Draft {
   readonly changes: Change[];
 }
 
-/** Copies the maps, which costs about 0.1 ms for 4,000 nodes: drafts are made for batches of operations. */
+/** Copies the maps, so create one draft per batch of operations. */
 export function draftOf(registry: Registry): Draft {
   return {
     network: registry.network,
@@ -64,9 +64,8 @@ export function draftOf(registry: Registry): Draft {
 }
 
 /**
- * The registry of stored records under a configuration. Throws a NetError `conflict` that names the first record which
- * holds what is not in the pools, or what another one holds: then the store was damaged or edited, and handing out
- * more would make it worse.
+ * Builds a registry from stored records. Throws a NetError `conflict` for the first out-of-range or duplicate
+ * allocation. Such a store is corrupt, and further allocation would make it worse.
  */
 export function registryOf(network: OverlayNetwork, records: Iterable<NodeRecord>): Registry {
   const pools = emptyPools(network);
@@ -85,7 +84,7 @@ export function registryOf(network: OverlayNetwork, records: Iterable<NodeRecord
   return { network, records: byId, pools, byAddress, refusals: new Map() };
 }
 
-/** Every piece that a record holds, with the key of its pool. */
+/** Returns each allocated block with its pool key. */
 export function holdingsOf({ vtep, subnets }: Pick<NodeRecord, "vtep" | "subnets">): Holding[] {
   const holdings: Holding[] = [{ key: poolKey(4), piece: endpointPiece(vtep.ip) }];
   if (vtep.ip6 !== undefined) holdings.push({ key: poolKey(6), piece: endpointPiece(vtep.ip6) });
@@ -101,7 +100,7 @@ interface Holding {
   readonly piece: Prefix;
 }
 
-/** Sets a record and notes the change. Its holdings must be out of the pools already. */
+/** Sets a record and queues the change. Its blocks must already be reserved in the pools. */
 export function putRecord(draft: Draft, record: NodeRecord): void {
   const before = draft.records.get(record.id);
   if (before !== undefined) freeAddress(draft.byAddress, before);
@@ -110,7 +109,7 @@ export function putRecord(draft: Draft, record: NodeRecord): void {
   draft.changes.push({ do: "put", record });
 }
 
-/** Takes the address from the node's entry, unless another node has it by now. */
+/** Removes the node's address from the index, unless another node now owns it. */
 export function freeAddress(byAddress: Map<string, string>, { id, address }: NodeRecord): void {
   const text = formatIp(address);
   if (byAddress.get(text) === id) byAddress.delete(text);
@@ -119,14 +118,14 @@ export function freeAddress(byAddress: Map<string, string>, { id, address }: Nod
 function claimAddress(byAddress: Map<string, string>, { id, address }: NodeRecord): void {
   const text = formatIp(address);
   const owner = byAddress.get(text);
-  if (owner !== undefined) throw damaged(id, `address ${text}, which is that of ${owner}`);
+  if (owner !== undefined) throw damaged(id, `address ${text} (used by ${owner})`);
   byAddress.set(text, id);
 }
 
 function damaged(id: string, what: string): NetError {
   return new NetError("conflict", {
-    tried: `take up the stored allocations at node ${id}`,
-    said: `it holds ${what}, which is not to be had`,
-    remedy: "no address is handed out; restore the store from a backup, or remove that node's record by hand",
+    tried: `load the stored allocations of node ${id}`,
+    said: `the node holds ${what}, which is not available`,
+    remedy: "restore the store from a backup, or remove the node's record manually; allocation is suspended until then",
   });
 }

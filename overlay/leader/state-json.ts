@@ -7,19 +7,18 @@ import { type PoolUsage, usageOf } from "./pool.ts";
 import type { Registry } from "./registry.ts";
 import type { Assignment, OverlayStatus } from "./types.ts";
 
-/** The last report of a node on an overlay; undefined when there is none. */
+/** Returns a node's last reported status for an overlay, if any. */
 export type StatusOf = (node: string, overlay: string) => OverlayStatus | undefined;
 
 type Json = { readonly [key: string]: unknown };
 
-/** VXLAN network identifier of the reference, whose device is named after it. */
+/** The DC/OS VXLAN network identifier, which is also part of the device name. */
 const VNI = 1024;
 
 /**
- * The body of `GET /overlay-master/state`, as the reference's `State` in JSON: keys in alphabetical order, empty lists
- * left out, agents and overlays sorted by address and name. A node's overlay that was refused stands there with
- * `STATUS_FAILED` and the reason. Only when something is refused or used up there is one more key, `exhausted`, with a
- * sentence for each case.
+ * Builds the `GET /overlay-master/state` response in the DC/OS `State` format: alphabetical keys, no empty lists,
+ * agents sorted by address and overlays by name. A denied overlay has `STATUS_FAILED` and the reason. The extra key
+ * `exhausted` appears only if a pool is full or a request was denied.
  */
 export function masterState(registry: Registry, epoch: number, statusOf: StatusOf): Json {
   const { network, records, refusals } = registry;
@@ -32,14 +31,13 @@ export function masterState(registry: Registry, epoch: number, statusOf: StatusO
   return withoutEmpty({ agents, exhausted: exhaustion(registry), network: networkJson(network) });
 }
 
-/** The body on masters that don't lead: as the reference, only the configuration. */
+/** Builds a follower's response, which contains only the configuration, as in DC/OS. */
 export function followerState(network: OverlayNetwork): Json {
   return { network: networkJson(network) };
 }
 
 /**
- * The body of `GET /overlay-agent/overlay`: the node's own assignment as its agent has it. `attempts` counts how often
- * it was put into the kernel.
+ * Builds the `GET /overlay-agent/overlay` response. `attempts` counts attempts to apply the assignment to the kernel.
  */
 export function agentOverlay(
   assignment: Assignment,
@@ -52,22 +50,22 @@ export function agentOverlay(
   return withoutEmpty({ configuration_attempts: attempts, ip, overlays });
 }
 
-/** Every pool with its size and how much of it is handed out, for metrics and the status page. */
+/** Returns each pool's size and usage, for metrics and status output. */
 export function poolUsage(registry: Registry): PoolUsage[] {
   return [...registry.pools.values()].map(usageOf);
 }
 
-/** One sentence for each pool that is used up, and for each node that was refused something. */
+/** Returns one message per exhausted pool and per denied request. */
 function exhaustion(registry: Registry): string[] {
   const full = poolUsage(registry)
     .filter(({ size, used }) => used >= size)
     .map(({ key, space, size }) => {
-      return `${key} ${space}: all ${size} are handed out; forget nodes that are gone for good, or widen the range`;
+      return `${key} ${space}: all ${size} entries are allocated; forget decommissioned nodes, or widen the range`;
     });
   const refused = [...registry.refusals].flatMap(([node, list]) =>
     list.map(({ key, overlay, reason, remedy }) => {
-      const without = overlay === undefined ? "the overlays" : `overlay ${overlay}`;
-      return `node ${node} goes without ${without}: ${key}: ${reason}; ${remedy}`;
+      const without = overlay === undefined ? "any overlay" : `overlay ${overlay}`;
+      return `node ${node} has no allocation in ${without}: ${key}: ${reason}; ${remedy}`;
     }),
   );
   return [...full, ...refused];
@@ -104,13 +102,13 @@ function vxlanJson({ ip, ip6, mac }: NonNullable<Assignment["vtep"]>, network: O
   });
 }
 
-/** The reference's fixed halves: the lower one for Mesos, the upper one for Docker. */
+/** As in DC/OS, Mesos uses the lower half of the subnet and Docker the upper half. */
 function bridgeJson(kind: "m" | "d", overlay: string, { v4, v6 }: NodeSubnets): Json {
   const half = (subnet: Prefix | undefined) => subnet && formatPrefix(halves(subnet)[kind === "m" ? 0 : 1]);
   return withoutEmpty({ ip: half(v4), ip6: half(v6), name: bridgeName(kind, overlay) });
 }
 
-/** Undefined until the node has reported, as in the reference. */
+/** Returns undefined until the node has reported, as in DC/OS. */
 function stateJson({ node, refused }: Assignment, overlay: string, statusOf: StatusOf): Json | undefined {
   const refusal = refused.find((each) => each.overlay === overlay);
   if (refusal !== undefined) {

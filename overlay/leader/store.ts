@@ -2,29 +2,30 @@ import type { NetError } from "../../lib/error.ts";
 import type { Change } from "./registry.ts";
 import type { StoredState } from "./stored.ts";
 
-/** Where allocations outlive the process, and where it is decided who leads. */
+/** Provides persistent allocation storage and leader election. */
 export interface LeaderStore {
-  /** Resolves when this process has become the leader, however long that takes; rejects with a NetError when the store
-   *  can't be used. `signal` gives the candidacy up: the promise then rejects, and nothing of the candidacy is left.
-   *  `onWaiting` is called when the store is well and another process leads. `above` gives an epoch that is in force
-   *  already: a store that was lost and restored may know of lower ones only. */
+  /**
+   * Waits indefinitely to become the leader. Rejects with a NetError if the store is unusable. Aborting `signal`
+   * withdraws the candidacy and rejects. `onWaiting` is called if the store is healthy and another process leads. The
+   * new epoch exceeds `above()`, because a restored store may lag behind the cluster's epoch.
+   */
   lead(signal: AbortSignal, onWaiting?: () => void, above?: () => number): Promise<Term>;
 }
 
-/** One leadership of one process. */
+/** One leadership term. */
 export interface Term {
-  /** Higher than that of every earlier term of any process. From its start on no earlier term can store anything. */
+  /** Higher than all earlier epochs. Once this term starts, earlier terms cannot write. */
   readonly epoch: number;
-  /** What earlier terms stored, read after they were shut out. */
+  /** The stored state, read after earlier terms were fenced. */
   readonly stored: StoredState;
   /**
-   * Stores a list of changes. When it resolves they outlive this process. When it rejects, all, a beginning, or
-   * nothing of the list may be stored, so the caller must end the term and read again: with NetError `conflict` because
-   * another leader has begun, otherwise because the store did not answer. Calls must not overlap.
+   * Stores changes durably. Calls must not overlap. Rejects with a NetError `conflict` if another leader has started,
+   * or with another error if the store fails. Any prefix of the list may then be stored, so the caller must end the
+   * term and reload.
    */
   commit(changes: readonly Change[]): Promise<void>;
   /** Resolves once this process knows that it no longer leads, with the reason. */
   readonly lost: Promise<NetError>;
-  /** Gives leadership up, so that another candidate need not wait for a time-out. Harmless after a loss. */
+  /** Resigns so that another candidate can take over without a timeout. Safe to call after the term is lost. */
   resign(): Promise<void>;
 }

@@ -14,10 +14,9 @@ import { type OverlayNetwork, parseOverlayNetwork } from "./network.ts";
 import type { Change, NodeRecord } from "./registry.ts";
 import { isNodeId, type NodeWish } from "./types.ts";
 
-/** Version of the stored form. A store with a higher one was written by a newer release and is left alone. */
+/** Storage format version. A store with a newer version is never modified. */
 export const STORED_FORMAT = 1;
 
-/** Everything that a store keeps. */
 export interface StoredState {
   /** Undefined in a new store. */
   readonly network: OverlayNetwork | undefined;
@@ -56,7 +55,7 @@ export function storedRecord(record: NodeRecord): object {
   };
 }
 
-/** Reads what {@link storedRecord} made. Throws a NetError `invalid` naming what is wrong. */
+/** Parses {@link storedRecord} output. Throws a NetError `invalid` that names the invalid field. */
 export function readRecord(value: unknown): NodeRecord {
   const record = object(value, "a record");
   const id = text(record["id"], "id");
@@ -79,7 +78,7 @@ export function readRecord(value: unknown): NodeRecord {
   };
 }
 
-/** A configuration as a JSON value, in the keys in which operators write it. */
+/** Serializes a configuration with the keys of the configuration file. */
 export function storedNetwork(network: OverlayNetwork): object {
   const { vtepSubnet, vtepSubnet6, macOui, vtepMtu, overlays } = network;
   return {
@@ -97,13 +96,15 @@ export function storedNetwork(network: OverlayNetwork): object {
   };
 }
 
-/** Reads what {@link storedNetwork} made; throws a NetError `invalid`. */
+/** Parses {@link storedNetwork} output. Throws a NetError `invalid` if it is malformed. */
 export function readNetwork(value: unknown): OverlayNetwork {
   return parseOverlayNetwork(value, "the stored overlay configuration");
 }
 
-/** Parses stored bytes as a JSON object and checks its `format`. Throws a NetError: `invalid` when it is not ours,
- *  `unsupported` when it is of a newer release. `source` names the file or znode. */
+/**
+ * Parses a stored JSON object and checks its `format`. Throws a NetError `invalid` if it is malformed, or `unsupported`
+ * for a newer format. `source` names the file or znode.
+ */
 export function parseStored(bytes: Uint8Array, source: string): Readonly<Record<string, unknown>> {
   let value: unknown;
   try {
@@ -111,19 +112,20 @@ export function parseStored(bytes: Uint8Array, source: string): Readonly<Record<
   } catch (error) {
     throw unreadable(source, messageOf(error));
   }
-  if (!isObject(value) || typeof value["format"] !== "number") throw unreadable(source, "it has no format number");
+  if (!isObject(value) || typeof value["format"] !== "number")
+    throw unreadable(source, "the data has no format number");
   const format = value["format"];
   if (format === STORED_FORMAT) return value;
   throw new NetError("unsupported", {
     tried: `read ${source}`,
-    said: `it has format ${format}, and this release knows format ${STORED_FORMAT}`,
-    remedy: "it was left alone; run the release that wrote it",
+    said: `the data has format ${format}, but this release supports format ${STORED_FORMAT}`,
+    remedy: "run the release that wrote the data; nothing was changed",
   });
 }
 
 /** The error for stored content that can't be used. */
 export function unreadable(source: string, said: string): NetError {
-  const remedy = "it was left alone and no address is handed out; restore it from a backup";
+  const remedy = "restore the data from a backup; nothing was changed, and allocation is suspended";
   return new NetError("invalid", { tried: `read ${source}`, said, remedy });
 }
 
@@ -175,5 +177,5 @@ function subnet(value: unknown, what: string, family: 4 | 6): Prefix {
 }
 
 function invalid(what: string): NetError {
-  return unreadable("a stored node", `${what} is missing or wrong`);
+  return unreadable("a stored node", `${what} is missing or invalid`);
 }

@@ -2,47 +2,46 @@ import type { Ip } from "../../lib/address.ts";
 import type { NodeSubnets, Vtep } from "../cluster.ts";
 import type { OverlayNetwork } from "./network.ts";
 
-/** What a node asks the leader for; the fields of the reference's `AgentNetworkConfig`. */
+/** A node's allocation request, with the fields of the DC/OS `AgentNetworkConfig`. */
 export interface NodeWish {
-  /** A subnet of each enabled overlay, for containers. Masters leave it off, and get a tunnel endpoint only. */
+  /** Requests a subnet in each enabled overlay. By default, masters request only a tunnel endpoint. */
   readonly allocateSubnet: boolean;
   /** The lower half of each subnet is for Mesos and CNI. */
   readonly mesosBridge: boolean;
-  /** The upper half is for Docker. The halves are fixed, whichever are asked for. */
+  /** The upper half is for Docker. The split is fixed even if only one half is requested. */
   readonly dockerBridge: boolean;
 }
 
-/** What a node says of itself, as far as the leader needs it. */
+/** The node data that the leader needs for registration. */
 export interface NodeRequest {
-  /** Made once by the node and kept on its disk, so that the node is recognised after its address has changed. See
-   *  {@link isNodeId}. */
+  /** A persistent ID that identifies the node across address changes. See {@link isNodeId}. */
   readonly id: string;
-  /** On the underlay. */
+  /** Underlay address. */
   readonly address: Ip;
   readonly address6: Ip | undefined;
   readonly wish: NodeWish;
 }
 
-/** Why a node got less than it asked for. */
+/** The reason that all or part of a request was denied. */
 export interface Refusal {
   readonly code: "exhausted" | "conflict" | "invalid";
-  /** Key of the configuration that names the pool, or `address` when the node's own address is the trouble. */
+  /** The pool's configuration key, or `address` if the node's address was rejected. */
   readonly key: string;
-  /** The overlay that the node goes without; undefined when it goes without any. */
+  /** The affected overlay. Undefined if all overlays are affected. */
   readonly overlay: string | undefined;
   readonly reason: string;
   readonly remedy: string;
 }
 
-/** What the leader decided for one node. It is published only after it is stored. */
+/** A node's allocation. Published only after it is stored. */
 export interface Assignment {
   readonly node: string;
-  /** Leadership under which it was published; a later one always wins. */
+  /** The publishing leader's epoch. The highest epoch wins. */
   readonly epoch: number;
-  /** Address of the node as the leader knows it; undefined when another node has that address now. */
+  /** The address recorded by the leader. Undefined if another node has taken it over. */
   readonly address: Ip | undefined;
   readonly address6: Ip | undefined;
-  /** Undefined when the node was refused as a whole. */
+  /** Undefined if the leader rejected the node. */
   readonly vtep: Vtep | undefined;
   /** By overlay name. */
   readonly subnets: ReadonlyMap<string, NodeSubnets>;
@@ -50,13 +49,13 @@ export interface Assignment {
   readonly refused: readonly Refusal[];
 }
 
-/** The overlays in force, as the leader of this epoch says. */
+/** The active configuration in an epoch. */
 export interface LeaderNetwork {
   readonly epoch: number;
   readonly network: OverlayNetwork;
 }
 
-/** What a node reports of one overlay. */
+/** A node's reported status for one overlay. */
 export interface OverlayStatus {
   readonly node: string;
   readonly overlay: string;
@@ -66,7 +65,7 @@ export interface OverlayStatus {
   readonly containers: number;
 }
 
-/** What a node asks for when its operator says nothing: agents everything, masters only a tunnel endpoint. */
+/** By default, agents request subnets and both bridges, and masters request only a tunnel endpoint. */
 export function defaultWish(role: "agent" | "master"): NodeWish {
   const agent = role === "agent";
   return { allocateSubnet: agent, mesosBridge: agent, dockerBridge: agent };

@@ -14,13 +14,12 @@ import {
 } from "./stored.ts";
 
 export interface ZooKeeperStoreOptions extends SessionOptions {
-  /** Names this candidate to operators who look into ZooKeeper. */
+  /** Identifies this candidate to operators who inspect ZooKeeper. */
   readonly name: string;
 }
 
-/** A server refuses requests of 1 MiB (jute.maxbuffer), so long lists of changes go in parts. */
+/** ZooKeeper rejects requests of 1 MiB or more (jute.maxbuffer), so large commits are split. */
 const MAX_COMMIT = 400_000;
-/** Reads under way at once. */
 const PARALLEL_READS = 64;
 
 /**
@@ -30,12 +29,12 @@ const PARALLEL_READS = 64;
  * |---|---|
  * | `election/candidate-<number>` | ephemeral; the candidate with the lowest number leads |
  * | `epoch` | set once by each new leader: its version in ZooKeeper is the epoch |
- * | `network` | the overlays in force |
+ * | `network` | the active overlay configuration |
  * | `nodes/<id>` | one node's record |
  *
- * Every write is a transaction with the condition that `epoch` still has the leader's version. A leader that was
- * paused, cut off or deposed without knowing is shut out by that, whatever it believes. A new leader sets `epoch`
- * first and reads afterwards: what it reads can't change any more but by itself.
+ * Every write is a transaction that checks the version of `epoch`. This fences a leader that was paused, partitioned
+ * or deposed without noticing. A new leader sets `epoch` before it reads the state, so no other process can modify
+ * the state afterward.
  */
 export function zooKeeperStore(options: ZooKeeperStoreOptions): LeaderStore {
   return {
@@ -52,9 +51,10 @@ export function zooKeeperStore(options: ZooKeeperStoreOptions): LeaderStore {
   };
 }
 
-/** Stands for election and resolves with the candidate's path when it leads. Only the candidate before this one is
- *  watched, so that the end of a leader wakes one candidate and not all. The list is looked at now and then even so,
- *  because a notice is lost with a server that hangs. */
+/**
+ * Joins the election and resolves to the candidate's path once elected. Watches only the preceding candidate, to avoid
+ * a thundering herd. Also polls, because a hung server can lose notifications.
+ */
 async function elected(
   session: ZooKeeperSession,
   { url, name, clock, sessionMs }: ZooKeeperStoreOptions,
@@ -69,13 +69,13 @@ async function elected(
   for (let watched = ""; ; ) {
     const names = (await session.children(election)).sort(bySequence);
     const position = names.indexOf(own);
-    if (position < 0) throw lost("stand for election", `${candidate} was removed`);
+    if (position < 0) throw lost("join the leader election", `${candidate} was removed`);
     const before = names[position - 1];
     if (before === undefined) return candidate;
     const changed = new Promise<void>((resolve) => {
       wake = resolve;
     });
-    // The library keeps every watch that it is given until it fires, so each candidate gets one.
+    // The library retains each watch until it fires, so set only one per candidate.
     const isThere = watched === before || (await session.watch(`${election}/${before}`, () => wake()));
     watched = before;
     onWaiting();
@@ -83,7 +83,7 @@ async function elected(
   }
 }
 
-/** Waits for `changed`, at most `longestMs`; rejects when the session ends or the candidacy is called off. */
+/** Waits for `changed` or the timeout. Rejects if the session ends or the candidacy is canceled. */
 async function earliest(
   changed: Promise<void>,
   session: ZooKeeperSession,
@@ -92,7 +92,7 @@ async function earliest(
   signal: AbortSignal,
 ): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
-  const abort = () => reject(lost("stand for election", "the candidacy was given up"));
+  const abort = () => reject(lost("join the leader election", "the candidacy was canceled"));
   if (signal.aborted) abort();
   signal.addEventListener("abort", abort);
   const forgetEnd = session.whenEnded(reject);
@@ -117,7 +117,7 @@ async function beginTerm(
   await session.makePath(`${path}/nodes`);
   await session.makePath(`${path}/epoch`);
   const present = await session.read(`${path}/epoch`);
-  // It is empty while no leader has ever begun.
+  // The znode is empty before the first term.
   if (present !== undefined && present.data.length > 0) parseStored(present.data, `${path}/epoch`);
   const setEpoch = () => session.set(`${path}/epoch`, encode({ format: STORED_FORMAT, leader: options.name }));
   let epoch = await setEpoch();
@@ -139,7 +139,7 @@ async function readState(session: ZooKeeperSession, path: string): Promise<Store
 
 async function readNode(session: ZooKeeperSession, path: string): Promise<NodeRecord> {
   const content = await session.read(path);
-  if (content === undefined) throw lost(`read ${path}`, "another client removed it");
+  if (content === undefined) throw lost(`read ${path}`, "another client removed the znode");
   return readRecord(parseStored(content.data, path)["node"]);
 }
 
@@ -151,7 +151,7 @@ class ZooKeeperTerm implements Term {
   readonly #options: ZooKeeperStoreOptions;
   readonly #candidate: string;
   readonly #lose: (reason: NetError) => void;
-  /** Which znodes there are, because ZooKeeper tells making from changing. */
+  /** Existing znodes, tracked because ZooKeeper has separate create and set operations. */
   readonly #present: Set<string>;
   #beat: Cancel = () => undefined;
   #over = false;
@@ -178,7 +178,7 @@ class ZooKeeperTerm implements Term {
   }
 
   async commit(changes: readonly Change[]): Promise<void> {
-    if (this.#over) throw lost("store allocations", "this leadership has ended");
+    if (this.#over) throw lost("store allocations", "this leadership term has ended");
     try {
       for (const part of inParts(changes.map((change) => this.#write(change)))) {
         await this.#session.commit(`${this.#options.url.path}/epoch`, this.epoch, part);
@@ -190,7 +190,7 @@ class ZooKeeperTerm implements Term {
   }
 
   async resign(): Promise<void> {
-    this.#end(lost("lead", "leadership was given up"));
+    this.#end(lost("remain the leader", "the leader resigned"));
     await this.#session.close();
   }
 
@@ -212,16 +212,16 @@ class ZooKeeperTerm implements Term {
     return `${this.#options.url.path}/nodes/${id}`;
   }
 
-  /** Asks now and then whether the candidacy still stands: a connection over which nothing comes any more is not told
-   *  from a quiet one otherwise. */
+  /** Periodically checks the candidate znode. Otherwise a dead connection would look like an idle one. */
   #heartbeat(): void {
     const { clock, sessionMs } = this.#options;
     this.#beat = clock.schedule(sessionMs / 2, async () => {
       try {
-        if (!(await this.#session.exists(this.#candidate))) throw lost("lead", "the candidacy is gone");
+        if (!(await this.#session.exists(this.#candidate)))
+          throw lost("remain the leader", "the candidate znode was removed");
         if (!this.#over) this.#heartbeat();
       } catch (error) {
-        this.#end(error instanceof NetError ? error : lost("lead", String(error)));
+        this.#end(error instanceof NetError ? error : lost("remain the leader", String(error)));
       }
     });
   }
@@ -252,7 +252,7 @@ function inParts(writes: readonly Write[]): Write[][] {
   return parts;
 }
 
-/** By the ten digits at the end, which ZooKeeper counts up for all candidates together. */
+/** Sorts by ZooKeeper's ten-digit sequence suffix. */
 function bySequence(a: string, b: string): number {
   return Number(a.slice(-10)) - Number(b.slice(-10));
 }
@@ -262,6 +262,6 @@ function encode(value: object): Uint8Array {
 }
 
 function lost(tried: string, said: string): NetError {
-  const remedy = "another candidate takes over, or this one stands again";
+  const remedy = "wait for the next leader election";
   return new NetError("conflict", { tried, said, remedy });
 }

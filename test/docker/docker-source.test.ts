@@ -176,7 +176,7 @@ describeDocker("the docker source beside a real engine", [], () => {
     await names("good");
     expect(sink.problems).to.deep.equal([
       'cannot use the labels of container bad: VIP_0: "/bad" is not <name or address>:<port>, such as /shop:80; ' +
-        "make the container anew with other labels; it is left out until then",
+        "recreate the container with valid labels to register it",
     ]);
   });
 

@@ -85,7 +85,7 @@ describe("a node that hears both the agent and the master of a Mesos", () => {
     const broken = (): number => again.sources.reports().filter(({ problem }) => problem !== undefined).length;
     await until(() => broken() === 1, "the failure");
     const [said] = again.sources.reports().flatMap(({ problem }) => problem ?? []);
-    expect(said).to.include("the log of Mesos there says why");
+    expect(said).to.include("check the Mesos log on that host");
     mesos.agent.failure = undefined;
     await until(() => broken() === 0, "its end");
     await again.sources.stop();

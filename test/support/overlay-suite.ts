@@ -325,7 +325,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     ]);
     const without = testCluster(2, { overlays: ISOLATED.slice(1) });
     const report = reconcile(without);
-    expect(report.conflicts.join()).to.include("m-dcos stays");
+    expect(report.conflicts.join()).to.include("m-dcos was not removed");
     expect(report.filesRemoved.map((path) => path.split("/").at(-1)).sort()).to.deep.equal([
       "dcos-net.conflist",
       "dcos.conf",

@@ -23,7 +23,7 @@ export const VIP_SUFFIX = `${FRAMEWORK}.l4lb.thisdcos.directory`;
 /** So many connections and datagrams show where a load goes. */
 const MIN_SERVED = 20;
 
-/** What the node of a container says of it: an entry of a task file (facts/README.md). */
+/** What the node of a container says of it: an entry of a task file (docs/task-files.md). */
 export interface SaidTask {
   /** By protocol, the labels of port 8080. */
   readonly vips: Readonly<Partial<Record<"tcp" | "udp", readonly string[]>>>;

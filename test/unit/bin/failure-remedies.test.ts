@@ -138,7 +138,7 @@ const CASES: readonly Remedied[] = [
     title: "an unknown key in a nodes file",
     files: { "n.json": '{"nodes": [\n {"name": "a", "adress": "10.0.0.1"}]}' },
     command: "overlay explain 10.9.9.9 --nodes @/n.json --node a",
-    remedy: /correct the keys named/,
+    remedy: /correct the listed keys/,
     apply: edit("n.json", (rest) => rest.replace("adress", "address")),
   },
   {

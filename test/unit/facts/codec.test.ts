@@ -52,7 +52,7 @@ const SAMPLES: readonly Fact[] = [
 const bytesOf = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value));
 const jsonOf = (fact: Fact): Record<string, unknown> => JSON.parse(new TextDecoder().decode(encodeFact(fact)));
 
-/** The message of the refusal, or undefined when the fact is taken. */
+/** Returns the decoding error message, or undefined if the fact is valid. */
 function refusal(bytes: Uint8Array): string | undefined {
   try {
     decodeFact(bytes);
@@ -64,7 +64,7 @@ function refusal(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** The sample task's fact with one field of the task set to something else. */
+/** Returns the sample task fact with one field replaced. */
 function withField(path: readonly string[], value: unknown): Uint8Array {
   const fact = jsonOf(taskFact("node-a", sampleTask()));
   let place: Record<string, unknown> = fact;
@@ -73,7 +73,7 @@ function withField(path: readonly string[], value: unknown): Uint8Array {
   return bytesOf(fact);
 }
 
-/** Everything in a value, and the value itself, as places that can be overwritten. */
+/** Lists every position in a value, including the root. */
 function placesOf(value: unknown, path: readonly string[] = []): (readonly string[])[] {
   if (typeof value !== "object" || value === null) return [path];
   return [path, ...Object.entries(value).flatMap(([name, inner]) => placesOf(inner, [...path, name]))];
@@ -92,17 +92,17 @@ function reversed(value: unknown): unknown {
 
 describe("encodeFact and decodeFact", () => {
   for (const [index, fact] of SAMPLES.entries()) {
-    it(`give the ${fact.kind} fact of sample ${index} back as it was`, () => {
+    it(`round-trip the ${fact.kind} fact of sample ${index}`, () => {
       expect(decodeFact(encodeFact(fact))).to.deep.equal(fact);
     });
 
-    it(`give the same bytes for the ${fact.kind} fact of sample ${index} whatever the order of its keys`, () => {
+    it(`encode the ${fact.kind} fact of sample ${index} independently of key order`, () => {
       expect(encodeFact(reversed(fact) as Fact)).to.deep.equal(encodeFact(fact));
       expect(encodeFact(decodeFact(bytesOf(reversed(fact))))).to.deep.equal(encodeFact(fact));
     });
   }
 
-  it("write addresses in canonical text and sets sorted", () => {
+  it("canonicalize addresses and sort sets", () => {
     const loose = sampleTask({
       addresses: [{ address: "FD01:B:0::2" }],
       ports: [{ protocol: "tcp", container: 80, vips: ["/b:1", "/a:1", "/b:1"] }],
@@ -117,7 +117,7 @@ describe("encodeFact and decodeFact", () => {
     expect(decodeFact(bytesOf({ ...fact, colour: "red", body: { ...fact.body, shape: "round" } }))).to.deep.equal(fact);
   });
 
-  it("refuse a fact that is too large, on either side", () => {
+  it("both reject an oversized fact", () => {
     const vips = Array.from({ length: LIMIT.vips }, (_, index) => `/${"x".repeat(900)}${index}:80`);
     const fact = taskFact("node-a", sampleTask({ ports: [{ protocol: "tcp", container: 80, vips }] }));
     expect(() => encodeFact(fact)).to.throw(NetError, /more than 32768/);
@@ -148,31 +148,31 @@ describe("encodeFact and decodeFact", () => {
     ["a key of another task", ["key"], "F-0000/app.2", /key: is "F-0000\/app.2", but the content belongs to/],
   ];
   for (const [title, path, value, expected] of REFUSED) {
-    it(`refuse ${title}`, () => {
+    it(`reject ${title}`, () => {
       expect(refusal(withField(path, value))).to.match(expected);
     });
   }
 
-  it("refuse a node fact under another node's key, and an overlay named twice", () => {
+  it("reject a mismatched node key and a duplicate overlay", () => {
     expect(refusal(bytesOf({ ...nodeFact("node-a"), key: "node-b" }))).to.match(/key: is "node-b"/);
     const fact = assignmentFact("master-1", "node-a", 1);
     const twice = { ...fact, body: { ...fact.body, overlays: [...fact.body.overlays, ...fact.body.overlays] } };
     expect(refusal(bytesOf(twice))).to.match(/overlays: names an overlay twice/);
   });
 
-  it("refuse ids that make a key too long for gossip", () => {
+  it("reject IDs that make a key too long for gossip", () => {
     const id = "ü".repeat(200);
     expect(() => encodeFact(taskFact("node-a", sampleTask({ id })))).to.throw(NetError, /key: is longer than 1000/);
     expect(encodeFact(taskFact("node-a", sampleTask({ id: "u".repeat(900) }))).length).to.be.greaterThan(900);
   });
 
-  it("refuse bytes that are not JSON in UTF-8", () => {
-    expect(refusal(new Uint8Array())).to.match(/not JSON/);
-    expect(refusal(new Uint8Array([0x22, 0xff, 0x22]))).to.match(/not JSON/);
+  it("reject invalid UTF-8 JSON", () => {
+    expect(refusal(new Uint8Array())).to.match(/not valid UTF-8 JSON/);
+    expect(refusal(new Uint8Array([0x22, 0xff, 0x22]))).to.match(/not valid UTF-8 JSON/);
     expect(refusal(bytesOf(null))).to.match(/kind: expected one of/);
   });
 
-  it("either take or refuse with a reason whatever stands in whatever place", () => {
+  it("accept or cleanly reject any value in any field", () => {
     const samples = SAMPLES.map((fact) => ({ fact, places: placesOf(fact).filter((path) => path.length > 0) }));
     const change = fc
       .constantFrom(...samples)
@@ -191,7 +191,7 @@ describe("encodeFact and decodeFact", () => {
     );
   });
 
-  it("either take or refuse with a reason whatever bytes are flipped", () => {
+  it("accept or cleanly reject corrupted bytes", () => {
     const position = fc.record({ sample: fc.constantFrom(...SAMPLES), at: fc.nat(), bit: fc.nat(7) });
     fc.assert(
       fc.property(position, ({ sample, at, bit }) => {
@@ -204,7 +204,7 @@ describe("encodeFact and decodeFact", () => {
     );
   });
 
-  it("keeps what the tasks of a node have in common in memory once", () => {
+  it("share common values between a node's tasks", () => {
     const [first, second, other] = [
       taskFact("node-a", sampleTask({ id: "one" })),
       taskFact("node-a", sampleTask({ id: "two" })),

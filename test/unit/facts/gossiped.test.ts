@@ -8,7 +8,7 @@ import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
 const FACT = taskFact("node-a", sampleTask(), 9);
 const NAME = factName(FACT);
 
-/** The view after gossip said these bytes (or their removal), and why it refused any. */
+/** Applies gossip writes and returns the view and any errors. */
 function viewAfter(owner: string, ...values: readonly (readonly [string, Uint8Array | undefined])[]) {
   const view = new FactView();
   const refused: string[] = [];
@@ -18,27 +18,27 @@ function viewAfter(owner: string, ...values: readonly (readonly [string, Uint8Ar
 }
 
 describe("changesFromGossip", () => {
-  it("follows an owner that counts from 1 again", () => {
+  it("accepts an owner that restarts at version 1", () => {
     const again = { ...FACT, version: 1, observedAt: 5 };
     const { view } = viewAfter("node-a", [NAME, encodeFact(FACT)], [NAME, encodeFact(again)]);
     expect([...view.snapshot().tasks.values()]).to.deep.equal([again]);
   });
 
-  it("follows removals, also of what isn't there", () => {
+  it("applies removals, including those of unknown facts", () => {
     const { size, refused } = viewAfter("node-a", [NAME, undefined], [NAME, encodeFact(FACT)], [NAME, undefined]);
     expect([size, refused.length]).to.deep.equal([0, 0]);
   });
 
-  it("refuses what is said in another owner's name, or under another key", () => {
+  it("rejects a fact with the wrong owner or key", () => {
     const forged = viewAfter("node-b", [NAME, encodeFact(FACT)]);
     expect(forged.size).to.equal(0);
-    expect(forged.refused[0]).to.match(/it speaks for node-a/);
+    expect(forged.refused[0]).to.match(/names a different owner, node-a/);
     const misplaced = viewAfter("node-a", ["node/node-a", encodeFact(FACT)]);
     expect(misplaced.size).to.equal(0);
-    expect(misplaced.refused[0]).to.match(/it is the fact task\//);
+    expect(misplaced.refused[0]).to.match(/the content belongs to the fact task\//);
   });
 
-  it("shows nothing any more of a fact that can't be read now, and goes on", () => {
+  it("removes a fact that becomes invalid and continues", () => {
     const broken = encodeFact(FACT).subarray(1);
     const { size, refused } = viewAfter("node-a", [NAME, encodeFact(FACT)], [NAME, broken]);
     expect(size).to.equal(0);

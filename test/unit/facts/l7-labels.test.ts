@@ -6,8 +6,8 @@ import { sampleTask, taskFact } from "../../support/facts.ts";
 
 const SHOP = { HAPROXY_0_VHOST: "shop.example", HAPROXY_GROUP: "external", "edgelb.expose": "true" };
 
-describe("labels for layer 7", () => {
-  it("are those of marathon-lb and Edge-LB, as written and sorted", () => {
+describe("layer 7 labels", () => {
+  it("include marathon-lb and Edge-LB labels, unchanged and sorted", () => {
     const others = { owner: "me", VIP_0: "/shop:80", haproxy_0_vhost: "x", "edgelb ": "x" };
     const found = l7LabelsOf(Object.entries({ ...others, ...SHOP }));
     expect(found).to.deep.equal({ values: SHOP });
@@ -15,7 +15,7 @@ describe("labels for layer 7", () => {
     expect(l7LabelsOf(Object.entries(others))).to.equal(undefined);
   });
 
-  it("are named but left out when they are too long or no plain text", () => {
+  it("are listed as omitted if too long or not plain text", () => {
     const bad = { HAPROXY_1_PATH: "x".repeat(LIMIT.l7Value + 1), HAPROXY_2_PATH: "a\nb", HAPROXY_3_PATH: "\ud800" };
     expect(l7LabelsOf(Object.entries({ ...SHOP, ...bad }))).to.deep.equal({ values: SHOP, omitted: Object.keys(bad) });
   });
@@ -33,7 +33,7 @@ describe("labels for layer 7", () => {
     expect(few?.omitted).to.have.length(LIMIT.l7Labels);
   });
 
-  it("are shown without what only a balancer is to know", () => {
+  it("have their credentials redacted for display", () => {
     const l7 = { values: { HAPROXY_0_AUTH: "realm:user:$1$hash", HAPROXY_0_VHOST: "shop.example" } };
     expect(withoutSecrets(l7)).to.deep.equal({
       values: { HAPROXY_0_AUTH: "(hidden)", HAPROXY_0_VHOST: "shop.example" },

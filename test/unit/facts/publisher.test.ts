@@ -10,7 +10,7 @@ import { FactView } from "../../../facts/view.ts";
 import { NetError } from "../../../lib/error.ts";
 import { nodeFact, sampleTask, statusFact, taskMap } from "../../support/facts.ts";
 
-/** A publisher whose writes reach a view, as through gossip. */
+/** Creates a publisher that writes to a view, as gossip would. */
 function loop() {
   const view = new FactView();
   const batches: (readonly GossipedValue[])[] = [];
@@ -27,8 +27,7 @@ function loop() {
   return { view, publisher, batches, problems, onProblem };
 }
 
-/** Tells a sink of a whole set, or of a change that removes the first task and puts the others; gives the set after
- *  it. */
+/** Reports a complete set, or a delta that removes the first task and puts the others. Returns the resulting set. */
 function tell(sink: SourceSink, whole: boolean, tasks: readonly Task[], before: TaskMap): Map<string, Task> {
   const [first, ...rest] = tasks;
   if (whole || first === undefined) {
@@ -42,7 +41,7 @@ function tell(sink: SourceSink, whole: boolean, tasks: readonly Task[], before: 
 }
 
 describe("Publisher", () => {
-  it("brings statements of every kind to the view", () => {
+  it("publishes every kind of fact to the view", () => {
     const { view, publisher, batches } = loop();
     const [node, status] = [nodeFact("node-a"), statusFact("node-a", "dcos")];
     publisher.put({ kind: "node", key: "node-a", body: node.body });
@@ -53,7 +52,7 @@ describe("Publisher", () => {
     expect(view.snapshot().statuses.get("node-a/dcos")?.body).to.deep.equal(status.body);
   });
 
-  it("writes nothing for what was said before", () => {
+  it("does not rewrite an unchanged statement", () => {
     const { publisher, batches } = loop();
     for (let times = 0; times < 3; times++) {
       publisher.put({ kind: "status", key: "dcos", body: { overlay: "dcos", state: "ok" } });
@@ -70,7 +69,7 @@ describe("Publisher", () => {
     expect(batches).to.have.length(2);
   });
 
-  it("shows what others read, and holds it once: what was stated, unless that isn't canonical", () => {
+  it("exposes the canonical fact and shares the body if it is already canonical", () => {
     const { view, publisher, batches } = loop();
     const canonical = sampleTask({ id: "canonical" });
     const loose = sampleTask({ id: "loose", addresses: [{ address: "fd00:0::1" }] });
@@ -87,7 +86,7 @@ describe("Publisher", () => {
     }
   });
 
-  it("keeps what is refused, publishes the part that fits, and the rest when there is room", () => {
+  it("publishes the writes that fit and retries the rest", () => {
     const held = new Map<string, unknown>();
     const publisher = new Publisher({
       owner: "node-a",
@@ -114,7 +113,7 @@ describe("Publisher", () => {
     expect([held.size, publisher.waiting, publisher.problem]).to.deep.equal([5, 0, undefined]);
   });
 
-  it("knows what is said now", () => {
+  it("tracks the current statements", () => {
     const { publisher } = loop();
     const { kind, key, body } = nodeFact("node-a");
     expect(publisher.says("node/node-a")).to.equal(false);
@@ -124,7 +123,7 @@ describe("Publisher", () => {
     expect(publisher.says("node/node-a")).to.equal(false);
   });
 
-  it("takes back what it can no longer say, and says why", () => {
+  it("withdraws a fact that becomes invalid and reports the error", () => {
     const { view, publisher, problems, onProblem } = loop();
     const sink = publishingSink(publisher, onProblem);
     sink.replace([sampleTask(), sampleTask({ id: "good" })]);
@@ -134,7 +133,7 @@ describe("Publisher", () => {
     expect([...view.snapshot().tasks.values()].map(({ body }) => body.id)).to.deep.equal(["good"]);
   });
 
-  it("shows what two sources tell together, whatever they tell", () => {
+  it("merges arbitrary reports from two sources", () => {
     const tasksOf = (framework: string) =>
       fc.array(
         fc

@@ -12,7 +12,7 @@ function places(said: Partial<Task>, port: TaskPort, isOwn = false): string[] {
   return placesOf(sampleTask({ agent: NODE, ...said }), port, isOwn).map(backendName);
 }
 
-describe("the places at which a task is reached", () => {
+describe("task endpoints", () => {
   const HOST = { mode: "host", addresses: NODE.addresses.map((address) => ({ address })) } as const;
   const V4 = [{ address: "172.17.0.5" }];
   const DUAL = [{ address: "9.0.1.6" }, { address: "fd01:b::6" }, { address: "9.0.1.7" }];

@@ -5,14 +5,14 @@ import { Table } from "../../../facts/table.ts";
 const word = (owner: string, number: number) => ({ owner, number });
 type Word = ReturnType<typeof word>;
 
-/** Shows the greatest number that any owner has. */
+/** Selects the highest number among all owners. */
 function greatest(): Table<Word, Word> {
   const choose = (words: Iterable<Word>) => [...words].sort((a, b) => b.number - a.number)[0];
   return new Table<Word, Word>({ choose, same: Bun.deepEquals, factOf: (shown) => shown });
 }
 
 describe("Table", () => {
-  it("tells of a key once for all that happened to it before it settled", () => {
+  it("coalesces a key's changes within a batch", () => {
     const table = greatest();
     table.put("a", word("x", 1));
     table.put("a", word("y", 3));
@@ -23,7 +23,7 @@ describe("Table", () => {
     expect(isQuiet(table.settle())).to.equal(true);
   });
 
-  it("tells what was shown before, and what is shown now", () => {
+  it("reports the previous and current values", () => {
     const table = greatest();
     table.put("a", word("x", 1));
     table.put("b", word("x", 1));
@@ -37,7 +37,7 @@ describe("Table", () => {
     });
   });
 
-  it("remembers nothing of a key that no owner has any more", () => {
+  it("discards a key that has no owners", () => {
     const table = greatest();
     table.put("a", word("x", 1));
     table.drop("a", "x");

@@ -6,7 +6,7 @@ import { containerStatus, type Json, taskOf } from "../../fake-mesos/json.ts";
 
 const AGENT = { id: "A", addresses: ["10.0.0.9", "2001:db8::9"] };
 
-/** The task that follows from a running Mesos task with these members and addresses. */
+/** Derives a running task with these fields and addresses. */
 function derive(more: Json, addresses: readonly string[] = ["9.0.1.2"], network: string | undefined = "dcos"): Task {
   const status = { state: "TASK_RUNNING", timestamp: 5, container_status: containerStatus(addresses, network) };
   const read = readTask(
@@ -79,13 +79,13 @@ describe("deriveTask", () => {
       ["host", "other"],
     ],
   ] as const) {
-    it(`tells network mode and runtime of ${name}`, () => {
+    it(`derives the network mode and runtime of ${name}`, () => {
       const task = derive(more, addresses, network);
       expect([task.mode, task.runtime]).to.deep.equal(expected);
     });
   }
 
-  it("joins a mapping with the ports published by either of its numbers, so that no VIP misses the host port", () => {
+  it("merges a mapping by either port number so that every VIP gets the host port", () => {
     const task = derive({
       container: ucr("dcos", mapping(31100, 8080)),
       discovery: published(
@@ -99,7 +99,7 @@ describe("deriveTask", () => {
     ]);
   });
 
-  it("puts a mapping that nothing publishes first, and keeps tcp and udp of one number apart", () => {
+  it("puts unpublished mappings first and keeps TCP and UDP separate", () => {
     const task = derive({
       container: docker("BRIDGE", mapping(31300, 53, "udp"), mapping(31301, 53, "TCP")),
       discovery: published(port(53, { name: "dns", protocol: "udp" })),
@@ -118,7 +118,7 @@ describe("deriveTask", () => {
     ]);
   });
 
-  it("makes one port of a number in host mode, the earlier name winning, with the VIPs of all", () => {
+  it("merges duplicate host-mode ports, keeping the first name and all VIPs", () => {
     const task = derive(
       {
         container: docker("HOST"),
@@ -144,7 +144,7 @@ describe("deriveTask", () => {
     expect(task.agentPorts).to.deep.equal([4044, 4045]);
   });
 
-  it("leaves out only the published port that is wrong", () => {
+  it("skips only the invalid discovery port", () => {
     const task = derive({
       discovery: published(
         port(0),
@@ -157,7 +157,7 @@ describe("deriveTask", () => {
     expect(ports(task).map(({ container }) => container)).to.deep.equal([82]);
   });
 
-  it("takes a port published without protocol as tcp and udp, and without name as default", () => {
+  it("defaults a discovery port to both TCP and UDP, with the name default", () => {
     const task = derive({ discovery: published({ number: 80 }) });
     expect(ports(task)).to.deep.equal([
       { name: "default", protocol: "tcp", container: 80, vips: [] },
@@ -186,7 +186,7 @@ describe("deriveTask", () => {
     ["that is healthy", { health_check: {}, statuses: [{ timestamp: 1, healthy: true }] }, "healthy"],
     ["that is not", { statuses: [{ timestamp: 1, healthy: false }] }, "unhealthy"],
   ] as const) {
-    it(`tells the health of a task ${name}`, () => {
+    it(`derives the health of a task ${name}`, () => {
       expect(derive(more).health).to.equal(expected);
     });
   }
@@ -200,7 +200,7 @@ describe("deriveTask", () => {
     ["TASK_LOST", "terminal"],
     ["TASK_OF_THE_FUTURE", "preparing"],
   ] as const) {
-    it(`takes ${state} as ${expected}`, () => {
+    it(`maps ${state} to ${expected}`, () => {
       expect(derive({ state }).state).to.equal(expected);
     });
   }
@@ -216,7 +216,7 @@ describe("updateTask", () => {
     }),
   );
 
-  it("keeps the addresses where an update has none, and takes the state beside the status", () => {
+  it("keeps addresses missing from an update and uses the outer state", () => {
     if (task === undefined) throw new Error("not read");
     const updated = updateTask(task, { state: "TASK_RUNNING", status: { state: "TASK_STARTING", timestamp: 2 } });
     expect(updated).to.deep.include({ state: "running" });
@@ -226,20 +226,20 @@ describe("updateTask", () => {
 });
 
 describe("readTask", () => {
-  it("refuses what has no identity", () => {
+  it("rejects a task with a missing ID", () => {
     for (const value of [undefined, null, 1, "x", [], {}, { task_id: { value: "t" } }])
       expect(readTask(value)).to.equal(undefined);
     const odd = { task_id: { value: "\ud800" }, framework_id: { value: "F" }, agent_id: { value: "A" } };
     expect(readTask(odd)).to.equal(undefined);
   });
 
-  it("takes mistyped members as absent", () => {
+  it("treats mistyped fields as absent", () => {
     const ids = { task_id: { value: "t" }, framework_id: { value: "F" }, agent_id: { value: "A" } };
     const odd = { name: 1, statuses: {}, resources: "x", labels: [], discovery: 3, container: "c", state: 4 };
     expect(readTask({ ...ids, ...odd })).to.deep.include({ name: "", agentPorts: [], state: "preparing" });
   });
 
-  it("has its labels for layer 7, and is otherwise the same as without", () => {
+  it("extracts layer 7 labels without affecting other fields", () => {
     const own = { HAPROXY_0_VHOST: "shop.example", HAPROXY_GROUP: "external" };
     const { l7, ...rest } = derive({ labels: labels({ ...own, team: "web" }) });
     expect(l7).to.deep.equal({ values: own });

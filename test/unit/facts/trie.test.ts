@@ -2,7 +2,7 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { TrieMap } from "../../../facts/trie.ts";
 
-/** Two keys with one hash, found by trying. */
+/** A hash collision, found by brute force. */
 const COLLIDING = ["1fkby66.9s06", "pomvw.e1eq"] as const;
 
 // Few keys, so that they are set and removed again and again.
@@ -27,7 +27,7 @@ function modelOf(steps: readonly { key: string; value: number | undefined }[]): 
 const byKey = ([a]: readonly [string, number], [b]: readonly [string, number]): number => (a < b ? -1 : 1);
 
 describe("TrieMap", () => {
-  it("tells what is other than in another map", () => {
+  it("lists differences from another map", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), fc.array(step, { maxLength: 20 }), (first, then) => {
         const [before, after] = [build(first), build([...first, ...then])];
@@ -43,7 +43,7 @@ describe("TrieMap", () => {
     );
   });
 
-  it("holds what a Map would hold after the same steps", () => {
+  it("behaves like a Map", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const map = build(steps);
@@ -55,7 +55,7 @@ describe("TrieMap", () => {
     );
   });
 
-  it("leaves the maps before a change as they were", () => {
+  it("leaves earlier versions unchanged", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const maps = steps.map((_, index) => build(steps.slice(0, index)));
@@ -70,7 +70,7 @@ describe("TrieMap", () => {
     );
   });
 
-  it("iterates in the same order whatever happened before", () => {
+  it("iterates in an order independent of history", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const fresh = build([...modelOf(steps)].sort(byKey).map(([key, value]) => ({ key, value })));
@@ -79,7 +79,7 @@ describe("TrieMap", () => {
     );
   });
 
-  it("keeps keys apart that have one hash", () => {
+  it("handles hash collisions", () => {
     const [first, second] = COLLIDING;
     const map = TrieMap.empty<number>().with(second, 2).with(first, 1).with("other", 3);
     expect([map.get(first), map.get(second), map.size]).to.deep.equal([1, 2, 3]);
@@ -87,7 +87,7 @@ describe("TrieMap", () => {
     expect([...map.without(first).keys()].sort()).to.deep.equal(["other", second].sort());
   });
 
-  it("shares all but a path with the map before", () => {
+  it("shares all but one path with the previous version", () => {
     let map = TrieMap.empty<number>();
     for (let index = 0; index < 10_000; index++) map = map.with(`key ${index}`, index);
     const next = map.with("key 77", -1);

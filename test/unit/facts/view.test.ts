@@ -30,7 +30,7 @@ function viewOf(...changes: readonly FactChange[]): FactView {
   return view;
 }
 
-/** Who is believed about the task; undefined when it isn't shown. */
+/** Returns the owner of the visible report, if any. */
 function ownerOf(view: FactView, task: Task): string | undefined {
   return view.snapshot().tasks.get(keyOfTask(task))?.owner;
 }
@@ -41,13 +41,13 @@ const OWN = taskFact("node-a", TASK);
 const FROM_MASTER = taskFact("master-1", TOLD);
 const SPEAKER = nodeFact("node-a", { agents: ["S0"] });
 
-describe("the view of a task that both its node and a master see", () => {
-  it("shows it once, in the words of its own node when both are equally late", () => {
+describe("FactView with a task reported by its node and a master", () => {
+  it("prefers the task's node if the timestamps are equal", () => {
     const view = viewOf(put(FROM_MASTER), put(OWN));
     expect([...view.snapshot().tasks]).to.deep.equal([[keyOfTask(TASK), OWN]]);
   });
 
-  it("shows the later word, whoever said it, and whichever came first", () => {
+  it("shows the later report regardless of owner and arrival order", () => {
     const early = taskFact("node-a", sampleTask({ at: 5 }), 1, 9000);
     const late = taskFact("master-1", sampleTask({ at: 6, observer: "master", health: "unhealthy" }), 1, 10);
     expect(ownerOf(viewOf(put(early), put(late)), TASK)).to.equal("master-1");
@@ -56,11 +56,11 @@ describe("the view of a task that both its node and a master see", () => {
     expect(ownerOf(viewOf(put(late), put(early), put(later)), TASK)).to.equal("node-a");
   });
 
-  it("shows what a master alone tells, although the task's node knows all its tasks: it may have begun since", () => {
+  it("shows a task that only a master reports, since it may have just started", () => {
     expect(ownerOf(viewOf(put(SPEAKER), put(FROM_MASTER)), TASK)).to.equal("master-1");
   });
 
-  it("shows nothing once the latest word is that the task has ended, until somebody tells of a later state", () => {
+  it("hides an ended task until a later state is reported", () => {
     const end = taskFact("node-a", sampleTask({ state: "terminal", at: 2_000_000 }));
     const view = viewOf(put(FROM_MASTER), put(end));
     expect(ownerOf(view, TASK)).to.equal(undefined);
@@ -68,7 +68,7 @@ describe("the view of a task that both its node and a master see", () => {
     expect(ownerOf(view, TASK)).to.equal("master-1");
   });
 
-  it("shows nothing on an unreachable node, whoever tells of it, and all of it when the node is back", () => {
+  it("hides an unreachable node's tasks until it recovers", () => {
     for (const speaker of [SPEAKER, nodeFact("node-a")]) {
       const view = viewOf(put(FROM_MASTER), put(OWN), put(speaker), judge("node-a", "unreachable"));
       expect(ownerOf(view, TASK)).to.equal(undefined);
@@ -78,7 +78,7 @@ describe("the view of a task that both its node and a master see", () => {
     }
   });
 
-  it("finds the node of a master's word by its address, also after that has changed", () => {
+  it("matches a master's report to a node by its current address", () => {
     const view = viewOf(put(FROM_MASTER), judge("node-a", "unreachable"), put(nodeFact("node-a")));
     expect(ownerOf(view, TASK)).to.equal(undefined);
     const { body, ...head } = nodeFact("node-a", {}, 2);
@@ -86,24 +86,24 @@ describe("the view of a task that both its node and a master see", () => {
     expect(ownerOf(view, TASK)).to.equal("master-1");
   });
 
-  it("takes a node for reached whose address a new one has", () => {
+  it("treats an address as reachable if a new node has taken it over", () => {
     const view = viewOf(put(FROM_MASTER), put(nodeFact("node-a")), judge("node-a", "unreachable"));
     view.apply([put(nodeFact("node-b"))]);
     expect(ownerOf(view, TASK)).to.equal("master-1");
   });
 
-  it("shows the master's words when the node is forgotten", () => {
+  it("shows the master's report when the node is forgotten", () => {
     const view = viewOf(put(FROM_MASTER), put(OWN), put(SPEAKER), judge("node-a", "unreachable"));
     view.apply([judge("node-a", "forgotten")]);
     expect(ownerOf(view, TASK)).to.equal("master-1");
     expect(view.snapshot().nodes.size).to.equal(0);
   });
 
-  it("keeps the words of a master that is unreachable", () => {
+  it("keeps the reports of an unreachable master", () => {
     expect(ownerOf(viewOf(put(FROM_MASTER), judge("master-1", "unreachable")), TASK)).to.equal("master-1");
   });
 
-  it("believes of what is older than the newest complete snapshot of a master that one alone", () => {
+  it("ignores other masters' reports that predate the latest complete snapshot", () => {
     const other = sampleTask({ id: "app.2", observer: "master" });
     const since = sampleTask({ id: "app.3", observer: "master", at: 3_000_001 });
     const view = viewOf(
@@ -117,21 +117,21 @@ describe("the view of a task that both its node and a master see", () => {
     expect([other, since].map((task) => ownerOf(view, task))).to.deep.equal([undefined, "master-1"]);
   });
 
-  it("knows a task that two masters told of as long as one of them does", () => {
+  it("keeps a task while either of two masters reports it", () => {
     const view = viewOf(put(FROM_MASTER), put(taskFact("master-2", TOLD)), remove(FROM_MASTER));
     expect(ownerOf(view, TOLD)).to.equal("master-2");
     view.apply([put(SPEAKER), judge("node-a", "unreachable")]);
     expect(ownerOf(view, TOLD)).to.equal(undefined);
   });
 
-  it("believes of two masters with equally new snapshots the one whose id sorts first", () => {
+  it("breaks a tie between master snapshots by the lower ID", () => {
     const claims = ["master-1", "master-2"].map((name) => put(nodeFact(name, { masterSince: 9000 })));
     const facts = [put(FROM_MASTER), put(taskFact("master-2", TOLD, 1, 9000))];
     expect(ownerOf(viewOf(...facts, ...claims), TOLD)).to.equal("master-1");
     expect(ownerOf(viewOf(...facts, ...claims.reverse()), TOLD)).to.equal("master-1");
   });
 
-  it("believes of two nodes that both claim the task the one that observed last", () => {
+  it("prefers the later observation if two nodes claim a task", () => {
     const early = taskFact("node-b", TASK, 7, 1000);
     const late = taskFact("node-a", TASK, 1, 2000);
     expect(ownerOf(viewOf(put(early), put(late)), TASK)).to.equal("node-a");
@@ -139,10 +139,10 @@ describe("the view of a task that both its node and a master see", () => {
   });
 });
 
-describe("the view of a lost task", () => {
+describe("FactView lost tasks", () => {
   const lostOwner = (view: FactView): string | undefined => view.snapshot().lostTasks.get(keyOfTask(TASK))?.owner;
 
-  it("has what its unreachable node said last, until the node is back or forgotten", () => {
+  it("keep the last report until the node recovers or is forgotten", () => {
     const view = viewOf(put(OWN), put(SPEAKER));
     expect([ownerOf(view, TASK), lostOwner(view)]).to.deep.equal(["node-a", undefined]);
     view.apply([judge("node-a", "unreachable")]);
@@ -154,7 +154,7 @@ describe("the view of a lost task", () => {
     expect([ownerOf(view, TASK), lostOwner(view)]).to.deep.equal([undefined, undefined]);
   });
 
-  it("has nothing of a task that somebody alive shows, or says is gone", () => {
+  it("exclude tasks that a live node reports as running or gone", () => {
     const view = viewOf(put(OWN), put(FROM_MASTER), judge("node-a", "unreachable"));
     expect([ownerOf(view, TASK), lostOwner(view)]).to.deep.equal(["master-1", undefined]);
     view.apply([remove(FROM_MASTER)]);
@@ -166,13 +166,13 @@ describe("the view of a lost task", () => {
   });
 });
 
-describe("the view", () => {
+describe("FactView", () => {
   it("shows two tasks when one task id is in two frameworks", () => {
     const other = sampleTask({ framework: { id: "F-0001", name: "marathon" } });
     expect(viewOf(put(OWN), put(taskFact("node-a", other))).snapshot().tasks.size).to.equal(2);
   });
 
-  it("keeps node, assignment and status of an unreachable node, and says that it is unreachable", () => {
+  it("marks a node unreachable but keeps its node, assignment and status facts", () => {
     const node = nodeFact("node-a");
     const [assignment, status] = [assignmentFact("master-1", "node-a", 1), statusFact("node-a", "dcos")];
     const view = viewOf(put(node), put(assignment), put(status));
@@ -183,7 +183,7 @@ describe("the view", () => {
     expect(statuses.get("node-a/dcos")).to.equal(status);
   });
 
-  it("shows the assignment of the highest epoch, whoever spoke last", () => {
+  it("shows the highest epoch's assignment regardless of arrival order", () => {
     const deposed = assignmentFact("master-1", "node-a", 1);
     const present = assignmentFact("master-2", "node-a", 2, 9);
     for (const order of [
@@ -197,7 +197,7 @@ describe("the view", () => {
       ).to.equal(present);
   });
 
-  it("shows no assignment that a later leadership didn't repeat, once that has published all of its own", () => {
+  it("drops old assignments once a later leader has published a complete set", () => {
     const view = viewOf(put(assignmentFact("master-1", "node-a", 1)), put(assignmentFact("master-1", "node-b", 1, 2)));
     view.apply([put(assignmentFact("master-2", "node-a", 2))]);
     expect([...view.snapshot().assignments.keys()].sort()).to.deep.equal(["node-a", "node-b"]);
@@ -205,14 +205,14 @@ describe("the view", () => {
     expect([...view.snapshot().assignments.keys()]).to.deep.equal(["node-a"]);
   });
 
-  it("tells nothing when nothing that is shown became different", () => {
+  it("emits no delta without a visible change", () => {
     const view = viewOf(put(OWN));
     view.subscribe(() => expect.fail("was told"));
     view.apply([put(OWN), put(FROM_MASTER), judge("node-a", "alive"), remove(FROM_MASTER)]);
     expect(view.snapshot().generation).to.equal(1);
   });
 
-  it("tells a reader until it unsubscribes", () => {
+  it("notifies a subscriber until it unsubscribes", () => {
     const view = new FactView();
     const seen: number[] = [];
     const end = view.subscribe(({ generation }) => seen.push(generation));
@@ -222,7 +222,7 @@ describe("the view", () => {
     expect(seen).to.deep.equal([1]);
   });
 
-  it("refuses to be changed by a reader, and works on", () => {
+  it("rejects updates from a subscriber and remains usable", () => {
     const view = new FactView();
     const end = view.subscribe(() => view.apply([]));
     expect(() => view.apply([put(OWN)])).to.throw("must not change it");
@@ -242,7 +242,7 @@ describe("the view", () => {
 const OWNERS = ["node-a", "node-b", "master-1", "master-2"] as const;
 const owner = fc.constantFrom(...OWNERS);
 const version = fc.integer({ min: 1, max: 6 });
-// One version has one content, as an owner writes it once: every value comes from the version.
+// An owner writes each version once, so derive all content from the version.
 const aTask = fc.record({
   owner,
   version,
@@ -275,7 +275,7 @@ const factChange: fc.Arbitrary<FactChange> = fc.oneof(
   { weight: 5, arbitrary: anyFact.map(put) },
   { weight: 1, arbitrary: anyFact.map(remove) },
 );
-/** What a change is about: of two changes with one subject the later one counts. */
+/** Returns the subject of a change. Later changes to a subject override earlier ones. */
 function subjectOf(change: FactChange): string {
   if (change.type === "owner") return change.owner;
   return change.type === "put" ? `${change.fact.owner} ${factName(change.fact)}` : `${change.owner} ${change.name}`;
@@ -288,7 +288,7 @@ function contentOf({ generation: _, ...tables }: Snapshot): unknown {
   return Object.values(tables).map((table) => [...(table as TrieMap<unknown>)]);
 }
 
-/** What a reader has that takes every delta, and checks that each fits what it has. */
+/** Rebuilds the state from deltas and checks each one for consistency. */
 function fold<T>(table: TrieMap<T>, { added, changed, removed }: Changes<T>): TrieMap<T> {
   let next = table;
   for (const { key, value } of added) {
@@ -312,8 +312,8 @@ function foldDelta(snapshot: Snapshot, delta: ViewDelta): Snapshot {
   return { generation: delta.generation, ...Object.fromEntries(folded) };
 }
 
-describe("the view, whatever happens", () => {
-  it("is the same for every order in which facts come, in whatever batches and however often", () => {
+describe("FactView with random updates", () => {
+  it("is independent of order, batching and duplication", () => {
     const runs = fc
       .record({
         former: fc.array(fc.oneof(factChange, verdict), { maxLength: 40 }),
@@ -344,7 +344,7 @@ describe("the view, whatever happens", () => {
     );
   });
 
-  it("is what its deltas add up to", () => {
+  it("equals the sum of its deltas", () => {
     const forgotten = owner.map((name) => judge(name, "forgotten"));
     const anyChange = fc.oneof({ weight: 6, arbitrary: factChange }, verdict, forgotten);
     fc.assert(

@@ -10,11 +10,11 @@ import { isEmpty } from "../../../overlay/plan.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 import { overlaySuite, testCluster } from "../../support/overlay-suite.ts";
 
-describe("the overlay's keeper on a kernel in memory", () => {
+describe("overlay reconciler on the fake kernel", () => {
   overlaySuite(() => ({ kernel: openFake(), close: () => {} }));
 });
 
-describe("the overlay's keeper when the kernel refuses", () => {
+describe("overlay reconciler with kernel errors", () => {
   let folder = "";
 
   beforeEach(() => {
@@ -43,7 +43,7 @@ describe("the overlay's keeper when the kernel refuses", () => {
     "nftables",
   ] as const;
   for (const point of points) {
-    it(`does the rest, throws, and makes up for a refused ${point} in the next pass`, () => {
+    it(`applies the other steps, throws, and retries a failed ${point} in the next pass`, () => {
       const { kernel, metrics, keeper } = setUp();
       const cluster = testCluster(3);
       if (point === "address.replace") keeper.reconcile(cluster, "n1");
@@ -64,7 +64,7 @@ describe("the overlay's keeper when the kernel refuses", () => {
     });
   }
 
-  it("writes no CNI configuration before this node's own part stands", () => {
+  it("writes no CNI configuration until the local overlay is ready", () => {
     const { kernel, keeper, dir } = setUp();
     kernel.failNext("ENOBUFS", "address.add");
     expect(() => keeper.reconcile(testCluster(3), "n1")).to.throw(NetError, "ENOBUFS");
@@ -73,14 +73,14 @@ describe("the overlay's keeper when the kernel refuses", () => {
     expect(existsSync(join(dir, "dcos.conf"))).to.equal(true);
   });
 
-  it("writes it when only the way to another node is refused", () => {
+  it("writes the CNI configuration if only a peer step fails", () => {
     const { kernel, keeper, dir } = setUp();
     kernel.failNext("ENOBUFS", "route.replace");
     expect(() => keeper.reconcile(testCluster(3), "n1")).to.throw(NetError, "ENOBUFS");
     expect(existsSync(join(dir, "dcos.conf"))).to.equal(true);
   });
 
-  it("takes nothing away for a cluster that may be known in part only, and makes up for it afterwards", () => {
+  it("defers removals while the cluster view is incomplete", () => {
     const { keeper, dir } = setUp();
     keeper.reconcile(testCluster(3), "n1");
     const part = { ...testCluster(2), overlays: [] };
@@ -93,7 +93,7 @@ describe("the overlay's keeper when the kernel refuses", () => {
     expect(existsSync(join(dir, "dcos.conf"))).to.equal(false);
   });
 
-  it("counts a removal as done when the object is gone already", () => {
+  it("treats removal of a missing object as success", () => {
     const { kernel, metrics, keeper } = setUp();
     keeper.reconcile(testCluster(3), "n1");
     kernel.failNext("ESRCH", "route.delete");

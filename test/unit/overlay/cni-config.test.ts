@@ -42,7 +42,7 @@ describe("the CNI configuration of an overlay", () => {
     expect(parsed("/run/leases", "dcos.conf")).to.deep.equal({ name: "dcos", ...plugin, dcosNet: { managed: true } });
   });
 
-  it("is a list with capabilities for the others", () => {
+  it("is a conflist with capabilities for other runtimes", () => {
     expect(parsed("/run/leases", "dcos-net.conflist")).to.deep.equal({
       cniVersion: "0.4.0",
       cniVersions: ["0.4.0", "1.0.0", "1.1.0"],
@@ -53,18 +53,18 @@ describe("the CNI configuration of an overlay", () => {
     });
   });
 
-  it("has the list first for runtimes that take the first file that names the network", () => {
+  it("sorts the conflist first for runtimes that use the first match", () => {
     for (const name of ["dcos", "a.b", "Z-9"]) {
       const names = [...cniFiles([{ ...NETWORK, name }], undefined).keys()];
       expect(names.sort()[0]).to.match(/\.conflist$/);
     }
   });
 
-  it("leaves the folder of leases to the plugin when none is given", () => {
+  it("uses the plugin's default lease directory if none is set", () => {
     expect(parsed(undefined, "dcos.conf")["ipam"]).not.to.have.property("dataDir");
   });
 
-  it("is two files for each network and the same text every time", () => {
+  it("has two deterministic files per network", () => {
     const files = cniFiles([NETWORK, { ...NETWORK, name: "b" }], undefined);
     expect([...files.keys()]).to.deep.equal(["dcos.conf", "dcos-net.conflist", "b.conf", "b-net.conflist"]);
     expect(cniFiles([NETWORK], undefined).get("dcos.conf")).to.equal(files.get("dcos.conf"));

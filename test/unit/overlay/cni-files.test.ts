@@ -7,7 +7,7 @@ import { cniFileChanges, removeCniFiles, writeCniFiles } from "../../../overlay/
 
 const OURS = '{"name":"a","dcosNet":{"managed":true}}\n';
 
-describe("the folder of CNI configurations", () => {
+describe("CNI file reconciliation", () => {
   let base = "";
   let dir = "";
 
@@ -25,23 +25,23 @@ describe("the folder of CNI configurations", () => {
     return changes;
   }
 
-  it("is made when it isn't there, and holds what is wanted", () => {
+  it("creates the directory and the desired files", () => {
     sync({ "a.conf": OURS, "a.conflist": OURS });
     expect(readdirSync(dir).sort()).to.deep.equal(["a.conf", "a.conflist"]);
     expect(readFileSync(join(dir, "a.conf"), "utf8")).to.equal(OURS);
   });
 
-  it("isn't made when nothing is wanted", () => {
+  it("creates no directory if no files are needed", () => {
     sync({});
     expect(readdirSync(base)).to.deep.equal([]);
   });
 
-  it("is left alone when it is right", () => {
+  it("leaves correct files unchanged", () => {
     sync({ "a.conf": OURS });
     expect(sync({ "a.conf": OURS })).to.deep.equal({ write: [], remove: [], superseded: [], conflicts: [] });
   });
 
-  it("gets back a file of ours that was changed or removed", () => {
+  it("restores a modified or deleted managed file", () => {
     sync({ "a.conf": OURS });
     writeFileSync(join(dir, "a.conf"), '{"dcosNet":{"managed":true},"mtu":9}');
     sync({ "a.conf": OURS });
@@ -51,7 +51,7 @@ describe("the folder of CNI configurations", () => {
     expect(readFileSync(join(dir, "a.conf"), "utf8")).to.equal(OURS);
   });
 
-  it("takes the place of what DC/OS' overlay module writes for the network, and of nothing like it", () => {
+  it("replaces the DC/OS module's file but not similar files", () => {
     const module = (chain: string) =>
       `{"name":"a","type":"mesos-cni-port-mapper","chain":"${chain}","delegate":{"type":"bridge","bridge":"m-a"}}`;
     sync({ "a.conf": OURS });
@@ -63,7 +63,7 @@ describe("the folder of CNI configurations", () => {
     expect(readFileSync(join(dir, "a.conf"), "utf8")).to.equal(module("MINE"));
   });
 
-  it("loses the files of overlays that are gone, and only those", () => {
+  it("removes only the files of deleted overlays", () => {
     const other = OURS.replace('"a"', '"b"');
     sync({ "a.conf": OURS, "b.conf": other, "b.conflist": other });
     writeFileSync(join(dir, "87-podman.conflist"), '{"name":"podman"}');
@@ -80,7 +80,7 @@ describe("the folder of CNI configurations", () => {
     ]);
   });
 
-  it("loses a file under its former name once the new one is there", () => {
+  it("removes an obsolete file after writing its replacement", () => {
     const text = '{"name":"a","dcosNet":{"managed":true}}';
     sync({ "a.conflist": text });
     const changes = cniFileChanges(linuxFiles, dir, new Map([["a-net.conflist", text]]));
@@ -90,7 +90,7 @@ describe("the folder of CNI configurations", () => {
     expect(readdirSync(dir)).to.deep.equal(["a-net.conflist"]);
   });
 
-  it("keeps somebody else's file that has a name of ours, and says so", () => {
+  it("preserves and reports a conflicting unmanaged file", () => {
     sync({ "a.conf": OURS });
     writeFileSync(join(dir, "b.conf"), '{"name":"b"}');
     const changes = sync({ "a.conf": OURS, "b.conf": OURS });

@@ -23,7 +23,7 @@ const tunnel = (mac: string, address: string, port = 64_000): Operation[] => [
   { do: "address.add", address: { dev: "vtep1024", address: parsePrefix(address) } },
 ];
 
-describe("the network of another owner", () => {
+describe("a network managed by another program", () => {
   let folder = "";
 
   beforeEach(() => {
@@ -32,7 +32,7 @@ describe("the network of another owner", () => {
 
   afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-  /** One pass of node n1 of two, which is to have 9.0.0.0/24 and the tunnel endpoint 44.128.0.1. */
+  /** Reconciles n1 in a two-node cluster. Its subnet is 9.0.0.0/24 and its endpoint is 44.128.0.1. */
   function pass(present: readonly Operation[], leases: readonly string[] = [], dataDir?: string) {
     const kernel = openFake();
     kernel.apply(present);
@@ -67,7 +67,7 @@ describe("the network of another owner", () => {
     });
   }
 
-  it("is adopted when it has the very values that this node gets", () => {
+  it("is adopted if it matches the desired state", () => {
     const present = [...tunnel("70:b3:d5:80:00:01", "44.128.0.1/20"), ...bridge("m-dcos", "9.0.0.1/25")];
     const { refusal, kernel } = pass([...present, ...bridge("d-dcos", "9.0.0.129/25")]);
     expect(refusal).to.equal(undefined);
@@ -75,7 +75,7 @@ describe("the network of another owner", () => {
     expect(kernel.link("d-dcos")?.alias).to.equal(undefined);
   });
 
-  it("keeps its leases from being given again by other ones beside them", () => {
+  it("is protected from duplicate leases in a second directory", () => {
     const leases = ["9.0.0.2", "last_reserved_ip.0", "lock"];
     expect(String(pass([], leases).refusal)).to.include("has 1 leases");
     expect(pass([], leases, "/run/dcos/cni/networks").refusal).to.equal(undefined);

@@ -28,14 +28,14 @@ describe("isolation", () => {
     );
   });
 
-  it("knows both bridges of every overlay", () => {
+  it("covers both bridges of every overlay", () => {
     const commands = isolationCommands([overlay(1, true), overlay(2, false)]).join("\n");
     expect(commands).to.include('bridges { type ifname ; elements = { "m-o1", "d-o1", "m-o2", "d-o2" } ; }');
     expect(commands).to.include('isolated_bridges { type ifname ; elements = { "m-o1", "d-o1" } ; }');
     expect(commands).to.include('"d-o1" . 10.1.0.0/16');
   });
 
-  it("is put in place of an earlier table, and removed, whether one is there or not", () => {
+  it("replaces or removes the table whether or not it exists", () => {
     const { nftables } = openFake();
     const commands = isolationCommands([overlay(1, true)]);
     nftables.run(commands);

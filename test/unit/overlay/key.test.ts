@@ -8,7 +8,7 @@ describe("keys of kernel objects", () => {
     expect(prefixKey(parsePrefix("0.0.0.0/0"))).not.to.equal(prefixKey(parsePrefix("::/0")));
   });
 
-  it("tell routes apart by table, destination and metric, with the kernel's defaults filled in", () => {
+  it("distinguish routes by table, destination and metric, using kernel defaults", () => {
     const route = { dst: parsePrefix("9.0.1.0/24") };
     const route6 = { dst: parsePrefix("fd01::/80") };
     expect(routeKey({ ...route, table: 254, priority: 0 })).to.equal(routeKey(route));
@@ -18,7 +18,7 @@ describe("keys of kernel objects", () => {
     for (const other of others) expect(routeKey(other)).not.to.equal(routeKey(route));
   });
 
-  it("take rules at any position as the same, and no others", () => {
+  it("ignore only the priority of rules", () => {
     const rule = { family: 4, from: parsePrefix("9.0.0.0/8"), table: 42 } as const;
     expect(ruleKey({ ...rule, priority: 7 })).to.equal(ruleKey(rule));
     expect(ruleKey({ ...rule, table: 43 })).not.to.equal(ruleKey(rule));

@@ -13,7 +13,7 @@ describe("the overlay's MTU", () => {
     expect(overlayMtu({ ...NOTHING, link: 1500, underlay: 6 }).mtu).to.equal(1430);
   });
 
-  it("follows the path where that takes less than the link", () => {
+  it("follows the path MTU if it is below the link MTU", () => {
     expect(overlayMtu({ ...NOTHING, link: 9001, path: 1400 })).to.deep.equal({
       mtu: 1350,
       reason: "1350 = path MTU 1400 - 50 for VXLAN over IPv4",
@@ -21,18 +21,18 @@ describe("the overlay's MTU", () => {
     expect(overlayMtu({ ...NOTHING, link: 1400, path: 9001 }).mtu).to.equal(1350);
   });
 
-  it("is what the operator says, whatever the link", () => {
+  it("uses the configured value regardless of the link", () => {
     expect(overlayMtu({ ...NOTHING, link: 1500, override: 1420 })).to.deep.equal({
       mtu: 1420,
       reason: "1420 as configured",
     });
   });
 
-  it("is that of DC/OS when the link isn't known", () => {
+  it("uses the DC/OS default if the link is unknown", () => {
     expect(overlayMtu(NOTHING)).to.include({ mtu: 1420 });
   });
 
-  it("never goes below the least allowed", () => {
+  it("never falls below the minimum", () => {
     const { mtu, reason } = overlayMtu({ ...NOTHING, link: 576 });
     expect(mtu).to.equal(552);
     expect(reason).to.include("leaves only 526");

@@ -26,7 +26,7 @@ function refusalOf(action: () => unknown): NetError {
   throw new Error("it was accepted");
 }
 
-/** A node in words: endpoint, hardware address, subnets. */
+/** Formats a node's endpoint, MAC address and subnets. */
 function shown(node: ClusterNode | undefined): Record<string, string> {
   if (node === undefined) return {};
   const subnets = [...node.subnets].flatMap(([name, { v4, v6 }]) => [
@@ -44,7 +44,7 @@ function shown(node: ClusterNode | undefined): Record<string, string> {
 }
 
 describe("the nodes file", () => {
-  it("needs only names and addresses, and then has the addresses of DC/OS", () => {
+  it("requires only names and addresses and uses the DC/OS defaults", () => {
     const cluster = parse({ nodes: NODES });
     expect(cluster).to.include({ vni: 1024, port: 64_000, overlayMtu: undefined, vtepMtu: undefined });
     expect(cluster.overlays.map(({ name }) => name)).to.deep.equal(["dcos", "dcos6"]);
@@ -70,7 +70,7 @@ describe("the nodes file", () => {
   }
 
   for (const page of ["docs/static-cluster.md", "docs/configuration.md"]) {
-    it(`is taken as ${page} shows it`, () => {
+    it(`accepts the example in ${page}`, () => {
       const text = readFileSync(new URL(`../../../${page}`, import.meta.url), "utf8");
       const examples = [...text.matchAll(/```json.*\n([\s\S]*?)```/g)].map(([, example = ""]) => example);
       const example = examples.find((each) => each.includes('"nodes"'));
@@ -78,7 +78,7 @@ describe("the nodes file", () => {
     });
   }
 
-  it("is taken as the manual shows it, with the addresses that the manual names", () => {
+  it("yields the documented addresses for the README example", () => {
     const manual = readFileSync(new URL("../../../overlay/README.md", import.meta.url), "utf8");
     const example = /```json\n([\s\S]*?)```/.exec(manual)?.[1];
     expect(shown(parseNodesFile(example ?? "").nodes[1])).to.deep.equal({
@@ -92,7 +92,7 @@ describe("the nodes file", () => {
     });
   });
 
-  it("gives each node an endpoint and subnets of its own, whatever the size", () => {
+  it("gives each node a unique endpoint and subnets at any cluster size", () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 300 }), fc.integer({ min: 16, max: 20 }), (count, length) => {
         const nodes = Array.from({ length: count }, (_, index) => ({
@@ -136,7 +136,7 @@ describe("the nodes file", () => {
     ]);
   });
 
-  it("lets single subnets be fixed", () => {
+  it("supports fixed subnets", () => {
     const cluster = parse({
       nodes: [{ ...NODES[0], subnets: { dcos: "9.9.9.0/24" }, subnets6: { dcos6: "fd01:b:0:0:77::/80" } }, NODES[1]],
     });
@@ -144,7 +144,7 @@ describe("the nodes file", () => {
     expect(shown(cluster.nodes[1])).to.include({ dcos: "9.0.1.0/24" });
   });
 
-  it("leaves disabled overlays out but minds their addresses and the keys of their nodes", () => {
+  it("omits disabled overlays but reserves their ranges and accepts their node keys", () => {
     const overlays = [
       { name: "a", subnet: "9.0.0.0/8", prefix: 24 },
       { name: "b", subnet: "10.64.0.0/12", prefix: 24, enabled: false },
@@ -155,7 +155,7 @@ describe("the nodes file", () => {
     expect(refusalOf(() => parse({ overlays, nodes })).message).to.include("overlaps");
   });
 
-  it("may have overlays of both families, isolated ones, and none at all", () => {
+  it("supports dual-stack overlays, isolated overlays and an empty list", () => {
     const overlays = [
       { name: "both", subnet: "9.0.0.0/8", prefix: 24, subnet6: "fd01:b::/64", prefix6: 80, isolated: true },
     ];
@@ -165,7 +165,7 @@ describe("the nodes file", () => {
     expect(parse({ overlays: [], nodes: NODES }).overlays).to.deep.equal([]);
   });
 
-  it("clears host bits of networks, as the reference", () => {
+  it("clears host bits, as DC/OS does", () => {
     const overlays = [{ name: "a", subnet: "9.1.2.3/8", prefix: 24 }];
     expect(shown(parse({ overlays, nodes: NODES }).nodes[0])).to.include({ a: "9.0.0.0/24" });
   });
@@ -173,11 +173,11 @@ describe("the nodes file", () => {
   const node = { name: "n1", address: "10.0.0.1" };
   const overlay = { name: "a", subnet: "9.0.0.0/8", prefix: 24 };
   const refused: readonly (readonly [string, object, string])[] = [
-    ["an unknown key", { nodes: [], vtep_subent: "44.0.0.0/8" }, "vtep_subent: is not known here"],
+    ["an unknown key", { nodes: [], vtep_subent: "44.0.0.0/8" }, "vtep_subent: is unknown"],
     ["no nodes key", {}, "nodes: is required"],
     ["nodes that are no list", { nodes: {} }, "nodes: must be a list"],
     ["a node that is no object", { nodes: ["n1"] }, "nodes[0]: must be an object"],
-    ["an unknown key of a node", { nodes: [{ ...node, adress: "" }] }, "nodes[0].adress: is not known here"],
+    ["an unknown key of a node", { nodes: [{ ...node, adress: "" }] }, "nodes[0].adress: is unknown"],
     ["a node without a name", { nodes: [{ address: "10.0.0.1" }] }, "nodes[0].name: is required"],
     ["a node without an address", { nodes: [{ name: "n1" }] }, "nodes[0].address: is required"],
     ["a node name with a slash", { nodes: [{ ...node, name: "a/b" }] }, "nodes[0].name: must be 1 to 253"],
@@ -187,8 +187,16 @@ describe("the nodes file", () => {
       { nodes: [{ ...node, address6: "10.0.0.1" }] },
       "nodes[0].address6: must be an IPv6",
     ],
-    ["a name twice", { nodes: [node, { ...node, address: "10.0.0.2" }] }, "nodes[1].name: n1 is used by nodes[0].name"],
-    ["an address twice", { nodes: [node, { ...node, name: "n2" }] }, "nodes[1].address: 10.0.0.1 is used by nodes[0]"],
+    [
+      "a name twice",
+      { nodes: [node, { ...node, address: "10.0.0.2" }] },
+      "nodes[1].name: n1 is already used by nodes[0].name",
+    ],
+    [
+      "an address twice",
+      { nodes: [node, { ...node, name: "n2" }] },
+      "nodes[1].address: 10.0.0.1 is already used by nodes[0]",
+    ],
     [
       "an index twice",
       {
@@ -197,7 +205,7 @@ describe("the nodes file", () => {
           { ...NODES[1], index: 3 },
         ],
       },
-      "nodes[1].index: 3 is that of",
+      "nodes[1].index: 3 is already used by",
     ],
     ["a negative index", { nodes: [{ ...node, index: -1 }] }, "nodes[0].index: must be a whole number from 0"],
     ["an index past the pool", { nodes: [{ ...node, index: 4094 }] }, "nodes[0].index: 4094 is past the last endpoint"],
@@ -215,7 +223,7 @@ describe("the nodes file", () => {
     [
       "a fixed subnet of an unknown overlay",
       { nodes: [{ ...node, subnets: { x: "9.0.0.0/24" } }] },
-      "nodes[0].subnets.x: is not",
+      "nodes[0].subnets.x: is unknown",
     ],
     [
       "a fixed subnet outside",
@@ -230,7 +238,7 @@ describe("the nodes file", () => {
     [
       "a fixed subnet that another node has",
       { nodes: [node, { ...NODES[1], subnets: { dcos: "9.0.0.0/24" } }] },
-      "nodes[1].subnets.dcos: 9.0.0.0/24 is that of nodes[0]",
+      "nodes[1].subnets.dcos: 9.0.0.0/24 is already used by nodes[0]",
     ],
     [
       "a reserved overlay name",
@@ -275,12 +283,8 @@ describe("the nodes file", () => {
       { vtep_subnet: "224.0.0.0/20", nodes: [] },
       "vtep_subnet: 224.0.0.0/20 overlaps",
     ],
-    [
-      "a malformed hardware address",
-      { vtep_mac_oui: "70:B3:D5:00:00:01", nodes: [] },
-      "vtep_mac_oui: must be three bytes",
-    ],
-    ["a group hardware address", { vtep_mac_oui: "71:B3:D5:00:00:00", nodes: [] }, "vtep_mac_oui: must not be a group"],
+    ["a malformed MAC address", { vtep_mac_oui: "70:B3:D5:00:00:01", nodes: [] }, "vtep_mac_oui: must be three bytes"],
+    ["a group MAC address", { vtep_mac_oui: "71:B3:D5:00:00:00", nodes: [] }, "vtep_mac_oui: must not be a multicast"],
     ["an MTU too small", { overlay_mtu: 551, nodes: [] }, "overlay_mtu: must be a whole number from 552"],
     ["a port too large", { port: 65_536, nodes: [] }, "port: must be a whole number from 1 to 65535"],
     ["a fractional VNI", { vni: 1.5, nodes: [] }, "vni: must be a whole number"],
@@ -323,18 +327,18 @@ describe("the nodes file", () => {
     }
   });
 
-  it("shortens a long list of problems and tells how many more there are", () => {
+  it("truncates a long error list and counts the rest", () => {
     const nodes = Array.from({ length: 50 }, () => 0);
     expect(refusalOf(() => parse({ nodes })).message).to.include("and 30 more problems");
   });
 
-  it("is refused when it isn't JSON or no object", () => {
+  it("is rejected unless it is a JSON object", () => {
     for (const text of ["", "{", "[]", "null", "7", "nodes:\n- a"]) {
       expect(refusalOf(() => parseNodesFile(text, "/etc/nodes.json")).message).to.include("/etc/nodes.json");
     }
   });
 
-  it("is taken or refused, but never breaks the reader, whatever JSON it holds", () => {
+  it("is accepted or cleanly rejected for arbitrary JSON", () => {
     const leaf = fc.oneof(
       fc.jsonValue({ maxDepth: 2 }),
       fc.constantFrom("9.0.0.0/8", "10.0.0.1", "fd01::/64", "n1", 24, 80),

@@ -46,13 +46,13 @@ const ETH0: Link = {
 const names = (operations: readonly Operation[]) => operations.map((operation) => operation.do);
 
 describe("the overlay plan", () => {
-  it("is empty when the kernel holds what the table says", () => {
+  it("is empty when the kernel is in sync", () => {
     const plan = planFor({});
     expect(isEmpty(plan)).to.equal(true);
     expect(plan.conflicts).to.deep.equal([]);
   });
 
-  it("makes the way to a peer before the route that uses it", () => {
+  it("adds a peer's next hop before its routes", () => {
     const kinds = names(planFor({ neighbors: [], fdb: [], routes: [] }).peers);
     expect(kinds.lastIndexOf("neighbor.replace")).to.be.below(kinds.indexOf("route.replace"));
     expect(kinds.lastIndexOf("fdb.replace")).to.be.below(kinds.indexOf("route.replace"));
@@ -68,17 +68,17 @@ describe("the overlay plan", () => {
 
   const vxlan = { vni: 1024, port: 64_000, learning: true, local: undefined };
 
-  it("takes over a tunnel device of the reference, which learns addresses", () => {
+  it("adopts a DC/OS tunnel device with learning enabled", () => {
     expect(isEmpty(planFor(withLink("vtep1024", { vxlan })))).to.equal(true);
   });
 
   const misfits: readonly (readonly [string, Partial<Link>])[] = [
     ["VNI", { vxlan: { ...vxlan, vni: 7 } }],
     ["port", { vxlan: { ...vxlan, port: 4789 } }],
-    ["hardware address", { mac: "70:b3:d5:80:00:63" }],
+    ["MAC address", { mac: "70:b3:d5:80:00:63" }],
   ];
   for (const [what, misfit] of misfits) {
-    it(`makes the tunnel device and everything on it anew when its ${what} differs`, () => {
+    it(`recreates the tunnel device and its entries if its ${what} differs`, () => {
       const plan = planFor(withLink("vtep1024", misfit));
       expect(names(plan.links)).to.deep.equal(["link.delete", "link.add"]);
       expect(names(plan.local)).to.deep.equal(["address.add", "address.add"]);
@@ -91,17 +91,17 @@ describe("the overlay plan", () => {
     });
   }
 
-  it("leaves a link of another kind alone, whatever its name, and says so", () => {
+  it("preserves and reports a conflicting link of another kind", () => {
     const plan = planFor(withLink("m-dcos", { kind: "veth" }));
     expect(plan.links).to.deep.equal([]);
     expect(plan.conflicts.join()).to.include("m-dcos is a veth link");
   });
 
-  it("keeps the hardware address that a bridge has", () => {
+  it("keeps a bridge's MAC address", () => {
     expect(isEmpty(planFor(withLink("m-dcos", { mac: "02:00:00:00:00:01" })))).to.equal(true);
   });
 
-  it("removes a bridge of ours that no overlay has, once no container is on it", () => {
+  it("removes an obsolete managed bridge once it is empty", () => {
     const [vtep, ...bridges] = settled(DESIRED).links;
     if (vtep === undefined || bridges[0] === undefined) throw new Error("the table has links");
     const old = { ...bridges[0], index: 90, name: "m-old", alias: "dcos-net overlay old" };
@@ -112,10 +112,10 @@ describe("the overlay plan", () => {
     ]);
     const busy = planFor({ links: [vtep, ...bridges, old, foreign, port] });
     expect(busy.links).to.deep.equal([]);
-    expect(busy.conflicts.join()).to.include("m-old stays");
+    expect(busy.conflicts.join()).to.include("m-old was not removed");
   });
 
-  it("replaces a route that leads elsewhere in one step, so that there is always one", () => {
+  it("replaces an incorrect route atomically", () => {
     const routes = [...DESIRED.routes.values()];
     const [first, ...others] = routes;
     if (first === undefined) throw new Error("the table has routes");
@@ -123,12 +123,12 @@ describe("the overlay plan", () => {
     expect(planFor({ routes: [moved, ...others] }).peers).to.deep.equal([{ do: "route.replace", route: first }]);
   });
 
-  it("adopts the routes of the reference, which have protocol boot", () => {
+  it("adopts DC/OS routes with protocol boot", () => {
     const routes = [...DESIRED.routes.values()].map((route) => ({ ...route, protocol: 3 }));
     expect(names(planFor({ routes }).peers)).to.deep.equal(routes.map(() => "route.replace"));
   });
 
-  it("removes equal-cost paths beside a wanted route", () => {
+  it("removes extra equal-cost paths", () => {
     const routes = [...DESIRED.routes.values()];
     const first = routes.find(({ dst }) => dst.ip.family === 6);
     if (first === undefined) throw new Error("the table has IPv6 routes");
@@ -136,7 +136,7 @@ describe("the overlay plan", () => {
     expect(planFor({ routes: [...routes, extra] }).peers).to.deep.equal([{ do: "route.delete", route: extra }]);
   });
 
-  it("leaves routes of others, and the kernel's own on the tunnel device, alone", () => {
+  it("preserves unmanaged routes and the tunnel's kernel routes", () => {
     const foreign = [
       { dst: parsePrefix("0.0.0.0/0"), gateway: parseIp("10.0.0.254"), dev: "eth0", protocol: 3 },
       { dst: parsePrefix("9.77.0.0/16"), dev: "eth0", protocol: 4 },
@@ -147,7 +147,7 @@ describe("the overlay plan", () => {
     expect(isEmpty(planFor({ routes: [...settled(DESIRED).routes, ...foreign] }))).to.equal(true);
   });
 
-  it("removes whatever else leads through the tunnel device", () => {
+  it("removes all other routes through the tunnel device", () => {
     const stray = { dst: parsePrefix("9.0.77.0/24"), gateway: parseIp("44.128.0.77"), dev: "vtep1024", protocol: 3 };
     const own = { dst: parsePrefix("10.0.0.77/32"), dev: "eth0", table: 42, protocol: 171 };
     const plan = planFor({ routes: [...DESIRED.routes.values(), stray, own] });
@@ -157,7 +157,7 @@ describe("the overlay plan", () => {
     ]);
   });
 
-  it("replaces one wrong tunnel endpoint in one step, and of several removes all before adding", () => {
+  it("replaces one stale remote atomically, but deletes multiple remotes before adding", () => {
     const fdb = [...DESIRED.fdb.values()];
     const [first, ...others] = fdb;
     if (first === undefined) throw new Error("the table has forwarding entries");
@@ -172,7 +172,7 @@ describe("the overlay plan", () => {
     ]);
   });
 
-  it("leaves neighbours that the kernel resolved itself alone, but not in the place of ours", () => {
+  it("preserves dynamic neighbors unless they conflict with managed ones", () => {
     const neighbors = [...DESIRED.neighbors.values()];
     const [first, ...others] = neighbors;
     if (first === undefined) throw new Error("the table has neighbours");
@@ -182,12 +182,12 @@ describe("the overlay plan", () => {
     expect(dynamic.peers).to.deep.equal([{ do: "neighbor.replace", neighbor: first }]);
   });
 
-  it("takes a rule of the reference at its own position as it is", () => {
+  it("adopts a DC/OS rule at its existing priority", () => {
     const rules = [...DESIRED.rules.values()].map((rule) => ({ ...rule, priority: 32_765 }));
     expect(isEmpty(planFor({ rules }))).to.equal(true);
   });
 
-  it("removes rules of ours that no overlay has, and doubles, but no rule of others", () => {
+  it("removes only obsolete and duplicate managed rules", () => {
     const rules = [...DESIRED.rules.values()];
     const [first] = rules;
     if (first === undefined) throw new Error("the table has rules");
@@ -203,7 +203,7 @@ describe("the overlay plan", () => {
     ]);
   });
 
-  it("removes stale addresses of our links, but no link-local ones and none of bridges not adopted yet", () => {
+  it("removes stale addresses, except link-local ones and those on unadopted bridges", () => {
     const { addresses } = settled(DESIRED);
     const entry = { scope: "global", broadcast: undefined, tentative: false, dadFailed: false } as const;
     const stale = { ...entry, dev: "m-dcos", address: parsePrefix("9.0.9.1/25") };
@@ -220,7 +220,7 @@ describe("the overlay plan", () => {
     expect(unadopted.local).to.deep.equal([]);
   });
 
-  it("sets an address anew that failed duplicate detection", () => {
+  it("re-adds an address that failed duplicate address detection", () => {
     const addresses = settled(DESIRED).addresses.map((entry) => ({
       ...entry,
       dadFailed: entry.address.ip.family === 6,
@@ -229,7 +229,7 @@ describe("the overlay plan", () => {
     expect(kinds).to.deep.equal(["address.delete", "address.add", "address.delete", "address.add"]);
   });
 
-  it("keeps router advertisements working on the host's links before it makes the host forward", () => {
+  it("preserves router advertisements before enabling forwarding", () => {
     const values: Record<string, string> = {
       "net/ipv6/conf/all/forwarding": "0",
       "net/ipv6/conf/eth0/accept_ra": "1",
@@ -243,7 +243,7 @@ describe("the overlay plan", () => {
     ]);
   });
 
-  it("puts the isolation table in place unless it is known to fit, and removes it when nothing is isolated", () => {
+  it("installs the isolation table unless it is in sync, and removes it if unneeded", () => {
     const overlays = [{ name: "iso", subnet: "9.0.0.0/8", prefix: 24, isolated: true }];
     const isolated = tableFor(1, { overlays });
     const planned = (isolation: KernelState["isolation"], desired: DesiredState) =>
@@ -262,7 +262,7 @@ describe("the overlay plan", () => {
     const plan = planFor({}, tableFor(1, { overlays: [] }));
     expect(names(plan.links)).to.deep.equal(["link.delete", "link.delete", "link.delete"]);
     expect(names(plan.local)).to.deep.equal(["rule.delete", "rule.delete"]);
-    // Neighbours, forwarding entries, addresses and routes go with the links.
+    // Deleting a link also removes its neighbors, FDB entries, addresses and routes.
     expect(plan.peers).to.deep.equal([]);
   });
 });

@@ -22,7 +22,7 @@ const LINK: Link = {
 const DCOS = { name: "dcos", bridge: "m-dcos", mtu: 1450, ranges: [], inside: [] };
 
 describe("the ports of an overlay's bridge", () => {
-  it("are the free host ends of its containers, joined with hairpin", () => {
+  it("include detached container veths, with hairpin enabled", () => {
     expect(planPorts([DCOS], [LINK])).to.deep.equal([
       { do: "link.set", dev: "veth0", set: { master: "m-dcos" } },
       { do: "port.set", dev: "veth0", set: { hairpin: true } },
@@ -35,12 +35,12 @@ describe("the ports of an overlay's bridge", () => {
     ["without an alias", { alias: undefined }],
     ["of another kind", { kind: "dummy" }],
   ] as const) {
-    it(`are not links ${what}`, () => {
+    it(`exclude links ${what}`, () => {
       expect(planPorts([DCOS], [{ ...LINK, ...changes }])).to.deep.equal([]);
     });
   }
 
-  it("are left alone where something else has the bridge's name", () => {
+  it("are unchanged if another link has the bridge's name", () => {
     expect(planPorts([DCOS], [LINK, { ...LINK, name: "m-dcos", alias: undefined }])).to.deep.equal([]);
   });
 });

@@ -12,7 +12,7 @@ import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
 import { snapshot } from "../../kernel/fixture.ts";
 import { testCluster } from "../../support/overlay-suite.ts";
 
-/** Things of others that resemble ours in all but one mark. */
+/** Unmanaged resources that differ from managed ones by a single marker. */
 function makeForeign(kernel: FakeKernel): void {
   kernel.apply([
     { do: "link.add", link: { kind: "bridge", name: "m-theirs", up: true } },
@@ -27,7 +27,7 @@ function makeForeign(kernel: FakeKernel): void {
   kernel.nftables.run(["add table inet theirs"]);
 }
 
-describe("what overlays have left on a node", () => {
+describe("overlayRemains", () => {
   let dir: string;
   let kernel: FakeKernel;
 
@@ -49,11 +49,11 @@ describe("what overlays have left on a node", () => {
       cni: { dir, dataDir: undefined },
     }).reconcile(testCluster(4), "n1");
 
-  it("is nothing where there was none", () => {
+  it("finds nothing on a clean node", () => {
     expect(remains()).to.deep.equal({ files: [], inUse: [], operations: [], isolation: false });
   });
 
-  it("is all that the agent has made, found without its cluster, and nothing of others", () => {
+  it("finds exactly the managed resources without cluster data", () => {
     const before = snapshot(kernel);
     bringUp();
     const { files, inUse, operations, isolation } = remains();
@@ -69,7 +69,7 @@ describe("what overlays have left on a node", () => {
     expect(remains()).to.deep.equal({ files: [], inUse: [], operations: [], isolation: false });
   });
 
-  it("names bridges that containers are on, and leaves them out of the steps", () => {
+  it("reports bridges in use and does not plan their removal", () => {
     bringUp();
     kernel.apply([
       { do: "link.add", link: { kind: "veth", name: "veth1", peer: { name: "eth1" } } },
@@ -81,7 +81,7 @@ describe("what overlays have left on a node", () => {
     expect(operations).to.deep.include({ do: "link.delete", dev: "vtep1024" });
   });
 
-  it("is looked for without changing anything", () => {
+  it("changes nothing", () => {
     bringUp();
     const before = snapshot(kernel);
     remains();

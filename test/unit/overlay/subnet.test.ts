@@ -20,7 +20,7 @@ describe("node subnets", () => {
     ["9.0.0.0/8", 24, 65_535, "9.255.255.0/24"],
     ["192.168.0.0/16", 20, 3, "192.168.48.0/20"],
     ["fd01:b::/64", 80, 1, "fd01:b:0:0:1::/80"],
-    // The reference gives fd01:b:0:0:1ff:: here: its successor doesn't carry from one byte into the next.
+    // DC/OS returns fd01:b:0:0:1ff:: because its increment does not carry between bytes.
     ["fd01:b::/64", 80, 256, "fd01:b:0:0:100::/80"],
     ["fd01:b::/64", 80, 65_535, "fd01:b:0:0:ffff::/80"],
     ["fd01:b::/61", 67, 63, "fd01:b:0:7:e000::/67"],
@@ -51,7 +51,7 @@ describe("node subnets", () => {
   });
 });
 
-describe("the hardware address of a tunnel endpoint", () => {
+describe("the MAC address of a tunnel endpoint", () => {
   it("is the vendor prefix and the low 24 bits of its address", () => {
     expect(vtepMac("70:b3:d5", parseIp("44.128.0.1"))).to.equal("70:b3:d5:80:00:01");
     expect(vtepMac("70:b3:d5", parseIp("44.128.15.254"))).to.equal("70:b3:d5:80:0f:fe");
@@ -80,13 +80,13 @@ describe("overlay names", () => {
     it(`may not be ${JSON.stringify(name)}`, () => expect(overlayNameProblem(name)).to.be.a("string"));
   }
 
-  it("of 13 characters or fewer stand in the device name as they are", () => {
+  it("of up to 13 characters appear unchanged in the device name", () => {
     expect(bridgeName("m", "dcos")).to.equal("m-dcos");
     expect(bridgeName("d", "thirteen-char")).to.equal("d-thirteen-char");
   });
 
-  it("that are longer are shortened to the same device name for ever", () => {
-    // Written down: another value would orphan the bridges of running clusters.
+  it("that are longer are shortened to a stable device name", () => {
+    // Pinned, because a different value would orphan the bridges of running clusters.
     expect(bridgeName("m", "production-eu-west")).to.equal("m-produ-04zsggl");
   });
 
@@ -117,7 +117,7 @@ describe("address ranges", () => {
     });
   }
 
-  it("as DC/OS has them are fine", () => {
+  it("are valid with the DC/OS defaults", () => {
     expect(rangeProblems({ subnet: parsePrefix("9.0.0.0/8"), nodeLength: 24 })).to.deep.equal([]);
     expect(rangeProblems({ subnet: parsePrefix("fd01:b::/64"), nodeLength: 80 })).to.deep.equal([]);
     expect(unusableProblem(parsePrefix("44.128.0.0/20"))).to.equal(undefined);
@@ -125,7 +125,7 @@ describe("address ranges", () => {
 });
 
 describe("overlapping address spaces", () => {
-  it("are found in every pair-wise overlap, and only there", () => {
+  it("are reported exactly when two ranges overlap", () => {
     const space = fc
       .tuple(fc.nat(15), fc.integer({ min: 24, max: 32 }))
       .map(([block, length]) => `10.0.${block}.0/${length}`);
@@ -138,7 +138,7 @@ describe("overlapping address spaces", () => {
     );
   });
 
-  it("are named with both keys, also when one holds two others", () => {
+  it("are reported with both keys, even if one range contains two others", () => {
     const space = (key: string, text: string) => ({ key, prefix: parsePrefix(text) });
     const problems = overlapProblems([
       space("b", "9.1.0.0/16"),

@@ -26,18 +26,18 @@ function host(protocol: number, mtu: number) {
   return surroundings(kernel);
 }
 
-describe("what a node's table is computed from", () => {
-  it("has the node itself, and the MTU of the way to its peers", () => {
+describe("tableInputOf", () => {
+  it("returns the node and the path MTU to its peers", () => {
     const { self, underlay } = tableInputOf(CLUSTER, "n1", host(4, 1400));
     expect(self.name).to.equal("n1");
     expect(underlay).to.deep.equal({ dev: "eth0", linkMtu: 9000, pathMtu: 1400 });
   });
 
-  it("takes no route of the overlay itself for a way of the underlay", () => {
+  it("excludes overlay routes from the underlay", () => {
     expect(tableInputOf(CLUSTER, "n1", host(ROUTE_PROTOCOL, 1400)).underlay.pathMtu).to.equal(undefined);
   });
 
-  it("needs a node of that name", () => {
+  it("rejects an unknown node name", () => {
     expect(() => tableInputOf(CLUSTER, "n3", host(4, 1400))).to.throw('find node "n3" in the cluster');
   });
 });

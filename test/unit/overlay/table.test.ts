@@ -31,8 +31,8 @@ function shown(desired: DesiredState): string[] {
   ];
 }
 
-describe("the overlay table", () => {
-  it("holds for DC/OS' own overlays what the reference programs, and the IPv6 parts that it lacks", () => {
+describe("the overlay's desired state", () => {
+  it("matches DC/OS for the default overlays and adds the missing IPv6 objects", () => {
     expect(shown(tableFor())).to.deep.equal([
       "address 44.128.0.1/20 dev vtep1024",
       "address fd01:a::1/64 dev vtep1024",
@@ -50,7 +50,7 @@ describe("the overlay table", () => {
     ]);
   });
 
-  it("gives the routes to each 256 peers a metric of their own, which the kernel looks through at once", () => {
+  it("uses a separate route metric for every 256 peers", () => {
     const nodes = Array.from({ length: 600 }, (_, index) => ({
       name: `n${index}`,
       address: `192.168.${index >> 8}.${index & 255}`,
@@ -65,7 +65,7 @@ describe("the overlay table", () => {
     ]);
   });
 
-  it("runs over IPv6 where the nodes have no IPv4 addresses, and tells of those that it doesn't lead to", () => {
+  it("supports an IPv6-only underlay and reports unreachable peers", () => {
     const nodes = [
       { name: "n1", address: "fd00::1" },
       { name: "n2", address: "fd00::2" },
@@ -82,7 +82,7 @@ describe("the overlay table", () => {
     expect(omitted.join()).to.contain("no tunnel to n3");
   });
 
-  it("has on the routes to a node what the way there takes, where that is less than the links say", () => {
+  it("sets a reduced path MTU on a peer's routes", () => {
     const mtus = (narrow: ReadonlyMap<string, number>) => [
       ...new Set([...tableFor({}, { narrow }).routes.values()].map(({ mtu }) => mtu)),
     ];
@@ -90,7 +90,7 @@ describe("the overlay table", () => {
     expect(mtus(new Map([["n3", 1350]]))).to.deep.equal([undefined]);
   });
 
-  it("has the tunnel device of the reference, and a bridge for each overlay", () => {
+  it("has the DC/OS tunnel device and one bridge per overlay", () => {
     const { vtep, bridges } = tableFor();
     expect(vtep).to.include({
       name: "vtep1024",
@@ -106,7 +106,7 @@ describe("the overlay table", () => {
     ]);
   });
 
-  it("has routes into an overlay that the node has no part of, and nothing to attach containers to", () => {
+  it("has routes but no bridge for an overlay without a local subnet", () => {
     const cluster = parseNodesFile(JSON.stringify({ nodes: NODES }));
     const master = cluster.nodes.map((node) => (node.name === "n1" ? { ...node, subnets: new Map() } : node));
     const [self] = master;
@@ -120,7 +120,7 @@ describe("the overlay table", () => {
     ]);
   });
 
-  it("keeps the bridge of a disabled overlay, but lets no container be attached any more", () => {
+  it("keeps a disabled overlay's bridge but allows no new containers", () => {
     const cluster = parseNodesFile(JSON.stringify({ nodes: NODES }));
     const overlays = cluster.overlays.map((overlay) => ({ ...overlay, enabled: overlay.name !== "dcos" }));
     const desired = tableFor({}, { cluster: { ...cluster, overlays } });
@@ -128,14 +128,14 @@ describe("the overlay table", () => {
     expect(desired.networks.map(({ name }) => name)).to.deep.equal(["dcos6"]);
   });
 
-  it("has forwarding entries for an overlay of IPv6 alone", () => {
+  it("has FDB entries for an IPv6-only overlay", () => {
     const desired = tableFor({ overlays: [{ name: "six", subnet6: "fd01:b::/64", prefix6: 80 }] });
     expect(desired.fdb.size).to.equal(1);
     expect([...desired.rules.values()].map(({ family }) => family)).to.deep.equal([6]);
     expect(shown(desired)).to.include("route fd01:b:0:0:1::/80 via fd01:a::2 dev vtep1024 table main proto 171 onlink");
   });
 
-  it("has nothing of IPv6 when no overlay has it", () => {
+  it("omits IPv6 if no overlay uses it", () => {
     const desired = tableFor({ overlays: [{ name: "four", subnet: "9.0.0.0/8", prefix: 24 }] });
     expect(shown(desired).join()).not.to.include("fd0");
     expect(desired.sysctls.map(({ path }) => path)).to.deep.equal([
@@ -144,14 +144,14 @@ describe("the overlay table", () => {
     ]);
   });
 
-  it("does without IPv6 where the kernel has none, and says so", () => {
+  it("omits IPv6 with a warning if the kernel lacks it", () => {
     const desired = tableFor({}, { ipv6: false });
     expect(shown(desired).join()).not.to.include("fd0");
     expect(desired.networks.map(({ name }) => name)).to.deep.equal(["dcos"]);
     expect(desired.omitted.join()).to.include("dcos6").and.include("without IPv6");
   });
 
-  it("does without IPv6 where packets would be too small for it, and says so", () => {
+  it("omits IPv6 with a warning if the MTU is too low", () => {
     for (const file of [{ overlay_mtu: 1200 }, { vtep_mtu: 1279 }]) {
       const desired = tableFor(file);
       expect(shown(desired).join()).not.to.include("fd0");
@@ -159,7 +159,7 @@ describe("the overlay table", () => {
     }
   });
 
-  it("lets a bridge use its link-local address at once, for the first container waits for it", () => {
+  it("disables duplicate address detection on bridges", () => {
     expect(tableFor().sysctls).to.deep.include({
       path: "net/ipv6/conf/m-dcos6/accept_dad",
       value: "0",
@@ -167,7 +167,7 @@ describe("the overlay table", () => {
     });
   });
 
-  it("gives tunnel and overlay the MTUs that the operator sets", () => {
+  it("uses the configured tunnel and overlay MTUs", () => {
     const desired = tableFor({ overlay_mtu: 1420, vtep_mtu: 1500 });
     expect(desired.vtep?.mtu).to.equal(1500);
     expect(desired.bridges.map(({ mtu }) => mtu)).to.deep.equal([1420, 1420]);
@@ -180,7 +180,7 @@ describe("the overlay table", () => {
     expect(desired).to.deep.include({ vtep: undefined, bridges: [], sysctls: [], isolation: [], networks: [] });
   });
 
-  it("describes each network for containers: lower half, gateway, and what keeps its source address", () => {
+  it("includes each network's lower half, gateway and masquerade exclusions", () => {
     const network = tableFor().networks[0];
     expect(network?.ranges.map(({ subnet, gateway }) => [formatPrefix(subnet), formatIp(gateway)])).to.deep.equal([
       ["9.0.0.0/25", "9.0.0.1"],

@@ -28,7 +28,7 @@ const TUNNEL = [
 ];
 
 describe("the trace of an address", () => {
-  it("leads from a container on another node to the underlay", () => {
+  it("follows a remote container address to the underlay", () => {
     const { about, steps, missing } = trace("9.0.1.5");
     expect(about).to.equal("9.0.1.5 is in overlay dcos on node n2");
     expect(steps.map(({ object }) => object)).to.deep.equal([
@@ -39,7 +39,7 @@ describe("the trace of an address", () => {
     expect(missing).to.equal(undefined);
   });
 
-  it("does so for IPv6", () => {
+  it("supports IPv6", () => {
     expect(trace("fd01:b:0:0:1::5").steps.map(({ object }) => object)).to.deep.equal([
       "route fd01:b:0:0:1::/80 via fd01:a::2 dev vtep1024",
       "vxlan vtep1024",
@@ -57,13 +57,13 @@ describe("the trace of an address", () => {
     expect(trace("10.0.0.2", { rules: [] }).missing).to.equal("rule from 9.0.0.0/8 lookup 42");
   });
 
-  it("counts what this node does without as missing", () => {
+  it("reports objects of an unsupported family as missing", () => {
     expect(trace("fd01:b:0:0:1::5", {}, false).missing).to.equal("route fd01:b:0:0:1::/80 via fd01:a::2 dev vtep1024");
   });
 
-  it("leads to another node's own address by rule and table 42", () => {
+  it("follows a peer's underlay address through the rule and table 42", () => {
     const { about, steps } = trace("10.0.0.2");
-    expect(about).to.equal("10.0.0.2 is the own address of node n2");
+    expect(about).to.equal("10.0.0.2 is the underlay address of node n2");
     expect(steps.map(({ object }) => object)).to.deep.equal([
       "rule from 9.0.0.0/8 lookup 42",
       "route 10.0.0.2 via 44.128.0.2 dev vtep1024 table 42",
@@ -71,13 +71,13 @@ describe("the trace of an address", () => {
     ]);
   });
 
-  it("leads to a tunnel endpoint", () => {
+  it("follows a tunnel endpoint address", () => {
     const { about, steps } = trace("44.128.0.2");
     expect(about).to.equal("44.128.0.2 is the tunnel endpoint of node n2");
     expect(steps.map(({ object }) => object)).to.deep.equal(TUNNEL);
   });
 
-  it("knows this node's own addresses, both halves of its subnet, and strangers", () => {
+  it("identifies local addresses, both subnet halves and unknown addresses", () => {
     expect(trace("9.0.0.5").steps.map(({ object }) => object)).to.deep.equal([
       "bridge m-dcos",
       "address 9.0.0.1/25 dev m-dcos",
@@ -87,7 +87,7 @@ describe("the trace of an address", () => {
       steps: [],
     });
     expect(trace("44.128.0.1").about).to.equal("44.128.0.1 is the tunnel endpoint of this node");
-    expect(trace("10.0.0.1").about).to.equal("10.0.0.1 is the own address of this node");
+    expect(trace("10.0.0.1").about).to.equal("10.0.0.1 is the underlay address of this node");
     expect(trace("9.200.0.1").about).to.equal("9.200.0.1 is in overlay dcos, in no node's subnet");
     expect(trace("8.8.8.8").about).to.include("belongs to no overlay");
   });

@@ -45,19 +45,19 @@ describe("the underlay", () => {
     expect(unknown).to.deep.equal({ dev: undefined, linkMtu: undefined, pathMtu: undefined });
   });
 
-  it("takes the MTU of a route that leads to a peer", () => {
+  it("uses the MTU of a route to a peer", () => {
     const { self, peers } = cluster();
     const { pathMtu } = underlayOf(self, peers, host(via("0.0.0.0/0", 1400), via("10.0.2.0/24", 1300)));
     expect(pathMtu).to.equal(1300);
   });
 
-  it("doesn't mind the MTU of a route that leads to no peer, or from which narrower ones take all peers", () => {
+  it("ignores routes that are not the longest match for any peer", () => {
     const { self, peers } = cluster();
     const routes = [via("192.168.0.0/16", 1000), via("0.0.0.0/0", 1100), via("10.0.1.0/24"), via("10.0.2.0/24", 1200)];
     expect(underlayOf(self, peers, host(...routes)).pathMtu).to.equal(1200);
   });
 
-  it("takes what the nodes file says of a path", () => {
+  it("uses path_mtu from the nodes file", () => {
     const { self, peers } = cluster([undefined, 1500, 1350]);
     expect(underlayOf(self, peers, host()).pathMtu).to.equal(1350);
   });

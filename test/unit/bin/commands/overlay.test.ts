@@ -25,7 +25,7 @@ describe("dcos-net overlay backup and restore", () => {
       /the file does not exist; create a backup on any node with: dcos-net/,
     );
     writeFileSync(backup, "{}");
-    expect((await run("restore", backup)).notes).to.match(/it has no format number/);
+    expect((await run("restore", backup)).notes).to.match(/the data has no format number/);
     expect(readFileSync(backup, "utf8")).to.equal("{}");
   });
 });

@@ -7,7 +7,7 @@ const HTTP: ContainerPort = { protocol: "tcp", container: 8080 };
 const DNS: ContainerPort = { protocol: "udp", container: 53 };
 
 describe("containerPorts", () => {
-  it("takes a port that is bound for IPv4 and IPv6 as one", () => {
+  it("merges a port's IPv4 and IPv6 bindings", () => {
     const map = {
       "80/tcp": [
         { HostIp: "0.0.0.0", HostPort: "31000" },
@@ -17,7 +17,7 @@ describe("containerPorts", () => {
     expect(containerPorts(map, everywhere)).to.deep.equal([{ protocol: "tcp", container: 80, host: 31_000 }]);
   });
 
-  it("gives a port that is published twice twice, and one that is only exposed without host port", () => {
+  it("returns one entry per host port, and no host port for an unpublished port", () => {
     const map = { "53/udp": null, "80/tcp": [{ HostPort: "31001" }, { HostPort: "31000" }] };
     expect(containerPorts(map, everywhere)).to.deep.equal([
       { protocol: "udp", container: 53 },
@@ -26,7 +26,7 @@ describe("containerPorts", () => {
     ]);
   });
 
-  it("leaves out what isn't a port, and host ports that nobody reaches", () => {
+  it("skips invalid ports and unreachable host ports", () => {
     const map = {
       "80/icmp": null,
       "x/tcp": null,
@@ -49,7 +49,7 @@ describe("labelledPorts", () => {
     expect(vipsOf(twice, { VIP_0: "/shop:80" })[0]).to.deep.equal(["8080/tcp", "/shop:80"]);
   });
 
-  it("puts it on the port that the label names, exposed or not", () => {
+  it("puts a virtual IP on the labeled port, even if not exposed", () => {
     const labels = { VIP_0: "/shop:80", "VIP_0.port": "8080", VIP_1: "/dns:53", "VIP_1.port": "53/udp" };
     expect(vipsOf([HTTP, DNS], labels)).to.deep.equal([
       ["53/udp", "/dns:53"],
@@ -58,7 +58,7 @@ describe("labelledPorts", () => {
     expect(vipsOf([HTTP], { VIP_0: "/x:1", "VIP_0.port": "9000" })).to.deep.equal([["8080/tcp"], ["9000/tcp", "/x:1"]]);
   });
 
-  it("puts it on the ports of its own number among several, whatever their protocol", () => {
+  it("matches the virtual IP's port number in any protocol if there are several ports", () => {
     const dns = { protocol: "tcp", container: 53 } as const;
     expect(vipsOf([HTTP, DNS, dns], { vip: "10.1.2.3:53" })).to.deep.equal([
       ["53/tcp", "10.1.2.3:53"],
@@ -67,7 +67,7 @@ describe("labelledPorts", () => {
     ]);
   });
 
-  it("makes the port of a container that exposes none", () => {
+  it("adds a port if the container exposes none", () => {
     expect(vipsOf([], { VIP_0: "fd01::1:80" })).to.deep.equal([["80/tcp", "fd01::1:80"]]);
   });
 
@@ -76,7 +76,7 @@ describe("labelledPorts", () => {
     expect(ports.map(({ name }) => name)).to.deep.equal(["dns", "http"]);
   });
 
-  it("ignores labels of others", () => {
+  it("ignores unrelated labels", () => {
     expect(vipsOf([HTTP], { Vip_0: "/a:1", vendor: "x", "com.example.VIP_0": "/a:1" })).to.deep.equal([["8080/tcp"]]);
   });
 
@@ -89,7 +89,7 @@ describe("labelledPorts", () => {
       "one of several ports without saying which",
       { VIP_0: "/shop:80" },
       "VIP_0",
-      /ports 8080\/tcp, 53\/udp: say which/,
+      /ports 8080\/tcp, 53\/udp: select one/,
     ],
     ["a port that isn't one", { VIP_0: "/shop:80", "VIP_0.port": "http" }, "VIP_0.port", /is not a port such as/],
     ["a name of a port that isn't one", { "dcos.port.0": "http" }, "dcos.port.0", /is not a port such as/],

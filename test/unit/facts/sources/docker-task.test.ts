@@ -21,23 +21,23 @@ function inspection({ labels = { "dcos.task": "web" }, ...rest }: Changes = {}):
 const taskOf = (changes?: Changes, stopping = false) => taskOfContainer(inspection(changes), AGENT, stopping);
 
 describe("taskOfContainer", () => {
-  it("is nothing for containers without our labels, of Mesos, or that don't run", () => {
+  it("ignores unlabeled, Mesos and stopped containers", () => {
     expect(taskOf({ labels: {} })).to.equal(undefined);
     expect(taskOf({ labels: { "dcos.task": "web", MESOS_TASK_ID: "web.1" } })).to.equal(undefined);
     for (const Status of ["created", "exited", "dead", "removing"])
       expect(taskOf({ State: { Status } })).to.equal(undefined);
   });
 
-  it("calls a container that waits for its restart preparing, and one that was asked to end killing", () => {
+  it("maps restarting to preparing and stopping to killing", () => {
     expect(taskOf({ State: { Status: "restarting" } })?.state).to.equal("preparing");
     expect(taskOf({}, true)?.state).to.equal("killing");
   });
 
-  it("takes the name of the container where a label gives none", () => {
+  it("defaults to the container name", () => {
     expect(taskOf({ labels: { VIP_0: "/web:80" } })).to.deep.include({ name: "web-1" });
   });
 
-  it("calls a health check without good news unhealthy, and no check unknown", () => {
+  it("reports unhealthy until a check passes, and unknown without a check", () => {
     const health = (Status: string) => taskOf({ State: { Status: "running", Health: { Status } } })?.health;
     expect(["healthy", "unhealthy", "starting", "none"].map(health)).to.deep.equal([
       "healthy",
@@ -47,7 +47,7 @@ describe("taskOfContainer", () => {
     ]);
   });
 
-  it("tells addresses of all networks in canonical text, ordered by network", () => {
+  it("returns canonical addresses sorted by network", () => {
     const Networks = {
       second: { IPAddress: "10.77.0.9", GlobalIPv6Address: "FD77:0::9" },
       first: { IPAddress: "172.17.0.2", GlobalIPv6Address: "" },
@@ -70,7 +70,7 @@ describe("taskOfContainer", () => {
     expect(modeOn("host")).to.equal("host");
   });
 
-  it("counts a host port that is bound to an address of the node", () => {
+  it("includes a host port bound to a node address", () => {
     const Ports = {
       "80/tcp": [{ HostIp: "10.0.0.1", HostPort: "31000" }],
       "81/tcp": [{ HostIp: "10.9.9.9", HostPort: "31001" }],
@@ -78,7 +78,7 @@ describe("taskOfContainer", () => {
     expect(taskOf({ NetworkSettings: { Ports } })?.ports.map(({ host }) => host)).to.deep.equal([31_000, undefined]);
   });
 
-  it("refuses labels that others would refuse", () => {
+  it("rejects labels that would make the fact invalid", () => {
     expect(() => taskOf({ labels: { "dcos.task": "a\nb" } })).to.throw(
       ShapeError,
       /name: contains a control character/,

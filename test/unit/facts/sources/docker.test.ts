@@ -15,14 +15,14 @@ const container = (id: string): ContainerInspection => ({
   NetworkSettings: { Networks: { bridge: { IPAddress: "172.17.0.2" } } },
 });
 
-/** An engine whose answers come when a test says so: for orders of events that a real one shows only by chance. */
+/** A scripted engine for event orderings that are hard to reproduce with Docker. */
 class ScriptedEngine implements DockerEngine {
   readonly running = new Set<string>();
   readonly asked: string[] = [];
   listener: EngineListener | undefined;
   closed = 0;
   broken = false;
-  /** Runs while the engine makes up its list, after it has looked. */
+  /** Runs after the engine has built its list but before it returns. */
   whileListing = (): void => {};
 
   async list(): Promise<readonly string[]> {
@@ -54,7 +54,7 @@ class ScriptedEngine implements DockerEngine {
   }
 }
 
-describe("the docker source, when things happen in unlucky order", () => {
+describe("Docker source race conditions", () => {
   let engine = new ScriptedEngine();
   let sink = new RecordingSink();
   let clock: FakeClock = fakeClock();
@@ -76,7 +76,7 @@ describe("the docker source, when things happen in unlucky order", () => {
     expect(engine.asked).to.deep.equal(["listen", "list"]);
   });
 
-  it("sees a container that starts while the list is made, and one that ends then", async () => {
+  it("detects containers that start or stop during a listing", async () => {
     engine.running.add("ends");
     engine.whileListing = () => {
       engine.whileListing = () => {};
@@ -90,7 +90,7 @@ describe("the docker source, when things happen in unlucky order", () => {
     expect(sink.names()).to.deep.equal(["starts"]);
   });
 
-  it("looks only at the container that something happened to", async () => {
+  it("inspects only the container named in an event", async () => {
     for (const id of ["a", "b", "c"]) engine.running.add(id);
     await start();
     engine.asked.length = 0;
@@ -101,14 +101,14 @@ describe("the docker source, when things happen in unlucky order", () => {
     expect(sink.calls).to.deep.equal(["replace"]);
   });
 
-  it("finds within a minute what no event told of", async () => {
+  it("detects a missed change within a minute", async () => {
     await start();
     engine.running.add("silent");
     await clock.advance(61_000);
     expect(sink.names()).to.deep.equal(["silent"]);
   });
 
-  it("keeps all tasks when the engine fails in the middle of a look, and lists anew when it is back", async () => {
+  it("keeps tasks if the engine fails during a pass and relists after recovery", async () => {
     for (const id of ["a", "b"]) engine.running.add(id);
     await start();
     engine.broken = true;
@@ -123,7 +123,7 @@ describe("the docker source, when things happen in unlucky order", () => {
     expect(engine.asked.slice(-3)).to.deep.equal(["listen", "list", "inspect b"]);
   });
 
-  it("lists anew after the stream of events broke, even when it knows what happened last", async () => {
+  it("always relists after the event stream fails", async () => {
     await start();
     for (const id of ["known", "missed"]) engine.running.add(id);
     const { listener } = engine;
@@ -133,7 +133,7 @@ describe("the docker source, when things happen in unlucky order", () => {
     expect(sink.names()).to.deep.equal(["known", "missed"]);
   });
 
-  it("tells a lasting problem once, and again when it comes back", async () => {
+  it("reports a persistent problem once, and again if it recurs", async () => {
     await start();
     const breakFor = async (ms: number): Promise<void> => {
       engine.broken = true;
@@ -148,7 +148,7 @@ describe("the docker source, when things happen in unlucky order", () => {
     expect(sink.problems).to.deep.equal(["cannot listen", "cannot listen"]);
   });
 
-  it("forgets that a container was asked to end when it starts again", async () => {
+  it("clears the stopping state when a container restarts", async () => {
     engine.running.add("a");
     await start();
     engine.listener?.event({ id: "a", action: "kill", signal: "1" });
@@ -163,7 +163,7 @@ describe("the docker source, when things happen in unlucky order", () => {
     expect(sink.named("a")?.state).to.equal("running");
   });
 
-  it("hangs up when it is stopped", async () => {
+  it("disconnects when stopped", async () => {
     const stop = await start();
     await stop();
     expect([engine.closed, clock.pending()]).to.deep.equal([1, 0]);

@@ -6,7 +6,7 @@ import { sampleTask } from "../../../support/facts.ts";
 
 const task = (id: number, name = "one"): Task => sampleTask({ id: `task.${id}`, name });
 
-/** What counts of these files: the first by name. */
+/** Returns the active definitions. The first file by name wins. */
 function expected(files: ReadonlyMap<string, readonly Task[]>): Map<string, Task> {
   const merged = new Map<string, Task>();
   for (const file of [...files.keys()].sort().reverse()) {
@@ -15,8 +15,8 @@ function expected(files: ReadonlyMap<string, readonly Task[]>): Map<string, Task
   return merged;
 }
 
-describe("the tasks of several files", () => {
-  it("are those of the files together, the first by name counting, after whatever changes; only what differs is told", () => {
+describe("DefinedTasks", () => {
+  it("merges files in name order and reports only differences", () => {
     const change = fc.record({
       file: fc.constantFrom("a.json", "b.json", "c.yaml"),
       tasks: fc.uniqueArray(fc.tuple(fc.integer({ min: 0, max: 4 }), fc.constantFrom("one", "two")), {
@@ -51,7 +51,7 @@ describe("the tasks of several files", () => {
     );
   });
 
-  it("are named when two files define one, by the file that doesn't count", () => {
+  it("reports a duplicate task under the overridden file", () => {
     const defined = new DefinedTasks();
     defined.set("b.json", [task(1), task(2)]);
     expect(defined.twice().size).to.equal(0);

@@ -22,8 +22,8 @@ function problemOf(text: string): { line: number; key: string; said: string } {
   return problem;
 }
 
-describe("a file of task definitions", () => {
-  it("gives a task with nothing but a name the addresses of its node", () => {
+describe("task file parsing", () => {
+  it("defaults to the node's addresses", () => {
     expect(tasksOf("tasks:\n  - name: probe\n")).to.deep.equal([
       {
         id: "shop.0",
@@ -43,7 +43,7 @@ describe("a file of task definitions", () => {
     ]);
   });
 
-  it("says all that a task can have", () => {
+  it("supports every task field", () => {
     const [task] = tasksOf(`
 framework: web
 tasks:
@@ -77,22 +77,22 @@ tasks:
     ]);
   });
 
-  it("takes a port of the node as the task's own in host mode", () => {
+  it("treats a host port as the container port in host mode", () => {
     const [task] = tasksOf("tasks: [{ name: a, ports: [{ host: 8080, vips: ['/a:80'] }] }]");
     expect(task?.ports).to.deep.equal([{ protocol: "tcp", container: 8080, vips: ["/a:80"] }]);
   });
 
-  it("is read from JSON as well", () => {
+  it("accepts JSON", () => {
     expect(tasksOf('{"tasks":[{"name":"a","addresses":["9.0.1.7"]}]}')[0]?.mode).to.equal("container");
   });
 
-  it("means the same in JSON, quickly read, as in the YAML that JSON is", () => {
+  it("gives the same result with the JSON fast path and the YAML parser", () => {
     const text =
       '{"framework":"x\\":","tasks":[{"name":"a\\\\","ports":[{"container":80,"vips":["/a:80"]}]},{"name":"b"}]}';
     expect(tasksOf(text)).to.deep.equal(tasksOf(`# not JSON\n${text}`));
   });
 
-  it("is refused in JSON with line and key as well", () => {
+  it("reports the line and key of a JSON error", () => {
     const problem = problemOf('{\n "tasks": [\n  {"name": "a",\n   "port": 1}]}');
     expect([problem.line, problem.key]).to.deep.equal([4, "tasks[0].port"]);
     expect(problemOf('{"tasks": [],\n "tasks": []}')).to.deep.include({ line: 2, key: "" });
@@ -127,19 +127,19 @@ tasks:
       "tasks:\n- name: a\n  mode: host\n  addresses: [9.0.1.1]\n",
       4,
       "tasks[0].addresses",
-      /has the addresses of its node/,
+      /must be omitted in host mode/,
     ],
     ["an id twice", "tasks:\n- {id: a, name: a}\n- {id: a, name: b}\n", 3, "tasks[1].id", /is the id of two tasks/],
   ];
   for (const [title, text, line, key, said] of REFUSED) {
-    it(`is refused for ${title}, with line and key`, () => {
+    it(`rejects ${title}, with line and key`, () => {
       const problem = problemOf(text);
       expect(problem.said).to.match(said);
       expect({ line: problem.line, key: problem.key }).to.deep.equal({ line, key });
     });
   }
 
-  it("gives the tasks without a mistake, whatever the others are", () => {
+  it("returns valid tasks even if others are invalid", () => {
     const content = read("tasks:\n- name: a\n- 7\n- {name: b, port: 1}\n- name: c\n- {id: [], name: d}\n");
     if ("problem" in content) throw new Error(content.problem.said);
     expect(content.tasks.map(({ id, name }) => [id, name])).to.deep.equal([
@@ -153,7 +153,7 @@ tasks:
     ]);
   });
 
-  it("is refused when it isn't UTF-8, or grows without bounds through aliases", () => {
+  it("rejects invalid UTF-8 and unbounded alias expansion", () => {
     const bytes = readDefinitions(new Uint8Array([0xff]), "x", AGENT);
     const said = "invalid UTF-8 character: save the file as UTF-8";
     expect(bytes).to.deep.equal({ problem: { line: 1, column: 1, key: "", said } });
@@ -164,7 +164,7 @@ tasks:
     expect(problemOf(`l0: &l0 [x]\n${levels.join("\n")}\n`).said).to.match(/alias/i);
   });
 
-  it("never gives a task that others would refuse, whatever stands in it", () => {
+  it("never returns a task that other nodes would reject", () => {
     const port = fc.record(
       {
         name: fc.string(),
@@ -201,7 +201,7 @@ tasks:
     expect(taken).to.be.greaterThan(0);
   });
 
-  it("never throws, whatever its bytes are", () => {
+  it("never throws on arbitrary bytes", () => {
     fc.assert(
       fc.property(
         fc.oneof(

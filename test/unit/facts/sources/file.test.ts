@@ -15,7 +15,7 @@ import { retry } from "../../../support/wait.ts";
 const random = seededRandom(SEED);
 
 const AGENT = { id: "node-a", addresses: ["10.0.0.1"] };
-/** Far longer than any test: what is found is found because the kernel told. */
+/** Longer than any test, so that only inotify can detect changes. */
 const NEVER = 3_600_000;
 
 describe("the file source", () => {
@@ -46,7 +46,7 @@ describe("the file source", () => {
   const names = (...expected: readonly string[]): Promise<unknown> =>
     retry(() => expect(sink.names()).to.deep.equal(expected));
 
-  it("tells at first of all tasks in YAML and JSON files", async () => {
+  it("initially reports all tasks in YAML and JSON files", async () => {
     define("a.yaml", "one");
     define("b.YML", "two");
     write("c.json", JSON.stringify({ tasks: [{ name: "three" }] }));
@@ -56,12 +56,12 @@ describe("the file source", () => {
     expect(sink.problems).to.deep.equal([]);
   });
 
-  it("tells of an empty directory too", async () => {
+  it("reports an empty directory", async () => {
     start();
     await retry(() => expect(sink.calls).to.deep.equal(["replace"]));
   });
 
-  it("sees files come, change, and go", async () => {
+  it("detects added, modified and deleted files", async () => {
     start();
     await retry(() => expect(sink.calls).to.have.length(1));
     define("a.yaml", "one");
@@ -74,7 +74,7 @@ describe("the file source", () => {
     expect(sink.calls.slice(1).every((call) => call === "change")).to.equal(true);
   });
 
-  it("sees a file that was written aside and renamed over the old one", async () => {
+  it("detects a file replaced by rename", async () => {
     define("a.yaml", "one");
     start();
     await names("one");
@@ -83,7 +83,7 @@ describe("the file source", () => {
     await names("two");
   });
 
-  it("ignores what editors leave beside the files", async () => {
+  it("ignores editor backup and swap files", async () => {
     for (const name of [".a.yaml.swp", "a.yaml~", "#a.yaml#", ".#a.yaml", "4913", "a.yaml.bak", "a.txt", ".yaml"])
       define(name, "temporary");
     mkdirSync(join(directory, "folder.yaml"));
@@ -93,7 +93,7 @@ describe("the file source", () => {
     expect(sink.problems).to.deep.equal([]);
   });
 
-  it("names file, line, key and remedy of a mistake, and goes on with the other tasks and files", async () => {
+  it("reports an error's file, line, key and fix, and loads the other tasks", async () => {
     const bad = "tasks:\n  - name: one\n    ports:\n      - container: 80\n        protocol: tpc\n";
     write("bad.yaml", `${bad}  - name: three\n`);
     define("good.yaml", "two");
@@ -102,14 +102,14 @@ describe("the file source", () => {
     expect(sink.problems).to.deep.equal([
       `cannot read task definitions in ${directory}/bad.yaml, line 5, column 9, tasks[0].ports[0].protocol: ` +
         'expected one of tcp, udp, sctp, got "tpc"; ' +
-        "correct it; until then this task stays as last read, and the others of the file count",
+        "correct the task; it keeps its last valid definition, and the file's other tasks are loaded",
     ]);
     write("bad.yaml", bad.replace("tpc", "tcp"));
     await names("one", "two");
     expect(sink.rest).to.equal(undefined);
   });
 
-  it("keeps a task as last read while its definition has a mistake, and takes no other one for it", async () => {
+  it("keeps an invalid task's last definition without confusing it with another task", async () => {
     write("a.yaml", "tasks: [{ name: one }, { id: x, name: two }, { name: three }]");
     start();
     await names("one", "three", "two");
@@ -120,15 +120,15 @@ describe("the file source", () => {
     expect(sink.problems.at(-1)).to.match(/tasks\[1\]\.id: "x" is the id of two tasks/);
   });
 
-  it("names the first mistakes of a file that is full of them, and counts the others", async () => {
+  it("reports a file's first errors and counts the rest", async () => {
     write("a.yaml", `tasks: [${"{ mode: host }, ".repeat(20)} { name: one }]`);
     start();
     await names("one");
     expect(sink.problems).to.have.length(9);
-    expect(sink.problems.at(-1)).to.match(/a\.yaml: 12 more of its tasks have mistakes/);
+    expect(sink.problems.at(-1)).to.match(/a\.yaml: 12 more tasks in the file are invalid/);
   });
 
-  it("keeps the tasks of a file that becomes bad, and takes it again when it is corrected", async () => {
+  it("keeps an invalid file's tasks and reloads it once corrected", async () => {
     define("a.yaml", "one");
     start();
     await names("one");
@@ -142,18 +142,18 @@ describe("the file source", () => {
     await retry(() => expect(sink.problems).to.have.length(2));
   });
 
-  it("counts a task that two files define once, and names both files", async () => {
+  it("publishes a duplicate task once and names both files", async () => {
     write("a.yaml", "tasks: [{ id: same, name: one }]");
     write("b.yaml", "tasks: [{ id: same, name: two }, { name: three }]");
     start();
     await names("one", "three");
     await retry(() => expect(sink.problems).to.have.length(1));
-    expect(sink.problems[0]).to.match(/b\.yaml: the task "same" is also defined in a\.yaml, which counts/);
+    expect(sink.problems[0]).to.match(/b\.yaml: the task "same" is also defined in a\.yaml, which takes precedence/);
     unlinkSync(join(directory, "a.yaml"));
     await names("three", "two");
   });
 
-  it("refuses a file that is too large, and a link", async () => {
+  it("rejects oversized files and symlinks", async () => {
     write("large.yaml", "#".repeat(4 * 1024 * 1024 + 1));
     define("target", "one");
     symlinkSync(join(directory, "target"), join(directory, "link.yaml"));
@@ -163,10 +163,10 @@ describe("the file source", () => {
     expect(sink.problems.map((text) => text.replaceAll(directory, "DIR")).sort()).to.have.length(2);
     expect(sink.problems.join("\n"))
       .to.match(/large\.yaml/)
-      .and.match(/link\.yaml: it is a symlink/);
+      .and.match(/link\.yaml: the path is a symlink/);
   });
 
-  it("keeps the tasks while the directory is away, says so once, and sees one that takes its place", async () => {
+  it("keeps tasks while the directory is missing, reports it once, and detects a replacement", async () => {
     define("a.yaml", "one");
     start(50);
     await names("one");
@@ -174,14 +174,14 @@ describe("the file source", () => {
     await retry(() => expect(sink.problems).to.have.length(1));
     await Bun.sleep(300);
     expect(sink.problems).to.have.length(1);
-    expect(sink.problems[0]).to.match(/there is no such directory/);
+    expect(sink.problems[0]).to.match(/no such directory/);
     expect(sink.names()).to.deep.equal(["one"]);
     mkdirSync(directory);
     define("b.yaml", "two");
     await names("two");
   });
 
-  it("tells nothing after it was stopped", async () => {
+  it("reports nothing after stopping", async () => {
     define("a.yaml", "one");
     start(20);
     await names("one");

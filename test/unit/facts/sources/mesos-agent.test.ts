@@ -37,7 +37,7 @@ describe("MesosAgentSource", () => {
     source = new MesosAgentSource({ caller, base: agent.url, resolve: async () => [], random: () => 0.5, ...options });
     source.start(sink);
   };
-  /** Lets time pass in small steps until the condition holds. */
+  /** Advances the clock in small steps until the condition holds. */
   const passUntil = async (condition: () => boolean, what: string, stepMs = 200): Promise<void> => {
     await until(() => {
       if (http.waiting() === 0) clock.advance(stepMs);
@@ -46,7 +46,7 @@ describe("MesosAgentSource", () => {
   };
   const polls = (): number => agent.calls["GET_AGENT"] ?? 0;
 
-  it("tells the agent's tasks, then only what changes", async () => {
+  it("reports all tasks first, then only changes", async () => {
     start();
     await passUntil(() => sink.replaced === 1, "the first set");
     expect(source.agentId).to.equal("A");
@@ -62,7 +62,7 @@ describe("MesosAgentSource", () => {
     expect(sink.task("b")?.addresses[0]?.address).to.equal("9.0.1.4");
   });
 
-  it("polls about every two seconds, and tells nothing when nothing changed", async () => {
+  it("polls about every two seconds and skips unchanged results", async () => {
     start();
     await passUntil(() => polls() === 1, "the first poll");
     await until(() => sink.replaced === 1, "its end");
@@ -73,7 +73,7 @@ describe("MesosAgentSource", () => {
     expect(sink.replaced).to.equal(1);
   });
 
-  it("keeps the tasks while the agent fails, says why once, backs off, and goes on", async () => {
+  it("keeps tasks during a failure, reports it once, and retries with backoff", async () => {
     start();
     await passUntil(() => sink.replaced === 1, "the first set");
     agent.failure = { status: 503, body: "Agent has not finished recovery" };
@@ -90,7 +90,7 @@ describe("MesosAgentSource", () => {
     expect(sink.problems[1]).to.include({ code: "permission" });
   });
 
-  it("refuses an answer that is too large, and one that isn't JSON", async () => {
+  it("rejects oversized and non-JSON responses", async () => {
     agent.padding = 10_000;
     start({ limits: { bodyBytes: 9_000 } });
     await passUntil(() => sink.problems.length === 1, "the refusal");
@@ -101,7 +101,7 @@ describe("MesosAgentSource", () => {
     expect(sink.replaced).to.equal(0);
   });
 
-  it("waits for an agent that has no id yet without calling it a failure", async () => {
+  it("waits for an unregistered agent without reporting an error", async () => {
     agent.agent = undefined;
     start();
     await passUntil(() => polls() === 3, "some polls");
@@ -112,7 +112,7 @@ describe("MesosAgentSource", () => {
     expect(sink.ids()).to.deep.equal(["a"]);
   });
 
-  it("takes the node's own address where the agent's host name can't be resolved", async () => {
+  it("uses the node address if the hostname does not resolve", async () => {
     agent.agent = { id: "A", hostname: "agent.invalid" };
     start({ nodeAddress: "10.0.0.9" });
     await passUntil(() => sink.ids().length === 1, "the task");
@@ -120,7 +120,7 @@ describe("MesosAgentSource", () => {
     expect(sink.problems).to.deep.equal([]);
   });
 
-  it("ignores tasks of frameworks that it doesn't know, and of other agents", async () => {
+  it("ignores tasks of unknown frameworks and other agents", async () => {
     agent.launched = [
       running("a", "9.0.1.2"),
       running("x", "9.0.1.3", "G"),
@@ -131,7 +131,7 @@ describe("MesosAgentSource", () => {
     expect(sink.ids()).to.deep.equal(["a"]);
   });
 
-  it("forgets the tasks of its former id when the agent registers as another one", async () => {
+  it("removes old tasks when the agent registers with a new ID", async () => {
     start();
     await passUntil(() => sink.replaced === 1, "the first set");
     agent.agent = { id: "B", hostname: "10.0.0.9" };
@@ -143,7 +143,7 @@ describe("MesosAgentSource", () => {
 
 describeWithFixtures("MesosAgentSource on captured answers", () => {
   for (const name of ["10-web-running", "12-pod-running", "71-clean-single-task-running"]) {
-    it(`tells the tasks that ran at ${name}`, async () => {
+    it(`reports the tasks that ran at ${name}`, async () => {
       const folder = `mesos-live/snapshots/${name}`;
       const clock = fakeClock();
       const sink = new Collector();

@@ -23,7 +23,7 @@ describe("Hostnames", () => {
     return { hostnames, clock, changes, problems, asked, answers };
   };
 
-  it("takes a literal address for itself, and no name for none", () => {
+  it("resolves an IP literal to itself and an empty name to nothing", () => {
     const { hostnames, asked } = make({});
     expect(hostnames.lookup("10.0.0.9")).to.deep.equal(["10.0.0.9"]);
     expect(hostnames.lookup("FD00::0:1")).to.deep.equal(["fd00::1"]);
@@ -31,7 +31,7 @@ describe("Hostnames", () => {
     expect(asked).to.deep.equal([]);
   });
 
-  it("asks once, tells when the answer is there, and sorts it", async () => {
+  it("resolves once, notifies the caller and sorts the addresses", async () => {
     const { hostnames, changes, asked } = make({ host: ["fd00::1", "10.0.0.2", "10.0.0.1", "rubbish"] });
     expect(hostnames.lookup("host")).to.equal(undefined);
     expect(hostnames.lookup("host")).to.equal(undefined);
@@ -40,7 +40,7 @@ describe("Hostnames", () => {
     expect([changes, asked]).to.deep.equal([["host"], ["host"]]);
   });
 
-  it("has no address for a name that fails or hangs, says so, and asks again", async () => {
+  it("reports and retries a failed or hung lookup", async () => {
     const { hostnames, clock, changes, problems, answers } = make({ host: "fails", slow: "hangs" });
     hostnames.lookup("host");
     hostnames.lookup("slow");
@@ -59,7 +59,7 @@ describe("Hostnames", () => {
     expect(changes).to.deep.equal(["host", "slow", "host"]);
   });
 
-  it("keeps an address when its name stops resolving, and follows it when it changes", async () => {
+  it("keeps an address after a failure and follows changes", async () => {
     const { hostnames, clock, answers, changes } = make({ host: ["10.0.0.1"] });
     hostnames.lookup("host");
     await settled();
@@ -74,7 +74,7 @@ describe("Hostnames", () => {
     expect(changes).to.deep.equal(["host", "host"]);
   });
 
-  it("forgets names that aren't needed, with their timers", async () => {
+  it("evicts unused names and cancels their timers", async () => {
     const { hostnames, clock } = make({ host: ["10.0.0.1"] });
     hostnames.lookup("host");
     await settled();

@@ -37,13 +37,13 @@ describe("networkHttp with TLS", () => {
     );
   };
 
-  it("trusts the authorities of its file, or everybody when told so, and otherwise nobody unknown", async () => {
+  it("rejects an unknown CA unless it is configured or verification is disabled", async () => {
     expect(await health({ caFile: join(directory, "cert.pem") })).to.equal(200);
     expect(await health({ verify: false })).to.equal(200);
     expect(await health({})).to.match(/certificate/i);
   });
 
-  it("finds a master by address whose certificate names its host, where the authority is given", async () => {
+  it("matches a certificate by reverse lookup if a CA file is set", async () => {
     const [cert, key] = ["named.pem", "named-key.pem"].map((name) => join(directory, name));
     const subject = ["-subj", "/CN=master.example", "-addext", "subjectAltName=DNS:master.example"];
     const files = ["-keyout", key ?? "", "-out", cert ?? ""];
@@ -57,13 +57,13 @@ describe("networkHttp with TLS", () => {
     };
     try {
       expect(await asked(["other.example", "master.example"])).to.equal(200);
-      expect(await asked(["other.example"])).to.include("name the masters by URL in mesos_master");
+      expect(await asked(["other.example"])).to.include("set mesos_master to URLs");
     } finally {
       await named.stop();
     }
   });
 
-  it("shows its own certificate to a server that asks for one", async () => {
+  it("presents a client certificate on request", async () => {
     const file = (name: string): string => join(directory, name);
     const [cert, key] = ["cert.pem", "key.pem"].map((name) => readFileSync(file(name), "utf8"));
     const tls = { cert, key, ca: cert, requestCert: true, rejectUnauthorized: true };
@@ -81,11 +81,11 @@ describe("networkHttp with TLS", () => {
     }
   });
 
-  it("names a file of authorities that it can't read, and takes it once it is there", async () => {
+  it("reports an unreadable CA file and uses it once available", async () => {
     const caFile = join(directory, "late.pem");
     expect(await health({ caFile }))
       .to.include(caFile)
-      .and.include("put the file there");
+      .and.include("create the file");
     copyFileSync(join(directory, "cert.pem"), caFile);
     expect(await health({ caFile })).to.equal(200);
   });
@@ -96,7 +96,7 @@ describe("networkHttp with TLS", () => {
 });
 
 describe("callMesos", () => {
-  it("gives up when no answer comes in time", async () => {
+  it("times out without a response", async () => {
     const timeoutMs = 5_000;
     const clock = fakeClock();
     const http = ({ signal }: { signal: AbortSignal }) =>

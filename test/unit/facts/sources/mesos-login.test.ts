@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { authorizationOf } from "../../../../facts/sources/mesos-login.ts";
 
-describe("the login for Mesos", () => {
+describe("the Mesos Authorization header", () => {
   const cases: readonly (readonly [string, string, string | undefined])[] = [
     ["a header as it is", "Basic b3BzOnMzY3JldA==\n", "Basic b3BzOnMzY3JldA=="],
     ["a token of DC/OS", "token=abc.def-ghi", "token=abc.def-ghi"],

@@ -8,7 +8,7 @@ import { type Replay, recordedStream, replayingMaster, settled } from "../../../
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
 import { byLevel } from "../../../support/level.ts";
 
-/** A source whose master replays these streams, and what it told. */
+/** Creates a source that replays these streams, and records its reports. */
 function follow(replays: readonly Replay[]): { source: MesosMasterSource; sink: Collector; clock: FakeClock } {
   const clock = fakeClock();
   const sink = new Collector();
@@ -29,7 +29,7 @@ function asSubscribed(state: Uint8Array): Uint8Array {
   return recordedStream(new TextEncoder().encode(JSON.stringify(subscribed)), "lines");
 }
 
-/** After this the source has subscribed anew. */
+/** Long enough for the source to resubscribe. */
 const MAX_FIRST_WAIT_MS = 1_000;
 
 interface ExpectedTask {
@@ -72,8 +72,7 @@ function sorted<T>(items: readonly T[]): T[] {
   return [...items].sort((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1));
 }
 
-/** Places in a RecordIO stream that differ for its reader: around each record, in its length and in its content. What
- *  the decoder makes of every single byte is its own test's. */
+/** Returns representative offsets: record boundaries, headers and content. The decoder's test covers every offset. */
 function cutsOf(bytes: Uint8Array): number[] {
   const cuts = new Set<number>([0]);
   for (let start = 0; start < bytes.length; ) {
@@ -87,7 +86,7 @@ function cutsOf(bytes: Uint8Array): number[] {
 
 describeWithFixtures("mesos-master on captured operator streams", () => {
   for (const name of fixtureNames("operator-api", ".json")) {
-    it(`derives from ${name} the tasks that follow by the rules`, async () => {
+    it(`derives the expected tasks from ${name}`, async () => {
       const bytes = fixture(`operator-api/${name}`);
       const isState = new TextDecoder().decode(bytes.subarray(0, 30)).includes("GET_STATE");
       const stream = isState ? asSubscribed(bytes) : recordedStream(bytes, "lines");
@@ -106,13 +105,13 @@ describeWithFixtures("mesos-master on captured operator streams", () => {
     });
   }
 
-  it("names, addresses and ports follow a task through its life", async () => {
+  it("tracks names, addresses and ports through a task's lifecycle", async () => {
     const bytes = fixture("mesos-live/streams/70-clean-single-task-lifecycle.recordio");
     const { source, sink } = follow([{ bytes, piece: 1, hangs: true }]);
     for (let turn = 0; turn < 20_000 && sink.removals().length === 0; turn++) await settled();
     const [launched, starting, running, ended, ...more] = sink.deltas;
     expect(launched?.put[0]).to.include({ id: "clean.t12", state: "preparing", health: "unknown", mode: "container" });
-    // The status says STARTING and the state beside it RUNNING: the latter counts.
+    // The outer state, RUNNING, overrides STARTING in the status.
     expect(starting?.put[0]).to.deep.include({
       state: "running",
       addresses: [{ address: "9.0.1.2", network: "dcos" }],
@@ -122,7 +121,7 @@ describeWithFixtures("mesos-master on captured operator streams", () => {
         { protocol: "tcp", host: 31500, name: "admin", vips: ["/clean:8000"] },
       ],
     });
-    // What the status says next is only newer.
+    // The next status changes only the timestamp.
     expect(running?.put[0]).to.deep.equal({ ...starting?.put[0], at: running?.put[0]?.at });
     expect(ended?.put).to.deep.equal([]);
     expect(more).to.deep.equal([]);
@@ -135,7 +134,7 @@ describeWithFixtures("mesos-master on captured operator streams", () => {
     ["mesos-live/streams/62-zk-subscribe-new-leader.recordio", "recordio"],
     ["mesos-live/streams/70-clean-single-task-lifecycle.recordio", "recordio"],
   ] as const) {
-    it(`ends with the same tasks when ${name} is cut at any byte and the master is asked again`, async () => {
+    it(`converges to the same tasks after ${name} is truncated and the source resubscribes`, async () => {
       const bytes = recordedStream(fixture(name), format);
       const whole = follow([{ bytes, hangs: true }]);
       await settled();
@@ -156,7 +155,7 @@ describeWithFixtures("mesos-master on captured operator streams", () => {
     });
   }
 
-  it("serves a task through the restart of its master, and follows it through partition and loss", async () => {
+  it("keeps a task through a master restart and tracks partition and loss", async () => {
     const lines = fixtureText("mesos-live/streams/01-subscribe-full-session.jsonl").split("\n");
     const isRunning = (line: string) => /"TASK_UPDATED".*-0001".*"web\.t1".*"TASK_RUNNING"/.test(line);
     const running = new TextEncoder().encode(lines.slice(0, lines.findLastIndex(isRunning) + 1).join("\n"));

@@ -63,7 +63,7 @@ describe("MesosMasterSource", () => {
     source.start(sink);
     return { source, sink };
   };
-  /** Lets waits between attempts pass until the condition holds. */
+  /** Advances through retry delays until the condition holds. */
   const passUntil = async (condition: () => boolean, what: string): Promise<void> => {
     await until(() => {
       if (http.waiting() === 0) clock.advance(200);
@@ -71,12 +71,12 @@ describe("MesosMasterSource", () => {
     }, what);
   };
 
-  it("tells a large cluster in parts, and lets others go on in between", async () => {
+  it("reports a large cluster in batches and yields between them", async () => {
     const leader = master();
     populate(leader);
     for (let number = 0; number < 1000; number++) runningTask(leader.state, `many-${number}`, "A", "9.0.1.3");
     let [time, pauses] = [0, 0];
-    // Every look at it takes a millisecond.
+    // Each clock read advances time by a millisecond.
     const slow: Clock = {
       now: systemClock.now,
       monotonic: () => ++time,
@@ -99,7 +99,7 @@ describe("MesosMasterSource", () => {
     expect(source.voice().masterSince, "only now it is complete").to.be.a("number");
   });
 
-  it("follows what happens to tasks, also a new address of one that runs on", async () => {
+  it("tracks task updates, including address changes", async () => {
     const leader = master({ authorization: "token=t" });
     populate(leader);
     const { sink } = follow(listedMasters([leader.url]));
@@ -112,7 +112,7 @@ describe("MesosMasterSource", () => {
     expect(sink.deltas).to.have.length(2);
   });
 
-  it("tells tasks of the same id in two frameworks apart", async () => {
+  it("distinguishes equal task IDs in two frameworks", async () => {
     const leader = master();
     populate(leader);
     const { sink } = follow(listedMasters([leader.url]));
@@ -137,7 +137,7 @@ describe("MesosMasterSource", () => {
     expect(leader.subscriptions).to.equal(2);
   });
 
-  it("goes on to other masters while one is down, elects or recovers, and names what it met", async () => {
+  it("tries other masters while one is down, electing or recovering, and reports each error", async () => {
     const gone = master();
     const electing = master({ role: "electing" });
     const recovering = master({ role: "recovering" });
@@ -172,7 +172,7 @@ describe("MesosMasterSource", () => {
     expect(sink.replaced).to.equal(1);
   });
 
-  it("lets a task go soon when its agent comes back to the new master without it", async () => {
+  it("removes a task promptly if its agent reregisters without it", async () => {
     const leader = master();
     populate(leader);
     const { sink, source } = follow(listedMasters([leader.url]));
@@ -185,7 +185,7 @@ describe("MesosMasterSource", () => {
     expect(sink.removals()).to.deep.equal(["a"]);
   });
 
-  it("keeps a task and its address when the new master knows its agent by name only, and names the agent first", async () => {
+  it("keeps a task's address if the new master lists only a hostname and adds the agent first", async () => {
     const leader = master();
     const agent = { id: "A", hostname: "agent.invalid", pidAddress: "10.0.0.9" };
     leader.state.addAgent(agent);
@@ -208,7 +208,7 @@ describe("MesosMasterSource", () => {
     expect(sink.task("a")?.agent.addresses).to.deep.equal(["10.0.0.9"]);
   });
 
-  it("lets tasks go whose agent doesn't come back to the new master, when patience ends", async () => {
+  it("removes tasks after the grace period if their agent does not reregister", async () => {
     const leader = master();
     populate(leader);
     const { sink, source } = follow(listedMasters([leader.url]));
@@ -230,7 +230,7 @@ describe("MesosMasterSource", () => {
     expect(sink.removals()).to.deep.equal(["b"]);
   });
 
-  it("drops what ended while the stream was broken, and adds what is new, in one change", async () => {
+  it("applies changes missed during a disconnect as one delta", async () => {
     const leader = master();
     populate(leader);
     const { sink } = follow(listedMasters([leader.url]));
@@ -243,7 +243,7 @@ describe("MesosMasterSource", () => {
     expect(sink.deltas).to.have.length(1);
   });
 
-  it("subscribes anew when heartbeats stay away, and not before", async () => {
+  it("resubscribes only after the heartbeat timeout", async () => {
     const leader = master({ heartbeatMs: 10_000 });
     leader.beating = false;
     populate(leader);
@@ -253,7 +253,7 @@ describe("MesosMasterSource", () => {
     await settled();
     expect(leader.subscriptions).to.equal(1);
     await passUntil(() => leader.subscriptions === 2, "another subscription");
-    expect(sink.problems[0]?.message).to.include("nothing for 30000 ms");
+    expect(sink.problems[0]?.message).to.include("no events for 30000 ms");
     expect(sink.ids()).to.deep.equal(["a", "b"]);
   });
 
@@ -262,7 +262,7 @@ describe("MesosMasterSource", () => {
     ["a record beyond the limit", new TextEncoder().encode("99999999999\n"), "more than 1000000 bytes"],
     ["a record that isn't JSON", encodeRecord(new TextEncoder().encode("{")), "JSON"],
   ] as const) {
-    it(`keeps its tasks and subscribes anew after ${name}`, async () => {
+    it(`keeps its tasks and resubscribes after ${name}`, async () => {
       const leader = master();
       populate(leader);
       const { sink } = follow(listedMasters([leader.url]));
@@ -275,7 +275,7 @@ describe("MesosMasterSource", () => {
     });
   }
 
-  it("takes the address of the process where the agent's host name can't be resolved", async () => {
+  it("uses the PID address if the hostname does not resolve", async () => {
     const leader = master();
     leader.state.addAgent({ id: "A", hostname: "agent.invalid", pidAddress: "10.0.0.9" });
     leader.state.addAgent({ id: "B", hostname: "agent.example", pidAddress: "10.0.0.10" });
@@ -294,7 +294,7 @@ describe("MesosMasterSource", () => {
     expect(sink.problems).to.deep.equal([]);
   });
 
-  it("leaves out a task that no fact can hold, and says which", async () => {
+  it("skips and reports a task that exceeds the fact limits", async () => {
     const leader = master();
     populate(leader);
     const { sink } = follow(listedMasters([leader.url]));
@@ -305,7 +305,7 @@ describe("MesosMasterSource", () => {
     expect(sink.ids()).to.deep.equal(["a", "b"]);
   });
 
-  it("tells nothing more after it was stopped", async () => {
+  it("reports nothing after stopping", async () => {
     const leader = master();
     populate(leader);
     const { sink, source } = follow(listedMasters([leader.url]));

@@ -21,7 +21,7 @@ function failure(action: () => unknown): unknown {
 }
 
 describe("RecordDecoder", () => {
-  it("gives records that end in a piece, empty ones too, and keeps the rest", () => {
+  it("yields complete records, including empty ones, and buffers the rest", () => {
     const decoder = new RecordDecoder(100);
     expect(push(decoder, "5\nhello0\n3\nab")).to.deep.equal(["hello", ""]);
     expect(decoder.atBorder).to.equal(false);
@@ -29,7 +29,7 @@ describe("RecordDecoder", () => {
     expect(decoder.atBorder).to.equal(true);
   });
 
-  it("takes a length whose digits come one by one", () => {
+  it("accepts a length split across chunks", () => {
     const decoder = new RecordDecoder(100);
     expect(["1", "1", "\n", "hello wor", "ld"].flatMap((text) => push(decoder, text))).to.deep.equal(["hello world"]);
   });
@@ -43,7 +43,7 @@ describe("RecordDecoder", () => {
     ["too many digits", "000000000000000000001\nx"],
     ["more than a record may have", "101\n"],
   ] as const) {
-    it(`refuses ${name} as length, and everything that follows`, () => {
+    it(`rejects ${name} as a length, and all later input`, () => {
       const decoder = new RecordDecoder(100);
       expect(failure(() => push(decoder, text)))
         .to.be.instanceOf(NetError)
@@ -53,7 +53,7 @@ describe("RecordDecoder", () => {
     });
   }
 
-  it("gives the records before a bad length", () => {
+  it("yields the records before an invalid length", () => {
     const got: string[] = [];
     expect(
       failure(() => {
@@ -63,14 +63,14 @@ describe("RecordDecoder", () => {
     expect(got).to.deep.equal(["a", "b"]);
   });
 
-  it("refuses a record that is too large before its content comes, and takes one of exactly the limit", () => {
+  it("rejects an oversized record at its header and accepts one at the limit", () => {
     expect(failure(() => push(new RecordDecoder(5), "6"))).to.be.instanceOf(NetError);
     expect(push(new RecordDecoder(5), "5\n12345")).to.deep.equal(["12345"]);
   });
 });
 
 describeWithFixtures("RecordDecoder on recorded vectors", () => {
-  it("reads what Mesos' own tests read", () => {
+  it("decodes the Mesos test cases", () => {
     const vectors = JSON.parse(fixtureText("recordio/stout-vectors.json")) as {
       encoded?: string;
       records?: string[];
@@ -95,7 +95,7 @@ describeWithFixtures("RecordDecoder on recorded vectors", () => {
   });
 
   for (const name of fixtureNames("mesos-live/streams", ".recordio")) {
-    it(`gives the same records of ${name} wherever it is cut`, () => {
+    it(`decodes ${name} identically at every split point`, () => {
       const bytes = fixture(`mesos-live/streams/${name}`);
       const whole = [...new RecordDecoder(1e6).push(bytes)].map((record) => record.length);
       const lines = fixtureText(`mesos-live/streams/${name.replace(".recordio", ".jsonl")}`)

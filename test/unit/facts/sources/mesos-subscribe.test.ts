@@ -17,7 +17,7 @@ import { until } from "../../../support/wait.ts";
 
 const encode = (event: Json): Uint8Array => encodeRecord(new TextEncoder().encode(JSON.stringify(event)));
 
-/** What a subscription with this HTTP ended with, and the events before. */
+/** Runs a subscription and returns its events and final error. */
 async function outcome(http: HttpSend, base = "http://m:5050"): Promise<{ error: string; events: JsonObject[] }> {
   const events: JsonObject[] = [];
   const caller = { http, clock: fakeClock() };
@@ -33,16 +33,16 @@ async function* body(...pieces: Uint8Array[]): AsyncGenerator<Uint8Array> {
 }
 
 describe("subscribe", () => {
-  it("says whether the stream ended between records or inside one", async () => {
+  it("reports whether the stream ended between records or inside one", async () => {
     const heartbeat = encode({ type: "HEARTBEAT" });
     const whole = await outcome(async () => answerWith(200, body(heartbeat)));
     expect(whole.error).to.include("the master ended the stream");
     const cut = await outcome(async () => answerWith(200, body(heartbeat, heartbeat.subarray(0, 9))));
-    expect(cut.error).to.include("broke off inside a record");
+    expect(cut.error).to.include("ended inside a record");
     expect(cut.events).to.have.length(1);
   });
 
-  it("follows redirects without scheme, not without end, and not out of TLS", async () => {
+  it("follows scheme-relative redirects but rejects loops and TLS downgrades", async () => {
     const asked: string[] = [];
     const moving =
       (location: string): HttpSend =>
@@ -58,13 +58,13 @@ describe("subscribe", () => {
     expect((await outcome(moving("file:///etc/passwd"))).error).to.include("HTTP 307");
   });
 
-  it("shows the start of what a refusal says, however long it is", async () => {
+  it("truncates a long error body", async () => {
     const long = new TextEncoder().encode("No leader\n elected ".repeat(10_000));
     const { error } = await outcome(async () => answerWith(503, body(long)));
     expect(error).to.include("HTTP 503: No leader elected").and.have.length.lessThan(500);
   });
 
-  it("holds no more memory after half a gigabyte of events than after few", async function () {
+  it("does not accumulate memory over half a gigabyte of events", async function () {
     if (IS_QUICK) skipBecause(this, "slow; runs in make test");
     const program = fileURLToPath(new URL("../../../fake-mesos/huge-stream.ts", import.meta.url));
     const events = 5_000;

@@ -41,7 +41,7 @@ describe("parseZooKeeperUrl", () => {
     });
   }
 
-  it("doesn't repeat the password of a wrong address", () => {
+  it("omits the password from errors", () => {
     expect(() => parseZooKeeperUrl("zk://user:secret@h:99999/mesos"))
       .to.throw()
       .with.property("message")
@@ -50,7 +50,7 @@ describe("parseZooKeeperUrl", () => {
 });
 
 describe("leadingCandidate", () => {
-  it("is the smallest sequence number of those in JSON", () => {
+  it("selects the JSON znode with the lowest sequence number", () => {
     const children = ["log_replicas", "json.info_0000000012", "info_0000000001", "json.info_0000000009"];
     expect(leadingCandidate(children)).to.equal("json.info_0000000009");
     expect(leadingCandidate(["log_replicas"])).to.equal(undefined);
@@ -60,7 +60,7 @@ describe("leadingCandidate", () => {
 });
 
 describe("masterBase", () => {
-  it("takes the address, or else the process id, and never the number in network order", () => {
+  it("uses the address, then the PID, but never the packed IP field", () => {
     expect(masterBase({ address: { ip: "10.0.0.1", port: 5050 }, ip: 16777343 }, "https")).to.equal(
       "https://10.0.0.1:5050",
     );

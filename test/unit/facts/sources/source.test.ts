@@ -11,7 +11,7 @@ const task: fc.Arbitrary<Task> = fc
   );
 
 describe("diffTasks", () => {
-  it("leads from the one set to the other, with nothing that needn't be said", () => {
+  it("returns a minimal delta between two sets", () => {
     fc.assert(
       fc.property(fc.array(task), fc.array(task), (before, after) => {
         const [old, now] = [taskMap(before), taskMap(after)];
@@ -27,13 +27,13 @@ describe("diffTasks", () => {
     );
   });
 
-  it("says nothing of equal tasks whose fields were set in another order", () => {
+  it("ignores field order", () => {
     const made = sampleTask();
     const again = Object.fromEntries(Object.entries(made).reverse()) as unknown as Task;
     expect(isEmptyDelta(diffTasks(taskMap([made]), taskMap([again])))).to.equal(true);
   });
 
-  it("keeps two frameworks' tasks of one id apart, whatever stands in the ids", () => {
+  it("distinguishes frameworks for arbitrary IDs", () => {
     const one = sampleTask({ id: "b/c", framework: { id: "a", name: "x" } });
     const other = sampleTask({ id: "c", framework: { id: "a/b", name: "x" } });
     expect(taskMap([one, other]).size).to.equal(2);

@@ -21,21 +21,21 @@ function shown(assignments: readonly Assignment[]): string[] {
   return assignments.map(({ node: id, epoch, vtep }) => `${id} ${epoch} ${vtep?.mac.slice(-2)}`);
 }
 
-describe("what a reader believes of all assignments", () => {
-  it("is the higher epoch's word on a node, in whatever order they came", () => {
+describe("currentAssignments", () => {
+  it("prefers the higher epoch regardless of arrival order", () => {
     const old = published(registered("a", "b"), 1);
     const fresh = published(registered("b", "a"), 2);
     expect(shown(currentAssignments([...old, ...fresh]))).to.deep.equal(["a 2 02", "b 2 01"]);
     expect(shown(currentAssignments([...fresh, ...old]))).to.deep.equal(["a 2 02", "b 2 01"]);
   });
 
-  it("keeps the old leader's word for nodes that the new one has not come to yet", () => {
+  it("keeps old assignments that the new leader has not republished yet", () => {
     const draft = registered("a", "b", "c");
     const fresh = published(draft, 2).slice(0, 1);
     expect(shown(currentAssignments([...published(draft, 1), ...fresh]))).to.deep.equal(["a 2 01", "b 1 02", "c 1 03"]);
   });
 
-  it("drops an old word that gives away what a later one gave to somebody else", () => {
+  it("drops an old assignment whose resources were reallocated", () => {
     const draft = registered("a", "b");
     const old = published(draft, 1);
     forget(draft, "a");
@@ -43,7 +43,7 @@ describe("what a reader believes of all assignments", () => {
     expect(shown(currentAssignments([...old, ...published(draft, 2)]))).to.deep.equal(["b 2 02", "c 2 01"]);
   });
 
-  it("has a refused node without pieces", () => {
+  it("includes a rejected node without allocations", () => {
     const refused = assignmentOf("x", undefined, [], network(), 3);
     expect(currentAssignments([refused])).to.deep.equal([refused]);
     expect(refused).to.include({ vtep: undefined, address: undefined });

@@ -14,17 +14,17 @@ function allocations() {
 }
 
 describe("a backup of the allocations", () => {
-  it("gives an empty store all that it holds, and is refused by one that holds something", async () => {
+  it("can be restored only into an empty store", async () => {
     const store = new MemoryStore();
     const read = parseBackup(encode(backupText(allocations())), "backup.json");
     expect(read).to.deep.equal(allocations());
     await restoreAllocations(store, read, never);
     expect(store.state).to.deep.equal({ network: read.network, records: read.records });
     const refusal = await rejectionOf(restoreAllocations(store, read, never));
-    expect(refusal.message).to.match(/the store has some already, of 3 nodes; nothing was changed/);
+    expect(refusal.message).to.match(/the store already has allocations for 3 nodes; .*; nothing was changed/);
   });
 
-  it("is refused when it is no backup, of a newer release, or gives two nodes the same", () => {
+  it("is rejected if it is malformed, too new or has duplicate allocations", () => {
     const text = backupText(allocations());
     const doubled = text.replaceAll("9.0.1.0/24", "9.0.0.0/24");
     for (const [bad, code] of [

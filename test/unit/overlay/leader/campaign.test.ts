@@ -16,7 +16,7 @@ interface Stage {
   containers: number;
 }
 
-/** Remembers the terms it gave, and can be away. */
+/** A store that records its terms and can simulate an outage. */
 class WatchedStore extends MemoryStore {
   readonly terms: MemoryTerm[] = [];
   tries = 0;
@@ -66,7 +66,7 @@ async function settle(clock: FakeClock, ms: number): Promise<void> {
 }
 
 describe("a campaign", () => {
-  it("registers every living node when its term begins, and those that come later", async () => {
+  it("registers live nodes at the start of a term and as they join", async () => {
     const { campaign, clock } = await stage({ nodes: [node("a", "10.0.0.1")] });
     campaign.observe(node("b", "10.0.0.2"));
     await settle(clock, 0);
@@ -74,7 +74,7 @@ describe("a campaign", () => {
     await campaign.stop();
   });
 
-  it("stands again after a lost term, with a higher epoch", async () => {
+  it("is reelected with a higher epoch after losing a term", async () => {
     const { campaign, clock, store } = await stage();
     store.terms[0]?.lose(failure("unavailable", "session expired"));
     await settle(clock, 0);
@@ -84,7 +84,7 @@ describe("a campaign", () => {
     await campaign.stop();
   });
 
-  it("stands again after a failed write, and then serves the nodes that were refused by it", async () => {
+  it("is reelected after a failed write and serves the affected nodes", async () => {
     const { campaign, clock, store, live } = await stage();
     store.fates = ["fail-after"];
     const fact = node("a", "10.0.0.1");
@@ -96,7 +96,7 @@ describe("a campaign", () => {
     await campaign.stop();
   });
 
-  it("tries a store that is away again within half a second, at first", async () => {
+  it("first retries an unavailable store within half a second", async () => {
     const store = new WatchedStore();
     store.away = true;
     const { campaign, clock } = await stage({ store });
@@ -105,7 +105,7 @@ describe("a campaign", () => {
     await campaign.stop();
   });
 
-  it("tries a store that is away less and less often, and says what is wrong", async () => {
+  it("backs off from an unavailable store and reports the error", async () => {
     const store = new WatchedStore();
     store.away = true;
     const { campaign, clock } = await stage({ store });
@@ -120,7 +120,7 @@ describe("a campaign", () => {
     await campaign.stop();
   });
 
-  it("has no problem any more while it waits for another to end", async () => {
+  it("clears its error while waiting for another leader", async () => {
     const store = new WatchedStore();
     store.away = true;
     const { campaign, clock } = await stage({ store });
@@ -131,7 +131,7 @@ describe("a campaign", () => {
     expect(campaign.leader()).to.equal(undefined);
   });
 
-  it("resigns when it is stopped, and stands no more", async () => {
+  it("resigns and leaves the election when stopped", async () => {
     const { campaign, clock, store } = await stage();
     await campaign.stop();
     expect(store.terms[0]?.resigned).to.equal(true);
@@ -140,7 +140,7 @@ describe("a campaign", () => {
     expect(clock.pending()).to.be.at.most(1);
   });
 
-  it("puts a configuration in force in a later term that an earlier one had to refuse", async () => {
+  it("can apply a previously rejected configuration in a later term", async () => {
     const a = { name: "a", subnet: "9.0.0.0/8", prefix: 24 };
     const b = { name: "b", subnet: "10.64.0.0/16", prefix: 24 };
     const store = new WatchedStore();
@@ -159,7 +159,7 @@ describe("a campaign", () => {
     await third.campaign.stop();
   });
 
-  it("retries by itself what was refused at the start of its term", async () => {
+  it("automatically retries a configuration rejected at the start of a term", async () => {
     const a = { name: "a", subnet: "9.0.0.0/8", prefix: 24 };
     const b = { name: "b", subnet: "10.64.0.0/16", prefix: 24 };
     const store = new WatchedStore();
@@ -181,7 +181,7 @@ describe("a campaign", () => {
       random: () => 0.5,
     });
     await settle(clock, 0);
-    expect(campaign.leader()?.networkProblem).to.match(/not known whether containers still run/);
+    expect(campaign.leader()?.networkProblem).to.match(/container count is unknown/);
     counted.value = 0;
     await settle(clock, 6000);
     expect(campaign.leader()?.networkProblem).to.equal(undefined);

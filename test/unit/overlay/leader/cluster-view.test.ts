@@ -23,12 +23,12 @@ function view(draft: Draft, addressesOf: (id: string) => NodeAddresses | undefin
 }
 
 describe("the cluster from facts", () => {
-  it("is what the static nodes file gives for the same nodes", () => {
+  it("matches the equivalent nodes file", () => {
     const nodes = [1, 2, 3].map((number) => ({ name: `n${number}`, address: `10.0.0.${number}` }));
     expect(view(registered())).to.deep.equal(parseNodesFile(JSON.stringify({ nodes })));
   });
 
-  it("is not there before a leader has spoken", () => {
+  it("is undefined until a leader publishes", () => {
     const nothing = { networks: [], assignments: [], addressesOf: () => undefined };
     expect(clusterOf({ ...nothing, vni: 1, port: 1, overlayMtu: undefined })).to.equal(undefined);
   });
@@ -43,13 +43,13 @@ describe("the cluster from facts", () => {
     expect(clusterOf({ networks, ...rest })?.vtepMtu).to.equal(1300);
   });
 
-  it("takes a node's own word for its address, as that is newer while masters are away", () => {
+  it("prefers a node's self-reported address", () => {
     const moved = { address: parseIp("10.0.9.9"), address6: parseIp("fd00::9") };
     const { nodes } = view(registered(), (id) => (id === "n2" ? moved : undefined));
     expect(nodes.map(({ address }) => formatIp(address))).to.deep.equal(["10.0.0.1", "10.0.9.9", "10.0.0.3"]);
   });
 
-  it("has one node for each address: the one that the leader means", () => {
+  it("resolves a duplicate address with the leader's record", () => {
     const draft = registered();
     register(draft, node("new", "10.0.0.2"), () => undefined);
     const { nodes } = view(draft, (id) =>
@@ -58,7 +58,7 @@ describe("the cluster from facts", () => {
     expect(nodes.map(({ name }) => name)).to.deep.equal(["n1", "n3", "new"]);
   });
 
-  it("has a disabled overlay while somebody has a subnet of it, and no longer", () => {
+  it("includes a disabled overlay only while a node has a subnet in it", () => {
     const overlay = { name: "x", subnet: "9.0.0.0/8", prefix: 24 };
     const draft = registered({ overlays: [overlay] });
     draft.network = network({ overlays: [{ ...overlay, enabled: false }] });
@@ -67,7 +67,7 @@ describe("the cluster from facts", () => {
     expect(view(draft).overlays).to.deep.equal([]);
   });
 
-  it("leaves out subnets that are not of the present range", () => {
+  it("omits subnets outside the current range", () => {
     const draft = registered({ overlays: [{ name: "x", subnet: "9.0.0.0/8", prefix: 24 }] });
     draft.network = network({ overlays: [{ name: "x", subnet: "10.64.0.0/16", prefix: 24 }] });
     expect(view(draft).nodes[0]?.subnets.get("x")).to.deep.equal({ v4: undefined, v6: undefined });

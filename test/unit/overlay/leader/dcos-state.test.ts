@@ -30,8 +30,8 @@ function agent(number: number, bridges: object = {}) {
   };
 }
 
-describe("what a master of DC/OS has handed out", () => {
-  it("becomes records that hold exactly that", () => {
+describe("DC/OS master state", () => {
+  it("is converted to equivalent records", () => {
     const bridges = { mesos_bridge: { name: "m-dcos" }, docker_bridge: { name: "d-dcos" } };
     const { network, records } = parseDcosState({ network: NETWORK, agents: [agent(3), agent(7, bridges)] }, "state");
     expect(network.overlays.map(({ name }) => name)).to.deep.equal(["dcos", "dcos6"]);
@@ -58,7 +58,7 @@ describe("what a master of DC/OS has handed out", () => {
     ],
   ];
   for (const [what, state, words] of damaged) {
-    it(`is refused as a whole ${what}`, () => {
+    it(`is rejected ${what}`, () => {
       expect(() => parseDcosState(state, "state")).to.throw(NetError, words);
     });
   }

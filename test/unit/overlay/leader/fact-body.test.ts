@@ -18,8 +18,8 @@ function assignments({ records, refusals, network: present }: Draft) {
   return [...records].map(([id, record]) => assignmentOf(id, record, refusals.get(id) ?? [], present, 7));
 }
 
-describe("the body of an assignment's fact", () => {
-  it("gives every reader the cluster that the leader means", () => {
+describe("an assignment fact body", () => {
+  it("lets every node reconstruct the leader's cluster", () => {
     const overlays = [
       { name: "both", subnet: "9.0.0.0/8", prefix: 24, subnet6: "fd01:b::/64", prefix6: 80, isolated: true },
       { name: "off", subnet: "10.64.0.0/16", prefix: 24, enabled: false },
@@ -43,15 +43,17 @@ describe("the body of an assignment's fact", () => {
     for (const body of bodies) expect(networkOfBody(body)).to.deep.equal(networks[0]);
   });
 
-  it("names the reason at each overlay that was refused", () => {
+  it("includes the reason for each denied overlay", () => {
     const draft = registered({ overlays: [{ name: "x", subnet: "9.0.0.0/23", prefix: 24 }] });
     const bodies = assignments(draft).map((each) => assignmentBody(each, draft.network, TUNNEL));
     expect(bodies[0]?.overlays[0]).to.include({ subnet: "9.0.0.0/24", mesosBridge: true, dockerBridge: true });
     expect(bodies[2]?.overlays[0]).to.include({ mesosBridge: false }).and.not.to.have.property("subnet");
-    expect(bodies[2]?.overlays[0]?.refusal).to.match(/all 2 of overlay x subnet .*; forget nodes/);
+    expect(bodies[2]?.overlays[0]?.refusal).to.match(
+      /all 2 entries of overlay x subnet .*; forget decommissioned nodes/,
+    );
   });
 
-  it("tells a node why it was refused as a whole", () => {
+  it("includes the reason for rejecting a node", () => {
     const draft = draftOf(registryOf(network(), []));
     register(draft, node("lost", "9.1.2.3"), () => undefined);
     const refused = assignmentOf("lost", undefined, draft.refusals.get("lost") ?? [], draft.network, 3);
@@ -62,7 +64,7 @@ describe("the body of an assignment's fact", () => {
     expect(body && assignmentOfBody(body).vtep).to.equal(undefined);
   });
 
-  it("is not there for a node that got nothing or whose address is somebody else's", () => {
+  it("is absent for an unallocated or superseded node", () => {
     const draft = registered();
     register(draft, node("new", "10.0.0.2"), () => undefined);
     const bodies = assignments(draft).map((each) => assignmentBody(each, draft.network, TUNNEL)?.node);

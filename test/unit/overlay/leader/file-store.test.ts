@@ -24,7 +24,7 @@ function changes(): Change[] {
   return [{ do: "network", network: network() }, ...draft.changes];
 }
 
-describe("the store in a file", () => {
+describe("fileStore", () => {
   let directory: string;
   let path: string;
   beforeEach(() => {
@@ -35,7 +35,7 @@ describe("the store in a file", () => {
 
   const lead = (files: Files = linuxFiles): Promise<Term> => fileStore(files, path).lead(never);
 
-  it("begins empty, and gives the next term everything and a higher epoch", async () => {
+  it("starts empty and passes its state to the next term with a higher epoch", async () => {
     const first = await lead();
     expect(first.stored).to.deep.equal({ network: undefined, records: [] });
     await first.commit(changes());
@@ -52,26 +52,26 @@ describe("the store in a file", () => {
     const first = await lead();
     const refusal = await rejectionOf(lead());
     expect(refusal.code).to.equal("busy");
-    expect(refusal.message).to.match(/another process leads with it/);
+    expect(refusal.message).to.match(/another process holds the lock/);
     await first.resign();
     await (await lead()).resign();
   });
 
-  it("stores nothing after its term, and says that it is over", async () => {
+  it("reports the end of a term and rejects further writes", async () => {
     const first = await lead();
     await first.resign();
     expect((await rejectionOf(first.commit(changes()))).code).to.equal("conflict");
-    expect((await first.lost).message).to.match(/given up/);
+    expect((await first.lost).message).to.match(/resigned/);
     const second = await lead();
     expect(second.stored.records).to.deep.equal([]);
     await second.resign();
   });
 
-  it("doesn't overwrite a file that somebody else has put in its place", async () => {
+  it("does not overwrite a file replaced by another process", async () => {
     const first = await lead();
     const other = new TextDecoder().decode(linuxFiles.read(path));
     linuxFiles.replace(path, `${other} `);
-    expect((await rejectionOf(first.commit(changes()))).message).to.match(/another process has replaced it/);
+    expect((await rejectionOf(first.commit(changes()))).message).to.match(/another process has replaced the file/);
     expect(new TextDecoder().decode(linuxFiles.read(path))).to.equal(`${other} `);
   });
 
@@ -82,7 +82,7 @@ describe("the store in a file", () => {
     await first.resign();
   });
 
-  it("holds the old content or the new, wherever a commit is broken off", async () => {
+  it("holds the old or new content after an interrupted commit", async () => {
     const whole = changes();
     let reached = 0;
     for (let broken = 0; broken <= reached + 1; broken++) {
@@ -104,7 +104,7 @@ describe("the store in a file", () => {
     expect(reached).to.be.greaterThan(5);
   });
 
-  it("refuses a file with any bit changed, and leaves it alone", async () => {
+  it("rejects a corrupted file without modifying it", async () => {
     const first = await lead();
     await first.commit(changes());
     await first.resign();
@@ -122,7 +122,7 @@ describe("the store in a file", () => {
     );
   });
 
-  it("refuses a file that was cut anywhere, an empty one too", async () => {
+  it("rejects a truncated or empty file", async () => {
     const first = await lead();
     await first.commit(changes());
     await first.resign();
@@ -138,7 +138,7 @@ describe("the store in a file", () => {
     linuxFiles.write(path, '{"format":2}\n{}\n');
     const refusal = await rejectionOf(lead());
     expect(refusal.code).to.equal("unsupported");
-    expect(refusal.message).to.match(/has format 2, and this release knows format 1; it was left alone/);
+    expect(refusal.message).to.match(/has format 2, but this release supports format 1; .*; nothing was changed/);
   });
 });
 
@@ -155,7 +155,7 @@ async function commitOnce(files: Files, path: string, list: readonly Change[]): 
   }
 }
 
-/** The real files, with a word before and after each change of them. */
+/** Wraps the real file system with a hook before and after each change. */
 function counting(step: () => void): Files {
   const around =
     <A extends unknown[], R>(call: (...args: A) => R) =>

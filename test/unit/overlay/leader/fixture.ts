@@ -14,7 +14,7 @@ export function network(changes: object = {}): OverlayNetwork {
   return parseOverlayNetwork({ ...DEFAULT_NETWORK, ...changes });
 }
 
-/** A node that asks for everything. */
+/** A node that requests subnets and both bridges. */
 export function node(id: string, address: string, changes: Partial<NodeRequest> = {}): NodeRequest {
   return { id, address: parseIp(address), address6: undefined, wish: defaultWish("agent"), ...changes };
 }
@@ -40,17 +40,16 @@ export async function rejectionOf(promise: Promise<unknown>): Promise<NetError> 
   throw error;
 }
 
-/** What a store does at one of its writes. */
+/** The simulated outcome of a write. */
 export type Fate = "ok" | "fail-before" | "fail-after" | "fail-half" | "hang-before" | "hang-after";
 
-/** A store in memory with the promises of the real ones, which can be told to fail at each write. Terms of several
- *  candidates share it; a later term shuts the earlier ones out. */
+/** An in-memory LeaderStore with fault injection. Candidates share it, and each term fences earlier ones. */
 export class MemoryStore implements LeaderStore {
   state: StoredState = { network: undefined, records: [] };
   epoch = 0;
   /** Every state that was ever stored. */
   readonly history: StoredState[] = [];
-  /** Fate of each of the coming writes, the beginning of a term not counted. */
+  /** Outcomes of upcoming writes, excluding the start of a term. */
   fates: Fate[] = [];
 
   async lead(): Promise<MemoryTerm> {
@@ -59,7 +58,7 @@ export class MemoryStore implements LeaderStore {
   }
 
   write(changes: readonly Change[]): void {
-    // A store may keep any beginning of a list, so each is a state of the history.
+    // A store may commit any prefix of the list, so record each one in the history.
     for (const change of changes) {
       this.state = withChanges(this.state, [change]);
       this.history.push(this.state);
@@ -102,7 +101,7 @@ export function failure(code: "conflict" | "unavailable", said: string): NetErro
   return new NetError(code, { tried: "store", said });
 }
 
-/** Everything of a record that no other node may have. */
+/** Returns a record's exclusive resources. */
 export function piecesOf({ vtep, subnets }: Pick<NodeRecord, "vtep" | "subnets">): string[] {
   const shown = (ip: Ip) => `${ip.family}:${ip.value.toString(16)}`;
   return [

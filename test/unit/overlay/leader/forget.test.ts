@@ -17,7 +17,7 @@ function decide(agents: readonly string[], isAlive: (id: string) => boolean = no
 }
 
 describe("forgetting a node", () => {
-  it("frees everything it held, which the next node gets", () => {
+  it("releases its allocations for reuse", () => {
     const draft = cluster();
     forget(draft, "b");
     register(draft, node("d", "10.0.0.9"), () => undefined);
@@ -25,7 +25,7 @@ describe("forgetting a node", () => {
     expect(draft.changes.slice(-2).map((change) => change.do)).to.deep.equal(["remove", "put"]);
   });
 
-  it("gives a node that comes back the same addresses while nobody else took them, as the reference", () => {
+  it("gives a returning node the same addresses if still free, as DC/OS does", () => {
     const draft = cluster();
     const before = draft.records.get("c");
     forget(draft, "c");
@@ -33,7 +33,7 @@ describe("forgetting a node", () => {
     expect(draft.records.get("c")).to.deep.equal(before);
   });
 
-  it("does nothing for a node that it doesn't know", () => {
+  it("ignores an unknown node", () => {
     const draft = cluster();
     const changes = draft.changes.length;
     forget(draft, "x");
@@ -41,13 +41,13 @@ describe("forgetting a node", () => {
   });
 });
 
-describe("the decision on agents/delete", () => {
+describe("decideDelete", () => {
   it("takes IPv4 addresses and ignores unknown ones", () => {
     expect(decide(["10.0.0.3", "10.0.0.1", "10.9.9.9"])).to.deep.equal({ forget: ["a", "c"] });
     expect(decide([])).to.deep.equal({ forget: [] });
   });
 
-  it("answers 503 until the stored state is there", () => {
+  it("returns 503 until the store is loaded", () => {
     expect(decideDelete(undefined, [], nobody)).to.include({ status: 503 });
   });
 
@@ -59,7 +59,7 @@ describe("the decision on agents/delete", () => {
       .that.matches(/alive: 10.0.0.2 \(b\)\. .*nothing was deleted/);
   });
 
-  it("forgets the dead former owner of an address and leaves the living one", () => {
+  it("forgets an address's dead previous owner and keeps the live one", () => {
     const draft = cluster();
     register(draft, node("new", "10.0.0.1"), () => undefined);
     const decision = decideDelete(draft, ["10.0.0.1"], (id) => id === "new");

@@ -13,7 +13,7 @@ const MINIMUM = 1n;
 const LIMIT = 24n;
 const NUMBERS = Array.from({ length: 24 }, (_, index) => BigInt(index + 1));
 
-/** Takes `target`, or gives it back when it is taken, in both the ranges and the plain set. */
+/** Toggles `target` in both the ranges and the model set. */
 function toggle(taken: TakenNumbers, model: Set<bigint>, target: bigint): TakenNumbers {
   expect(isTaken(taken, target)).to.equal(model.has(target));
   const next = model.has(target) ? release(taken, target) : take(taken, target);
@@ -28,8 +28,8 @@ function expectApart(taken: TakenNumbers): void {
   }
 }
 
-describe("the numbers that are taken", () => {
-  it("behave as a plain set does, over any sequence of taking and giving back", () => {
+describe("allocated number ranges", () => {
+  it("behave like a set for any sequence of allocations and releases", () => {
     const step = fc.record({ lowest: fc.boolean(), number: fc.bigInt(MINIMUM, LIMIT) });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
@@ -46,14 +46,14 @@ describe("the numbers that are taken", () => {
     );
   });
 
-  it("cost one range while the lowest is always taken, also past 2^64", () => {
+  it("use one range for sequential allocations, even beyond 2^64", () => {
     let taken: TakenNumbers = [];
     for (let count = 0; count < 1000; count++) taken = take(taken, lowestFree(taken, 1n, 1n << 70n) ?? 0n);
     expect(taken).to.deep.equal([{ first: 1n, end: 1001n }]);
     expect(isTaken(take(taken, 1n << 69n), 1n << 69n)).to.equal(true);
   });
 
-  it("refuse to be taken or given back twice", () => {
+  it("reject double allocation and double release", () => {
     expect(() => take(take([], 5n), 5n)).to.throw("taken already");
     expect(() => release(take([], 5n), 6n)).to.throw("not taken");
     expect(() => release([], 1n)).to.throw("not taken");

@@ -9,7 +9,7 @@ import type { Assignment, NodeRequest } from "../../../../overlay/leader/types.t
 import { byLevel } from "../../../support/level.ts";
 import { type Fate, failure, MemoryStore, type MemoryTerm, network, node, piecesOf, quiet } from "./fixture.ts";
 
-/** Small ranges, so that they run out, and configurations that widen, narrow, add, disable and take out. */
+/** Ranges small enough to exhaust, in configurations that resize, add, disable and remove overlays. */
 const A = { name: "a", subnet: "9.0.0.0/16", prefix: 19 };
 const B = { name: "b", subnet: "10.64.0.0/16", prefix: 18, subnet6: "fd01:b::/62", prefix6: 64 };
 const base = { vtep_subnet: "44.128.0.0/29" };
@@ -55,12 +55,12 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ do: fc.constant("oldLeader" as const), id, address }) },
 );
 
-/** A cluster in which masters come and go; checks what must hold after every step. */
+/** Simulates master failovers and checks invariants after every step. */
 class World {
   readonly store = new MemoryStore();
   readonly live = new Map<string, NodeRequest>();
   readonly published: Assignment[] = [];
-  /** What was published without being stored. */
+  /** Publications that were not stored first. */
   readonly premature: string[] = [];
   wanted = NETWORKS[0] ?? network();
   old: OverlayLeader | undefined;
@@ -119,7 +119,7 @@ class World {
     return this.leader?.register(fact);
   }
 
-  /** Waits for a request. One that hangs in the store ends when the term is lost, as the real stores see to. */
+  /** Waits for a request. As with real stores, losing the term ends a hung request. */
   async finish(request: Promise<void> | undefined): Promise<void> {
     let done = false;
     const settled = request?.then(
@@ -137,13 +137,12 @@ class World {
     if (this.leader !== undefined && this.#term?.resigned === true) await this.lead();
   }
 
-  /** Whatever is published is stored at that moment. */
+  /** Checks that published data is already stored. */
   #publish({ assignments }: Publication, term: MemoryTerm): void {
     const stored = new Map(this.store.state.records.map((record) => [record.id, record]));
     for (const assignment of assignments) {
       this.published.push(assignment);
-      // A leader that doesn't know yet that it is deposed repeats what was stored once; readers let the later epoch
-      // win.
+      // A deposed leader may repeat previously stored data. Readers prefer the later epoch.
       if (assignment.vtep === undefined || term.epoch !== this.store.epoch) continue;
       const record = stored.get(assignment.node);
       const held = new Set(record === undefined ? [] : piecesOf(record));
@@ -156,7 +155,7 @@ class World {
     expect(this.premature).to.deep.equal([]);
     const { registry } = this.leader ?? {};
     if (registry !== undefined) {
-      // Nothing leaks: what the pools lack is what the records hold.
+      // Check for leaks: pool usage must match the records.
       expect(registry.pools).to.deep.equal(registryOf(registry.network, registry.records.values()).pools);
       expect(registry.records).to.deep.equal(new Map(this.store.state.records.map((record) => [record.id, record])));
     }
@@ -175,7 +174,7 @@ function expectDistinct(lists: readonly (readonly string[])[]): void {
   expect(new Set(all).size, all.join(" ")).to.equal(all.length);
 }
 
-/** A node keeps what it has until it is forgotten, or its overlay is taken out. */
+/** A node keeps its allocations until it is forgotten or the overlay is removed. */
 function expectKept(before: StoredState, after: StoredState, forgotten: string | undefined): void {
   const now = new Map(after.records.map((record) => [record.id, record]));
   const overlays = new Set(after.network?.overlays.map(({ name }) => name));
@@ -190,7 +189,7 @@ function expectKept(before: StoredState, after: StoredState, forgotten: string |
 }
 
 describe("the leader's history", () => {
-  it("never has two nodes with one subnet, endpoint or hardware address, whatever happens in whatever order", async () => {
+  it("never contains a duplicate subnet, endpoint or MAC address", async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 60 }), async (steps) => {
         const world = new World();
@@ -206,7 +205,7 @@ describe("the leader's history", () => {
     );
   });
 
-  it("never frees what a living node holds", async () => {
+  it("never releases a live node's allocations", async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 60 }), async (steps) => {
         const world = new World();

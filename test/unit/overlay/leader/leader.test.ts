@@ -58,7 +58,7 @@ describe("a leader", () => {
   });
 
   for (const fate of ["fail-before", "fail-half", "fail-after"] as const) {
-    it(`publishes nothing of a write that ends with ${fate}, and ends its term`, async () => {
+    it(`publishes nothing after a write that ends with ${fate}, and ends its term`, async () => {
       const store = new MemoryStore();
       const { leader, term, publications } = await started(store);
       publications.length = 0;
@@ -77,7 +77,7 @@ describe("a leader", () => {
   }
 
   for (const fate of ["hang-before", "hang-after"] as const) {
-    it(`publishes nothing of a write that ends with ${fate}, when its term is lost`, async () => {
+    it(`publishes nothing after a write that ends with ${fate}, when its term is lost`, async () => {
       const store = new MemoryStore();
       const { leader, term, publications } = await started(store);
       publications.length = 0;
@@ -91,7 +91,7 @@ describe("a leader", () => {
     });
   }
 
-  it("publishes everything stored under its own epoch when it begins", async () => {
+  it("republishes the stored state under its epoch at startup", async () => {
     const store = new MemoryStore();
     const first = await started(store);
     await Promise.all([first.leader.register(A), first.leader.register(B)]);
@@ -104,7 +104,7 @@ describe("a leader", () => {
     expect(configuration?.epoch).to.equal(2);
   });
 
-  it("stores requests that come together in one write", async () => {
+  it("batches simultaneous requests into one write", async () => {
     const store = new MemoryStore();
     const { leader, term } = await started(store);
     let writes = 0;
@@ -119,7 +119,7 @@ describe("a leader", () => {
     expect(leader.registry.records.size).to.equal(200);
   });
 
-  it("writes and publishes nothing for a node that says the same again", async () => {
+  it("writes and publishes nothing for an unchanged request", async () => {
     const store = new MemoryStore();
     const { leader, publications } = await started(store);
     await leader.register(A);
@@ -128,7 +128,7 @@ describe("a leader", () => {
     expect([store.history.length, publications.length]).to.deep.equal(before);
   });
 
-  it("refuses ids that are no names of files or znodes, and stores nothing", async () => {
+  it("rejects IDs that are unsafe as file or znode names", async () => {
     const store = new MemoryStore();
     const { leader } = await started(store);
     const before = store.state;
@@ -138,7 +138,7 @@ describe("a leader", () => {
     expect(store.state).to.equal(before);
   });
 
-  it("refuses to forget a node that is alive, and forgets nobody then", async () => {
+  it("forgets no nodes if any of them is alive", async () => {
     const { leader, live } = await started(new MemoryStore());
     live.set("b", B);
     await Promise.all([leader.register(A), leader.register(B)]);
@@ -148,7 +148,7 @@ describe("a leader", () => {
     expect(leader.registry.records.size).to.equal(2);
   });
 
-  it("serves a waiting node as soon as another one is forgotten, and tells both", async () => {
+  it("serves a waiting node when another is forgotten and publishes both changes", async () => {
     const small = network({ vtep_subnet: "44.128.0.0/30" });
     const { leader, live, publications } = await started(new MemoryStore(), small);
     const C = node("c", "10.0.0.3");
@@ -168,7 +168,7 @@ describe("a leader", () => {
     expect(assignments[0]?.refused).to.deep.equal([]);
   });
 
-  it("gives living nodes a new overlay at once", async () => {
+  it("allocates a new overlay to live nodes immediately", async () => {
     const store = new MemoryStore();
     const overlays = [{ name: "a", subnet: "9.0.0.0/8", prefix: 24 }];
     const { leader, live, publications } = await started(store, network({ overlays }));
@@ -183,20 +183,20 @@ describe("a leader", () => {
     expect([...(leader.registry.records.get("a")?.subnets.keys() ?? [])]).to.deep.equal(["a", "b"]);
   });
 
-  it("keeps the stored configuration in force when the wanted one would orphan containers, and says why", async () => {
+  it("keeps the stored configuration and reports an error if the new one would orphan containers", async () => {
     const store = new MemoryStore();
     const first = await started(store);
     await first.leader.register(A);
     const wanted = network({ overlays: [{ name: "x", subnet: "9.0.0.0/8", prefix: 24 }] });
     const second = await started(store, wanted, 3);
-    expect(second.leader.networkProblem).to.match(/overlay dcos subnet: it is enabled.*\(nodes a\)/);
+    expect(second.leader.networkProblem).to.match(/overlay dcos subnet: the overlay is enabled.*\(nodes a\)/);
     expect(second.leader.registry.network).to.deep.equal(network());
     expect(second.publications.at(-1)?.network?.network).to.deep.equal(network());
     await second.leader.register(B);
     expect([...(second.leader.registry.records.get("b")?.subnets.keys() ?? [])]).to.deep.equal(["dcos", "dcos6"]);
   });
 
-  it("doesn't begin on a store that contradicts itself", async () => {
+  it("does not start with an inconsistent store", async () => {
     const store = new MemoryStore();
     const { leader } = await started(store);
     await leader.register(A);
@@ -205,6 +205,6 @@ describe("a leader", () => {
     store.write([{ do: "put", record: { ...record, id: "b", address: B.address } }]);
     const refusal = await rejectionOf(running(store));
     expect(refusal.code).to.equal("conflict");
-    expect(refusal.message).to.match(/at node b: it holds 44.128.0.1\/32 of vtep_subnet/);
+    expect(refusal.message).to.match(/of node b: the node holds 44.128.0.1\/32 of vtep_subnet/);
   });
 });

@@ -12,7 +12,7 @@ function problems(changes: object): string {
 }
 
 describe("the overlay configuration", () => {
-  it("takes what DC/OS installs", () => {
+  it("accepts the DC/OS defaults", () => {
     const network = parseOverlayNetwork(DEFAULT_NETWORK);
     expect(formatPrefix(network.vtepSubnet)).to.equal("44.128.0.0/20");
     expect(network.macOui).to.equal("70:b3:d5");
@@ -22,7 +22,7 @@ describe("the overlay configuration", () => {
     ]);
   });
 
-  it("clears host bits and keeps the order of the overlays, as the reference does", () => {
+  it("clears host bits and keeps the order of the overlays, as DC/OS does", () => {
     const network = parseOverlayNetwork({
       vtep_subnet: "44.128.3.7/20",
       vtep_mac_oui: "70:B3:D5:00:00:00",
@@ -36,17 +36,17 @@ describe("the overlay configuration", () => {
   });
 
   const cases: readonly (readonly [string, object, RegExp])[] = [
-    ["an unknown key", { vtep_subnett: "1.0.0.0/8" }, /vtep_subnett: is not known here/],
+    ["an unknown key", { vtep_subnett: "1.0.0.0/8" }, /vtep_subnett: is unknown/],
     ["a missing endpoint range", { vtep_subnet: undefined }, /vtep_subnet: is required/],
     ["a missing OUI", { vtep_mac_oui: undefined }, /vtep_mac_oui: is required/],
     ["no overlays", { overlays: undefined }, /overlays: is required/],
     ["an empty list of overlays", { overlays: [] }, /overlays: must list at least one overlay/],
-    ["an endpoint range wider than the hardware address carries", { vtep_subnet: "44.0.0.0/7" }, /must be \/8 to \/30/],
+    ["an endpoint range wider than the MAC address carries", { vtep_subnet: "44.0.0.0/7" }, /must be \/8 to \/30/],
     ["an endpoint range of the other family", { vtep_subnet: "fd01::/64" }, /vtep_subnet: must be an IPv4 network/],
     ["an endpoint range that is multicast", { vtep_subnet: "224.0.0.0/20" }, /vtep_subnet: .*multicast/],
     ["an OUI with a low part", { vtep_mac_oui: "70:B3:D5:00:00:01" }, /vtep_mac_oui: must be three bytes/],
     ["an OUI of other digits", { vtep_mac_oui: "70:B3:GG:00:00:00" }, /vtep_mac_oui: must be three bytes/],
-    ["a group OUI", { vtep_mac_oui: "71:B3:D5:00:00:00" }, /vtep_mac_oui: must not be a group address/],
+    ["a group OUI", { vtep_mac_oui: "71:B3:D5:00:00:00" }, /vtep_mac_oui: must not be a multicast address/],
     ["a tiny MTU", { vtep_mtu: 100 }, /vtep_mtu: must be a whole number from 552 to 65535/],
     ["a name that is Docker's", { overlays: [{ ...OVERLAY, name: "bridge" }] }, /overlays\[0\]\.name: .*reserved/],
     ["a name with a slash", { overlays: [{ ...OVERLAY, name: "a/b" }] }, /overlays\[0\]\.name: .*must be letters/],
@@ -54,15 +54,11 @@ describe("the overlay configuration", () => {
     [
       "a name twice",
       { overlays: [OVERLAY, { ...OVERLAY, subnet: "10.0.0.0/8" }] },
-      /"dcos" is the name of overlays\[0\]\.name already/,
+      /"dcos" is already used by overlays\[0\]\.name/,
     ],
     ["an overlay without addresses", { overlays: [{ name: "x" }] }, /overlays\[0\]\.subnet: or subnet6 is required/],
-    [
-      "a subnet without prefix",
-      { overlays: [{ name: "x", subnet: "9.0.0.0/8" }] },
-      /prefix: is required beside subnet/,
-    ],
-    ["a prefix without subnet", { overlays: [{ name: "x", prefix: 24 }] }, /subnet: is required beside prefix/],
+    ["a subnet without prefix", { overlays: [{ name: "x", subnet: "9.0.0.0/8" }] }, /prefix: is required with subnet/],
+    ["a prefix without subnet", { overlays: [{ name: "x", prefix: 24 }] }, /subnet: is required with prefix/],
     ["a prefix wider than the overlay", { overlays: [{ ...OVERLAY, prefix: 7 }] }, /node prefix \/7 wider/],
     ["a prefix without room for two halves", { overlays: [{ ...OVERLAY, prefix: 30 }] }, /at most \/29/],
     ["overlays that overlap", { overlays: [OVERLAY, { name: "b", subnet: "9.1.0.0/16", prefix: 24 }] }, /overlaps/],
@@ -92,7 +88,7 @@ describe("the overlay configuration", () => {
     for (const key of ["vtep_mac_oui", "vtep_mtu", "overlays[0].name", "overlays[0].prefix", "overlays[1].subnet6"]) {
       expect(message).to.include(`${key}:`);
     }
-    expect(message).to.include("the present configuration stays in force");
+    expect(message).to.include("the current configuration remains in effect");
   });
 
   it("refuses text that isn't JSON", () => {
@@ -101,7 +97,7 @@ describe("the overlay configuration", () => {
     );
   });
 
-  it("answers anything with a configuration or a NetError, never another exception", () => {
+  it("throws only NetError for arbitrary input", () => {
     const key = fc.constantFrom("vtep_subnet", "vtep_subnet6", "vtep_mac_oui", "vtep_mtu", "overlays", "x");
     const leaf = fc.oneof(fc.jsonValue(), fc.constantFrom("9.0.0.0/8", "fd01::/64", "70:B3:D5:00:00:00", 24));
     const overlay = fc.dictionary(fc.constantFrom("name", "subnet", "prefix", "subnet6", "prefix6", "enabled"), leaf);

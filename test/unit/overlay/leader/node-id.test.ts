@@ -13,7 +13,7 @@ describe("a node's id", () => {
   });
   afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-  it("is made once and stays", async () => {
+  it("is generated once and persisted", async () => {
     const path = join(directory, "deep/node-id");
     const first = await nodeId(linuxFiles, path, () => crypto.randomUUID());
     expect(first).to.match(/^[0-9a-f-]{36}$/);
@@ -21,7 +21,7 @@ describe("a node's id", () => {
   });
 
   for (const content of ["", "\n", "a b", "../x", "x".repeat(129)]) {
-    it(`is not made anew over a file with ${JSON.stringify(content.slice(0, 10))}`, async () => {
+    it(`is not regenerated if the file contains ${JSON.stringify(content.slice(0, 10))}`, async () => {
       const path = join(directory, "node-id");
       writeFileSync(path, content);
       expect((await rejectionOf(nodeId(linuxFiles, path, () => "new"))).code).to.equal("invalid");

@@ -45,7 +45,7 @@ describe("changing the configuration of a live cluster", () => {
     expect(held(draft, "n3")).to.deep.equal({ b: ["10.64.2.0/24", "fd01:b:0:0:2::/80"] });
   });
 
-  it("disables an overlay whatever runs in it: who has it keeps it, nobody new gets it", () => {
+  it("disables an overlay in use, keeping its subnets but allocating no more", () => {
     const draft = cluster(A);
     reconfigure(draft, network({ overlays: [{ ...A, enabled: false }] }), () => 7);
     register(draft, node("n4", "172.16.0.4"), () => undefined);
@@ -61,48 +61,50 @@ describe("changing the configuration of a live cluster", () => {
     expect(held(draft, "n4")).to.deep.equal({ a: ["9.0.0.0/24", undefined] });
   });
 
-  it("narrows an overlay to what is in use, and not further", () => {
+  it("narrows an overlay only if its allocations fit", () => {
     const draft = cluster(A);
     reconfigure(draft, network({ overlays: [{ ...A, subnet: "9.0.0.0/22" }] }), () => 7);
     const refusal = refusalOf(() => reconfigure(draft, network({ overlays: [{ ...A, subnet: "9.0.0.0/23" }] }), idle));
     expect(refusal.code).to.equal("conflict");
-    expect(refusal.message).to.match(/overlay a subnet: subnets are not of 9.0.0.0\/23 .*\(nodes n3\)/);
+    expect(refusal.message).to.match(
+      /overlay a subnet: allocated subnets are not \/24 blocks of 9.0.0.0\/23 .*\(nodes n3\)/,
+    );
   });
 
-  it("widens the endpoints' range, and refuses one without the present endpoints", () => {
+  it("widens the endpoint range and rejects one that excludes existing endpoints", () => {
     const draft = cluster(A);
     reconfigure(draft, network({ vtep_subnet: "44.128.0.0/16", overlays: [A] }), idle);
     const other = network({ vtep_subnet: "44.129.0.0/16", overlays: [A] });
     expect(obstaclesTo(draft, other, idle)).to.deep.include({
       key: "vtep_subnet",
       reason: "tunnel endpoints lie outside 44.129.0.0/16",
-      remedy: "choose a range that includes the present one",
+      remedy: "choose a range that includes the current range",
       nodes: ["n1", "n2", "n3"],
     });
   });
 
-  it("refuses to take out an overlay that is enabled", () => {
+  it("refuses to remove an overlay that is enabled", () => {
     const refusal = refusalOf(() => reconfigure(cluster(A, B), network({ overlays: [B] }), idle));
     expect(refusal.message).to.match(
-      /overlay a subnet: it is enabled, and 3 nodes have .*\(nodes n1, n2, n3\): first set/,
+      /overlay a subnet: the overlay is enabled, and 3 nodes have .*\(nodes n1, n2, n3\): first set/,
     );
   });
 
-  it("refuses to take out an overlay in which containers run, or may run, and names the nodes", () => {
+  it("refuses to remove an overlay in which containers run, or may run, and names the nodes", () => {
     const draft = cluster({ ...A, enabled: true }, B);
     reconfigure(draft, network({ overlays: [{ ...A, enabled: false }, B] }), idle);
     const counts: ContainerCount = (id) => (id === "n1" ? 2 : id === "n2" ? undefined : 0);
     const before = held(draft, "n3");
     const changes = draft.changes.length;
     const refusal = refusalOf(() => reconfigure(draft, network({ overlays: [B] }), counts));
-    expect(refusal.message).to.match(/containers still run in it \(nodes n1\): move or stop them/);
-    expect(refusal.message).to.match(/not known whether containers still run in it \(nodes n2\): wait/);
+    expect(refusal.message).to.match(/containers still run in the overlay \(nodes n1\): move or stop the containers/);
+    expect(refusal.message).to.match(/container count is unknown \(nodes n2\): wait/);
     expect(held(draft, "n3")).to.deep.equal(before);
     expect(draft.changes).to.have.length(changes);
     expect(draft.network.overlays).to.have.length(2);
   });
 
-  it("takes out a disabled and empty overlay, and its addresses can be used anew", () => {
+  it("removes a disabled, empty overlay and frees its range", () => {
     const draft = cluster(A, B);
     reconfigure(draft, network({ overlays: [{ ...A, enabled: false }, B] }), idle);
     reconfigure(draft, network({ overlays: [B] }), idle);
@@ -112,7 +114,7 @@ describe("changing the configuration of a live cluster", () => {
     expect(held(draft, "n2")).to.deep.include({ c: ["9.0.16.0/20", undefined] });
   });
 
-  it("stores the nodes' records before the configuration, so that a beginning of it is consistent", () => {
+  it("stores records before the configuration so that partial commits are consistent", () => {
     const draft = cluster(A, B);
     reconfigure(draft, network({ overlays: [{ ...A, enabled: false }, B] }), idle);
     draft.changes.length = 0;
@@ -123,24 +125,24 @@ describe("changing the configuration of a live cluster", () => {
   it("refuses another prefix for an overlay that is in use", () => {
     const refusal = refusalOf(() => reconfigure(cluster(A), network({ overlays: [{ ...A, prefix: 25 }] }), idle));
     expect(refusal.message).to.match(
-      /in pieces of \/25 \(nodes n1, n2, n3\): .*add another overlay and retire this one/,
+      /not \/25 blocks of \S+ \(nodes n1, n2, n3\): .*add another overlay and retire this one/,
     );
   });
 
-  it("refuses a range over the nodes' own addresses", () => {
+  it("rejects a range that contains node addresses", () => {
     const next = network({ overlays: [A, { name: "b", subnet: "172.16.0.0/12", prefix: 24 }] });
     expect(refusalOf(() => reconfigure(cluster(A), next, idle)).message).to.match(
       /nodes' own addresses, such as 172.16.0.1, lie inside overlay b \(nodes n1, n2, n3\)/,
     );
   });
 
-  it("lets the IPv6 endpoints go with the last IPv6 overlay", () => {
+  it("releases IPv6 endpoints with the last IPv6 overlay", () => {
     const draft = cluster(A);
     reconfigure(draft, network({ overlays: [A], vtep_subnet6: undefined }), idle);
     expect(draft.records.get("n1")?.vtep.ip6).to.equal(undefined);
   });
 
-  it("keeps the hardware addresses of known nodes when the OUI changes", () => {
+  it("keeps the MAC addresses of known nodes when the OUI changes", () => {
     const draft = cluster(A);
     reconfigure(draft, network({ overlays: [A], vtep_mac_oui: "02:00:00:00:00:00" }), idle);
     register(draft, node("n4", "172.16.0.4"), () => undefined);

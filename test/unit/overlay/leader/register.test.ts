@@ -30,7 +30,7 @@ function reasons(state: Draft, id: string): string[] {
 }
 
 describe("registering a node", () => {
-  it("hands out the addresses of the reference: lowest first, hardware address from the endpoint's", () => {
+  it("allocates like DC/OS: lowest address first, MAC derived from the endpoint", () => {
     const state = draft();
     register(state, node("a", "172.17.0.2"), nobody);
     register(state, node("b", "172.17.0.4"), nobody);
@@ -69,17 +69,19 @@ describe("registering a node", () => {
     expect(at(256)).to.deep.equal(["fd01:b:0:0:100::/80"]);
     expect(at(65_535)).to.deep.equal(["fd01:b:0:0:ffff::/80"]);
     expect(at(65_536)).to.equal(undefined);
-    expect(reasons(state, "n65536")[0]).to.match(/^overlay v6 subnet6: all 65536 .* are handed out; forget nodes/);
+    expect(reasons(state, "n65536")[0]).to.match(
+      /^overlay v6 subnet6: all 65536 .* are allocated; forget decommissioned nodes/,
+    );
   });
 
-  it("cuts prefixes off byte borders right", () => {
+  it("supports prefixes that are not byte-aligned", () => {
     const overlays = [{ name: "odd", subnet: "9.0.0.0/15", prefix: 23, subnet6: "fd01:b::/45", prefix6: 51 }];
     const state = draft({ overlays });
     for (let index = 0; index < 64; index++) register(state, node(`n${index}`, `10.0.0.${index}`), nobody);
     expect(shown(state.records.get("n63"))).to.deep.include({ odd: ["9.0.126.0/23", "fd01:b:7:e000::/51"] });
   });
 
-  it("gives a master an endpoint and no subnets, unless it asks", () => {
+  it("allocates only an endpoint to a master by default", () => {
     const state = draft();
     register(state, node("m", "10.0.0.1", { wish: defaultWish("master") }), nobody);
     expect(shown(state.records.get("m"))).to.deep.equal({
@@ -91,7 +93,7 @@ describe("registering a node", () => {
     expect(shown(state.records.get("m"))).to.deep.include({ dcos: ["9.0.0.0/24"] });
   });
 
-  it("recognises a node whose address has changed, and keeps its allocation", () => {
+  it("recognizes a node whose address has changed, and keeps its allocation", () => {
     const state = draft();
     register(state, node("a", "10.0.0.1"), nobody);
     const before = shown(state.records.get("a"));
@@ -101,7 +103,7 @@ describe("registering a node", () => {
     expect([...state.byAddress]).to.deep.equal([["10.0.0.99", "a"]]);
   });
 
-  it("keeps what a lost node holds when another one appears at its address", () => {
+  it("keeps a dead node's allocations when another node takes its address", () => {
     const state = draft();
     register(state, node("old", "10.0.0.1"), nobody);
     register(state, node("new", "10.0.0.1"), nobody);
@@ -115,7 +117,7 @@ describe("registering a node", () => {
     ]);
   });
 
-  it("refuses a node at the address of one that is alive there", () => {
+  it("rejects a node that uses a live node's address", () => {
     const state = draft();
     const first = node("first", "10.0.0.1");
     register(state, first, nobody);
@@ -143,14 +145,14 @@ describe("registering a node", () => {
     register(state, node("b", "44.128.3.3"), nobody);
     expect(state.records.size).to.equal(0);
     expect(reasons(state, "a")[0]).to.match(/9.1.2.3 lies inside overlay dcos/);
-    expect(reasons(state, "b")[0]).to.match(/44.128.3.3 lies inside the tunnel endpoints' 44.128.0.0\/20/);
+    expect(reasons(state, "b")[0]).to.match(/44.128.3.3 lies inside the tunnel endpoint range 44.128.0.0\/20/);
   });
 
-  it("refuses a node as a whole when endpoints are used up, and leaks none of the other family", () => {
+  it("rejects a node if endpoints are exhausted, without leaking the other family", () => {
     const state = draft({ vtep_subnet6: "fd01:a::/126" });
     for (const id of ["a", "b", "c"]) register(state, node(id, `10.0.0.${id.charCodeAt(0)}`), nobody);
     expect(state.records.has("c")).to.equal(false);
-    expect(reasons(state, "c")[0]).to.match(/^vtep_subnet6: all 2 .*; forget nodes .*, or widen the range/);
+    expect(reasons(state, "c")[0]).to.match(/^vtep_subnet6: all 2 .*; forget decommissioned nodes, or widen the range/);
     for (let again = 0; again < 5; again++) register(state, node("c", "10.0.0.99"), nobody);
     forget(state, "a");
     register(state, node("c", "10.0.0.99"), nobody);
@@ -158,7 +160,7 @@ describe("registering a node", () => {
     expect(state.refusals.size).to.equal(0);
   });
 
-  it("leaves out an overlay that is used up in one family, serves the others and leaks nothing", () => {
+  it("skips an overlay exhausted in one family and allocates the others without leaks", () => {
     const both = { name: "both", subnet: "9.0.0.0/16", prefix: 24, subnet6: "fd01:b::/79", prefix6: 80 };
     const state = draft({ overlays: [both, { name: "other", subnet: "10.64.0.0/16", prefix: 24 }] });
     for (const id of ["a", "b", "c"]) register(state, node(id, `10.0.0.${id.charCodeAt(0)}`), nobody);
@@ -171,7 +173,7 @@ describe("registering a node", () => {
     expect(shown(state.records.get("c"))).to.deep.include({ both: ["9.0.1.0/24", "fd01:b:0:0:1::/80"] });
   });
 
-  it("gives no subnet of a disabled overlay, and gives it once it is enabled", () => {
+  it("allocates from a disabled overlay only after it is enabled", () => {
     const overlay = { name: "x", subnet: "9.0.0.0/8", prefix: 24 };
     const state = draft({ overlays: [{ ...overlay, enabled: false }] });
     register(state, node("a", "10.0.0.1"), nobody);

@@ -29,7 +29,7 @@ function vxlan(number: number): object {
   };
 }
 
-/** The published example of the reference: a master with a subnet but without bridges, and an agent. */
+/** The DC/OS documentation example: a master with a subnet but no bridges, and an agent. */
 function example(): Draft {
   const draft = draftOf(registryOf(network(), []));
   const master = { allocateSubnet: true, mesosBridge: false, dockerBridge: false };
@@ -39,7 +39,7 @@ function example(): Draft {
 }
 
 describe("the JSON of the overlay endpoints", () => {
-  it("is the published example of the reference, keys in its order", () => {
+  it("matches the DC/OS example, including key order", () => {
     const agents = [
       {
         ip: "172.17.0.2",
@@ -89,7 +89,7 @@ describe("the JSON of the overlay endpoints", () => {
     expect(text).not.to.include('"state"').and.not.to.include("mesos_bridge");
   });
 
-  it("gives a node its own overlays with the word of its agent", () => {
+  it("lists a node's overlays with their reported status", () => {
     const draft = example();
     const record = draft.records.get("a");
     const assignment = assignmentOf("a", record, [], draft.network, 3);
@@ -112,7 +112,7 @@ describe("the JSON of the overlay endpoints", () => {
     expect(JSON.stringify(masterState(draft, 1, ok)).match(/"vtep_mtu":1400/g)).to.have.length(3);
   });
 
-  it("shows who was refused what, and how to help", () => {
+  it("lists denied requests with suggested fixes", () => {
     const overlays = [
       { name: "small", subnet: "9.0.0.0/24", prefix: 24 },
       { name: "large", subnet: "10.64.0.0/10", prefix: 24 },
@@ -123,19 +123,21 @@ describe("the JSON of the overlay endpoints", () => {
     expect(body.agents[1].overlays).to.have.length(2);
     expect(body.agents[1].overlays[1]).to.not.have.property("subnet");
     expect(body.agents[1].overlays[1].state.status).to.equal("STATUS_FAILED");
-    expect(body.agents[1].overlays[1].state.error).to.match(/all 1 of overlay small .*; forget nodes .* or widen/);
+    expect(body.agents[1].overlays[1].state.error).to.match(
+      /all 1 entries of overlay small .*; forget decommissioned nodes, or widen/,
+    );
     expect(body.exhausted).to.have.length(2);
-    expect(body.exhausted[1]).to.match(/^node n2 goes without overlay small: /);
+    expect(body.exhausted[1]).to.match(/^node n2 has no allocation in overlay small: /);
     const usage = poolUsage(draft).find(({ key }) => key === "overlay small subnet");
     expect(usage).to.deep.equal({ key: "overlay small subnet", space: "9.0.0.0/24", size: 1n, used: 1n });
   });
 
-  it("shows a node that got nothing at all", () => {
+  it("lists a node without any allocation", () => {
     const draft = draftOf(registryOf(network({ vtep_subnet: "44.128.0.0/30" }), []));
     for (const number of [1, 2, 3]) register(draft, node(`n${number}`, `10.0.0.${number}`), () => undefined);
     const body = JSON.parse(JSON.stringify(masterState(draft, 1, ok)));
     expect(body.agents).to.have.length(2);
-    expect(body.exhausted.join("\n")).to.match(/node n3 goes without the overlays: vtep_subnet: all 2/);
+    expect(body.exhausted.join("\n")).to.match(/node n3 has no allocation in any overlay: vtep_subnet: all 2/);
     const assignment = assignmentOf("n3", undefined, draft.refusals.get("n3") ?? [], draft.network, 1);
     expect(agentOverlay(assignment, draft.network, "10.0.0.3", 0, silent)).to.deep.equal({
       configuration_attempts: 0,

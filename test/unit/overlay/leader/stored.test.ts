@@ -21,7 +21,7 @@ function anyRecord() {
 }
 
 describe("the stored form", () => {
-  it("gives records and configurations back as they were", () => {
+  it("round-trips records and configurations", () => {
     for (const record of anyRecord().values()) {
       expect(readRecord(JSON.parse(JSON.stringify(storedRecord(record))))).to.deep.equal(record);
     }
@@ -53,7 +53,7 @@ describe("the stored form", () => {
     );
   });
 
-  it("is refused when it isn't JSON, isn't ours, or is newer", () => {
+  it("is rejected if it is not JSON or has a missing or newer format", () => {
     const parse = (text: string) => refusalOf(() => parseStored(new TextEncoder().encode(text), "x")).code;
     expect(parse("{")).to.equal("invalid");
     expect(parse("[]")).to.equal("invalid");

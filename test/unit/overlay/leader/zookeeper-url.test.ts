@@ -3,7 +3,7 @@ import { parseZooKeeperUrl } from "../../../../overlay/leader/zookeeper-url.ts";
 import { refusalOf } from "./fixture.ts";
 
 describe("the ZooKeeper URL", () => {
-  it("has servers, a path, and perhaps user and password", () => {
+  it("has servers, a path and optional credentials", () => {
     expect(parseZooKeeperUrl("zk://10.0.0.1:2182,zk.example.org/dcos-net/overlay/")).to.deep.equal({
       servers: ["10.0.0.1:2182", "zk.example.org:2181"],
       path: "/dcos-net/overlay",
