@@ -9,9 +9,9 @@ import { describeLab, eventually, SOON_MS, TEST_LIMIT_MS } from "../support/lab.
 import { REPLY_SECONDS, retry } from "../support/wait.ts";
 
 const HOSTS = [1, 2, 3];
-/** How long an agent is stopped at a time: more than an alert lets it be late, milliseconds. */
+/** Duration of each agent stall. It must exceed the alert's lag threshold. */
 const STOPPED_MS = 800;
-/** Hosts of a lab have no way out, and no HAProxy. */
+/** Lab hosts have no internet access and no HAProxy. */
 const FROM_THE_START = new Set(["DcosNetUpstreamDown"]);
 const NOT_HERE = new Set(["DcosNetCertificateEnds"]);
 const VIP_DELAY = "dcos_net_l4lb_last_delay_seconds";
@@ -33,12 +33,12 @@ function stall(pid: number): void {
   process.kill(pid, "SIGCONT");
 }
 
-describeLab("the alerts for Prometheus on a real cluster", function () {
+describeLab("Prometheus alerts on a real cluster", function () {
   this.timeout(TEST_LIMIT_MS);
   const lab = new ClusterLab();
   const plays: Play[] = [];
   let well: Scrape;
-  /** Before host 2 has an upstream that is dead, which it finds out by itself sooner or later. */
+  /** Scraped before host 2 gets a dead upstream, which its agent eventually detects without any queries. */
   let untouched: Scrape;
 
   const netns = (host: number): string => `--net=${lab.path(host, "netns")}`;
@@ -58,7 +58,7 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
   };
   const scrape = async (): Promise<Scrape> =>
     Object.fromEntries(await Promise.all(HOSTS.map(async (host) => [`n${host}`, await scrapeOne(host)] as const)));
-  /** Notes what all agents say once one of them says it. */
+  /** Waits until one host's metrics show the fault, then records the metrics of all agents. */
   const sees = async (host: number, alerts: readonly string[], says: (page: string | undefined) => boolean) => {
     await eventually(
       SOON_MS,
@@ -109,7 +109,7 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
   printsLogsOfFailures(() => lab.labs.logs());
   after(() => lab.labs.clear());
 
-  it("see tasks that can't be read, and a service without a healthy backend", async () => {
+  it("have metrics for unreadable tasks and a service with no healthy backend", async () => {
     const ill = { name: "ill", health: "unhealthy", ports: [{ container: 80, vips: ["/ill:80"] }] };
     write(2, "tasks/ill.json", { tasks: [ill] });
     await sees(2, ["DcosNetVipWithoutBackend", "DcosNetClientsSuffer"], (page) => {
@@ -120,9 +120,9 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
     mkdirSync(lab.path(1, "tasks"));
   });
 
-  it("see another program that changes the kernel, and an agent that is held up", async () => {
+  it("have metrics for kernel drift and a stalled agent", async () => {
     const repairs = (page: string | undefined): number => value(page, "dcos_net_overlay_repairs_total");
-    // What goes while the agent takes in news of the cluster is set up with that, and isn't counted.
+    // An object deleted during a cluster update is restored by that update and does not count as a repair.
     await eventually(
       SOON_MS,
       async () => {
@@ -147,7 +147,7 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
     plays.push({ alert: "DcosNetVipsSlow", well, fault: { ...well, n2: slow } });
   });
 
-  it("see names that nobody answers", async () => {
+  it("have metrics for unanswered DNS queries", async () => {
     await lab.onHost(2, "sh", "-c", "dig +tries=1 @198.51.100.1 www.example.org || true");
     await sees(2, ["DcosNetUpstreamDown", "DcosNetNamesFailing"], (page) => {
       const failures = value(page, 'dcos_net_dns_forwarder_failures_total{zone="."}');
@@ -155,8 +155,8 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
     });
   });
 
-  it("see a kernel that refuses virtual IPs", async () => {
-    // A table with an owner is changed by nobody else, and goes with it.
+  it("have metrics for virtual IPs that the kernel rejects", async () => {
+    // Only the owning process can change an owned table. The kernel deletes the table when that process exits.
     const owner = Bun.spawn(["nsenter", netns(2), "nft", "-i"], { stdio: ["pipe", "ignore", "inherit"] });
     owner.stdin.write("delete table inet dcos_l4lb; add table inet dcos_l4lb { flags owner; }\n");
     owner.stdin.flush();
@@ -164,7 +164,7 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
     owner.kill();
   });
 
-  it("see a pool that is used up, and a node that gets nothing of it", async () => {
+  it("have metrics for an exhausted pool and a node without a subnet", async () => {
     const path = join(lab.labs.root, "lab", "overlay.json");
     const network = JSON.parse(readFileSync(lab.config(1)["overlay_network_file"] ?? path, "utf8"));
     network.overlays.push({ name: "tiny", subnet: "10.90.0.0/23", prefix: 24 });
@@ -175,7 +175,7 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
     });
   });
 
-  it("see an overlay that can't be set up", async () => {
+  it("have metrics for a failed overlay setup", async () => {
     const folder = lab.path(2, "cni");
     rmSync(folder, { recursive: true });
     writeFileSync(folder, "");
@@ -189,9 +189,10 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
     plays.push({ alert: "DcosNetOverlayStale", well, fault, later });
   });
 
-  it("see a node that is cut off, one that is gone, and one of another cluster", async () => {
+  it("have metrics for a partitioned node, a dead node and a node from another cluster", async () => {
     await lab.plug(2, false);
-    // Among three, the order of its probes decides whether that alone makes it doubt itself twice.
+    // With three nodes, whether the partition alone raises gossip slowness enough depends on the probe order, so also
+    // stall the agent.
     const { pid = 0 } = (await lab.node(2)).agent;
     await sees(2, ["DcosNetNodeSlow"], (page) => {
       stall(pid);
@@ -214,12 +215,12 @@ describeLab("the alerts for Prometheus on a real cluster", function () {
     await sees(1, ["DcosNetForeignPackets"], (page) => value(page, foreign) > 0);
   });
 
-  it("see that no master leads", async () => {
+  it("have metrics for a cluster without a leader", async () => {
     await lab.signal(1, "SIGKILL");
     await sees(1, ["DcosNetNoLeader"], (page) => page === undefined);
   });
 
-  it("fire for what they are there for, and not before", async () => {
+  it("fire on their faults and not earlier", async () => {
     const { groups } = parse(readFileSync(RULES, "utf8")) as { groups: { rules: { alert: string }[] }[] };
     const alerts = groups
       .flatMap(({ rules }) => rules.map(({ alert }) => alert))

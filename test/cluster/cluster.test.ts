@@ -24,7 +24,7 @@ describeLab("a cluster of three hosts with one master", function () {
   printsLogsOfFailures(() => lab.labs.logs());
   after(() => lab.labs.clear());
 
-  it("comes from nothing: hosts find each other, get subnets from the leader, and containers talk", async () => {
+  it("bootstraps: hosts discover each other, the leader allocates subnets, and containers connect", async () => {
     await lab.agree(ALL, 3);
     const address = await lab.addressOf("c1");
     for (const from of ["c2", "c3"]) {
@@ -37,7 +37,7 @@ describeLab("a cluster of three hosts with one master", function () {
     ]);
   });
 
-  it("loses no packet while its daemons are killed again and again, the leader's too", async () => {
+  it("loses no packets when agents are killed repeatedly, including the leader", async () => {
     const output = await lab.pinging("c2", "c3", async () => {
       for (const number of [2, 3, 1, 3, 2, 1]) {
         await lab.signal(number, "SIGKILL");
@@ -50,7 +50,7 @@ describeLab("a cluster of three hosts with one master", function () {
     expectNoLossTillSignal(output);
   });
 
-  it("loses no packet when its daemons are restarted without what they knew", async () => {
+  it("loses no packets when agents restart without their stored state", async () => {
     const output = await lab.pinging("c2", "c3", async () => {
       for (const number of [2, 3]) {
         await lab.signal(number, "SIGTERM");
@@ -62,7 +62,7 @@ describeLab("a cluster of three hosts with one master", function () {
     expectNoLossTillSignal(output);
   });
 
-  it("loses no packet when clocks jump a day ahead and two back, the leader's too", async () => {
+  it("loses no packets when clocks, including the leader's, jump one day forward and two days back", async () => {
     const hosts = [1, 2];
     for (const host of hosts) {
       await lab.signal(host, "SIGKILL");
@@ -72,14 +72,14 @@ describeLab("a cluster of three hosts with one master", function () {
     const output = await lab.pinging("c2", "c3", async () => {
       for (const offset of ["+1d", "-1d"]) {
         for (const host of hosts) lab.moveClock(host, offset);
-        // What the daemon writes next shows that it goes by the other clock.
+        // The agent's next write proves that it uses the shifted clock.
         for (const host of hosts) await lab.signal(host, "SIGHUP");
         const sign = offset.startsWith("+") ? 1 : -1;
         for (const host of hosts) {
           const ahead = async () => sign * (lab.lastLogged(host) - Date.now());
           await eventually(SOON_MS, ahead, (milliseconds) => milliseconds > 80_000_000);
         }
-        // Time for what goes by the wrong clock to do harm.
+        // Give any code that depends on the wall clock time to misbehave.
         await Bun.sleep(2000);
         await lab.agree(ALL, 3);
       }
@@ -92,7 +92,7 @@ describeLab("a cluster of three hosts with one master", function () {
     await lab.agree(ALL, 3);
   });
 
-  it("keeps the rest together while a host is cut off, and is whole again by itself", async () => {
+  it("keeps the other hosts connected while one is partitioned, and recovers automatically", async () => {
     const output = await lab.pinging("c1", "c2", async () => {
       await lab.plug(3, false);
       await lab.agree([1, 2], 2, 1);
@@ -122,12 +122,12 @@ describeLab("a cluster of three hosts with one master", function () {
     ["secret", (path: string) => ({ cluster_secret_file: path })],
     ["cluster identity", () => ({ cluster_identity: "another" })],
   ] as const) {
-    it(`refuses a host with another ${what}, and says so once for its address`, async () => {
+    it(`rejects a host with a different ${what} and reports its address once`, async () => {
       const output = await lab.pinging("c1", "c3", async () => {
         const secret = join(lab.labs.root, "lab", "other-secret");
         writeFileSync(secret, "another secret of sixteen bytes or more\n", { mode: 0o600 });
         const before = lab.config(3);
-        // A daemon that has told of an address doesn't tell again.
+        // An agent reports each address only once, so restart it.
         await lab.signal(1, "SIGTERM");
         await lab.start(1);
         await lab.signal(3, "SIGTERM");
@@ -157,7 +157,7 @@ describeLab("a cluster of three hosts with one master", function () {
     });
   }
 
-  it("goes on and comes back when all daemons but the master's are restarted while the master is away", async () => {
+  it("keeps working and recovers if all other agents restart while the master is down", async () => {
     const output = await lab.pinging("c2", "c3", async () => {
       for (const number of ALL) await lab.signal(number, "SIGKILL");
       for (const number of [2, 3]) await lab.start(number);
@@ -169,7 +169,7 @@ describeLab("a cluster of three hosts with one master", function () {
     expectNoLossTillSignal(output);
   });
 
-  it("takes a new host at the address of one that is gone, and gives it other subnets", async () => {
+  it("accepts a new host at a dead host's address and allocates different subnets", async () => {
     await lab.labs.ok("lab", "stop", "--name", "c3");
     const before = await lab.subnetsOf(3);
     await lab.signal(3, "SIGKILL");

@@ -11,7 +11,7 @@ const STATE_SERVER = fileURLToPath(new URL("../support/mesos-state-server.ts", i
 const MASTERS = ["10.77.0.1", "10.77.0.2"] as const;
 const PORT = "5050";
 
-describeLab("the names of Mesos-DNS, made by the master of three hosts", function () {
+describeLab("Mesos-DNS names in a three-host cluster", function () {
   this.timeout(TEST_LIMIT_MS);
   const cluster = new ClusterLab();
   const { labs } = cluster;
@@ -46,7 +46,7 @@ describeLab("the names of Mesos-DNS, made by the master of three hosts", functio
   const onMaster = (...query: string[]) =>
     cluster.onHost(1, "dig", "+short", "+tries=1", `+timeout=${REPLY_SECONDS}`, ...query).catch(String);
 
-  it("are answered by the master itself, on its own addresses and where Mesos-DNS is, under both zones", async () => {
+  it("resolve in both zones on the master's DNS addresses and its Mesos-DNS endpoint", async () => {
     const ask = () => onMaster("@198.51.100.1", "nginx.marathon.mesos");
     await becomes(SOON_MS, ask, "10.1.1.1\n");
     expect(await onMaster("@10.77.0.1", "-p", "61053", "nginx.*.marathon.mesos")).to.equal("10.1.1.1\n");
@@ -55,7 +55,7 @@ describeLab("the names of Mesos-DNS, made by the master of three hosts", functio
     expect(await onMaster("@198.51.100.1", "leader.mesos")).to.equal("10.77.0.1\n");
   });
 
-  it("are had from the master by containers on other hosts, with all that belongs to the answer", async () => {
+  it("resolve through the master for containers on other hosts, with complete responses", async () => {
     await becomes(SOON_MS, () => short("nginx.marathon.mesos"), "10.1.1.1\n");
     expect(await dig("nothing.marathon.mesos"))
       .to.match(/status: NXDOMAIN/)
@@ -67,7 +67,7 @@ describeLab("the names of Mesos-DNS, made by the master of three hosts", functio
       .and.to.match(/10\.77\.0\.1:61053 answered/);
   });
 
-  it("lead to another master on every host within seconds of its taking over", async () => {
+  it("point to the new leading master on every host within seconds of a failover", async () => {
     const ask = (host: number) =>
       cluster.onHost(host, "dig", "+short", "+tries=1", "@198.51.100.1", "leader.mesos").catch(String);
     const leaders = async () => (await Promise.all([1, 2, 3].map(ask))).join("");
@@ -80,13 +80,13 @@ describeLab("the names of Mesos-DNS, made by the master of three hosts", functio
     await becomes(SOON_MS, leaders, `${MASTERS[0]}\n`.repeat(3));
   });
 
-  it("are at the HTTP API of Mesos-DNS, too", async () => {
+  it("are available from the Mesos-DNS HTTP API", async () => {
     const url = "http://127.0.0.1:8123/v1/hosts/nginx.marathon.mesos";
     const answer = await cluster.onHost(1, "dcos-net", "lab", "fetch", "--json", url);
     expect(JSON.parse(answer)).to.include({ status: 200 });
   });
 
-  it("are answered from what is kept while the master is gone, and others fail with a word of it", async () => {
+  it("resolve from the cache while the master is down, and fail with a reason if not cached", async () => {
     await cluster.signal(1, "SIGKILL");
     expect(await short("nginx.marathon.mesos")).to.equal("10.1.1.1\n");
     expect(await dig("other.marathon.mesos")).to.match(/status: SERVFAIL/);

@@ -8,12 +8,11 @@ import { becomes, describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } f
 import { REPLY_SECONDS } from "../support/wait.ts";
 
 const ZONE = "lab.containerip.dcos.thisdcos.directory";
-/** Instances of one name in the test of large answers. */
-/** Compiling the standard library takes much longer than the test, so the result is kept. */
+/** Compiling the Go standard library takes much longer than the test, so the result is cached. */
 const GO_CACHE = join(import.meta.dir, "../../.cache/go");
 const INSTANCES = 5000;
 
-/** Runs "$@" with files of its own in the place of /etc/resolv.conf and /etc/nsswitch.conf. */
+/** Runs a command with private copies of /etc/resolv.conf and /etc/nsswitch.conf. */
 const WITH_FILES = 'mount --bind "$1" /etc/resolv.conf && mount --bind "$2" /etc/nsswitch.conf && shift 2 && exec "$@"';
 
 const GO_PROGRAM = `package main
@@ -42,9 +41,11 @@ func main() {
 }
 `;
 
-/** Prints each address of a name with the name that this address has, or why there is none. In C because nothing that
- *  Debian or npm has ready to run calls musl's resolver: no package of Debian is linked with it, and the programs for
- *  musl on npm have resolvers of their own, or need a C++ library for musl. */
+/**
+ * Prints each address of a name with its reverse lookup, or the error. This is C because no prebuilt program from
+ * Debian or npm calls musl's resolver: no Debian package links against musl, and the musl builds on npm either have
+ * their own resolver or need a C++ library for musl.
+ */
 const MUSL_PROGRAM = `
 #include <netdb.h>
 #include <stdio.h>
@@ -71,7 +72,7 @@ Promise.all([
 ]).then((all) => console.log(JSON.stringify(all)), (error) => console.log(error.code));
 `;
 
-describeLab("resolvers of others in a container", function () {
+describeLab("third-party resolvers in a container", function () {
   this.timeout(TEST_LIMIT_MS);
   const cluster = new ClusterLab();
   const { labs } = cluster;
@@ -108,7 +109,7 @@ describeLab("resolvers of others in a container", function () {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  /** Tells host 1 of tasks by a file. */
+  /** Writes a task file on host 1. */
   function define(name: string, tasks: readonly object[]): void {
     writeFileSync(cluster.path(1, `tasks/${name}.json`), JSON.stringify({ framework: "lab", tasks }));
   }
@@ -118,7 +119,7 @@ describeLab("resolvers of others in a container", function () {
       .inContainer("client", "dig", "@198.51.100.1", "+tries=1", `+timeout=${REPLY_SECONDS}`, ...query)
       .catch(String);
 
-  /** Runs a program in the container as its own resolv.conf tells it; what it prints, whatever its status. */
+  /** Runs a command with the container's resolv.conf. Returns the output regardless of the exit status. */
   async function resolving(...command: string[]): Promise<string> {
     const files = ["resolv.conf", "nsswitch.conf"].map((name) => join(directory, name));
     const inside = ["unshare", "--mount", "sh", "-c", WITH_FILES, "sh", ...files, ...command];
@@ -132,7 +133,7 @@ describeLab("resolvers of others in a container", function () {
     context.skip();
   }
 
-  it("glibc's getent finds both families, by the whole name and by the search list, and the name of an address", async () => {
+  it("glibc's getent resolves A and AAAA by full name and search list, and resolves PTR", async () => {
     expect(await resolving("getent", "ahostsv4", `web.${ZONE}`)).to.match(new RegExp(`^${v4} +STREAM web\\.${ZONE}`));
     expect(await resolving("getent", "ahosts", "web"))
       .to.include(v4)
@@ -142,13 +143,13 @@ describeLab("resolvers of others in a container", function () {
     expect(await resolving("getent", "ahosts", `nothing.${ZONE}`)).to.equal("");
   });
 
-  it("glibc's parallel questions for A and AAAA from one socket are both answered, every time", async () => {
+  it("glibc always gets both answers to parallel A and AAAA queries from one socket", async () => {
     const script = 'for i in $(seq 50); do getent ahosts "$1" | grep -c STREAM; done';
     const counts = (await resolving("sh", "-c", script, "sh", `web.${ZONE}`)).trim().split("\n");
     expect(counts).to.deep.equal(Array.from({ length: 50 }, () => "2"));
   });
 
-  it("busybox's nslookup finds both families and the name of an address", async function () {
+  it("busybox's nslookup resolves A, AAAA and PTR", async function () {
     needs(this, "busybox");
     const found = await resolving("busybox", "nslookup", `web.${ZONE}`);
     expect(found).to.include(v4).and.to.include(v6);
@@ -156,7 +157,7 @@ describeLab("resolvers of others in a container", function () {
     expect(await resolving("busybox", "nslookup", `nothing.${ZONE}`)).to.include("NXDOMAIN");
   });
 
-  it("kdig sees an authoritative answer over UDP and TCP, and many questions on one connection", async function () {
+  it("kdig gets authoritative answers over UDP and TCP, and reuses a connection for many queries", async function () {
     needs(this, "kdig");
     const ask = (...how: string[]) =>
       resolving("kdig", "@198.51.100.1", "+retry=0", `+timeout=${REPLY_SECONDS}`, ...how);
@@ -166,13 +167,13 @@ describeLab("resolvers of others in a container", function () {
     expect(answers).to.deep.equal(names.map(() => v4));
   });
 
-  it("delv, which checks what it gets, takes the answer as an unsigned one", async function () {
+  it("delv, a validating resolver, accepts the answer as unsigned", async function () {
     needs(this, "delv");
     const found = await resolving("delv", "@198.51.100.1", "-i", `web.${ZONE}`, "A");
     expect(found).to.match(new RegExp(`web\\.${ZONE}\\.\\s+\\d+\\s+IN\\s+A\\s+${v4}`));
   });
 
-  it("drill sees an authoritative answer over UDP and TCP, and the name of an address", async function () {
+  it("drill gets authoritative answers over UDP and TCP, and resolves PTR", async function () {
     needs(this, "drill");
     for (const how of ["-u", "-t"]) {
       const found = await resolving("drill", how, "@198.51.100.1", `web.${ZONE}`, "A");
@@ -186,7 +187,7 @@ describeLab("resolvers of others in a container", function () {
       .and.to.match(/AUTHORITY SECTION:\n\S+\s+1\s+IN\s+SOA/);
   });
 
-  it("musl finds both families, by the whole name and by the search list, and the names of addresses", async function () {
+  it("musl resolves A and AAAA by full name and search list, and resolves PTR", async function () {
     needs(this, "musl-gcc");
     const program = join(directory, "musl");
     writeFileSync(`${program}.c`, MUSL_PROGRAM);
@@ -196,11 +197,11 @@ describeLab("resolvers of others in a container", function () {
     for (const name of [`web.${ZONE}`, "web"])
       expect((await resolving(program, name)).trim().split("\n").sort()).to.deep.equal(both);
     expect(await resolving(program, `nothing.${ZONE}`)).to.equal("Name does not resolve\n");
-    // A name that others exist below, and that has no records itself.
+    // An empty non-terminal: the name has descendants but no records.
     expect(await resolving(program, `_tcp.${ZONE}`)).to.match(/^Name has no usable address|^Name does not resolve/);
   });
 
-  it("find the name of a node by its address, and the address by that name", async () => {
+  it("resolve a node's address to its name and back", async () => {
     const [address = ""] = (await dig("+short", "thisnode.thisdcos.directory", "A")).trim().split("\n");
     const name = (await dig("+short", "-x", address)).trim();
     expect(name).to.match(/^\S+\.node\.dcos\.thisdcos\.directory\.$/);
@@ -208,7 +209,7 @@ describeLab("resolvers of others in a container", function () {
     expect(await resolving("getent", "hosts", address)).to.match(new RegExp(`^${address} +${name.slice(0, -1)}`));
   });
 
-  it("Node finds addresses, services, all records of a name, and names of addresses", async function () {
+  it("Node resolves address, SRV, ANY and PTR queries", async function () {
     needs(this, "node");
     const text = await resolving("node", "-e", NODE_PROGRAM, `web.${ZONE}`, `_http._shop._tcp.${ZONE}`, v4);
     const [a, aaaa, srv, any, names, both] = JSON.parse(text);
@@ -219,7 +220,7 @@ describeLab("resolvers of others in a container", function () {
     expect(both.map(({ address }: { address: string }) => address).sort()).to.deep.equal([v4, v6].sort());
   });
 
-  it("Go's own resolver finds addresses and services", async function () {
+  it("the pure Go resolver resolves address and SRV queries", async function () {
     needs(this, "go");
     const program = join(directory, "lookup");
     writeFileSync(`${program}.go`, GO_PROGRAM);
@@ -234,7 +235,7 @@ describeLab("resolvers of others in a container", function () {
     expect(await resolving(program, "web", ZONE)).to.include(v4);
   });
 
-  it("get all of five thousand instances behind one name over TCP, and a turning part that fits over UDP", async () => {
+  it("get all 5,000 instances of a name over TCP, and a rotating subset over UDP", async () => {
     const tasks = Array.from({ length: INSTANCES }, (_, index) => ({
       name: "many",
       mode: "container",
@@ -242,7 +243,7 @@ describeLab("resolvers of others in a container", function () {
     }));
     define("many", tasks);
     const short = (...how: string[]) => dig("+short", ...how, `many.${ZONE}`);
-    // A message over TCP has at most 65,535 bytes: 4,090 records of 16 bytes.
+    // A TCP message is limited to 65,535 bytes, which fits 4,090 records of 16 bytes.
     const whole = async () => (await short("+tcp")).trim().split("\n");
     const all = await eventually(SOON_MS, whole, (lines) => lines.length > 4000);
     expect(new Set(all).size).to.equal(all.length);
@@ -291,14 +292,14 @@ options timeout:1 attempts:3
 `;
   const ownText = async () => (await read()).replace(/^#.*\n/, "");
 
-  it("leads to the agent's addresses as soon as these are served, and those it named before are asked for the rest", async () => {
+  it("points to the agent once it serves DNS, and the previous nameservers become upstreams", async () => {
     await becomes(SOON_MS, ownText, OWN);
     expect(await command("dns", "zones")).to.include("10.77.0.99:53");
     expect(await command("dns", "query", "www.example.org")).to.include("10.77.0.99:53");
   });
 
-  it("is written anew after another program has, which is then the one that says who is asked", async () => {
-    // In one step, or the agent may find it while it is still empty.
+  it("is rewritten after another program replaces it, and that program's nameservers become upstreams", async () => {
+    // Replace the file atomically, or the agent may read it while it is empty.
     writeFileSync(`${file}.new`, "nameserver 10.77.0.88\nnameserver 198.51.100.1\n");
     renameSync(`${file}.new`, file);
     await becomes(SOON_MS, ownText, OWN.replace(" corp.example", ""));
@@ -310,7 +311,7 @@ options timeout:1 attempts:3
     expect(await command("dns", "zones")).to.not.include("10.77.0.99");
   });
 
-  it("is as it was after the agent was stopped and what it made was removed", async () => {
+  it("is restored by a cleanup after the agent stops", async () => {
     await cluster.signal(1, "SIGTERM");
     expect(await ownText()).to.equal(OWN.replace(" corp.example", ""));
     expect(await command("dns", "remove")).to.include(`removed: our ${file}\n`);

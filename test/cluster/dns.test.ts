@@ -10,7 +10,7 @@ const DIRECTORY = "thisdcos.directory";
 const LOAD = fileURLToPath(new URL("../support/dns-load.ts", import.meta.url));
 const TCP_LOAD = fileURLToPath(new URL("../support/dns-load-tcp.ts", import.meta.url));
 
-describeLab("names in a cluster of three hosts", function () {
+describeLab("DNS names in a three-host cluster", function () {
   this.timeout(TEST_LIMIT_MS);
   const cluster = new ClusterLab();
   const { labs } = cluster;
@@ -34,7 +34,7 @@ describeLab("names in a cluster of three hosts", function () {
     digIn("client", server, `+timeout=${PROBE_SECONDS}`, name).catch(String);
   const web = `web.lab.containerip.dcos.${DIRECTORY}`;
 
-  it("are resolved in a container, on each of the addresses, over UDP and TCP", async () => {
+  it("resolve in a container on every server address, over UDP and TCP", async () => {
     const v4 = await cluster.addressOf("web");
     await becomes(SOON_MS, () => lookUp("client", web), `${v4}\n`);
     for (const server of ["198.51.100.1", "198.51.100.2", "198.51.100.3", "fd01:d::c633:6401"]) {
@@ -45,7 +45,7 @@ describeLab("names in a cluster of three hosts", function () {
     }
   });
 
-  it("are resolved in a container of an isolated overlay, too", async () => {
+  it("resolve in a container on an isolated overlay", async () => {
     const run = ["lab", "run", "--node", "2", "--name", "lone", "--overlay", "shop", "--", "sleep", "1h"];
     await labs.ok(...run);
     for (const server of ["198.51.100.1", "fd01:d::c633:6401"]) {
@@ -58,7 +58,7 @@ describeLab("names in a cluster of three hosts", function () {
     await labs.ok("lab", "stop", "--name", "lone");
   });
 
-  it("tell the masters, the node that is asked, and that the server is ready", async () => {
+  it("exist for the masters, the local node and server readiness", async () => {
     expect(await lookUp("client", `master.dcos.${DIRECTORY}`)).to.equal("10.77.0.1\n");
     expect(await lookUp("client", `thisnode.${DIRECTORY}`)).to.equal("10.77.0.2\n");
     expect(await lookUp("web", `thisnode.${DIRECTORY}`)).to.equal("10.77.0.1\n");
@@ -66,11 +66,11 @@ describeLab("names in a cluster of three hosts", function () {
     expect(await lookUp("client", "ready.spartan", "ANY")).to.equal("127.0.0.1\n");
   });
 
-  it("lead back from an address to the name", async () => {
+  it("have reverse records", async () => {
     expect(await digIn("client", "198.51.100.1", "-x", await cluster.addressOf("web"))).to.equal(`${web}.\n`);
   });
 
-  it("have an address for each instance, and follow those that come and go", async () => {
+  it("have one address per instance as instances start and stop", async () => {
     const many = `many.lab.autoip.dcos.${DIRECTORY}`;
     for (const [node, name] of [
       ["1", "many-a"],
@@ -86,7 +86,7 @@ describeLab("names in a cluster of three hosts", function () {
     await eventually(SOON_MS, lines, (found) => found.join() === "");
   });
 
-  it("are answered without an entry in connection tracking, which other packets of the container get", async () => {
+  it("resolve without conntrack entries, while other container traffic is still tracked", async () => {
     await lookUp("client", web);
     await cluster
       .inContainer("client", "dig", "+tries=1", `+timeout=${PROBE_SECONDS}`, "@10.77.0.1", "-p", "5354", web)
@@ -103,7 +103,7 @@ describeLab("names in a cluster of three hosts", function () {
     ["the link", "ip link delete spartan"],
     ["the rules", `nft delete table inet ${NOTRACK_TABLE}`],
   ] as const) {
-    it(`come back after somebody has deleted ${object}`, async () => {
+    it(`resolve again after another process deletes ${object}`, async () => {
       await cluster.onHost(2, "sh", "-c", damage);
       await eventually(
         SOON_MS,
@@ -115,8 +115,8 @@ describeLab("names in a cluster of three hosts", function () {
     });
   }
 
-  // Names of a dead host's own tasks go with it.
-  it("go on being answered when the only master is gone, and while the node's own daemon starts anew", async () => {
+  // The names of a dead host's own tasks are removed.
+  it("keep resolving while the only master is down and the local agent restarts", async () => {
     await labs.ok("lab", "run", "--node", "3", "--name", "far", "--", "sleep", "1h");
     const far = [`far.lab.containerip.dcos.${DIRECTORY}`, `${await cluster.addressOf("far")}\n`] as const;
     const isAnswered = () => becomes(SOON_MS, () => probe(far[0]), far[1]);
@@ -131,7 +131,7 @@ describeLab("names in a cluster of three hosts", function () {
     await becomes(SOON_MS, () => lookUp("client", web), `${await cluster.addressOf("web")}\n`);
   });
 
-  it("are answered, every one of thousands of queries, while the node's own daemon is restarted twice", async () => {
+  it("resolve for thousands of queries without loss while the local agent restarts twice", async () => {
     const load = labs.run("lab", "exec", "--name", "client", "--", process.execPath, LOAD, "198.51.100.1", web, "5000");
     for (const _ of [1, 2]) {
       await Bun.sleep(1000);
@@ -145,7 +145,7 @@ describeLab("names in a cluster of three hosts", function () {
     expect({ answered, good }).to.deep.equal({ answered: sent, good: sent });
   });
 
-  it("are answered over TCP, on a second connection at most, while the node's own daemon is restarted", async () => {
+  it("resolve over TCP with at most one reconnect while the local agent restarts", async () => {
     const load = labs.run(
       "lab",
       "exec",
@@ -167,7 +167,7 @@ describeLab("names in a cluster of three hosts", function () {
     expect(good).to.equal(sent);
   });
 
-  it("are not asked of anybody by an agent with DNS switched off", async () => {
+  it("are not served by an agent with DNS disabled", async () => {
     cluster.configure(3, { ...cluster.config(3), dns: "off" });
     await cluster.signal(3, "SIGTERM");
     await cluster.start(3);

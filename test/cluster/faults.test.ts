@@ -12,7 +12,7 @@ interface Said {
   readonly remedy: string;
 }
 
-describeLab("what is wrong in a cluster", () => {
+describeLab("fault diagnosis in a cluster", () => {
   const lab = new ClusterLab();
 
   before(async function () {
@@ -36,7 +36,7 @@ describeLab("what is wrong in a cluster", () => {
       (said) => said.length === 0,
     );
 
-  /** What `status` says of the fault, or the broken hop of a trace. */
+  /** Returns the `status` finding for the fault, or the failed hop of a trace. */
   const said = async ({ on, seenOn = on, traced }: Fault): Promise<Said[]> => {
     if (traced === undefined) return findings(seenOn);
     const { broken } = JSON.parse(await ask(seenOn, "trace", await traced(lab), "--json")) as {
@@ -45,18 +45,18 @@ describeLab("what is wrong in a cluster", () => {
     return broken === undefined ? [] : [{ text: broken.text, remedy: broken.remedy ?? "" }];
   };
 
-  /** Types the first command of a remedy where it says to: `on n2: …`. systemd doesn't run in a lab. */
+  /** Runs a remedy's first command on the host that it names (`on n2: …`). Labs do not run systemd. */
   const carryOut = async (remedy: string, host: number): Promise<void> => {
     const [, named = String(host), command = ""] = /^(?:on n(\d): )?[^`]*`([^`]+)`/.exec(remedy) ?? [];
     if (command === "systemctl restart dcos-net-agent") await lab.start(Number(named));
     else await lab.onHost(Number(named), "bash", "-c", command);
   };
 
-  it("is nothing at first", isWell);
+  it("reports no findings initially", isWell);
 
   for (const fault of FAULTS.filter(({ isQuick }) => isQuick === true || IS_FULL)) {
     const { name, on, seenOn = on, breaks, cause, mend, after } = fault;
-    it(`is named with its cause, and mended as it says: ${name}`, async () => {
+    it(`reports the cause and suggests a fix that works: ${name}`, async () => {
       if (typeof breaks === "string") await lab.onHost(on, "bash", "-c", breaks);
       else await breaks(lab);
       const brokenAt = performance.now();

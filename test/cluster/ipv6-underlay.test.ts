@@ -1,7 +1,7 @@
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
 
-describeLab("hosts with IPv6 alone between them", function () {
+describeLab("hosts on an IPv6-only underlay", function () {
   this.timeout(TEST_LIMIT_MS);
   const lab = new ClusterLab();
 
@@ -14,7 +14,7 @@ describeLab("hosts with IPv6 alone between them", function () {
 
   after(() => lab.labs.clear());
 
-  it("carry both families, and the names, of containers", async () => {
+  it("carry IPv4 and IPv6 container traffic and resolve container names", async () => {
     const far = (await lab.status()).containers.find(({ name }) => name === "far");
     const [v4 = "", v6 = ""] = far?.addresses ?? [];
     const name = "far.lab.containerip.dcos.thisdcos.directory";

@@ -4,11 +4,11 @@ import { describeLab } from "../support/lab.ts";
 import { REPLY_SECONDS } from "../support/wait.ts";
 
 const FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
-/** As Debian's nftables.conf has it. */
+/** Mirrors Debian's nftables.conf. */
 const FIREWALL = "nft 'add table inet filter; add chain inet filter input { type filter hook input priority filter; }'";
 const GARBAGE = "dcosnet-00000000000000000000000000000000";
 
-/** What a refusal tells to type: the text of one of its commands. */
+/** Extracts a suggested command from an error message. */
 function commandIn(refusal: string, pattern: RegExp): string {
   const command = pattern.exec(refusal)?.[1];
   if (command === undefined) throw new Error(`no ${pattern} in: ${refusal}`);
@@ -30,7 +30,7 @@ describeLab("init and join", () => {
   });
 
   const line = (through = a.address, given = token) => `dcos-net join ${through} --token ${given}`;
-  /** Passes every check that joining would have to pass, and changes nothing. */
+  /** Asserts that all join checks pass, without changing the host. */
   const couldJoin = (through?: string, given?: string) => b.must(`${line(through, given)} --dry-run`);
   const files = (host: BareHost) => host.must("find /etc/dcos-net /var/lib/dcos-net /opt/cni/bin 2>/dev/null || true");
   const createToken = async (options: string): Promise<string> => {
@@ -39,12 +39,12 @@ describeLab("init and join", () => {
   };
 
   describe("init", () => {
-    it("needs root, and says so", async () => {
+    it("reports that it requires root", async () => {
       const refusal = await a.refused("setpriv --reuid 65534 --clear-groups dcos-net init");
       expect(refusal).to.contain("this needs root; run it with sudo");
     });
 
-    it("asks which of several addresses is meant, with a command that works", async () => {
+    it("suggests a working command if the host has several candidate addresses", async () => {
       await a.must("ip address add 10.5.0.1/24 dev eth0");
       const refusal = await a.refused("dcos-net init");
       expect(refusal).to.contain("192.168.7.11 (eth0), 10.5.0.1 (eth0)");
@@ -53,7 +53,7 @@ describeLab("init and join", () => {
       await a.must("ip address delete 10.5.0.1/24 dev eth0");
     });
 
-    it("takes free ranges where the host uses the usual ones, and says which and why", async () => {
+    it("chooses free ranges if the defaults are in use, and explains the choice", async () => {
       await a.must(
         "ip route add 9.1.0.0/16 dev eth0; ip route add 11.0.0.0/24 dev eth0; ip address add 10.240.0.1/16 dev lo",
       );
@@ -68,7 +68,7 @@ describeLab("init and join", () => {
       );
     });
 
-    it("leaves settings alone that contradict, and names them", async () => {
+    it("reports conflicting settings and leaves them unchanged", async () => {
       await a.must("mkdir -p /etc/dcos-net");
       await a.machine.write("/etc/dcos-net/config.json", '{ "role": "agent", "log_level": "debug" }');
       const refusal = await a.refused("dcos-net init");
@@ -78,13 +78,13 @@ describeLab("init and join", () => {
       await a.machine.write("/etc/dcos-net/config.json", '{ "log_level": "debug" }');
     });
 
-    it("shows no password of the settings that were there", async () => {
+    it("does not print passwords from existing settings", async () => {
       await a.machine.write("/run/other.json", '{ "mesos_master": "zk://me:hunter2@10.0.0.1:2181/mesos" }');
       const plan = await a.must("dcos-net --config /run/other.json init --dry-run");
       expect(plan).to.contain("zk://me:***@10.0.0.1:2181/mesos").and.not.contain("hunter2");
     });
 
-    it("makes a cluster, keeps the settings that were there, and prints what to type next", async () => {
+    it("creates a cluster, keeps existing settings and prints the next command", async () => {
       const said = await a.must("dcos-net init");
       token = commandIn(said, /^ {2}dcos-net join 192\.168\.7\.11 --token (\S+)$/m);
       const settings = JSON.parse((await a.machine.read("/etc/dcos-net/config.json")) ?? "");
@@ -94,12 +94,12 @@ describeLab("init and join", () => {
       );
     });
 
-    it("doesn't make a second one over it", async () => {
+    it("refuses to overwrite an existing cluster", async () => {
       expect(await a.refused("dcos-net init")).to.contain("this host is already in a cluster");
     });
   });
 
-  describe("join refuses, changes nothing, and what it says helps:", () => {
+  describe("join fails, changes nothing and suggests a fix for", () => {
     let present = "";
     beforeEach(async () => {
       present = await files(b);
@@ -108,7 +108,7 @@ describeLab("init and join", () => {
       expect(await files(b)).to.equal(present);
     });
 
-    it("no route", async () => {
+    it("a missing route", async () => {
       await a.must("ip address add 10.5.0.1/32 dev eth0");
       const refusal = await b.refused(line("10.5.0.1"));
       expect(refusal).to.contain("this host has no route to 10.5.0.1");
@@ -118,7 +118,7 @@ describeLab("init and join", () => {
       await a.must("ip address delete 10.5.0.1/32 dev eth0");
     });
 
-    it("nobody at the address", async () => {
+    it("an unreachable address", async () => {
       expect(await b.refused(line("192.168.7.99"))).to.contain("no host answers at 192.168.7.99; check the address");
     });
 
@@ -138,17 +138,17 @@ describeLab("init and join", () => {
       });
     }
 
-    it("an address that is no dcos-net node", async () => {
+    it("an address that is not a dcos-net node", async () => {
       const server = await a.machine.start(["/run/ours/dcos-net", "lab", "serve", "--port", "8080"]);
       expect(await b.refused(line(`${a.address}:8080`))).to.contain("the peer is not a dcos-net node");
       await server.stop();
     });
 
-    it("its own address", async () => {
+    it("the host's own address", async () => {
       expect(await b.refused(line(b.address))).to.contain("the address belongs to this host");
     });
 
-    it("text that is no token, without repeating it", async () => {
+    it("a malformed token, without printing it", async () => {
       const refusal = await b.refused(line(a.address, "hunter2"));
       expect(refusal).to.contain("a token is dcosnet-").and.not.contain("hunter2");
     });
@@ -182,7 +182,7 @@ describeLab("init and join", () => {
       });
     }
 
-    it("a clock that is far off", async () => {
+    it("a large clock skew", async () => {
       const clock = (time: string) => ({
         LD_PRELOAD: FAKETIME,
         FAKETIME: time,
@@ -191,24 +191,24 @@ describeLab("init and join", () => {
       });
       const refusal = await b.refused(line(), { env: clock("+2d") });
       expect(refusal).to.contain(`this host's clock is 2 d ahead of the clock on ${a.address}`);
-      // All namespaces share one clock, so it isn't set for real.
+      // All namespaces share one clock, so do not run the suggested command.
       const time = commandIn(refusal, /date --utc --set='([^']*)'$/);
       await b.must(`${line()} --dry-run`, { env: clock(`@${time}`) });
     });
 
-    it("addresses that the cluster needs", async () => {
+    it("a conflict with the cluster's address ranges", async () => {
       await b.must("ip route add 9.1.0.0/16 dev eth0");
       const refusal = await b.refused(line());
       expect(refusal).to.contain(
         "the cluster reserves 9.0.0.0/8 for overlay dcos, but this host uses the route 9.1.0.0/16",
       );
       const init = commandIn(refusal, /`(dcos-net init --avoid \S+)`$/);
-      // Asked of the host that could begin anew.
+      // Run the suggested command on host b, which is not in a cluster yet.
       expect(await b.must(`${init} --dry-run`)).to.contain('"subnet": "10.240.0.0/12"');
       await b.must("ip route delete 9.1.0.0/16");
     });
 
-    it("the secret of another cluster", async () => {
+    it("a secret from another cluster", async () => {
       await b.must("mkdir -p /etc/dcos-net; umask 077; echo made by hand >/etc/dcos-net/secret");
       const refusal = await b.refused(line());
       expect(refusal).to.contain("/etc/dcos-net/secret contains another cluster's secret");
@@ -219,7 +219,7 @@ describeLab("init and join", () => {
   });
 
   describe("a token", () => {
-    it("is asked for when it is left out, and not shown as it is typed", async () => {
+    it("is prompted for if omitted, and is not echoed", async () => {
       const said = await b.must(
         `cd /run; mkfifo keys
         script --quiet --return --command 'dcos-net join ${a.address} --dry-run' /dev/null <keys >screen &
@@ -232,11 +232,11 @@ describeLab("init and join", () => {
       expect(said).not.to.contain(token);
     });
 
-    it("is read from standard input that is no terminal", async () => {
+    it("is read from standard input if that is not a terminal", async () => {
       await b.must(`dcos-net join ${a.address} --dry-run`, { stdin: `${token}\n` });
     });
 
-    it("works for as many hosts as it was made for", async () => {
+    it("admits only the configured number of hosts", async () => {
       const once = await createToken("--uses 1");
       await b.must(line(a.address, once));
       const { alive } = JSON.parse(await b.must("dcos-net status --json")).agent.cluster;
@@ -247,7 +247,7 @@ describeLab("init and join", () => {
       expect(tokens.flatMap(({ joined }) => joined)).to.deep.equal(["node-b"]);
     });
 
-    it("stands in no file, no log and no list of processes", async () => {
+    it("never appears in files, logs or the process list", async () => {
       const joining = b.type(line());
       const seen = new Set<string>();
       let isOver = false;
@@ -268,20 +268,20 @@ describeLab("init and join", () => {
   });
 
   describe("leave", () => {
-    it("keeps the only master while others are there", async () => {
+    it("refuses to remove the only master while other nodes remain", async () => {
       expect(await a.refused("dcos-net leave")).to.contain(
         "is the only master, so no host could join the remaining nodes (1 alive)",
       );
     });
 
-    it("takes back all that join did", async () => {
+    it("undoes all changes made by join", async () => {
       expect(await b.refused(line())).to.contain("this host is already in a cluster");
       await b.must("dcos-net leave");
       expect(await files(b)).to.equal("/etc/dcos-net\n/opt/cni/bin\n");
       expect(await b.must("ip -brief link | sed 's/[@ ].*//'")).to.equal("lo\neth0\n");
     });
 
-    it("leaves the settings that were there before init", async () => {
+    it("keeps the settings that existed before init", async () => {
       await a.must("dcos-net leave");
       expect(JSON.parse((await a.machine.read("/etc/dcos-net/config.json")) ?? "")).to.deep.equal({
         log_level: "debug",
@@ -290,7 +290,7 @@ describeLab("init and join", () => {
   });
 
   describe("join", () => {
-    it("tells that UDP port 64000 doesn't pass when a host has joined, and what opens it", async () => {
+    it("reports a blocked UDP port 64000 after joining, and how to open it", async () => {
       token = commandIn(await a.must("dcos-net init"), /--token (\S+)/);
       await a.must(`${FIREWALL}; nft 'add rule inet filter input udp dport 64000 drop'`);
       const refusal = await b.refused(line());

@@ -7,7 +7,7 @@ import { becomes, describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } f
 const LABELS = ["--label", "HAPROXY_GROUP=external", "--label", "HAPROXY_0_VHOST=*"];
 const POOL = "external.dcos-net.l4lb.thisdcos.directory";
 
-describeLab("balancers of layer 7 on three hosts", function () {
+describeLab("layer 7 load balancers on three hosts", function () {
   this.timeout(TEST_LIMIT_MS);
   const lab = new ClusterLab();
 
@@ -16,7 +16,7 @@ describeLab("balancers of layer 7 on three hosts", function () {
       ...["lab", "run", "--node", String(host), "--name", name, "--task", "shop", "--vip", "shop:80", ...LABELS],
       ...["--", "dcos-net", "lab", "serve", "--text", name],
     );
-  /** Who answers thirty requests; what went wrong when one fails. */
+  /** Sends 30 requests and returns the backends that responded, or the error if a request fails. */
   const servers = async (balancer: string) => {
     const fetch = ["dcos-net", "lab", "fetch", "--resolver", "198.51.100.1", "--count", "30", `http://${balancer}/`];
     const { status, stdout, stderr } = await lab.labs.run("lab", "exec", "--name", "client", "--", ...fetch);
@@ -38,7 +38,7 @@ describeLab("balancers of layer 7 on three hosts", function () {
   printsLogsOfFailures(() => lab.labs.logs());
   after(() => lab.labs.clear());
 
-  it("serve while one of them is killed, which its agent starts again", async () => {
+  it("keep serving while one is killed and restarted by its agent", async () => {
     killBalancer(3);
     for (const host of [1, 2]) expect(await servers(`10.77.0.${host}`)).to.equal("shop1");
     await becomes(SOON_MS, () => servers("10.77.0.3"), "shop1");
@@ -77,7 +77,7 @@ describeLab("balancers of layer 7 on three hosts", function () {
     await becomes(SOON_MS, () => servers("10.77.0.3"), "shop1");
   });
 
-  it("follow a deployment when the only master is gone, and its balancer with it", async () => {
+  it("follow a deployment while the only master and its load balancer are down", async () => {
     await lab.signal(1, "SIGKILL");
     killBalancer(1);
     await deploy("shop2", 3);

@@ -17,8 +17,7 @@ import {
 } from "../support/lab.ts";
 import { PROBE_SECONDS, REPLY_SECONDS } from "../support/wait.ts";
 
-/** Everything of the overlay on a host as the tools of operators show it, without the numbers that the kernel gives
- *  anew. */
+/** Prints a host's overlay state with standard tools, omitting numbers that the kernel reassigns. */
 const SNAPSHOT = `
 exec 2>&1
 for dev in vtep1024 m-dcos; do ip -o -d link show dev $dev; ip -o address show dev $dev scope global; done |
@@ -48,7 +47,7 @@ describeLab("a static lab of three hosts", function () {
   printsLogsOfFailures(() => labs.logs());
   after(() => labs.clear());
 
-  /** Also of a lab that isn't healthy, as it is for some time after the tunnel was damaged. */
+  /** Tolerates an unhealthy lab, because recovery from tunnel damage takes some time. */
   const status = async () => JSON.parse((await labs.run("lab", "status", "--json")).stdout) as LabStatus;
   const inClient = (...command: string[]) => labs.ok("lab", "exec", "--name", "client", "--", ...command);
   const onHost = (node: number, ...command: string[]) =>
@@ -59,7 +58,7 @@ describeLab("a static lab of three hosts", function () {
   const snapshot = (node: number) => onHost(node, "sh", "-c", SNAPSHOT, "sh", cniDir(node));
   const nodesFile = () => join(labs.root, "lab", "nodes.json");
 
-  it("says of each host and container where it is and how it does", async () => {
+  it("reports the location and state of each host and container", async () => {
     const { nodes, containers, healthy } = await status();
     expect(healthy).to.equal(true);
     expect(nodes.map(({ name, peers }) => [name, peers])).to.deep.equal([
@@ -79,19 +78,19 @@ describeLab("a static lab of three hosts", function () {
     ["IPv4", "9.0.0.2"],
     ["IPv6", "fd01:b::2"],
   ] as const) {
-    it(`lets containers of other hosts ping over ${family}`, async () => {
+    it(`lets containers on different hosts ping each other over ${family}`, async () => {
       expect(await inClient("ping", "-c", "2", "-i", "0.2", "-W", String(REPLY_SECONDS), address)).to.include(
         " 0% packet loss",
       );
     });
   }
 
-  it("carries HTTP between hosts with the containers' own addresses, over IPv4 and IPv6", async () => {
+  it("carries HTTP between hosts over IPv4 and IPv6, preserving container addresses", async () => {
     expect(await fetchFrom("client", "http://9.0.0.2/")).to.match(/^200 .*\nweb\n[\s\S]*client 9\.0\.1\.2\n$/);
     expect(await fetchFrom("third", "http://[fd01:b::2]/")).to.match(/^200 .*\nweb\n[\s\S]*client fd01:b::2:0:0:2\n$/);
   });
 
-  it("carries full-sized packets: ten megabytes arrive, and they went through the tunnel", async () => {
+  it("carries 10 MB through the tunnel in full-sized packets", async () => {
     const before = await status();
     expect(await fetchFrom("client", "http://9.0.0.2/bytes/10000000")).to.match(/^200 {2}10000000 bytes/);
     const after = await status();
@@ -99,7 +98,7 @@ describeLab("a static lab of three hosts", function () {
     expect(received(after) - received(before)).to.be.greaterThan(10_000_000);
   });
 
-  it("leads a host port to its container, from other hosts, from the host itself and from containers", async () => {
+  it("forwards a host port to its container from other hosts, the local host and containers", async () => {
     for (const url of ["http://10.77.0.1:8080/", "http://[fd77::1]:8080/"]) {
       expect(await onHost(3, "dcos-net", "lab", "fetch", url)).to.match(/^200 .*\nweb\n/);
       expect(await fetchFrom("client", url)).to.match(/^200 .*\nweb\n/);
@@ -108,7 +107,7 @@ describeLab("a static lab of three hosts", function () {
     expect(await onHost(1, "dcos-net", "lab", "fetch", "http://127.0.0.1:8080/")).to.match(/^200 .*\nweb\n/);
   });
 
-  it("refuses a second container for a host port, naming the first, and leaves nothing of the second", async () => {
+  it("rejects a duplicate host port, names its owner and rolls back the second container", async () => {
     const ports = () => onHost(1, "ip", "-o", "link", "show", "master", "m-dcos");
     const before = await ports();
     const publish = ["--publish", "8080:80", "--", "sleep", "9"];
@@ -119,7 +118,7 @@ describeLab("a static lab of three hosts", function () {
     expect(await ports()).to.equal(before);
   });
 
-  it("gives a stopped container's addresses and port back", async () => {
+  it("releases a stopped container's addresses and port", async () => {
     const run = ["lab", "run", "--node", "3", "--name", "brief", "--publish", "9090:80", "--", "sleep", "1h"];
     await labs.ok(...run);
     await labs.ok("lab", "stop", "--name", "brief");
@@ -130,7 +129,7 @@ describeLab("a static lab of three hosts", function () {
     await labs.ok("lab", "stop", "--name", "brief");
   });
 
-  it("tells of its nodes and of a host's own tasks, which have names and virtual IPs there", async () => {
+  it("lists its nodes and each host's local tasks, which have DNS names and virtual IPs on that host", async () => {
     const ask = async (...command: string[]) => JSON.parse(await onHost(1, "dcos-net", ...command, "--json"));
     const nodes = (await ask("node", "ls")) as { id: string; status: string; subnets: object }[];
     expect(nodes.map(({ id, status: how, subnets }) => [id, how, subnets])).to.deep.equal([
@@ -150,7 +149,7 @@ describeLab("a static lab of three hosts", function () {
     expect(health.healthy).to.equal(true);
   });
 
-  describe("repairs what somebody else deletes or changes", () => {
+  describe("repairs external changes to", () => {
     const damages: readonly (readonly [string, string])[] = [
       ["the tunnel device", "ip link delete vtep1024"],
       ["the tunnel device's state", "ip link set vtep1024 down"],
@@ -185,7 +184,7 @@ describeLab("a static lab of three hosts", function () {
       });
     }
 
-    it("the bridge, and puts the containers that run back onto it", async () => {
+    it("the bridge, and reattaches running containers", async () => {
       const ports = () => onHost(3, "bridge", "-d", "link", "show");
       expect(await ports()).to.match(/veth[\s\S]*master m-dcos state forwarding[\s\S]*hairpin on/);
       const all = async () => [await snapshot(3), await ports()].join("\n");
@@ -198,7 +197,7 @@ describeLab("a static lab of three hosts", function () {
     });
   });
 
-  it("takes a departed host out of the others, keeps that host's own state, and takes it back", async () => {
+  it("removes a departed host from its peers, keeps its local state and lets it rejoin", async () => {
     const text = readFileSync(nodesFile(), "utf8");
     const whole = await snapshot(1);
     const file = JSON.parse(text) as { nodes: { name: string }[] };
@@ -228,7 +227,7 @@ describeLab("a static lab of three hosts", function () {
     );
   });
 
-  it("stays as it is under a nodes file that can't be used, and says what is wrong with it", async () => {
+  it("reports an invalid nodes file and keeps its current state", async () => {
     const text = readFileSync(nodesFile(), "utf8");
     const whole = await snapshot(1);
     writeFileSync(nodesFile(), text.replace('"address": "10.77.0.2"', '"address": "10.77.0.2000"'));
@@ -247,7 +246,7 @@ describeLab("a static lab of three hosts", function () {
     );
   });
 
-  it("goes on working when an agent is killed, and a new agent changes nothing", async () => {
+  it("keeps working when an agent is killed, and the restarted agent changes nothing", async () => {
     const killed = (await status()).nodes[1]?.agent.pid ?? 0;
     const whole = await snapshot(2);
     const links = await onHost(2, "ip", "-o", "-br", "link");
@@ -275,7 +274,7 @@ describeLab("a static lab of three hosts", function () {
     expect(counts.changes).to.equal(0);
   });
 
-  it("refuses a second agent on a host, naming the first, which goes on", async () => {
+  it("rejects a second agent on a host and names the first, which keeps running", async () => {
     const config = join(labs.root, "lab", "n1", "config.json");
     const pid = (await status()).nodes[0]?.agent.pid;
     const second = await labs.run("lab", "exec", "--node", "1", "--", "dcos-net", "--config", config, "agent");
@@ -284,7 +283,7 @@ describeLab("a static lab of three hosts", function () {
     expect((await status()).nodes[0]?.agent.healthy).to.equal(true);
   });
 
-  it("shows each peer with what the kernel lacks of the way to it, those with something missing first", async () => {
+  it("lists the missing kernel objects for each peer, with incomplete peers first", async () => {
     const config = join(labs.root, "lab", "n1", "config.json");
     const peers = ["lab", "exec", "--node", "1", "--", "dcos-net", "--config", config, "overlay", "peers"];
     const whole = await labs.run(...peers, "--json");
@@ -319,7 +318,7 @@ describeLab("a static lab of three hosts", function () {
     );
   });
 
-  it("explains an address by the kernel objects that lead to it, and names the first that is missing", async () => {
+  it("lists the kernel objects on the path to an address and names the first missing one", async () => {
     const config = join(labs.root, "lab", "n1", "config.json");
     const explain = [
       "lab",
@@ -364,7 +363,7 @@ describeLab("labs", function () {
   printsLogsOfFailures(() => labs.logs());
   after(() => labs.clear());
 
-  it("can be up two at once with equal addresses; containers of an isolated overlay reach only their own", async () => {
+  it("can run side by side with the same addresses, and confine containers to their isolated overlay", async () => {
     const overlays = ["--overlay", "open=9.1.0.0/16,fd01:c::/64", "--overlay", "dark=9.2.0.0/16,fd01:e::/64,isolated"];
     await labs.ok("lab", "up", "--static", "--lab", "one", "--nodes", "2", ...overlays);
     await labs.ok("lab", "up", "--static", "--lab", "two", "--nodes", "2", ...overlays);
@@ -410,7 +409,7 @@ describeLab("labs", function () {
     await labs.ok("lab", "down", "--lab", "two");
   });
 
-  it("leave nothing behind when they go down, whatever runs in them", async () => {
+  it("leave nothing behind on teardown, regardless of running processes", async () => {
     await labs.ok("lab", "up", "--lab", "gone", "--nodes", "2");
     // Keeps forking during the grace period of `lab down`.
     const stubborn = ["sh", "-c", "trap '' TERM; while :; do sleep 600 & sleep 0.5; done"];
@@ -435,7 +434,7 @@ describeLab("labs", function () {
     expect((await labs.run("lab", "down", "--lab", "gone")).status).to.equal(1);
   });
 
-  it("refuse a name in use and leave the lab of that name alone", async () => {
+  it("reject a duplicate name without affecting the existing lab", async () => {
     await labs.ok("lab", "up", "--lab", "taken", "--nodes", "1");
     const second = await labs.run("lab", "up", "--lab", "taken", "--nodes", "1");
     expect(second.status).to.equal(1);
@@ -444,7 +443,7 @@ describeLab("labs", function () {
     await labs.ok("lab", "down", "--lab", "taken");
   });
 
-  it("can be taken down when bringing them up was killed at any moment", async () => {
+  it("can be torn down after `lab up` is killed at any point", async () => {
     for (let kill = 0; kill < 12; kill++) {
       const up = labs.spawn("lab", "up", "--lab", "half", "--nodes", "4");
       await Bun.sleep(kill * 9);
@@ -458,7 +457,7 @@ describeLab("labs", function () {
     }
   });
 
-  it("go down by themselves when bringing them up is interrupted", async () => {
+  it("are torn down automatically if `lab up` is interrupted", async () => {
     const up = labs.spawn("lab", "up", "--lab", "cut", "--nodes", "16");
     await eventually(
       SOON_MS,

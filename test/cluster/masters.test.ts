@@ -9,7 +9,7 @@ import { expectNoLossTillSignal } from "../support/ping.ts";
 const ALL = [1, 2, 3, 4, 5] as const;
 const MASTERS = [1, 2, 3] as const;
 
-describeLab("a cluster of five hosts with three masters and a ZooKeeper", function () {
+describeLab("a cluster of five hosts with three masters and ZooKeeper", function () {
   this.timeout(TEST_LIMIT_MS);
   let lab: ClusterLab;
   let zooKeeper: LabZooKeeper;
@@ -32,10 +32,10 @@ describeLab("a cluster of five hosts with three masters and a ZooKeeper", functi
   printsLogsOfFailures(() => lab?.labs.logs() ?? {});
   after(() => lab?.labs.clear());
 
-  /** Numbers of the masters that lead now. */
+  /** Returns the host numbers of the masters that currently claim leadership. */
   const leaders = async (): Promise<number[]> => {
     const { nodes } = await lab.status();
-    // What a killed daemon said last stays where it said it.
+    // A killed agent leaves its last status behind, so ignore unhealthy agents.
     const healthy = nodes.filter(({ agent }) => agent.healthy);
     return MASTERS.filter((number) =>
       healthy.some(({ name, cluster }) => name === `n${number}` && cluster?.leader?.leads),
@@ -46,12 +46,12 @@ describeLab("a cluster of five hosts with three masters and a ZooKeeper", functi
     return one ?? 0;
   };
 
-  it("has one leader, and all know the same", async () => {
+  it("elects one leader and converges", async () => {
     await lab.agree(ALL, 5);
     await leader();
   });
 
-  it("lets another master lead when the leader is killed while hosts register, and doubles no address", async () => {
+  it("fails over without duplicate addresses if the leader is killed while hosts register", async () => {
     const output = await lab.pinging("c4", "c5", async () => {
       const old = await leader();
       const others = MASTERS.filter((number) => number !== old);
@@ -68,11 +68,11 @@ describeLab("a cluster of five hosts with three masters and a ZooKeeper", functi
     expectNoLossTillSignal(output);
   });
 
-  it("goes on without ZooKeeper, and hands out again when it is back", async () => {
+  it("keeps working without ZooKeeper and resumes allocation when it returns", async () => {
     const output = await lab.pinging("c4", "c5", async () => {
       zooKeeper.kill();
       await eventually(SOON_MS, leaders, ({ length }) => length === 0);
-      // An agent needs no leader.
+      // A running agent does not depend on the leader.
       const agent = async () => (await lab.node(4)).agent;
       await eventually(SOON_MS, agent, ({ healthy }) => healthy);
       const problems = await eventually(
@@ -99,7 +99,7 @@ describeLab("a cluster of five hosts with three masters and a ZooKeeper", functi
     expectNoLossTillSignal(output);
   });
 
-  it("counts a host as gone at once that says so", async () => {
+  it("marks a host as gone as soon as it announces its departure", async () => {
     await lab.signal(5, "SIGUSR1");
     const seen = async () => (await lab.node(4)).cluster?.alive;
     await eventually(SOON_MS, seen, (alive) => alive === 4);

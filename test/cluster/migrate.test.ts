@@ -17,16 +17,16 @@ const NEEDS = {
 };
 const CNI_DIR = "/opt/mesosphere/etc/dcos/network/cni";
 const PLUGINS = "/opt/mesosphere/active/cni";
-/** How often a change-over, there or back, is killed at some moment and made again. */
+/** Number of times that a migration or undo is killed at a random point and rerun. */
 const KILLS = Number(process.env["MIGRATE_KILLS"] ?? byLevel(2, 10));
-/** In which a change-over is killed, seconds: longer than most take. */
+/** Maximum delay before the kill, in seconds. Most migrations finish sooner. */
 const KILLED_WITHIN = 7;
 
-/** Every command that the manual's page has. */
+/** The manual page that lists the commands under test. */
 const PAGE = readFileSync(new URL("../../docs/migration-dcos.md", import.meta.url), "utf8");
 const COMMANDS = [...PAGE.matchAll(/^```sh\n(.*?)^```$/gms)].flatMap(([, block = ""]) => block.trim().split("\n"));
 
-describePeer("changing a living DC/OS cluster over", NEEDS, function () {
+describePeer("migrating a live DC/OS cluster", NEEDS, function () {
   this.timeout(TEST_LIMIT_MS + KILLS * HANG_MS);
   let cluster: DcosCluster;
   let addresses: readonly string[];
@@ -42,7 +42,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
 
   const everywhere = <T>(action: (host: Host) => Promise<T>) => Promise.all(cluster.hosts.map(action));
   const run = (host: Host, script: string) => cluster.machine(host).script(script);
-  /** Runs a command as the manual has it. */
+  /** Runs a command exactly as the manual shows it. */
   const manual = (host: Host, command: string) => {
     expect(COMMANDS).to.include(command);
     tried.add(command);
@@ -50,7 +50,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
   };
   const [isAgent, isMaster] = (["agent", "master"] as const).map((role) => (host: Host) => host.role === role);
 
-  /** Of tunnel and bridges, IPv4, with hardware addresses: what containers and other nodes know. */
+  /** Returns the IPv4 and MAC addresses of the tunnel and bridges, which containers and peers depend on. */
   async function addressesOf(host: Host): Promise<string> {
     const links = await run(host, "ip -json address show");
     type Shown = { ifname: string; address: string; addr_info: { family: string; local: string; prefixlen: number }[] };
@@ -66,7 +66,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
       .join("; ");
   }
 
-  /** Every target has been answered since, and none ever failed. */
+  /** Asserts that every target responds again and that no request has failed. */
   async function expectTraffic(mayMissNames = false): Promise<void> {
     const start = await cluster.traffic();
     const isOn = (now: typeof start) =>
@@ -79,7 +79,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
     expect(failures).to.deep.equal([]);
   }
 
-  it("is planned first, which changes nothing and names what is missing", async () => {
+  it("starts with a plan that changes nothing and lists missing prerequisites", async () => {
     const [host] = cluster.hosts.filter((each) => isAgent?.(each));
     if (host === undefined) throw new Error("there are agents");
     const { code, stdout } = await cluster.machine(host).run(["dcos-net", "migrate", "plan", "--json"]);
@@ -93,7 +93,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
       "no migrated master is running",
       "/etc/dcos-net/secret does not exist",
     ]);
-    // The remedy as it says, but for the copies.
+    // Follow the suggested fix, except for how the secret is copied.
     const [, command] = /`(.*)`/.exec(plan.obstacles[1]?.remedy ?? "") ?? [];
     await manual(host, command ?? "");
     const secret = await run(host, "cat /etc/dcos-net/secret");
@@ -108,7 +108,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
     await expectTraffic();
   });
 
-  it("loses no request, and every address stays, host by host", async () => {
+  it("proceeds host by host without losing requests or changing addresses", async () => {
     for (const host of cluster.hosts) {
       expect(await manual(host, "dcos-net migrate apply")).to.include("network state verified");
       expect(await everywhere(addressesOf)).to.deep.equal(addresses);
@@ -121,7 +121,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
     await expectTraffic();
   });
 
-  it("goes on with Mesos' own overlay module, and with containers old and new", async () => {
+  it("keeps working with the Mesos overlay module and with old and new containers", async () => {
     const host = cluster.hosts[3] as Host;
     const machine = cluster.machine(host);
     await machine.write(`${CNI_DIR}/dcos.conf`, JSON.stringify(moduleConfig(host)));
@@ -142,7 +142,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
       .and.not.equal(`${containerOf(host)}/25`);
     await run(host, `ip netns exec new ping -c 1 -W ${REPLY_SECONDS} 9.0.5.2`);
     await call("DEL", "new", "dcos", config);
-    // One that was connected before ends: its rule goes, too. Another one keeps its own.
+    // Deleting a container from before the migration must remove its rule and keep other containers' rules.
     const rule = `iptables -t nat -A M-DCOS -p tcp --dport 31005 -j DNAT --to-destination 9.0.7.9:80 \
       -m comment --comment "container_id: old"`;
     await run(host, rule);
@@ -153,7 +153,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
     await expectTraffic();
   });
 
-  it("forwards for DC/OS' other bridge, too, after a boot at which Docker has closed the host's firewall", async () => {
+  it("forwards traffic for the other DC/OS bridge after a boot in which Docker closed the host firewall", async () => {
     const [host, other] = cluster.hosts.slice(3) as [Host, Host];
     const machine = cluster.machine(host);
     const network = {
@@ -193,7 +193,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
     );
   });
 
-  it(`can be killed at any moment and made again, there and back (seed ${SEED})`, async () => {
+  it(`can be killed at any point and rerun, in both directions (seed ${SEED})`, async () => {
     const next = seededRandom(SEED);
     for (let kill = 0; kill < KILLS; kill++) {
       const host = cluster.hosts[Math.floor(next() * cluster.hosts.length)] as Host;
@@ -201,7 +201,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
       const moment = (next() * KILLED_WITHIN).toFixed(2);
       await cluster.machine(host).run(["timeout", "-s", "KILL", moment, "dcos-net", "migrate", verb]);
       const { code, stderr } = await cluster.machine(host).run(["dcos-net", "migrate", verb]);
-      // What was over before it was killed can't be undone again, and an agent waits for a master.
+      // Two errors are expected: the undo finished before the kill, or an agent is waiting for a master.
       const refusals = /this host has not been migrated|no migrated master is running/;
       if (code !== 0) expect(stderr, `${verb} on ${host.address} after ${moment} s`).to.match(refusals);
       expect(await everywhere(addressesOf), `${verb} on ${host.address} after ${moment} s`).to.deep.equal(addresses);
@@ -209,7 +209,7 @@ describePeer("changing a living DC/OS cluster over", NEEDS, function () {
     }
   });
 
-  it("can be undone everywhere", async () => {
+  it("can be undone on every host", async () => {
     for (const host of cluster.hosts) {
       const { code, stderr } = await cluster.machine(host).run(["dcos-net", "migrate", "undo"]);
       if (code !== 0) expect(stderr).to.include("this host has not been migrated");

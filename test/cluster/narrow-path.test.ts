@@ -1,7 +1,7 @@
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
 
-describeLab("a path that takes less than the links say", function () {
+describeLab("a path whose MTU is below the link MTU", function () {
   this.timeout(TEST_LIMIT_MS);
   const lab = new ClusterLab();
 
@@ -9,7 +9,7 @@ describeLab("a path that takes less than the links say", function () {
     await sweepLabs();
     await lab.up("--nodes", "2", "--mtu", "1380");
     for (const node of [1, 2]) {
-      // Otherwise the kernel passes many packets on as one, as long as they stay on this machine.
+      // Otherwise the kernel forwards coalesced packets unsegmented as long as they stay on this machine.
       await lab.onHost(node, "ip", "link", "set", "dev", "eth0", "gso_max_segs", "1");
     }
     await lab.labs.ok("lab", "run", "--node", "2", "--name", "far", "--", "dcos-net", "lab", "serve", "--port", "80");
@@ -18,7 +18,7 @@ describeLab("a path that takes less than the links say", function () {
 
   after(() => lab.labs.clear());
 
-  it("carries large answers as soon as probes have found what passes, without a setting", async () => {
+  it("carries large responses without configuration once probes have found the path MTU", async () => {
     const fetching = ["lab", "exec", "--name", "near", "--", "dcos-net", "lab", "fetch"];
     const address = await lab.addressOf("far");
     const fetch = () => lab.labs.run(...fetching, `http://${address}/bytes/1000000`);

@@ -12,11 +12,11 @@ import { skipBecause } from "../support/needs-root.ts";
 import { OpenApi } from "../support/open-api.ts";
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
-/** Every view, by what stands after the `#` of its address. */
+/** The URL fragment of every view. */
 const VIEWS = ["now", "nodes", "tasks", "networks", "networks/dcos", "vips", "names", "history", "search?search=web"];
 const OPEN_MS = 1000 * Number(process.env["PAGE_SECONDS"] ?? byLevel(0, 60));
 const CLUSTER = "dcos.example.com";
-/** Names that could do harm, or break a page. */
+/** Names that could inject markup or break the page. */
 const NAMES = [
   "<script>alert(1)</script>",
   `it's "quoted" & <b>`,
@@ -28,14 +28,14 @@ interface AxeResult {
   readonly violations: readonly { readonly id: string; readonly nodes: readonly { readonly html: string }[] }[];
 }
 
-describeLab("the network page in a browser", function () {
+describeLab("the web UI in a browser", function () {
   this.timeout(TEST_LIMIT_MS);
   const lab = new ClusterLab();
   let browser: TestBrowser;
   let context: BrowserContext;
   let page: Page;
   let router: AdminRouter;
-  /** What the browser complains of, violations of the page's policy among it. */
+  /** Browser errors, including Content Security Policy violations. */
   const complaints: string[] = [];
 
   before(async function () {
@@ -72,7 +72,7 @@ describeLab("the network page in a browser", function () {
     expect(complaints.splice(0)).to.deep.equal([]);
   });
 
-  /** Opens a view, and waits until it shows something of the agent. */
+  /** Opens a view and waits for it to show data from the agent. */
   async function show(view: string): Promise<void> {
     await page.goto(`ui/#/${view}`);
     await page.locator("footer", { hasText: "live" }).waitFor();
@@ -82,7 +82,7 @@ describeLab("the network page in a browser", function () {
   const text = (): Promise<string> => page.locator("main").innerText();
   const shows = (wanted: string): Promise<string> => eventually(SOON_MS, text, (now) => now.includes(wanted));
 
-  it("shows a task as soon as it starts, and that it has ended", async () => {
+  it("updates as soon as a task starts or stops", async () => {
     await show("tasks");
     await shows("web");
     const run = ["lab", "run", "--node", "3", "--name", "shop", "--", "sleep", "1h"];
@@ -92,7 +92,7 @@ describeLab("the network page in a browser", function () {
     await eventually(SOON_MS, text, (now) => !now.includes("shop"));
   });
 
-  it("walks from a label to a backend, and answers for a name with the fact behind it", async () => {
+  it("traces a label to a backend, and resolves a name with its source fact", async () => {
     await show("vips");
     await page.getByRole("link", { name: "web.lab:80" }).click();
     await shows("Trace from label to backend");
@@ -108,7 +108,7 @@ describeLab("the network page in a browser", function () {
     "trial.lab:81",
   ];
   for (const [fault, said, named, asked = "trial.lab"] of [...BROKEN_TASKS, otherPort]) {
-    it(`names the broken hop of ${fault}`, async () => {
+    it(`shows the failed hop for ${fault}`, async () => {
       const vip = asked.includes("::") ? `[${asked}]:80` : asked.replace(/^[^:]*$/, "$&:80");
       lab.tell(1, "trial", said);
       try {
@@ -121,7 +121,7 @@ describeLab("the network page in a browser", function () {
     });
   }
 
-  it("is used by keyboard alone", async () => {
+  it("can be operated with only a keyboard", async () => {
     await show("now");
     await page.keyboard.press("2");
     await shows("n1");
@@ -139,7 +139,7 @@ describeLab("the network page in a browser", function () {
     await page.getByRole("complementary", { name: "Keyboard shortcuts" }).waitFor();
   });
 
-  it("is accessible in light and dark, and as wide as a phone", async () => {
+  it("is accessible in light and dark mode and at phone width", async () => {
     const violationsOf = async (options: object): Promise<string[]> => {
       const { violations } = (await page.evaluate(`axe.run(${JSON.stringify(options)})`)) as AxeResult;
       return violations.map(({ id, nodes }) => `${id} ${nodes[0]?.html}`);
@@ -152,7 +152,7 @@ describeLab("the network page in a browser", function () {
       expect(await violationsOf({ resultTypes: ["violations"] }), view).to.deep.equal([]);
       await page.emulateMedia({ colorScheme: "dark" });
       expect(await violationsOf({ runOnly: ["color-contrast"] }), `${view} in the dark`).to.deep.equal([]);
-      // A phone's, and what 200 % leave of a small window.
+      // The width of a phone, or of a small window at 200% zoom.
       await page.setViewportSize({ width: 390, height: 800 });
       const overflow = await page.evaluate("document.documentElement.scrollWidth - innerWidth");
       expect(overflow, `${view} is too wide`).to.be.at.most(0);
@@ -160,7 +160,7 @@ describeLab("the network page in a browser", function () {
     }
   });
 
-  it("keeps text of users text", async () => {
+  it("renders user input as plain text", async () => {
     const tasks = NAMES.map((name, index) => ({
       name,
       id: `odd.${index}`,
@@ -179,7 +179,7 @@ describeLab("the network page in a browser", function () {
     await Bun.write(lab.path(2, "tasks/odd.json"), '{"tasks": []}');
   });
 
-  it("is asked by the cluster's name behind Admin Router, and by no other; changes don't come through it", async () => {
+  it("is read-only behind Admin Router and accepts only the cluster's hostname", async () => {
     const statusOf = (host: string, path: string, ...options: readonly string[]): Promise<string> => {
       const ask = ["curl", "-s", "-o", "/dev/null", "-w", "%{http_code}", "-H", `Host: ${host}`, ...options];
       return lab.onHost(1, ...ask, `http://127.0.0.1/net/${path}`);
@@ -191,7 +191,7 @@ describeLab("the network page in a browser", function () {
     expect(await statusOf(CLUSTER, "v1/nodes/forget", ...body)).to.equal("403");
   });
 
-  it("answers as docs/openapi.yaml says", async () => {
+  it("gets API responses that match docs/openapi.yaml", async () => {
     const api = new OpenApi();
     for (const { path, target } of api.questions()) {
       const ask = ["curl", "-s", "-w", "\\n%{http_code} %{content_type}", `http://127.0.0.1:62080${target}`];
@@ -202,7 +202,7 @@ describeLab("the network page in a browser", function () {
     }
   });
 
-  it("lets nobody but root and those that are named change anything", async () => {
+  it("allows changes only by root and the configured users", async () => {
     const ask = "curl -s -H Content-Type:application/json -d @- http://127.0.0.1:62080/v1/drains";
     const body = '{"target": "task", "id": "nothing", "drain": true}';
     const asked = (user: string) => lab.onHost(1, "sh", "-c", `echo '${body}' | ${user} ${ask}`);
@@ -210,7 +210,7 @@ describeLab("the network page in a browser", function () {
     expect(await asked("setpriv --reuid=65534 --clear-groups")).to.include("user 65534 has read-only access");
   });
 
-  it("marks a node that is gone, and its containers with it", async () => {
+  it("marks a dead node and its containers", async () => {
     await show("nodes");
     await lab.signal(2, "SIGKILL");
     await shows("unreachable");
@@ -224,9 +224,10 @@ describeLab("the network page in a browser", function () {
     await eventually(SOON_MS, text, (now) => now.includes("web") && !now.includes("node unreachable"));
   });
 
-  it("doesn't keep others waiting when many are open", async function () {
+  it("does not block other clients while many tabs are open", async function () {
     this.timeout(TEST_LIMIT_MS + OPEN_MS);
-    // A browser opens six connections to one server, and without a window no page is hidden and gives its own up.
+    // A browser opens at most six connections per origin. Headless tabs are never hidden, so they never release their
+    // connections.
     const ways = ["", "http://127.0.0.1:62080/", "http://127.0.0.1/net/"];
     const pages = await Promise.all(Array.from({ length: 10 }, () => context.newPage()));
     await Promise.all(

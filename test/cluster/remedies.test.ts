@@ -3,12 +3,12 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, EXECUTABLE, eventually, type Finished, Labs, TEST_LIMIT_MS } from "../support/lab.ts";
 import { HANG_MS } from "../support/wait.ts";
 
-/** The commands of ours that a message names. */
+/** Extracts the dcos-net commands that an error message suggests. */
 function commandsIn({ stderr }: Finished): string[][] {
   return [...stderr.matchAll(/`dcos-net ([^`]*)`/g)].map(([, words = ""]) => words.split(" "));
 }
 
-describeLab("what messages say to do in a cluster", function () {
+describeLab("the suggested fix for an error in a cluster", function () {
   this.timeout(TEST_LIMIT_MS);
   let labs: Labs;
 
@@ -28,7 +28,7 @@ describeLab("what messages say to do in a cluster", function () {
     return finished;
   };
 
-  it("brings up a lab that isn't, and takes down one that is in the way", async () => {
+  it("starts a missing lab and tears down a conflicting one", async () => {
     const absent = await fails(labs.run("lab", "status", "--lab", "two"), "start the lab with");
     const [up = []] = commandsIn(absent);
     await labs.ok(...up, "--nodes", "1");
@@ -37,7 +37,7 @@ describeLab("what messages say to do in a cluster", function () {
     await fails(labs.run(...down), "select a lab with --lab");
   });
 
-  it("stops a container whose name is wanted, and finds host and overlay", async () => {
+  it("stops a container with a conflicting name, and finds a valid host and overlay", async () => {
     const run = ["lab", "run", "--node", "1", "--name", "web"];
     const sleep = ["--", "sleep", "1h"];
     await labs.ok(...run, ...sleep);
@@ -59,7 +59,7 @@ describeLab("what messages say to do in a cluster", function () {
     [["ping", "none"], "see `dcos-net vip ls`"],
     [["ipam", "gc", "--network", "none"], "see `dcos-net ipam show`"],
   ] as const) {
-    it(`names a command that works after \`${wrong.join(" ")}\``, async () => {
+    it(`is a working command after \`${wrong.join(" ")}\``, async () => {
       const commands = commandsIn(await fails(onHost(wrong), said));
       expect(commands).to.not.be.empty;
       for (const words of commands.filter(([first]) => first !== "trace"))
@@ -67,14 +67,14 @@ describeLab("what messages say to do in a cluster", function () {
     });
   }
 
-  it("names types that can be asked for", async () => {
+  it("lists valid query types", async () => {
     const wrong = await fails(onHost(["dns", "query", "leader.mesos", "FOO"]), "use A, AAAA, SRV");
     expect(wrong.status).to.equal(2);
     const types = /use ([A-Z, ]+) or/.exec(wrong.stderr)?.[1]?.split(", ") ?? [];
     for (const type of types) expect((await onHost(["dns", "query", "thisdcos.directory", type])).stderr).to.equal("");
   });
 
-  it("finds the API where the settings say, and switches it on", async () => {
+  it("finds the API at its configured address, and enables the API", async () => {
     await fails(
       onHost(["node", "ls", "--api", "127.0.0.1:1"]),
       "check that the agent is running with `dcos-net status`",
@@ -83,7 +83,7 @@ describeLab("what messages say to do in a cluster", function () {
     expect((await onHost(["node", "ls"], "DCOS_NET_API_ADDRESS=127.0.0.1")).status).to.equal(0);
   });
 
-  it("asks for root where it is needed", async () => {
+  it("mentions root if the command requires it", async () => {
     const asNobody = Bun.spawnSync(["setpriv", "--reuid=65534", "--clear-groups", EXECUTABLE, "cleanup", "--dry-run"]);
     expect([asNobody.exitCode, asNobody.stderr.toString()]).to.deep.equal([
       1,
@@ -91,7 +91,7 @@ describeLab("what messages say to do in a cluster", function () {
     ]);
   });
 
-  it("cleans up once the agent is stopped, as it says", async () => {
+  it("lets cleanup succeed by stopping the agent", async () => {
     const { stderr } = await fails(onHost(["cleanup", "--dry-run"]), "stop the agent first");
     const pid = Number(/an agent is already running as process (\d+)/.exec(stderr)?.[1]);
     process.kill(pid, "SIGTERM");

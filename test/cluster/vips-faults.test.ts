@@ -8,7 +8,7 @@ import { VIP_SUFFIX, type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-judge.ts";
 import { REPLY_MS } from "../support/wait.ts";
 
-/** Few addresses for names, so that they meet. */
+/** A small address pool, so that names collide. */
 const POOL = { min: parseIp("11.8.0.0"), max: parseIp("11.8.0.7") };
 const TCP = { address: "11.9.0.1", port: 80 } as const;
 const UDP = { address: "11.9.0.1", port: 53, localPort: 5300 } as const;
@@ -50,7 +50,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     for (const host of hosts) await lab.has(host, service, weights(...backends));
   };
 
-  it("whatever somebody deletes is put back and named in the status; what isn't ours stays", async () => {
+  it("deleted objects are restored and reported in the status, and foreign objects are kept", async () => {
     const { a, b, c } = containers;
     for (const each of [a, b, c]) lab.declare(each, { vips: VIPS });
     for (const service of [TCP_SERVICE, UDP_SERVICE]) await has(lab.hosts, service, [a, b, c]);
@@ -59,11 +59,11 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     for (const round of DAMAGES) {
       await Promise.all(round.map((damage, index) => repairs(index + 1, damage)));
     }
-    // On the third somebody has flushed everything.
+    // Host 3 was flushed completely.
     for (const host of [1, 2]) expect(await cluster.onHost(host, "sh", "-ec", LOOK_FOREIGN)).to.equal(foreign);
   });
 
-  it("a restarted agent takes nothing away before it knows all, and then what went meanwhile", async () => {
+  it("a restarted agent removes stale entries only after its initial sync", async () => {
     const { a, b, c } = containers;
     for (const each of [a, b, c]) lab.declare(each, { vips: VIPS });
     for (const service of [TCP_SERVICE, UDP_SERVICE]) await has([2], service, [a, b, c]);
@@ -87,7 +87,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     await lab.agree();
   });
 
-  it("the backends of a killed node leave when gossip has called it dead; its last ones stay, and are shown", async () => {
+  it("a dead node's backends are removed, but a service's last backends are kept and reported", async () => {
     const { a, b, c, client } = containers;
     for (const each of [a, b]) lab.declare(each, { vips: VIPS });
     lab.declare(c, { vips: { ...VIPS, tcp: [...VIPS.tcp, "11.9.0.3:80"] } });
@@ -121,7 +121,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     expect((await lab.vip(2, "11.9.0.3"))?.addresses.map(({ lost }) => lost)).to.deep.equal([false]);
   });
 
-  it("a name has one address on all hosts, also when names collide: over restarts, and after a partition", async () => {
+  it("all hosts agree on a name's address despite collisions, restarts and a partition", async () => {
     const { a, b, c } = containers;
     const [first, second, third] = colliding(3);
     const declare = (container: VipContainer, ...labels: readonly string[]) =>
@@ -135,7 +135,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     await lab.agree();
     expect(await agreed([first, second]), "after restarts").to.deep.equal(standing);
 
-    // While nobody of the two sides knows of the other, each has a new name, and both begin at the same address.
+    // During the partition, each side adds a name. Both names hash to the same address.
     await cluster.plug(3, false);
     await cluster.agree([1, 2], 2, 1);
     const fourth = colliding(4)[3] ?? "";
@@ -158,7 +158,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     }
   });
 
-  it("whenever a name is in DNS its address is served, while virtual IPs come and go", async () => {
+  it("every name in DNS has a working address while virtual IPs are added and removed", async () => {
     const { c, client } = containers;
     const order = { server: "198.51.100.1", name: `shop.${VIP_SUFFIX}`, port: 80 };
     const lookUps = lab.lookUps(client.kernel, order);
@@ -181,12 +181,12 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     }
     const { absent, served, lies } = await lookUps.end();
     expect(lies).to.deep.equal([]);
-    // How many there are of each says how fast the machine is.
+    // The exact counts depend on machine speed.
     expect(absent, "look-ups without an answer").to.be.at.least(1);
     expect(served, "look-ups that led to a server").to.be.at.least(1);
   });
 
-  /** Does damage on a host, and waits until all is as it was and the status names it. */
+  /** Damages a host's kernel state, then waits until the agent restores it and reports the repair. */
   async function repairs(host: number, { command, named }: Damage): Promise<void> {
     const before = await look(host);
     const { repairs: count = 0 } = (await lab.status(host)).vips ?? {};
@@ -203,13 +203,13 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     if (peer !== undefined) expect(Object.values(await peer.ask(TCP, 3))).to.not.include("refused");
   }
 
-  /** All that we have in the kernel of a host. */
+  /** Returns the kernel state that the agent manages on a host. */
   async function look(host: number): Promise<string> {
     const services = Object.entries(lab.inKernel(host)).map((entry) => JSON.stringify(entry));
     return [...services.sort(), await cluster.onHost(host, "sh", "-c", LOOK)].join("\n");
   }
 
-  /** The addresses of names, once these hosts all say the same. */
+  /** Waits until the hosts agree on the addresses of the names, and returns them. */
   async function agreedOn(labels: readonly string[], hosts: readonly number[]): Promise<(string | undefined)[]> {
     const ask = () => Promise.all(hosts.map((host) => Promise.all(labels.map((label) => lab.addressOf(host, label)))));
     const answers = await eventually(SOON_MS, ask, (all) => {
@@ -221,11 +221,11 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
 
 interface Damage {
   readonly command: string;
-  /** What the status says of it. */
+  /** The text expected in the status. */
   readonly named: string;
 }
 
-/** In each round one for each host. */
+/** Each round has one entry per host. */
 const DAMAGES: readonly (readonly Damage[])[] = [
   [
     { command: "nft delete table inet dcos_l4lb", named: "table inet dcos_l4lb" },
@@ -249,14 +249,14 @@ ip route add 203.0.113.0/24 dev foreign0`;
 const LOOK_FOREIGN =
   "nft list table inet foreign; ip route show dev foreign0; ip -o -br link show foreign0 | cut -d' ' -f1";
 
-/** Without the maps for one and two backends, which were there on the way to three and aren't needed any more. */
+/** Omits the unused maps for one and two backends, which are left over from scaling up to three. */
 const LOOK = `
 { nft -t list table inet dcos_l4lb
   ip -o -br link show minuteman | cut -c1-20
   ip route show table all proto 172; } |
   sort | grep -v -e 'mod [12] ' -e 'random4_[12] ' -e ' mark : ' -e '^.}' -e '^$'`;
 
-/** So many labels whose search for an address begins at the same one. */
+/** Returns `count` labels that hash to the same initial address. */
 function colliding(count: 3): [string, string, string];
 function colliding(count: number): string[];
 function colliding(count: number): string[] {

@@ -23,7 +23,7 @@ const HOST = 2;
 const EVERY_MS = 10;
 /** Outlasts a test, however slow the machine. */
 const DRAIN_MS = TEST_LIMIT_MS;
-/** What is left of a drain when the test shortens it. */
+/** The remaining drain time after the test shortens a drain. */
 const DRAIN_REST_MS = 2000;
 const POLL_MS = 100;
 
@@ -58,7 +58,7 @@ describeLab("virtual IPs under load", function () {
   });
 
   for (const plane of PLANES) {
-    it(`${plane}: backends come, are drained and killed, agents restarted: clients of the others notice nothing`, async () => {
+    it(`${plane}: clients of other backends are unaffected by additions, drains, kills and agent restarts`, async () => {
       const { a, b, c, d, client } = containers;
       await use(plane);
       for (const each of [a, b, c]) lab.declare(each, { vips: VIPS });
@@ -69,7 +69,7 @@ describeLab("virtual IPs under load", function () {
 
       lab.declare(d, { vips: { ...VIPS, tcp: [...VIPS.tcp, "11.9.0.2:80"] } });
       await balances(plane, [a, b, c, d]);
-      // Before it is said: the agent may have read it before this program goes on.
+      // Record the time first, because the agent may apply the drain before the test resumes.
       const drainedAt = Date.now();
       lab.declare(a, { vips: VIPS, state: "killing" });
       await balances(plane, [b, c, d], [a]);
@@ -92,7 +92,7 @@ describeLab("virtual IPs under load", function () {
     });
   }
 
-  it("another data plane takes over, and back again: no new connection fails, and no datagram", async () => {
+  it("switching to another data plane and back loses no new connections or datagrams", async () => {
     const { a, c, client } = containers;
     await use("nftables");
     for (const each of [a, c]) lab.declare(each, { vips: VIPS });
@@ -116,7 +116,7 @@ describeLab("virtual IPs under load", function () {
     return lab.load(kernel, { tcp: TCP, udp: UDP, everyMs: EVERY_MS, timeoutMs: REPLY_MS }, place.cgroup);
   }
 
-  /** Lets the host balance with this data plane. */
+  /** Switches the host to the given data plane. */
   async function use(plane: Plane): Promise<void> {
     await lab.restart(HOST, {
       l4lb: plane,
@@ -134,7 +134,7 @@ describeLab("virtual IPs under load", function () {
 
   const placeOf = (plane: Plane) => (plane === "socket" ? place : undefined);
 
-  /** Waits until the host's kernel has these backends; those that are drained keep their connections only. */
+  /** Waits until the host's kernel has these backends. Drained backends keep only their existing connections. */
   async function balances(plane: Plane, backends: readonly VipContainer[], drained: readonly VipContainer[] = []) {
     const on = placeOf(plane);
     const weighed = (all: readonly VipContainer[], weight: number) =>
@@ -144,8 +144,7 @@ describeLab("virtual IPs under load", function () {
     await lab.has(HOST, UDP_SERVICE, Object.fromEntries(live), on);
   }
 
-  /** Breaks what has to do with another virtual IP, and waits until the agent has looked at everything and put it
-   *  right. */
+  /** Damages another virtual IP and waits for the agent to repair it with a full resync. */
   async function resynced(plane: Plane): Promise<void> {
     if (plane === "socket") rmSync(join(place.pins, "links/connect6"));
     else forget(lab.kernel(HOST), "backends4", "0b090002");
@@ -156,8 +155,10 @@ describeLab("virtual IPs under load", function () {
     );
   }
 
-  /** Kills a backend, lets its node know, waits until it has left the host's kernel, and sees that nothing comes to it
-   *  any more. */
+  /**
+   * Kills a backend, notifies its node and waits for its removal from the host's kernel. Then asserts that it receives
+   * no more traffic.
+   */
   async function die(plane: Plane, doomed: VipContainer, others: readonly VipContainer[]): Promise<Death> {
     const at = Date.now();
     await lab.kill(doomed);
@@ -173,7 +174,7 @@ describeLab("virtual IPs under load", function () {
   }
 });
 
-/** Deletes the element of a set whose key begins so. */
+/** Deletes the set element whose key begins with `start`. */
 function forget({ nftables }: VipContainer["kernel"], set: string, start: string): void {
   const all = nftables.rawElements("inet", "dcos_l4lb", set) ?? [];
   const elements = all.filter(({ key }) => key.startsWith(start));
@@ -181,7 +182,7 @@ function forget({ nftables }: VipContainer["kernel"], set: string, start: string
   nftables.changeElements("inet", "dcos_l4lb", [{ do: "delete", set, elements }]);
 }
 
-/** A connection of a client through the virtual IP to this backend. */
+/** Opens a client connection to a specific backend through the virtual IP. */
 async function holdOn({ peer }: VipContainer, { address }: VipContainer): Promise<PeerConnection> {
   for (let tries = 0; tries < 100; tries++) {
     const connection = await peer.open("tcp", TCP);
@@ -191,7 +192,7 @@ async function holdOn({ peer }: VipContainer, { address }: VipContainer): Promis
   throw new Error(`none of 100 connections went to ${address}`);
 }
 
-/** Expects that a connection lives up to this moment and ends soon after. */
+/** Asserts that a connection stays open until `moment` and closes soon afterward. */
 async function endsAt(connection: PeerConnection, moment: number): Promise<void> {
   for (;;) {
     const said = Date.now();

@@ -9,7 +9,7 @@ import { PROBE_SECONDS, REPLY_SECONDS } from "../support/wait.ts";
 const ALL = [1, 2, 3] as const;
 const NAME = "web.lab.l4lb.thisdcos.directory";
 
-describeLab("virtual IPs of three hosts", function () {
+describeLab("virtual IPs on three hosts", function () {
   this.timeout(TEST_LIMIT_MS);
   let lab: ClusterLab;
   let address: string;
@@ -45,7 +45,7 @@ describeLab("virtual IPs of three hosts", function () {
     if (found === undefined) throw new Error(`n${number} knows no virtual IP of that name`);
     return found;
   };
-  /** So many IPv4 backends get new connections, everywhere. */
+  /** Waits until `count` IPv4 backends accept new connections on every host. */
   const isBackedBy = (count: number) =>
     eventually(
       SOON_MS,
@@ -70,7 +70,7 @@ describeLab("virtual IPs of three hosts", function () {
     );
   const servers = (output: string): string[] => [...new Set(output.match(/^web\d$/gm))].sort();
 
-  /** The first broken hop, as `trace vip` on host 1 names it. */
+  /** Returns the first failed hop that `trace vip` reports on host 1. */
   async function broken(...asked: readonly string[]): Promise<string> {
     const { stdout, stderr } = await lab.labs.run(
       ...["lab", "exec", "--node", "1", "--", "dcos-net", "trace", "vip", ...asked, "--json"],
@@ -87,7 +87,7 @@ describeLab("virtual IPs of three hosts", function () {
       (said) => wanted.test(said),
     );
 
-  it("have one address on all hosts, and lead to all instances, by name and from hosts and containers", async () => {
+  it("have the same address on all hosts and reach every instance by name from hosts and containers", async () => {
     const all = await Promise.all(ALL.map((number) => vip(number)));
     expect(new Set(all.map(({ addresses }) => addresses.map(({ ip }) => ip).join(" "))).size).to.equal(1);
     expect(servers(await fetch("client", 40))).to.deep.equal(["web1", "web2", "web3"]);
@@ -103,7 +103,7 @@ describeLab("virtual IPs of three hosts", function () {
     expect(servers(await fetch("web1", 40))).to.deep.equal(["web1", "web2", "web3"]);
   });
 
-  it("lose no request while an instance ends and another begins", async () => {
+  it("lose no requests while an instance is replaced", async () => {
     // `lab run --vip` would publish the new instance before its server listens.
     await lab.labs.ok("lab", "run", "--node", "2", "--name", "spare", "--", "dcos-net", "lab", "serve");
     await listens("spare");
@@ -130,7 +130,7 @@ describeLab("virtual IPs of three hosts", function () {
     await isBackedBy(3);
   });
 
-  it("go on while agents are killed and started again, and keep their address", async () => {
+  it("keep working at the same address while agents are killed and restarted", async () => {
     const running = fetch("client", 600);
     for (const number of [1, 2, 3]) {
       await lab.signal(number, "SIGKILL");
@@ -141,7 +141,7 @@ describeLab("virtual IPs of three hosts", function () {
     for (const number of ALL) expect((await vip(number)).addresses.map(({ ip }) => ip)).to.include(address);
   });
 
-  it("are put back when somebody deletes them, which the status names", async () => {
+  it("are restored after deletion, and the status reports the repair", async () => {
     for (const command of [
       ["nft", "delete", "table", "inet", "dcos_l4lb"],
       ["nft", "flush", "ruleset"],
@@ -150,7 +150,7 @@ describeLab("virtual IPs of three hosts", function () {
       await lab.onHost(1, ...command);
       await eventually(
         SOON_MS,
-        // A connection that was begun without the rules never comes back.
+        // A connection opened while the rules are missing never completes.
         () => fetch("client", 1, PROBE_SECONDS).catch(String),
         (output) => /^200 /m.test(output),
       );
@@ -163,7 +163,7 @@ describeLab("virtual IPs of three hosts", function () {
     );
   });
 
-  it("drain what an operator asks for", async () => {
+  it("drain backends at an operator's request", async () => {
     const drain = (...args: string[]) => lab.onHost(1, "dcos-net", "drain", ...args);
     await drain("node", "n2");
     await isBackedBy(2);
@@ -179,7 +179,7 @@ describeLab("virtual IPs of three hosts", function () {
     await isBackedBy(3);
   });
 
-  it("leave a host whose agent can't be reached, and keep the last backends when there are no others", async () => {
+  it("drop the backends of an unreachable agent unless no other backends remain", async () => {
     await serve(3, "lone3", "lone:80", "80", "lone");
     await named(/^nothing$/, "lone.lab:80");
     await lab.signal(3, "SIGKILL");
@@ -198,7 +198,7 @@ describeLab("virtual IPs of three hosts", function () {
     await stop("lone3");
   });
 
-  describe("in a trace, where something is broken:", () => {
+  describe("have a trace that diagnoses", () => {
     afterEach(() => lab.tell(1, "trial"));
 
     const TASKS: readonly BrokenTask[] = [
@@ -222,7 +222,7 @@ describeLab("virtual IPs of three hosts", function () {
       });
     }
 
-    it("a port on which nothing listens", async () => {
+    it("a port with no listener", async () => {
       const client = await lab.addressOf("client");
       lab.tell(1, "trial", { ...TRIAL, addresses: [client] });
       await named(
@@ -243,7 +243,7 @@ describeLab("virtual IPs of three hosts", function () {
       await named(/^nothing$/, "web.lab");
     });
 
-    it("an address that a named virtual IP has", async () => {
+    it("an address that belongs to a named virtual IP", async () => {
       lab.tell(1, "trial", { ...TRIAL, ports: [{ container: 80, vips: [`${address}:80`] }] });
       await named(/^address: tcp ip .* is not served: tcp web\.lab:80 has the same address/, address);
     });
@@ -256,7 +256,7 @@ describeLab("virtual IPs of three hosts", function () {
       await lab.onHost(1, "dcos-net", "drain", "task", "trial", "--off");
     });
 
-    it("a container without route", async () => {
+    it("a container without a route", async () => {
       const netns = await lab.netnsOf("client");
       await lab.inContainer("client", "ip", "route", "del", "default");
       await named(/^route: container .* has no route to tcp .*add a default route/, "web.lab:80", "--from", netns);
@@ -264,9 +264,9 @@ describeLab("virtual IPs of three hosts", function () {
       await lab.inContainer("client", "ip", "route", "add", "default", "via", gateway);
     });
 
-    it("services that somebody took away", async () => {
+    it("services deleted by another process", async () => {
       const wanted = /^kernel: (?:restored missing kernel objects: |service .* is (?:not|out of sync) in the kernel)/;
-      // The agent looks by itself, too, and is sometimes there before the trace.
+      // The agent's periodic check sometimes repairs the damage before the trace runs.
       const deletedAndTraced = async () => {
         await lab.labs.run("lab", "exec", "--node", "1", "--", "nft", "delete", "table", "inet", "dcos_l4lb");
         return broken("web.lab:80");
@@ -275,7 +275,7 @@ describeLab("virtual IPs of three hosts", function () {
       await named(/^nothing$/, "web.lab:80");
     });
 
-    it("a kernel that can't", async () => {
+    it("a data plane that the kernel does not support", async () => {
       const config = lab.config(2);
       await lab.signal(2, "SIGTERM");
       lab.configure(2, { ...config, l4lb: "ipvs" });
@@ -292,7 +292,7 @@ describeLab("virtual IPs of three hosts", function () {
       await isBackedBy(3);
     });
 
-    it("an agent that doesn't run", async () => {
+    it("a stopped agent", async () => {
       await lab.signal(1, "SIGKILL");
       expect(await broken("web.lab")).to.include("connection refused");
       await lab.start(1);
