@@ -22,10 +22,10 @@ import { defaultWish } from "../../overlay/leader/types.ts";
 import { sampleTask } from "../support/facts.ts";
 
 export const TASKS_OF_NODE = 10;
-/** Each application has so many tasks, on as many nodes, and a virtual IP. */
+/** Each application has one virtual IP and this many tasks, each on a different node. */
 export const TASKS_OF_APP = 10;
 export const TUNNEL_ENDS = "44.128.0.0/16";
-/** Not that of the real agent, so that one socket can take all addresses. */
+/** Differs from the real agent's port, so that one socket can bind the wildcard address. */
 const PORT = 62_502;
 const EPOCH = 1;
 const GENERATION = 1;
@@ -33,7 +33,7 @@ const TUNNEL = { vni: 1024, port: 64_000 };
 
 export interface Machine {
   readonly id: string;
-  /** On the underlay. */
+  /** The underlay address. */
   readonly address: string;
 }
 
@@ -41,15 +41,17 @@ export interface ClusterOptions {
   readonly nodes: number;
   /** Whether the nodes claim addresses for their tasks' virtual IPs. */
   readonly hasClaims: boolean;
-  /** The one node that isn't simulated. */
+  /** The real agent's node. */
   readonly guest: Machine;
   readonly keys: KeyRing;
   readonly log: Log;
 }
 
-/** A cluster at rest, as one real agent meets it. All its nodes would hold the same, so one node of the gossip holds
- *  it and answers at the addresses of all; the guest is probed as often as any member is. The first node is a master,
- *  and has given a part of the overlay to each, the guest included. */
+/**
+ * Simulates an idle cluster around one real agent, the guest. All nodes would hold the same state, so a single gossip
+ * node responds at every address. The guest is probed at the normal rate. The first node is a master that has assigned
+ * overlay subnets to every node, including the guest.
+ */
 export class SimulatedCluster {
   readonly seed = `${machineOf(0).address}:${PORT}`;
   readonly #guest: string;
@@ -85,12 +87,12 @@ export class SimulatedCluster {
     return cluster;
   }
 
-  /** Bytes that the guest has sent so far, without the heads of UDP and IP. */
+  /** Bytes received from the guest, excluding UDP and IP headers. */
   get receivedBytes(): number {
     return this.#transport?.counts().receivedBytes ?? 0;
   }
 
-  /** Gives a task another address, and tells the guest as a rumor would. */
+  /** Changes a task's address and gossips the update to the guest. */
   moveTask(address: string): void {
     const before = this.#node.replica.held(this.#node.self.name);
     this.#own.put(taskStatement({ ...taskOf(0, 0), addresses: [{ address, network: "dcos" }] }));
@@ -99,7 +101,7 @@ export class SimulatedCluster {
     if (delta !== undefined) this.#send({ type: "delta", delta });
   }
 
-  /** Of another node than the first, for one batch. */
+  /** Creates a publisher. Only the first node's publisher supports more than one batch. */
   #publisherOf(owner: string): Publisher {
     const { replica, self } = this.#node;
     return new Publisher({
@@ -118,7 +120,7 @@ export class SimulatedCluster {
     const node = {
       receive: (via: Via, from: string, packet: Packet) =>
         this.#node.receive(via, from, { ...packet, messages: packet.messages.map((message) => this.#forAll(message)) }),
-      // It would probe the others, which are itself.
+      // Disable probing, because all other simulated members are this same node.
       tick: () => [],
       leave: () => [],
       nextWake: () => Number.POSITIVE_INFINITY,
@@ -137,7 +139,7 @@ export class SimulatedCluster {
     });
   }
 
-  /** The message as the one node takes it for the others: it answers their pings, and refutes suspicions of them. */
+  /** Rewrites a message so that the single node answers pings and refutes suspicions for every simulated member. */
   #forAll(message: Message): Message {
     if (message.type === "ping") return { ...message, target: "" };
     if (message.type !== "member" || message.record.state === "alive") return message;
@@ -166,7 +168,7 @@ export function tasksOf(node: number): Task[] {
   return Array.from({ length: TASKS_OF_NODE }, (_, index) => taskOf(node, index));
 }
 
-/** What a leader gives to these nodes. */
+/** Returns the assignments that a leader would publish for these nodes. */
 function assignmentsFor(nodes: readonly Machine[]): Statement[] {
   const network = parseOverlayNetwork({ ...DEFAULT_NETWORK, vtep_subnet: TUNNEL_ENDS });
   const draft = draftOf(registryOf(network, []));

@@ -9,39 +9,41 @@ import { processorMs } from "./dns-tools.ts";
 import { hostSpec, serve, tool } from "./host.ts";
 import { ADDRESS, agentStatus, DIRECTORY, memoryOf, SECRET, startLoneAgent, timeToKernel } from "./lone-agent.ts";
 
-// The other side of test/bench/agent.ts: a real agent and a simulated cluster around it, in namespaces of their own.
+// The host process for agent.ts. Runs a real agent and a simulated cluster in private namespaces.
 
-/** What the process is started with. */
 export interface Spec {
   readonly nodes: number;
-  /** The agent with the overlay, with names too, with virtual IPs too; or flanneld and CoreDNS. */
+  /**
+   * `overlay` runs only the overlay, `names` adds DNS and `vips` adds virtual IPs. `rivals` runs flanneld and CoreDNS
+   * instead of the agent.
+   */
   readonly runs: "overlay" | "names" | "vips" | "rivals";
 }
 
-/** A span of time in which there is nothing to do, and how many tasks change after it, one after the other. */
+/** An idle period, followed by a number of sequential task changes. */
 export interface Request {
   readonly seconds: number;
   readonly changes?: number;
 }
 
 export interface Reply {
-  /** From the agent's start until the whole cluster was in its kernel. */
+  /** Time from agent startup until the whole cluster is programmed in the kernel. */
   readonly joinSeconds: number;
-  /** Megabytes after the span: all that is resident, that without pages of files, and the most since the start. */
+  /** RSS, anonymous RSS and peak RSS after the idle period, in MB. */
   readonly resident: number;
   readonly own: number;
   readonly peak: number;
-  /** During the span: per cent of one core, and bytes of gossip sent in a second. */
+  /** CPU usage (percent of one core) and gossip bytes sent per second during the idle period. */
   readonly processor: number;
   readonly sent: number;
-  /** From the sending of each change until it is in the kernel, milliseconds. */
+  /** Milliseconds from sending each change until the kernel is updated. */
   readonly delays: readonly number[];
 }
 
 const GUEST = { id: "guest-000000000001", address: ADDRESS };
 const API = { address: "127.0.0.1", port: 62_080 };
 const JOIN_LIMIT_MS = 600_000;
-/** The other ends of the tunnel answer pings, or the agent would be busy finding out why not. */
+/** Answers pings to the remote tunnel endpoints. Otherwise the agent would spend CPU time diagnosing them. */
 const ECHO = `table ip peers { chain echo { type nat hook output priority -100
   ip daddr ${TUNNEL_ENDS} icmp type echo-request dnat to ${ADDRESS}; }; }`;
 
@@ -68,8 +70,9 @@ async function startAgent(): Promise<number[]> {
     l4lb: runs === "vips" ? "nftables" : "off",
   });
   while (!(await isWhole())) {
-    if (agent.exitCode !== null) throw new Error("the agent ended: its message is above");
-    if (performance.now() - startedAt > JOIN_LIMIT_MS) throw new Error(`not whole: ${JSON.stringify(agentStatus())}`);
+    if (agent.exitCode !== null) throw new Error("the agent exited; see its output above");
+    if (performance.now() - startedAt > JOIN_LIMIT_MS)
+      throw new Error(`initial sync timed out: ${JSON.stringify(agentStatus())}`);
     await Bun.sleep(250);
   }
   joinSeconds = (performance.now() - startedAt) / 1000;

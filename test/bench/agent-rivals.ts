@@ -10,8 +10,10 @@ import { addUplink, DIRECTORY } from "./lone-agent.ts";
 
 const ETCD = "http://127.0.0.1:2379";
 
-/** Starts what a host would run instead of the agent, in the cluster of agent-cluster.ts: flanneld with a lease for
- *  each node, and CoreDNS with the records of all tasks. Gives their process ids; etcd would be on other hosts. */
+/**
+ * Starts the reference stack for the cluster in agent-cluster.ts: flanneld with a lease for each node, and CoreDNS with
+ * every task's records. Returns their PIDs. etcd is excluded because it would run on other hosts.
+ */
 export async function startRivals(nodes: number): Promise<number[]> {
   addUplink();
   mkdirSync(DIRECTORY);

@@ -7,22 +7,24 @@ import { buildGoProgram, COREDNS, FLANNELD } from "./go-programs.ts";
 import { Host } from "./host.ts";
 import { type Benchmark, type Measurement, type Sample, summarise } from "./measurement.ts";
 
-/** One run has one comparison of the whole overlay with the kernel in it. */
+/** Long enough to include one full reconciliation of the overlay. */
 const RUN: Request = { seconds: 30 };
-/** Until the runtime has compiled what an idle agent does. */
+/** Warm-up time for the JIT to compile the agent's idle code paths. */
 const REST: Request = { seconds: 60 };
 
 type Figure = Exclude<keyof Reply, "delays">;
 
-/** What a real agent takes among 1,000 nodes with 10,000 tasks while nothing happens: with the overlay alone, and with
- *  names beside flanneld and CoreDNS. */
+/**
+ * Measures an idle agent's resource usage with 1,000 nodes and 10,000 tasks: first with only the overlay, then with
+ * DNS, compared with flanneld and CoreDNS.
+ */
 export const AGENT: Benchmark = {
   name: "agent",
   runs: 3,
   whyNot,
   async run(runs) {
     const noRivals = missingOf("etcd") ?? (await buildGoProgram(FLANNELD)) ?? (await buildGoProgram(COREDNS));
-    if (noRivals !== undefined) console.log(`flanneld and CoreDNS aren't measured: ${noRivals}`);
+    if (noRivals !== undefined) console.log(`skipping flanneld and CoreDNS: ${noRivals}`);
     const sides: Spec["runs"][] = noRivals === undefined ? ["overlay", "names", "rivals"] : ["overlay", "names"];
     const [overlay = [], names = [], rivals] = await measure(1000, sides, new Array(runs).fill(RUN));
     const beside = (name: string, unit: string, figure: Figure): Measurement => {
@@ -32,24 +34,24 @@ export const AGENT: Benchmark = {
         : { ...line, reference: "flanneld and CoreDNS", theirs: sampleOf(rivals, figure) };
     };
     return [
-      { name: "overlay alone: resident", unit: "MB", ours: sampleOf(overlay, "resident"), budget: { most: 80 } },
-      { name: "the same without pages of files", unit: "MB", ours: sampleOf(overlay, "own") },
+      { name: "Overlay only: RSS", unit: "MB", ours: sampleOf(overlay, "resident"), budget: { most: 80 } },
+      { name: "Overlay only: anonymous RSS", unit: "MB", ours: sampleOf(overlay, "own") },
       {
-        name: "overlay alone: idle, of a core",
+        name: "Overlay only: idle CPU",
         unit: "%",
         ours: sampleOf(overlay, "processor"),
         budget: { most: 0.5 },
       },
-      beside("with names: resident", "MB", "resident"),
-      beside("the same without pages of files", "MB", "own"),
-      beside("the same at most, since the start", "MB", "peak"),
-      beside("with names: idle, of a core", "%", "processor"),
-      { name: "with names: first start until all is there", unit: "s", ours: sampleOf(names, "joinSeconds") },
+      beside("Overlay and DNS: RSS", "MB", "resident"),
+      beside("Overlay and DNS: anonymous RSS", "MB", "own"),
+      beside("Overlay and DNS: peak RSS", "MB", "peak"),
+      beside("Overlay and DNS: idle CPU", "%", "processor"),
+      { name: "Overlay and DNS: initial sync", unit: "s", ours: sampleOf(names, "joinSeconds") },
     ];
   },
 };
 
-/** A real agent among 10,000 nodes with 100,000 tasks and 10,000 virtual IPs. */
+/** Measures a real agent in a cluster of 10,000 nodes, 100,000 tasks and 10,000 virtual IPs. */
 export const SCALE: Benchmark = {
   name: "scale",
   runs: 100,
@@ -58,23 +60,23 @@ export const SCALE: Benchmark = {
     const [replies = []] = await measure(10_000, ["vips"], [{ ...RUN, changes }]);
     const delays = replies.flatMap((reply) => reply.delays);
     return [
-      { name: "first start until all is there", unit: "s", ours: sampleOf(replies, "joinSeconds") },
-      { name: "a changed task, from its datagram to the kernel", ours: summarise(delays) },
-      { name: `the same, worst of ${changes}`, ours: summarise([Math.max(...delays)]) },
-      { name: "resident", unit: "MB", ours: sampleOf(replies, "resident") },
-      { name: "the same at most, since the start", unit: "MB", ours: sampleOf(replies, "peak") },
-      { name: "idle, of a core", unit: "%", ours: sampleOf(replies, "processor") },
-      { name: "idle, gossip sent", unit: "B/s", ours: sampleOf(replies, "sent") },
+      { name: "Initial sync", unit: "s", ours: sampleOf(replies, "joinSeconds") },
+      { name: "Task update to kernel, median", ours: summarise(delays) },
+      { name: `Task update to kernel, worst of ${changes}`, ours: summarise([Math.max(...delays)]) },
+      { name: "RSS", unit: "MB", ours: sampleOf(replies, "resident") },
+      { name: "Peak RSS", unit: "MB", ours: sampleOf(replies, "peak") },
+      { name: "Idle CPU", unit: "%", ours: sampleOf(replies, "processor") },
+      { name: "Idle gossip traffic sent", unit: "B/s", ours: sampleOf(replies, "sent") },
     ];
   },
 };
 
 function whyNot(): string | undefined {
   if (process.getuid?.() !== 0) return "needs root";
-  return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing: make build";
+  return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing; run make build";
 }
 
-/** The replies of each side. They start one after the other, and are idle together. */
+/** Starts the hosts sequentially, measures them concurrently and returns each host's replies. */
 async function measure(
   nodes: number,
   sides: readonly Spec["runs"][],

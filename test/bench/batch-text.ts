@@ -1,16 +1,15 @@
 import type { LinkSpec, Operation } from "../../kernel/kernel.ts";
 import { formatIp, formatPrefix } from "../../lib/address.ts";
 
-/** The lines that do the same with the reference tools' batch modes. */
+/** Input for the batch modes of `ip` and `bridge`. */
 export interface BatchText {
   readonly ip: string;
-  /** For `ip -6 -batch`: a rule's family can't be said within the text. */
+  /** Input for `ip -6 -batch`, because a batch line cannot select a rule's address family. */
   readonly ip6: string;
   readonly bridge: string;
 }
 
-/** Operations as text for the reference tools. Throws on those that the overlay's first synchronisation doesn't
- *  have. */
+/** Converts operations to iproute2 commands. Throws on operations that the overlay's initial sync does not use. */
 export function batchText(operations: readonly Operation[]): BatchText {
   const ip: string[] = [];
   const ip6: string[] = [];

@@ -7,29 +7,26 @@ import { hostSpec, serve, tool } from "./host.ts";
 import { memoryOf, startLoneAgent } from "./lone-agent.ts";
 import type { Step } from "./plugins.ts";
 
-// The side of a CNI benchmark: runs plugins in a host of its own (see host.ts), for containers c0, c1, … which are
-// network namespaces in it.
+// The host process for cni.ts (see host.ts). Runs plugins for the network namespaces c0, c1 and so on.
 
-/** What it is asked to do. */
 export type Request =
   | { readonly do: "cycle" }
-  /** `count` containers attached, at most `width` at a time; then detached in the same way. */
+  /** Attaches and then detaches `count` containers, at most `width` at a time. */
   | { readonly do: "burst"; readonly count: number; readonly width: number };
 
-/** Milliseconds from start to end of all calls of a verb, process creation included. */
+/** Total milliseconds for each CNI command, including process creation. */
 export interface Reply {
   readonly add: number;
   readonly del: number;
-  /** After a burst: bytes that the CNI server holds beside the executable, which it shares with the agent. */
+  /** The CNI server's anonymous RSS after a burst, in bytes. Excludes the executable, which the agent shares. */
   readonly held?: number;
 }
 
-/** What it is started with. */
 export interface Spec {
-  /** Where the plugins find each other (CNI_PATH). */
+  /** The value of CNI_PATH. */
   readonly path: string;
   readonly steps: readonly Step[];
-  /** The executable whose agent runs meanwhile. */
+  /** If set, this executable runs as the agent during the benchmark. */
   readonly agent?: string;
 }
 
@@ -60,13 +57,13 @@ function environmentOf(verb: string, container: string, netns: string): Record<s
   };
 }
 
-/** What a plugin printed, as JSON; undefined when nothing. Throws when it failed. */
+/** Parses a plugin's JSON output, if any. Throws if the plugin failed. */
 function resultOf(step: Step, verb: string, exitCode: number | null, stdout: string, stderr: string): unknown {
-  if (exitCode !== 0) throw new Error(`${step.plugin} ${verb} ended with ${exitCode}: ${stdout}${stderr}`);
+  if (exitCode !== 0) throw new Error(`${step.plugin} ${verb} exited with status ${exitCode}: ${stdout}${stderr}`);
   return stdout === "" ? undefined : JSON.parse(stdout);
 }
 
-/** ADD of every step in order, DEL in reverse, as a runtime calls a chain. */
+/** Calls the chain as a runtime does: ADD in order, then DEL in reverse order. */
 function cycle(): Reply {
   const container = `bench-${++containers}`;
   let prevResult: unknown;
@@ -89,7 +86,7 @@ function cycle(): Reply {
   return { add, del };
 }
 
-/** All steps of one verb for one container, without blocking the others. */
+/** Runs the chain asynchronously for one command and one container. */
 async function callAll(verb: string, container: string, netns: string): Promise<void> {
   let prevResult: unknown;
   for (const step of verb === "ADD" ? steps : steps.toReversed()) {
@@ -102,7 +99,7 @@ async function callAll(verb: string, container: string, netns: string): Promise<
   }
 }
 
-/** Milliseconds for one verb over containers 0 … count − 1, at most `width` at a time. */
+/** Runs a command for `count` containers, at most `width` at a time. Returns the elapsed milliseconds. */
 async function sweep(verb: string, count: number, width: number): Promise<number> {
   const start = Bun.nanoseconds();
   let next = 0;
@@ -113,7 +110,6 @@ async function sweep(verb: string, count: number, width: number): Promise<number
   return (Bun.nanoseconds() - start) / 1e6;
 }
 
-/** Container namespaces c0 … c(count − 1). */
 function ensureNamespaces(count: number): void {
   for (; namespaces < count; namespaces++) tool(["ip", "netns", "add", `c${namespaces}`]);
 }

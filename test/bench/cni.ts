@@ -8,7 +8,7 @@ import { type Benchmark, type Measurement, summarise } from "./measurement.ts";
 import { inTurn } from "./paired.ts";
 import { chainOf, type NetworkOptions, OURS, REFERENCE } from "./plugins.ts";
 
-/** By verb: what its line is called, and its budget as a ratio, which holds where an agent runs. */
+/** The row label and budget ratio for each CNI command. The budget applies only with a running agent. */
 type Lines = Readonly<Record<"add" | "del", readonly [name: string, ratio: number]>>;
 
 /** ADD and DEL of one container without masquerade. */
@@ -35,7 +35,7 @@ export const CHAIN: Benchmark = {
     }),
 };
 
-/** Many containers at once. */
+/** Concurrent ADD and DEL of many containers. */
 export const BURST: Benchmark = {
   name: "cni-burst",
   runs: 5,
@@ -50,7 +50,7 @@ export const BURST: Benchmark = {
 function whyNot(): string | undefined {
   if (process.getuid?.() !== 0) return "needs root";
   if (!existsSync(join(REFERENCE, "portmap"))) return `${REFERENCE} is missing: install containernetworking-plugins`;
-  if (!existsSync(OURS)) return `${OURS} is missing: make build`;
+  if (!existsSync(OURS)) return `${OURS} is missing; run make build`;
   return undefined;
 }
 
@@ -68,12 +68,12 @@ async function compare(options: NetworkOptions, request: Request, runs: number, 
       const theirs = sample(others);
       return [
         { name, reference, ours: sample(served), theirs, budget: { ratio } },
-        { name: "the same without an agent", reference, ours: sample(alone), theirs },
+        { name: `${name}, no agent`, reference, ours: sample(alone), theirs },
       ];
     });
     const held = served.flatMap((reply) => (reply.held === undefined ? [] : reply.held / 1e6));
     if (held.length === 0) return times;
-    return [...times, { name: "own memory of the CNI server after that", unit: "MB", ours: summarise(held) }];
+    return [...times, { name: "CNI server anonymous RSS after the burst", unit: "MB", ours: summarise(held) }];
   } finally {
     await Promise.all(hosts.map((host) => host.close()));
   }

@@ -5,7 +5,7 @@ import { ask } from "./dns-tools.ts";
 import { type Measurement, summarise } from "./measurement.ts";
 import { paired } from "./paired.ts";
 
-/** Has a directory of its own for as long as the work lasts, and ends the servers that it keeps. */
+/** Runs `work` with a temporary directory, then kills the servers that it registered with `keep`. */
 export async function withServers<T>(
   work: (directory: string, keep: <S extends Bun.Subprocess>(server: S) => S) => Promise<T>,
 ): Promise<T> {
@@ -18,7 +18,7 @@ export async function withServers<T>(
     });
   } finally {
     for (const server of servers) {
-      // Nothing of theirs is kept, and some take seconds to tidy up a million names.
+      // The servers have no state to save, and some take seconds to free a million records.
       server.kill("SIGKILL");
       await server.exited;
     }
@@ -26,14 +26,16 @@ export async function withServers<T>(
   }
 }
 
-/** A server that is asked: its port of 127.0.0.1 and its process. */
+/** A server under test, listening on 127.0.0.1. */
 export interface Asked {
   readonly port: number;
   readonly pid: number;
 }
 
-/** Asks ours and the reference in turn. Two figures: time for 1000 queries as the client sees it, which includes its
- *  own, and time of the processor that the server took for them. */
+/**
+ * Queries dcos-net and the reference alternately. Reports the elapsed time, which includes client overhead, and the
+ * server's CPU time per 1,000 queries.
+ */
 export async function measureBeside(
   runs: number,
   queries: string,
@@ -47,7 +49,7 @@ export async function measureBeside(
     () => ask(queries, theirs.port, theirs.pid),
   );
   return (["elapsed", "processor"] as const).map((figure) => ({
-    name: figure === "elapsed" ? `dns: 1000 ${what}` : `dns: processor of 1000 ${what}`,
+    name: `DNS ${figure === "elapsed" ? "time" : "CPU time"} per 1,000 ${what}`,
     reference: theirs.reference,
     ours: summarise(taken.ours.map((run) => run[figure])),
     theirs: summarise(taken.theirs.map((run) => run[figure])),
@@ -55,7 +57,7 @@ export async function measureBeside(
   }));
 }
 
-/** Which of these programs are missing, as a reason why a benchmark can't run; undefined when none is. */
+/** Returns a skip reason if any of these programs is not installed. */
 export function missingOf(...programs: readonly string[]): string | undefined {
   const missing = programs.filter((program) => Bun.which(program) === null);
   return missing.length === 0 ? undefined : `${missing.join(" and ")} missing`;

@@ -3,13 +3,14 @@ import { startKnot, startUnboundForward } from "./dns-programs.ts";
 import { startOurs, writeQueries } from "./dns-tools.ts";
 import type { Benchmark, Measurement } from "./measurement.ts";
 
-/** Names that are asked for. */
 const NAMES = 1000;
 const KNOT_PORT = 25_363;
 const UNBOUND_PORT = 25_364;
 
-/** Names that others answer for and that are kept: one worker beside unbound with one thread. Both ask the same knotd,
- *  as often as records of an hour need it, which is once. */
+/**
+ * Compares cached responses from one worker with single-threaded Unbound. Both forward to the same Knot server. The TTL
+ * is one hour, so each name is fetched only once.
+ */
 export const DNS_FORWARD: Benchmark = {
   name: "dns-forward",
   runs: 5,
@@ -25,6 +26,6 @@ function measure(runs: number): Promise<Measurement[]> {
     const { server, port } = await startOurs(0, KNOT_PORT);
     const ours = { port, pid: keep(server).pid };
     const theirs = { port: UNBOUND_PORT, pid, reference: "unbound, one thread" };
-    return await measureBeside(runs, queries, ours, theirs, "kept answers");
+    return await measureBeside(runs, queries, ours, theirs, "cached queries");
   });
 }

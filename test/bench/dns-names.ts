@@ -1,4 +1,4 @@
-/** Zone of the names that DNS servers are compared with: as long as those of tasks. */
+/** The benchmark zone. Its names are as long as real task names. */
 export const BENCH_ZONE = "dcos.thisdcos.directory";
 
 export function benchName(index: number): string {

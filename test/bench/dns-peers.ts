@@ -12,23 +12,25 @@ import { type Compared, summarise } from "./measurement.ts";
 import { inTurn, paired } from "./paired.ts";
 import { HEAD, lineOf, writeResults } from "./report.ts";
 
-// Names from one worker beside the servers of others with one thread each: bun test/bench/dns-peers.ts [--runs N]
-// [NAMES...] For each number of local names: time and processor of 1000 queries, all servers in turn; what half and 99
-// of 100 askers wait, ours and each other in turn, both asked half as often as the slower of the two can answer;
-// resident memory after that. Then the same of answers of others that are kept, without the waits. Leaves
-// bench-results/dns-peers.json. A server that takes too long to load its names is left out with a line that says so,
-// and so is CoreDNS where it can't be built. Exit status: 0 when all was measured, 1 when a program is missing.
+// Compares one DNS worker with other single-threaded DNS servers.
+// Usage: bun test/bench/dns-peers.ts [--runs N] [NAMES...]
+// For each zone size, measures elapsed and CPU time per 1,000 queries, then p50 and p99 latency at half the slower
+// server's maximum rate, then RSS. Repeats all but the latency measurement for cached responses. Writes
+// bench-results/dns-peers.json. Reports and skips servers that load too slowly, and CoreDNS if its build fails.
+// Exit status: 0 on success, 1 if a program is missing.
 
 const SIZES: readonly number[] = [1000, 1_000_000];
-/** Names that are kept, whose records live for an hour. */
+/** The records for the cache benchmark. */
 const KEPT = { names: 1000, ttl: 3600 };
 const LOAD_LIMIT_MS = 60_000;
-/** Length of each run that is asked at half of the rate. */
+/** Duration of each latency run. */
 const WAIT_SECONDS = 1;
-/** The default buffer of a socket, 208 KiB, holds 194 of these queries: a server that rests for a moment loses none,
- *  and the client never waits for one that is lost. */
+/**
+ * The default socket buffer (208 KiB) holds 194 of these queries. With fewer in flight, a server that pauses drops
+ * nothing, so the client never waits for a timeout.
+ */
 const LOAD: Load = { seconds: 1, sockets: 8, inFlight: 160 };
-/** What we want to answer 1.2 times as much as. */
+/** The budget is 1.2 times the throughput of these servers. */
 const RIVALS = { local: "knotd", kept: "unbound" };
 const BUDGET = { ratio: 0.83 };
 const MEMORY = { names: 1_000_000, budget: { ratio: 1.5 } };
@@ -39,19 +41,18 @@ interface Peer extends Asked {
   readonly name: string;
 }
 
-/** What the askers of one run waited at most, microseconds. */
+/** The p50 and p99 latency of one run, in microseconds. */
 interface Waits {
   readonly half: number;
   readonly most: number;
 }
 
-/** A program that can be started, and how. */
 interface Candidate {
   readonly name: string;
   readonly start: (directory: string, port: number) => Bun.Subprocess;
 }
 
-/** The candidates that have loaded their names in time. */
+/** Starts the candidates and returns those that load their records in time. */
 async function startPeers(
   directory: string,
   keep: Keep,
@@ -68,17 +69,17 @@ async function startPeers(
     if (await isReady(server, port, names, LOAD_LIMIT_MS)) peers.push({ name, port, pid: server.pid });
     else {
       server.kill("SIGKILL");
-      console.log(`dns ${what}, ${name}: not measured, its names took more than ${LOAD_LIMIT_MS / 1000} s to load`);
+      console.log(`skipping ${name} (${what}): loading the records took more than ${LOAD_LIMIT_MS / 1000} s`);
     }
   }
   return peers;
 }
 
 function sizeText(names: number): string {
-  return names >= 1_000_000 ? `${names / 1_000_000} M` : `${names / 1000} k`;
+  return `${names.toLocaleString("en-US")} records`;
 }
 
-/** What was measured of ours and of another, in the same order. */
+/** Results for dcos-net and a reference server, in run order. */
 interface Pair<T> {
   readonly ours: readonly T[];
   readonly theirs: readonly T[];
@@ -86,7 +87,7 @@ interface Pair<T> {
 
 const NOTHING = { ours: [], theirs: [] };
 
-/** A line of the report from the same figure of both. */
+/** Builds a report row that compares one metric. */
 function line<T>(reference: string, name: string, unit: string, pair: Pair<T>, figure: (taken: T) => number): Compared {
   const [ours, theirs] = [summarise(pair.ours.map(figure)), summarise(pair.theirs.map(figure))];
   return { name, reference, unit, ours, theirs };
@@ -100,24 +101,24 @@ function speedLines(
 ): [elapsed: Compared, processor: Compared] {
   const budget = peer === rival ? { budget: BUDGET } : {};
   return [
-    { ...line(peer, `${title}: 1000 queries`, "ms", pair, (run) => run.elapsed), ...budget },
-    { ...line(peer, `${title}: processor of 1000`, "ms", pair, (run) => run.processor), ...budget },
+    { ...line(peer, `${title}: time per 1,000 queries`, "ms", pair, (run) => run.elapsed), ...budget },
+    { ...line(peer, `${title}: CPU time per 1,000 queries`, "ms", pair, (run) => run.processor), ...budget },
   ];
 }
 
 function waitLines(title: string, peer: string, pair: Pair<Waits>): Compared[] {
   return [
-    line(peer, `${title}: wait of 50 %`, "µs", pair, ({ half }) => half),
-    line(peer, `${title}: wait of 99 %`, "µs", pair, ({ most }) => most),
+    line(peer, `${title}: p50 latency`, "µs", pair, ({ half }) => half),
+    line(peer, `${title}: p99 latency`, "µs", pair, ({ most }) => most),
   ];
 }
 
 function memoryLine(title: string, peer: string, ours: Asked, theirs: Asked): Compared {
   const pair = { ours: [residentMb(ours.pid)], theirs: [residentMb(theirs.pid)] };
-  return line(peer, `${title}: memory`, "MB", pair, (megabytes) => megabytes);
+  return line(peer, `${title}: RSS`, "MB", pair, (megabytes) => megabytes);
 }
 
-/** Local names, so many. */
+/** Measures authoritative responses from a zone with `names` records. */
 function measureLocal(names: number, runs: number): Promise<Compared[]> {
   return withServers(async (directory, keep) => {
     const queries = writeQueries(directory, names);
@@ -131,7 +132,7 @@ function measureLocal(names: number, runs: number): Promise<Compared[]> {
     const speeds = await speedsOf(queries, ours, peers, runs);
     const lines: Compared[] = [];
     for (const [index, peer] of peers.entries()) {
-      const title = `dns ${sizeText(names)}, ${peer.name}`;
+      const title = `${sizeText(names)} vs. ${peer.name}`;
       const speed = speedLines(title, peer.name, RIVALS.local, speeds[index] ?? NOTHING);
       const rate = halfOfSlower(speed[0]);
       const take = async (side: Asked): Promise<Waits> => {
@@ -151,7 +152,7 @@ function measureLocal(names: number, runs: number): Promise<Compared[]> {
   });
 }
 
-/** Answers of others, which are kept. All ask the same knotd, as often as records of an hour need it, which is once. */
+/** Measures cached responses. Each server fetches each name once from the same Knot server. */
 function measureKept(runs: number): Promise<Compared[]> {
   return withServers(async (directory, keep) => {
     const queries = writeQueries(directory, KEPT.names);
@@ -163,10 +164,10 @@ function measureKept(runs: number): Promise<Compared[]> {
     const candidates = installed().flatMap(({ name, forward }) =>
       forward === undefined ? [] : [{ name, start: (own: string, port: number) => forward(own, port, upstreamPort) }],
     );
-    const peers = await startPeers(directory, keep, KEPT.names, "kept", candidates);
+    const peers = await startPeers(directory, keep, KEPT.names, "cache", candidates);
     const speeds = await speedsOf(queries, ours, peers, runs);
     return peers.flatMap((peer, index) => {
-      const title = `dns kept, ${peer.name}`;
+      const title = `Cache vs. ${peer.name}`;
       const speed = speedLines(title, peer.name, RIVALS.kept, speeds[index] ?? NOTHING);
       return [...speed, memoryLine(title, peer.name, ours, peer)];
     });
@@ -177,14 +178,14 @@ function installed(): readonly Program[] {
   return PROGRAMS.filter(({ command }) => missingOf(command) === undefined);
 }
 
-/** Asks all servers in turn. Gives ours beside each peer, in their order. */
+/** Measures the servers alternately. Returns one comparison per peer, in order. */
 async function speedsOf(queries: string, ours: Asked, peers: readonly Peer[], runs: number): Promise<Pair<Run>[]> {
   const sides = [ours, ...peers].map((side) => () => ask(queries, side.port, side.pid, LOAD));
   const [ourRuns = [], ...theirRuns] = await inTurn(runs, sides);
   return theirRuns.map((theirs) => ({ ours: ourRuns, theirs }));
 }
 
-/** Half of the queries a second that the slower of the two answers. */
+/** Returns half the slower server's throughput, in queries per second. */
 function halfOfSlower({ ours, theirs }: Compared): number {
   return Math.floor(1e6 / Math.max(ours.median, theirs.median) / 2);
 }
@@ -201,14 +202,14 @@ if (![runs, ...sizes].every((number) => Number.isInteger(number) && number > 0))
 }
 const client = missingOf("dnsperf");
 if (client !== undefined) {
-  console.error(`dns-peers can't be measured here: ${client}`);
+  console.error(`cannot run dns-peers: ${client}`);
   process.exit(1);
 }
 const noCoreDns = await buildGoProgram(COREDNS);
-if (noCoreDns !== undefined) console.log(`CoreDNS isn't measured: ${noCoreDns}`);
+if (noCoreDns !== undefined) console.log(`skipping CoreDNS: ${noCoreDns}`);
 const missing = missingOf(...PROGRAMS.map(({ command }) => command).filter((command) => command !== COREDNS.path));
 if (missing !== undefined) {
-  console.log(`not all of dns-peers can be measured here: ${missing}`);
+  console.log(`skipping part of dns-peers: ${missing}`);
   process.exitCode = 1;
 }
 console.log(HEAD);

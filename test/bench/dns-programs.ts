@@ -4,15 +4,14 @@ import { unboundConfiguration } from "../support/unbound.ts";
 import { BENCH_ZONE, benchAddress, benchName } from "./dns-names.ts";
 import { COREDNS } from "./go-programs.ts";
 
-/** A server of others that answers with one thread. It is started on a port of 127.0.0.1 and keeps its files in the
- *  directory, which is its own. */
+/** A single-threaded reference DNS server. It listens on 127.0.0.1 and stores its files in a private directory. */
 export interface Program {
   readonly name: string;
-  /** Its file, or the name of that. */
+  /** The executable's path or name. */
   readonly command: string;
-  /** Starts it with the zone of the benchmarks, of so many names. */
+  /** Starts an authoritative server for a benchmark zone with `names` records. */
   readonly start: (directory: string, port: number, names: number) => Bun.Subprocess;
-  /** Starts it so that it asks the server on another port, and keeps what that answers. */
+  /** Starts a caching forwarder. */
   readonly forward?: (directory: string, port: number, upstreamPort: number) => Bun.Subprocess;
 }
 
@@ -24,7 +23,7 @@ export const PROGRAMS: readonly Program[] = [
   { name: "coredns", command: COREDNS.path, start: startCoreDnsLocal, forward: startCoreDnsForward },
 ];
 
-/** knotd with the zone of so many names and one UDP worker. */
+/** Starts Knot with one UDP worker and a zone of `names` records. */
 export function startKnot(directory: string, port: number, names: number, ttl = 5): Bun.Subprocess {
   const configuration = `
 server:
@@ -44,13 +43,13 @@ zone:
   return quiet("knotd", "-c", written(directory, "knot.conf", configuration));
 }
 
-/** unbound with one thread, which keeps what the server on the other port answers. */
+/** Starts single-threaded Unbound as a caching forwarder. */
 export function startUnboundForward(directory: string, port: number, upstreamPort: number): Bun.Subprocess {
   const zone = `forward-zone:\n  name: "."\n  forward-addr: 127.0.0.1@${upstreamPort}\n`;
   return startUnbound(directory, port, zone);
 }
 
-/** unbound with one thread, and with what it is to answer at the end of its configuration. */
+/** Starts single-threaded Unbound with `answers` appended to its configuration. */
 function startUnbound(directory: string, port: number, answers: string): Bun.Subprocess {
   const server = "  do-not-query-localhost: no\n  minimal-responses: yes";
   const configuration = unboundConfiguration(directory, port, server, answers);
@@ -62,8 +61,10 @@ function startUnboundLocal(directory: string, port: number, names: number): Bun.
   return startUnbound(directory, port, `server:\n  local-zone: "${BENCH_ZONE}." static\n${data}`);
 }
 
-/** dnsmasq, which has one thread. It looks its option `address` up in a sorted table and loads a million of them in two
- *  seconds; as a hosts file they take it more than a minute. */
+/**
+ * Starts dnsmasq, which is single-threaded. It loads a million `address` options into a sorted table in two seconds,
+ * whereas an equivalent hosts file takes more than a minute.
+ */
 function startDnsmasq(directory: string, port: number, names: number): Bun.Subprocess {
   const addresses = lines(names, (index) => `address=/${benchName(index)}/${benchAddress(index)}`);
   const configuration = `
@@ -80,7 +81,7 @@ ${addresses}`;
   return quiet("dnsmasq", "--keep-in-foreground", "--pid-file=", `--conf-file=${file}`);
 }
 
-/** BIND 9 with one thread. */
+/** Starts BIND 9 with one thread. */
 function startNamed(directory: string, port: number, names: number): Bun.Subprocess {
   const configuration = `
 options {
@@ -112,13 +113,13 @@ function startCoreDnsForward(directory: string, port: number, upstreamPort: numb
   return startCoreDns(directory, port, ".", `cache\n  forward . 127.0.0.1:${upstreamPort}`);
 }
 
-/** CoreDNS, whose goroutines share one thread. */
+/** Starts CoreDNS with all goroutines on one thread. */
 export function startCoreDns(directory: string, port: number, zone: string, plugins: string): Bun.Subprocess {
   const configuration = `${zone}:${port} {\n  bind 127.0.0.1\n  ${plugins}\n}\n`;
   return quiet("env", "GOMAXPROCS=1", COREDNS.path, "-conf", written(directory, "Corefile", configuration));
 }
 
-/** Writes the zone in the format of RFC 1035 section 5. Gives the file's path. */
+/** Writes a zone file (RFC 1035 section 5) and returns its path. */
 function writeZone(directory: string, names: number, ttl: number): string {
   const soa = `${BENCH_ZONE}. 5 SOA ns.spartan. support.mesosphere.com. 1 60 180 86400 1\n`;
   const ns = `${BENCH_ZONE}. 5 NS ns.spartan.\n`;

@@ -3,8 +3,10 @@ import { benchName } from "./dns-names.ts";
 
 const AGAIN_MS = 100;
 
-/** Waits until a server on a port of 127.0.0.1 answers for the last of so many names: true when it does within the
- *  time, false when it doesn't. Throws when the process ends before. */
+/**
+ * Waits until a server on 127.0.0.1 resolves the zone's last name. Returns false on timeout, and throws if the server
+ * exits.
+ */
 export async function isReady(server: Bun.Subprocess, port: number, names: number, limitMs: number): Promise<boolean> {
   let answered = false;
   const socket = await Bun.udpSocket({
@@ -14,7 +16,7 @@ export async function isReady(server: Bun.Subprocess, port: number, names: numbe
         answered ||= (decoded(message).answers?.length ?? 0) > 0;
       },
       error() {
-        // Nobody listens yet: it is asked again.
+        // The server is not listening yet. The loop below retries.
       },
     },
   });
@@ -22,7 +24,7 @@ export async function isReady(server: Bun.Subprocess, port: number, names: numbe
   const end = performance.now() + limitMs;
   try {
     while (!answered && performance.now() < end) {
-      if (server.exitCode !== null) throw new Error(`the server on port ${port} ended with ${server.exitCode}`);
+      if (server.exitCode !== null) throw new Error(`the server on port ${port} exited with status ${server.exitCode}`);
       socket.send(question);
       await Bun.sleep(AGAIN_MS);
     }

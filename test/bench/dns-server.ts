@@ -7,10 +7,11 @@ import { systemClock } from "../../lib/clock.ts";
 import { queryBytes } from "../support/dns.ts";
 import { BENCH_ZONE, benchAddress, benchName } from "./dns-names.ts";
 
-// Serves a zone of so many names with one worker, for the benchmarks of DNS: bun test/bench/dns-server.ts NAMES
-// [UPSTREAM_PORT]. With a port of this machine, it asks there about all other names. Prints its own port, and goes on
-// until it is ended. Told "one" on its standard input, it changes a name and prints the milliseconds until that was
-// answered; told "all", it changes every name, a thousand in each turn of the event loop, and prints how long it took.
+// A single-worker DNS server for benchmarks. Prints its port and runs until killed.
+// Usage: bun test/bench/dns-server.ts NAMES [UPSTREAM_PORT]
+// Serves NAMES records and forwards other queries to UPSTREAM_PORT on loopback. Commands on standard input:
+// - "one" updates one record and prints the milliseconds until a response contains the update.
+// - "all" updates every record, 1,000 per event loop iteration, and prints the elapsed milliseconds.
 
 const names = Number(process.argv[2]);
 const upstreamPort = Number(process.argv[3] ?? 0);
@@ -55,7 +56,7 @@ for await (const line of console) {
   console.log(line === "one" ? await changeOne() : await changeAll());
 }
 
-/** Asks over a socket again and again, as any client might. */
+/** Updates one record and polls over UDP until the new address is served. */
 async function changeOne(): Promise<number> {
   const index = Math.floor(Math.random() * names);
   const wanted = [...ipBytes(parseIp(addressOf(index, turn)))];

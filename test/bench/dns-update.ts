@@ -4,13 +4,14 @@ import { waitOf, waitsOf } from "./dns-waits.ts";
 import { type Benchmark, type Measurement, summarise } from "./measurement.ts";
 
 const NAMES = 1_000_000;
-/** Questions a second while everything is rebuilt: few enough for a client that shares the processors. */
+/** Queries per second during the update. The rate is low because the client shares CPUs with the server. */
 const RATE = 2000;
 const SECONDS = 5;
 
-/** A million names of which all change while they are asked for: how long one changed name takes until it is answered,
- *  and what askers notice of the rest. Beside the same without changes, since a machine with few processors makes
- *  askers wait by itself. */
+/**
+ * Measures how soon one update among a million records is served, and query latency while all records change. The
+ * baseline is the same server without updates, because CPU contention alone adds latency.
+ */
 export const DNS_UPDATE: Benchmark = {
   name: "dns-update",
   runs: 2,
@@ -23,7 +24,7 @@ function measure(runs: number): Promise<Measurement[]> {
     const { server, port, line } = await startOurs(NAMES);
     keep(server);
     const queries = writeQueries(directory, NAMES);
-    // The very longest waits are those of a machine that does something else, with and without changes.
+    // Use p99.9, because the maximum reflects unrelated activity on the machine.
     const waitOfMost = async () => waitOf(await waitsOf(directory, queries, port, RATE, SECONDS), 0.999);
     const visible: number[] = [];
     const quiet: number[] = [];
@@ -37,10 +38,10 @@ function measure(runs: number): Promise<Measurement[]> {
       await line();
     }
     return [
-      { name: "dns: one of 1 M names changed, to its answer", ours: summarise(visible), budget: { most: 5 } },
+      { name: "DNS update delay, one record", ours: summarise(visible), budget: { most: 5 } },
       {
-        name: "dns: wait of 99.9 %, 1 M names changing",
-        reference: "the same server, nothing changes",
+        name: "DNS p99.9 latency while all records change",
+        reference: "the same server without updates",
         ours: summarise(busy),
         theirs: summarise(quiet),
         budget: { most: 5 },

@@ -1,7 +1,9 @@
 import { join } from "node:path";
 
-/** Asks so many questions a second for so many seconds, and gives what each asker waited, milliseconds, shortest first.
- *  The client writes to a file of the directory, since a reader would share the processors with the server. */
+/**
+ * Sends `rate` queries per second and returns the latencies in milliseconds, in ascending order. dnsperf writes to a
+ * file, because reading a pipe would compete with the server for CPU time.
+ */
 export async function waitsOf(
   directory: string,
   queries: string,
@@ -15,14 +17,14 @@ export async function waitsOf(
   const client = Bun.spawn(["dnsperf", ...target, ...load, "-v"], { stdio: ["ignore", Bun.file(path), "ignore"] });
   await client.exited;
   const report = await Bun.file(path).text();
-  // Bun writes over an older file without emptying it.
+  // Bun does not truncate an existing output file.
   await Bun.file(path).delete();
   const waits = Array.from(report.matchAll(/^> NOERROR .* ([\d.]+)$/gm), ([, waited]) => Number(waited) * 1000);
-  if (waits.length < (rate * seconds) / 5) throw new Error(`dnsperf measured too little: ${report.slice(-1000)}`);
+  if (waits.length < (rate * seconds) / 5) throw new Error(`dnsperf completed too few queries: ${report.slice(-1000)}`);
   return Float64Array.from(waits).sort();
 }
 
-/** What such a part of the askers waited at most. */
+/** Returns a quantile (0 to 1) of sorted latencies. */
 export function waitOf(waits: Float64Array, part: number): number {
   return waits[Math.floor(waits.length * part)] ?? Number.NaN;
 }

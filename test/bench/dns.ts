@@ -3,11 +3,10 @@ import { startKnot } from "./dns-programs.ts";
 import { startOurs, writeQueries } from "./dns-tools.ts";
 import type { Benchmark, Measurement } from "./measurement.ts";
 
-/** Names of the zone. */
 const NAMES = 1000;
 const KNOT_PORT = 25_353;
 
-/** Local names from one worker beside knotd with one UDP worker: same zone, same client, in turn. */
+/** Compares authoritative responses with Knot. Both servers use one UDP worker, the same zone and the same client. */
 export const DNS_LOCAL: Benchmark = {
   name: "dns-local",
   runs: 5,
@@ -22,6 +21,6 @@ function measure(runs: number): Promise<Measurement[]> {
     const { server, port } = await startOurs(NAMES);
     const ours = { port, pid: keep(server).pid };
     const theirs = { port: KNOT_PORT, pid, reference: "knotd, one UDP worker" };
-    return await measureBeside(runs, queries, ours, theirs, "queries");
+    return await measureBeside(runs, queries, ours, theirs, "local queries");
   });
 }

@@ -8,13 +8,15 @@ const AT_ONCE = 8;
 const POLL_MS = 1;
 const PROGRAMS = ["containerd", "runc", "busybox", "curl"];
 
-/** Our Docker networks beside those of Docker's own bridge driver, like with like: IPv6 alone costs the engine as much
- *  as everything else of a container. And how soon a new agent answers Docker. */
+/**
+ * Compares dcos-net networks with Docker bridge networks, and measures how soon a restarted agent responds to Docker.
+ * IPv4 and dual stack are compared separately, because IPv6 can double Docker's cost per container.
+ */
 export const DOCKER = benchmark("docker", ON_PATH, () =>
   ON_PATH.release === 0 ? "not installed: dockerd" : undefined,
 );
 
-/** The same with the newer Docker that scripts/install-beside fetches. */
+/** Runs the benchmark with the newer Docker version from scripts/install-beside. */
 export const DOCKER_NEWER = benchmark("docker-newer", NEWER_DOCKER, newerDockerMissing);
 
 function benchmark(name: string, engine: DockerEngine, missing: () => string | undefined): Benchmark {
@@ -29,14 +31,14 @@ function benchmark(name: string, engine: DockerEngine, missing: () => string | u
     run: async (runs) => {
       const node = await DockerNode.start({ engine });
       try {
-        await node.until("the networks are there", async () => (await node.networks()).includes("closed"));
+        await node.until("the networks exist", async () => (await node.networks()).includes("closed"));
         await node.docker("network", "create", "plain");
         await node.docker("network", "create", "--ipv6", "--subnet", "fd99::/64", "plain6");
         const started = await startTimes(node, runs);
         return [
           await compare(node, runs, `IPv4, ${engine.name}`, "closed", "plain"),
           await compare(node, runs, `IPv4+6, ${engine.name}`, "dcos", "plain6"),
-          { name: "agent started, first answer to Docker", ours: summarise(started), budget: { most: 200 } },
+          { name: `Agent startup to first response, ${engine.name}`, ours: summarise(started), budget: { most: 200 } },
         ];
       } finally {
         await node.stop();
@@ -60,7 +62,7 @@ async function compare(node: DockerNode, runs: number, what: string, ours: strin
   };
 }
 
-/** Milliseconds for each container. */
+/** Returns the mean milliseconds per container. */
 async function containerTime(node: DockerNode, network: string): Promise<number> {
   const run = `docker -H unix:///run/docker.sock run --rm --network ${network} ${IMAGE} busybox true`;
   const start = performance.now();

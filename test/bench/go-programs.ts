@@ -4,11 +4,11 @@ import { basename, join } from "node:path";
 const PROGRAMS = join(import.meta.dir, "../../bench-results/programs");
 const LIMIT_MS = 20 * 60_000;
 
-/** A program of others that Debian doesn't package. */
+/** A reference program that Debian does not package. */
 export interface GoProgram {
-  /** With its version. */
+  /** The Go module path and version. */
   readonly module: string;
-  /** Its file, once {@link buildGoProgram} has made it. */
+  /** The executable that {@link buildGoProgram} creates. */
   readonly path: string;
 }
 
@@ -19,12 +19,14 @@ function goProgram(module: string, version: string): GoProgram {
   return { module: `${module}@${version}`, path: join(PROGRAMS, `${basename(module)}-${version}`) };
 }
 
-/** Builds it with this machine's Go, unless it is there already: that takes minutes, and 3 GB of disk until it is
- *  done. Gives the reason when it can't be had. */
+/**
+ * Builds the program with the local Go toolchain unless it is cached. A build takes minutes and 3 GB of temporary disk
+ * space. Returns the reason on failure.
+ */
 export async function buildGoProgram(program: GoProgram): Promise<string | undefined> {
   if (existsSync(program.path)) return undefined;
-  if (Bun.which("go") === null) return "no Go to build it with";
-  console.log(`${program.module} is built, once`);
+  if (Bun.which("go") === null) return "Go is not installed";
+  console.log(`building ${program.module} (first run only)`);
   mkdirSync(PROGRAMS, { recursive: true });
   const directory = mkdtempSync(join(PROGRAMS, "build-"));
   try {
@@ -34,14 +36,14 @@ export async function buildGoProgram(program: GoProgram): Promise<string | undef
   }
 }
 
-/** Everything that Go fetches and makes stays in the directory, and can be removed from there (`-modcacherw`). */
+/** Confines downloads and build output to `directory`. `-modcacherw` makes the module cache removable. */
 async function install({ module, path }: GoProgram, directory: string): Promise<string | undefined> {
   const place = { GOPATH: directory, GOBIN: directory, GOCACHE: join(directory, "cache"), GOTMPDIR: directory };
   const env = { ...process.env, ...place, GOFLAGS: "-modcacherw", GOTOOLCHAIN: "local" };
   const command = ["go", "install", module];
   const go = Bun.spawn(command, { env, timeout: LIMIT_MS, stdio: ["ignore", "ignore", "pipe"] });
   const said = await new Response(go.stderr).text();
-  if ((await go.exited) !== 0) return `go install: ${said.trim().split("\n").at(-1) || "it took too long"}`;
+  if ((await go.exited) !== 0) return `go install: ${said.trim().split("\n").at(-1) || "timed out"}`;
   renameSync(join(directory, basename(module).replace(/@.*/, "")), path);
   return undefined;
 }

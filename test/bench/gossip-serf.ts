@@ -2,10 +2,10 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { linesOf } from "./lines.ts";
 
-// Ours beside Debian's serf, real processes on loopback in a network namespace of their own: bun
-// test/bench/gossip-serf.ts [--inside] [NODES] Times: from the start of the first process until every process counts
-// all; from SIGKILL of one until every other knows it is dead. Bytes: what loopback carried (with heads), idle, for
-// each node and second. Needs root, iproute2 and serf.
+// Compares gossip with Debian's Serf, using real processes on loopback in a private network namespace.
+// Usage: bun test/bench/gossip-serf.ts [--inside] [NODES]
+// Measures the time from the first start to full membership, the time until all nodes detect a SIGKILL, and idle
+// traffic per node including headers. Requires root, iproute2 and serf.
 
 const SERF = "/usr/bin/serf";
 const PROGRAM = join(import.meta.dir, "../support/gossip-node.ts");
@@ -13,7 +13,7 @@ const LIMIT_MS = 60_000;
 const IDLE_S = 20;
 const KILLS = 3;
 
-/** A process of a cluster, and what it knows. */
+/** A cluster process and the members that it considers alive. */
 interface Member {
   readonly name: string;
   readonly process: Bun.Subprocess<"pipe", "pipe", "ignore">;
@@ -21,7 +21,7 @@ interface Member {
 }
 
 type Start = (index: number) => readonly string[];
-/** The members that a line of output tells of, and whether they are alive. */
+/** Parses membership changes from a line of output. */
 type Understand = (line: string) => readonly (readonly [name: string, isAlive: boolean])[];
 
 const nameOf = (index: number): string => `n${index}`;
@@ -99,8 +99,8 @@ async function measure(who: string, nodes: number, command: Start, understand: U
   await Promise.all(members.map((member) => member.process.exited));
   const seconds = (ms: number): string => `${(ms / 1000).toFixed(2)} s`;
   console.log(
-    `${who.padEnd(5)} ${nodes} processes: all know all after ${seconds(joined)} (${(joinBytes / 1000).toFixed(0)} kB); ` +
-      `idle ${idle.toFixed(0)} B/s a node; killed one known to all after ${deaths.map(seconds).join(", ")}`,
+    `${who.padEnd(5)} ${nodes} processes: full membership after ${seconds(joined)} (${(joinBytes / 1000).toFixed(0)} kB); ` +
+      `idle ${idle.toFixed(0)} B/s per node; failure detected by all nodes after ${deaths.map(seconds).join(", ")}`,
   );
 }
 
@@ -114,4 +114,4 @@ if (!inside) {
 Bun.spawnSync(["ip", "link", "set", "lo", "up"]);
 await measure("ours", nodes, oursCommand, oursLine);
 if (existsSync(SERF)) await measure("serf", nodes, serfCommand, serfLine);
-else console.log(`serf can't be measured here: ${SERF} is missing`);
+else console.log(`skipping serf: ${SERF} is missing`);

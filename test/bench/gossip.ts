@@ -1,7 +1,7 @@
 import { parseArgs } from "node:util";
 import { type Host, World } from "../sim/world.ts";
 
-// Figures of the gossip from the simulator, with their seeds:
+// Measures gossip in the seeded simulator:
 //   bun test/bench/gossip.ts [--seed N] [spread | idle | deaths | hour | large] ...
 // Exit status: 0 when every figure is within its budget, 1 otherwise.
 
@@ -18,7 +18,7 @@ let isAllKept = true;
 
 function report(name: string, value: string, budget: string, isKept: boolean): void {
   isAllKept &&= isKept;
-  console.log(`${name.padEnd(58)} ${value.padEnd(34)} ${budget.padEnd(16)} ${isKept ? "kept" : "missed"}`);
+  console.log(`${name.padEnd(58)} ${value.padEnd(34)} ${budget.padEnd(16)} ${isKept ? "met" : "missed"}`);
 }
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(2)} s`;
@@ -29,7 +29,7 @@ function listOf(times: readonly number[]): string {
   return `median ${seconds(sorted[sorted.length >> 1] ?? 0)}, worst ${seconds(sorted.at(-1) ?? 0)}`;
 }
 
-/** A cluster that has found itself through three seeds, in which each node has published its tasks. */
+/** Returns a converged cluster that joined through three seed nodes and has published its tasks. */
 function cluster(seed: number, loss: number, nodes: number, tasks: number): World {
   const world = new World({ seed, loss });
   for (let count = 0; count < nodes; count++) world.addHost();
@@ -41,12 +41,7 @@ function cluster(seed: number, loss: number, nodes: number, tasks: number): Worl
     );
   }
   const took = world.runUntil(() => isWhole(world), 120_000, 50);
-  report(
-    `${nodes} nodes start at once: all have all (seed ${seed})`,
-    seconds(took ?? Number.NaN),
-    "",
-    took !== undefined,
-  );
+  report(`${nodes} nodes: initial convergence (seed ${seed})`, seconds(took ?? Number.NaN), "", took !== undefined);
   world.run(10_000);
   return world;
 }
@@ -80,13 +75,13 @@ function spread(world: World, changes = CHANGES): void {
     all.push(world.now - start);
     world.run(2_000);
   }
-  report(`${changes} changes, 1 % loss: known to 99 %`, listOf(most), "≤ 1 s", Math.max(...most) <= 1_000);
-  report(`${changes} changes, 1 % loss: known to all`, listOf(all), "≤ 3 s", Math.max(...all) <= 3_000);
+  report(`${changes} changes, 1 % loss: propagation to 99 %`, listOf(most), "≤ 1 s", Math.max(...most) <= 1_000);
+  report(`${changes} changes, 1 % loss: propagation to all nodes`, listOf(all), "≤ 3 s", Math.max(...all) <= 3_000);
   const each = `${((sentBy(world) - sentBefore) / changes).toFixed(0)} B in ${seconds((world.now - startedAt) / changes)}`;
-  report("sent by a node for a change, probes included", each, "", true);
+  report("Traffic per node and change, including probes", each, "", true);
 }
 
-/** Bytes that the average node has sent so far. */
+/** Returns the mean number of bytes sent per node. */
 function sentBy({ hosts }: World): number {
   return hosts.reduce((sum, { sentBytes }) => sum + sentBytes, 0) / hosts.length;
 }
@@ -97,8 +92,8 @@ function idle(world: World, spanSeconds = 60): void {
   const rates = world.hosts.map(({ sentBytes }, index) => (sentBytes - (start[index] ?? 0)) / spanSeconds);
   const mean = rates.reduce((sum, rate) => sum + rate, 0) / rates.length;
   const worst = Math.max(...rates);
-  const text = `mean ${mean.toFixed(0)} B/s, most ${worst.toFixed(0)} B/s`;
-  report("idle, sent by a node, with seal, UDP and IP heads", text, "≤ 16 KB/s", worst <= 16_000);
+  const text = `mean ${mean.toFixed(0)} B/s, max ${worst.toFixed(0)} B/s`;
+  report("Idle traffic per node, with encryption and UDP/IP headers", text, "≤ 16 KB/s", worst <= 16_000);
 }
 
 function deaths(world: World): void {
@@ -111,7 +106,7 @@ function deaths(world: World): void {
     all.push(world.runUntil(knowing, 30_000, 20) ?? Number.POSITIVE_INFINITY);
     world.run(2_000);
   }
-  report(`${KILLS} nodes killed one by one: known to all`, listOf(all), "≤ 5 s", Math.max(...all) <= 5_000);
+  report(`${KILLS} sequential failures: detection by all nodes`, listOf(all), "≤ 5 s", Math.max(...all) <= 5_000);
 }
 
 function hour(seed: number): void {
@@ -127,17 +122,17 @@ function hour(seed: number): void {
     suspected = Math.max(suspected, ...world.up().map(({ node }) => node?.self.incarnation ?? 0));
   }
   const took = seconds(performance.now() - start);
-  const text = `${falseDeaths} (${took} of computing)`;
-  report(`an hour, 5 % loss, ${NODES} nodes (seed ${seed}): false deaths`, text, "0", falseDeaths === 0);
-  console.log(`  most suspicions that one node had to answer: ${suspected}; packets: ${world.packets}`);
+  const text = `${falseDeaths} (${took} to simulate)`;
+  report(`1 hour, 5 % loss, ${NODES} nodes (seed ${seed}): false positives`, text, "0", falseDeaths === 0);
+  console.log(`  maximum refutations by one node: ${suspected}; packets: ${world.packets}`);
 }
 
-/** So many nodes that know each other from the start: their snapshots name all of them. */
+/** Measures a large cluster whose nodes start with the full member list, as if restored from snapshots. */
 function large(seed: number): void {
   const start = performance.now();
   const world = new World({ seed, loss: 0.01 });
   for (let count = 0; count < LARGE; count++) world.addHost();
-  // Without seeds: nodes that are handed their members never learn which of them those are, and would seek them.
+  // Configure no seeds. A node with a preloaded member list cannot identify them and would keep trying to join.
   for (const host of world.hosts) world.start(host, []);
   const records = world.hosts.flatMap(({ node }) => node?.self ?? []);
   for (const { node } of world.hosts) for (const record of records) node?.members.set(record, 0);
@@ -156,8 +151,8 @@ function large(seed: number): void {
   const joined = world.runUntil(() => isWhole(world), 60_000, 250);
   const memory = `${(process.memoryUsage.rss() / 1e9).toFixed(1)} GB`;
   const name = `${LARGE} nodes (seed ${seed})`;
-  report(`${name}: death known to all`, seconds(took ?? Number.NaN), "≤ 5 s", (took ?? 9e9) <= 5_000);
-  report(`${name}: a node joins, all equal`, seconds(joined ?? Number.NaN), "", joined !== undefined);
+  report(`${name}: failure detection by all nodes`, seconds(took ?? Number.NaN), "≤ 5 s", (took ?? 9e9) <= 5_000);
+  report(`${name}: convergence after a join`, seconds(joined ?? Number.NaN), "", joined !== undefined);
   console.log(
     `  ${seconds(world.now)} simulated in ${seconds(performance.now() - start)}, ${memory}, ${world.packets} packets`,
   );

@@ -4,7 +4,7 @@ import { EXECUTABLE, eventually } from "../support/lab.ts";
 import { hostSpec, serve } from "./host.ts";
 import { ADDRESS, addressOf, agentStatus, DIRECTORY, discovery, memoryOf, startLoneAgent } from "./lone-agent.ts";
 
-// The other side of test/bench/growth.ts: an agent that starts with so much to read.
+// The host process for growth.ts. Starts an agent with an input of the requested size.
 
 export interface Spec {
   readonly way: keyof typeof WAYS;
@@ -12,9 +12,9 @@ export interface Spec {
 }
 
 export interface Reply {
-  /** From the start until all is in the kernel, milliseconds. */
+  /** Milliseconds from startup until the kernel is fully programmed. */
   readonly took: number;
-  /** Resident at most until then, bytes. */
+  /** Peak RSS during startup, in bytes. */
   readonly peak: number;
 }
 
@@ -28,7 +28,7 @@ const nameOf = (number: number) => `app${Math.floor(number / BACKENDS)}`;
 const hasServices = ({ vips }: AgentStatus) => vips?.services === count / BACKENDS;
 const startMesos = () => new FakeMesos({ id: "S1", hostname: ADDRESS, pidAddress: ADDRESS });
 
-/** Each prepares the input, and gives the settings that lead to it and what shows that it is in force. */
+/** Each scenario prepares its input and returns the agent's settings and a completion check. */
 const WAYS = {
   async "tasks in files"() {
     const tasks = numbers.map((number) => ({
@@ -42,7 +42,7 @@ const WAYS = {
     }
     return { settings: { task_dir: `${DIRECTORY}/tasks` }, isDone: hasServices };
   },
-  "tasks of a Mesos master"() {
+  "tasks from a Mesos master"() {
     const mesos = startMesos();
     mesos.fill(count, (number) => ({
       id: `task.${number}`,
@@ -51,7 +51,7 @@ const WAYS = {
     }));
     return { settings: { mesos_master: mesos.master.url }, isDone: hasServices };
   },
-  "tasks of a Mesos agent"() {
+  "tasks from a Mesos agent"() {
     const mesos = startMesos();
     for (const number of numbers) mesos.launch(`task.${number}`, addressOf(number), discovery(nameOf(number)));
     return { settings: { mesos_agent: mesos.agent.url }, isDone: hasServices };
@@ -73,7 +73,7 @@ await serve<null, Reply>(async () => {
   const start = performance.now();
   const agent = startLoneAgent([EXECUTABLE], settings);
   const ask = async () => {
-    if (agent.exitCode !== null) throw new Error("the agent ended: its message is above");
+    if (agent.exitCode !== null) throw new Error("the agent exited; see its output above");
     return agentStatus();
   };
   await eventually(LIMIT_MS, ask, (status) => status !== undefined && isDone(status));

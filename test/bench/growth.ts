@@ -5,12 +5,12 @@ import { type Benchmark, type Measurement, summarise } from "./measurement.ts";
 
 const USUAL: readonly Spec[] = [
   { way: "tasks in files", count: 200 },
-  { way: "tasks of a Mesos master", count: 200 },
-  { way: "tasks of a Mesos agent", count: 40 },
+  { way: "tasks from a Mesos master", count: 200 },
+  { way: "tasks from a Mesos agent", count: 40 },
   { way: "peers in a nodes file", count: 40 },
 ];
 
-/** Time and memory of an agent's start at 1, 10 and 100 times the usual size of what it reads. */
+/** Measures agent startup time and memory at 1, 10 and 100 times a typical input size. */
 export const GROWTH: Benchmark = {
   name: "growth",
   runs: 3,
@@ -22,9 +22,10 @@ export const GROWTH: Benchmark = {
     )) {
       const replies: Reply[] = [];
       while (replies.length < runs) replies.push(await measure(spec));
+      const input = `${spec.count.toLocaleString("en")} ${spec.way}`;
       lines.push(
-        { name: `${spec.count.toLocaleString("en")} ${spec.way}`, ours: summarise(replies.map(({ took }) => took)) },
-        { name: "the same, resident at most", unit: "MB", ours: summarise(replies.map(({ peak }) => peak / 1e6)) },
+        { name: `${input}: startup time`, ours: summarise(replies.map(({ took }) => took)) },
+        { name: `${input}: peak RSS`, unit: "MB", ours: summarise(replies.map(({ peak }) => peak / 1e6)) },
       );
     }
     return lines;

@@ -1,9 +1,10 @@
 import { linesOf } from "./lines.ts";
 
-/** A process in fresh network and mount namespaces that carries out one side's work and takes the time itself. All that
- *  it makes in them is gone when it ends, however it ends. Needs root.
- *
- *  `main` is a script that calls {@link serve}; `spec` is handed to it. */
+/**
+ * A child process that runs and times a benchmark in new network and mount namespaces. The kernel removes their
+ * contents when the process exits, even after a crash. Requires root.
+ * `main` is a script that calls {@link serve} and reads `spec` with {@link hostSpec}.
+ */
 export class Host<Request, Reply> {
   readonly #child: Bun.Subprocess<"pipe", "pipe", "inherit">;
   readonly #replies: AsyncIterator<string>;
@@ -18,7 +19,7 @@ export class Host<Request, Reply> {
     this.#child.stdin.write(`${JSON.stringify(request)}\n`);
     await this.#child.stdin.flush();
     const { value, done } = await this.#replies.next();
-    if (done) throw new Error("the benchmark's host ended: its message is above");
+    if (done) throw new Error("the benchmark host exited; see its output above");
     return JSON.parse(value) as Reply;
   }
 
@@ -28,14 +29,14 @@ export class Host<Request, Reply> {
   }
 }
 
-/** What the process behind {@link Host} was started with. */
+/** Returns the spec that the parent passed to {@link Host}. */
 export function hostSpec<Spec>(): Spec {
   return JSON.parse(process.argv[2] ?? "") as Spec;
 }
 
-/** Answers the requests of {@link Host}, one at a time, until it closes. */
+/** Handles requests sequentially until the parent closes the {@link Host}. */
 export async function serve<Request, Reply>(answer: (request: Request) => Reply | Promise<Reply>): Promise<void> {
-  // Nothing that the measured programs keep may meet the machine's own.
+  // Isolate the measured programs from the machine's own state.
   for (const directory of ["/run", "/var/lib", "/var/log"]) tool(["mount", "-t", "tmpfs", "bench", directory]);
   tool(["ip", "link", "set", "lo", "up"]);
   for await (const line of linesOf(Bun.stdin.stream())) {
@@ -43,14 +44,14 @@ export async function serve<Request, Reply>(answer: (request: Request) => Reply 
   }
 }
 
-/** Runs a program of the set-up; its failure ends the benchmark. */
+/** Runs a setup command. Throws if it fails. */
 export function tool(command: readonly string[], stdin = ""): void {
   const input = new TextEncoder().encode(stdin);
   const { exitCode, stderr } = Bun.spawnSync([...command], { stdin: input, stdout: "ignore", stderr: "pipe" });
   if (exitCode !== 0) throw new Error(`${command.join(" ")}: ${stderr.toString()}`);
 }
 
-/** Milliseconds that `action` takes. */
+/** Returns the duration of `action` in milliseconds. */
 export function timeOf(action: () => void): number {
   const start = Bun.nanoseconds();
   action();

@@ -12,7 +12,7 @@ const SERVER_PORT = 8900;
 const TURNS = 6;
 
 export interface Spec {
-  /** Where marathon-lb is. */
+  /** The directory that contains marathon-lb. */
   readonly marathonLb?: string;
 }
 
@@ -21,7 +21,7 @@ export type Request =
   | { readonly what: "deploys"; readonly side: "ours" | "marathon-lb"; readonly replaced: number }
   /** Changes one of many applications. */
   | { readonly what: "change"; readonly apps: number; readonly tasks: number; readonly changes: number }
-  /** Requests in a second, through us and through a HAProxy configured by hand. */
+  /** Compares requests per second with a manually configured HAProxy. */
   | { readonly what: "throughput"; readonly seconds: number };
 
 export interface Reply {
@@ -74,7 +74,7 @@ async function deploy(target: DeployTarget, replaced: number, start: () => Promi
   return { delays: deploys.delays, requests: deploys.requests, failures: deploys.failures.length, workers, megabytes };
 }
 
-/** HAProxy's workers of this host, and what they hold. */
+/** Returns the HAProxy worker count and total RSS in this network namespace. */
 function processes(): Pick<Reply, "workers" | "megabytes"> {
   const own = readlinkSync("/proc/self/ns/net");
   const resident = readdirSync("/proc").flatMap((pid) => {
@@ -83,11 +83,11 @@ function processes(): Pick<Reply, "workers" | "megabytes"> {
       const status = readFileSync(`/proc/${pid}/status`, "latin1");
       return status.startsWith("Name:\thaproxy\n") ? Number(/VmRSS:\s+(\d+)/.exec(status)?.[1] ?? 0) : [];
     } catch {
-      // It has ended meanwhile.
+      // The process has exited.
       return [];
     }
   });
-  // One of them is the master.
+  // Do not count the master process as a worker.
   return { workers: resident.length - 1, megabytes: resident.reduce((sum, each) => sum + each, 0) / 1024 };
 }
 
@@ -115,7 +115,7 @@ async function change({ apps, tasks, changes }: Extract<Request, { what: "change
   return { ...NOTHING, delays, megabytes };
 }
 
-/** Servers are a HAProxy that answers by itself, since nothing is faster. */
+/** The backends are static HAProxy responses, to keep their overhead minimal. */
 async function throughput(seconds: number): Promise<Reply> {
   const balancer = new L7Balancer();
   const target = byFacts(balancer);
@@ -143,7 +143,7 @@ async function throughput(seconds: number): Promise<Reply> {
   for (const port of ports) target.tell("web", `web.${port}`, port, "running");
   await balancer.start();
   const rates = { ours: 0, plain: 0 };
-  // In turns, so that what else the machine does hits both.
+  // Alternate, so that background load affects both sides equally.
   for (let turn = 0; turn < 2 * TURNS; turn++) {
     const side = turn % 2 === 0 ? "ours" : "plain";
     rates[side] += rateOf(side === "ours" ? balancer.http : PLAIN_PORT, seconds) / TURNS;

@@ -7,7 +7,7 @@ const FOLDER = "/run/marathon-lb";
 const CONFIG = `${FOLDER}/haproxy.cfg`;
 const MARATHON_PORT = 8080;
 
-/** The constant part of its configuration, without what needs its container's paths. */
+/** The static part of marathon-lb's configuration, without options that depend on paths in its container. */
 const HEAD = `global
   maxconn 5000
   stats socket ${FOLDER}/socket expose-fd listeners
@@ -30,7 +30,7 @@ interface Instance {
   readonly state: TaskState;
 }
 
-/** marathon-lb with a HAProxy of its own, told by a Marathon that we play. Ends with the benchmark's host. */
+/** Runs marathon-lb and its HAProxy against a fake Marathon API for the lifetime of the benchmark host. */
 export class MarathonLb implements DeployTarget {
   readonly http = 80;
   readonly #apps = new Map<string, Map<string, Instance>>();
@@ -52,7 +52,7 @@ export class MarathonLb implements DeployTarget {
     for (const stream of this.#streams) stream.enqueue(bytes);
   }
 
-  /** `folder`: where its program is. */
+  /** Starts marathon_lb.py from the given directory. */
   start(folder: string): void {
     mkdirSync(FOLDER, { recursive: true });
     const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "1", "-subj", "/CN=*"];

@@ -6,24 +6,26 @@ import { type Benchmark, type Measurement, type Sample, summarise } from "./meas
 
 const { MARATHON_LB } = process.env;
 const REPLACED = 100;
-/** marathon-lb takes about a second for each. */
+/** Fewer replacements for marathon-lb, which takes about a second for each. */
 const REPLACED_THERE = 20;
 const FEW = 20;
 const MANY = 2000;
 const TASKS = 10;
 const CHANGES = 30;
 
-/** Balancers of layer 7 while tasks are replaced: ours, and marathon-lb where `MARATHON_LB` names a folder with it
- *  (which needs python3-pycurl, python3-jwt, python3-requests, python3-dateutil and python3-cryptography). */
+/**
+ * Measures the layer 7 load balancer during a rolling deployment. To compare with marathon-lb, set `MARATHON_LB` to its
+ * directory and install python3-pycurl, python3-jwt, python3-requests, python3-dateutil and python3-cryptography.
+ */
 export const L7: Benchmark = {
   name: "l7",
   runs: 1,
   whyNot: () => {
     if (process.getuid?.() !== 0) return "needs root";
-    return existsSync("/usr/sbin/haproxy") ? undefined : "there is no HAProxy";
+    return existsSync("/usr/sbin/haproxy") ? undefined : "HAProxy is not installed";
   },
   run: async () => {
-    if (MARATHON_LB === undefined) console.log("MARATHON_LB names no folder with marathon-lb: ours is measured alone");
+    if (MARATHON_LB === undefined) console.log("skipping marathon-lb: MARATHON_LB is not set");
     const spec: Spec = { ...(MARATHON_LB !== undefined && { marathonLb: MARATHON_LB }) };
     const ours = await ask(spec, { what: "deploys", side: "ours", replaced: REPLACED });
     const theirs =
@@ -34,21 +36,27 @@ export const L7: Benchmark = {
     const many = await ask(spec, { what: "change", apps: MANY, tasks: TASKS, changes: CHANGES });
     const { rates } = await ask(spec, { what: "throughput", seconds: 1 });
     return [
-      beside("new task to its first request, p99", of(ours, 0.99), theirs && of(theirs, 0.99), { most: 100 }),
-      beside("new task to its first request, p50", of(ours, 0.5), theirs && of(theirs, 0.5)),
-      beside("failed of 10,000 requests meanwhile", failed(ours), theirs && failed(theirs), undefined, "requests"),
-      beside("HAProxy in the end", one(ours.workers), theirs && one(theirs.workers), { most: 1 }, "workers"),
+      beside("Task start to first request, p99", of(ours, 0.99), theirs && of(theirs, 0.99), { most: 100 }),
+      beside("Task start to first request, p50", of(ours, 0.5), theirs && of(theirs, 0.5)),
+      beside("Failures per 10,000 requests", failed(ours), theirs && failed(theirs), undefined, "requests"),
+      beside(
+        "HAProxy workers after the deployment",
+        one(ours.workers),
+        theirs && one(theirs.workers),
+        { most: 1 },
+        "workers",
+      ),
       {
-        name: `a change among ${MANY} apps x ${TASKS} tasks, p50`,
+        name: `Update delay, ${MANY} apps × ${TASKS} tasks, p50`,
         reference: `${FEW} apps`,
         budget: { ratio: 1.5 },
         ours: of(many, 0.5),
         theirs: of(few, 0.5),
       },
       {
-        name: "requests through it",
+        name: "Request throughput",
         unit: "/s",
-        reference: "HAProxy by hand",
+        reference: "manually configured HAProxy",
         budget: { atLeast: 0.98 },
         ours: one(rates?.ours ?? 0),
         theirs: one(rates?.plain ?? 0),
@@ -57,7 +65,7 @@ export const L7: Benchmark = {
   },
 };
 
-/** Each in a network of its own, so that nothing of one is there for the next. */
+/** Runs a request in new namespaces, so that no state carries over between measurements. */
 async function ask(spec: Spec, request: Request): Promise<Reply> {
   const host = new Host<Request, Reply>(join(import.meta.dir, "l7-host.ts"), spec);
   try {

@@ -15,8 +15,10 @@ const HELD = 20_000;
 const SUBNET = "10.88.0.0/16";
 const NETWORK = "bench";
 
-/** One address of a network where many are held: ours in process, the store opened anew each time as a plugin does; the
- *  reference as the process that it is. */
+/**
+ * Measures one address allocation in a network with many leases. dcos-net runs in process and reopens the store each
+ * time, as a plugin does. The reference runs as a child process.
+ */
 export const LEASES: Benchmark = {
   name: "leases",
   runs: 50,
@@ -27,7 +29,7 @@ export const LEASES: Benchmark = {
       const { ours, theirs } = await paired(runs, oursIn(fill(directory, "ours")), theirsIn(fill(directory, "theirs")));
       return [
         {
-          name: `one address, ${HELD} held`,
+          name: `Address allocation with ${HELD} leases`,
           reference: "host-local, a process",
           ours: summarise(ours),
           theirs: summarise(theirs),
@@ -40,7 +42,7 @@ export const LEASES: Benchmark = {
   },
 };
 
-/** A data directory with the leases of many containers, as the reference lays them out. */
+/** Creates a data directory filled with leases in the reference plugin's format. */
 function fill(parent: string, name: string): string {
   const dataDir = join(parent, name);
   const network = join(dataDir, NETWORK);
@@ -83,7 +85,7 @@ function theirsIn(dataDir: string): () => number {
           CNI_PATH: REFERENCE,
         },
       });
-      if (exitCode !== 0) throw new Error(`host-local ${verb} ended with ${exitCode}: ${stdout.toString()}`);
+      if (exitCode !== 0) throw new Error(`host-local ${verb} exited with status ${exitCode}: ${stdout.toString()}`);
     };
     const took = timeOf(() => call("ADD"));
     call("DEL");

@@ -1,4 +1,4 @@
-/** The lines of a stream, without their newlines; what follows the last newline is left out. */
+/** Yields a stream's lines without their newlines. Drops an unterminated last line. */
 export async function* linesOf(stream: ReadableStream<Uint8Array>): AsyncGenerator<string, undefined> {
   const decoder = new TextDecoder();
   let rest = "";

@@ -4,7 +4,7 @@ import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { tool } from "./host.ts";
 
-// A real agent, alone in its cluster, in the namespaces of a benchmark's host.
+// Helpers for running a single real agent inside a benchmark host.
 
 export const DIRECTORY = "/run/bench";
 export const ADDRESS = "192.168.77.1";
@@ -17,7 +17,7 @@ export function addUplink(): void {
   tool(["ip", "address", "add", `${ADDRESS}/24`, "dev", "eth0"]);
 }
 
-/** Gives the host its link, and starts the agent with these settings besides. It ends with this process. */
+/** Creates the uplink and starts an agent with these extra settings. The agent is killed when this process exits. */
 export function startLoneAgent(command: readonly string[], settings: object): Bun.Subprocess {
   addUplink();
   mkdirSync(`${DIRECTORY}/state`, { mode: 0o700, recursive: true });
@@ -44,29 +44,29 @@ export function agentStatus() {
   return readStatus(linuxFiles, "/run/dcos-net");
 }
 
-/** Milliseconds from before `change` until the kernel has another rule set. */
+/** Calls `change` and returns the milliseconds until the nftables ruleset changes. */
 export async function timeToKernel({ nftables }: Kernel, change: () => void): Promise<number> {
   const before = nftables.generation();
   const begun = performance.now();
   change();
   while (nftables.generation() === before) {
-    if (performance.now() - begun > KERNEL_LIMIT_MS) throw new Error("a change hasn't come to the kernel");
+    if (performance.now() - begun > KERNEL_LIMIT_MS) throw new Error("timed out waiting for an nftables update");
     await Bun.sleep(0.5);
   }
   return performance.now() - begun;
 }
 
-/** A line of /proc/PID/status, bytes. */
+/** Returns a memory field of /proc/PID/status in bytes. */
 export function memoryOf(pid: number, key: "VmRSS" | "VmHWM" | "RssAnon"): number {
   return Number(new RegExp(`^${key}:\\s+(\\d+) kB`, "m").exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) * 1024;
 }
 
-/** Of the task with this number. */
+/** Returns the IP address for a task number. */
 export function addressOf(number: number): string {
   return `9.${1 + (number >> 16)}.${(number >> 8) & 255}.${number & 255}`;
 }
 
-/** A task with a virtual IP, as Marathon labels it. */
+/** Returns Mesos discovery info with a Marathon-style virtual IP label. */
 export function discovery(name: string) {
   const labels = { labels: [{ key: "VIP_0", value: `/${name}:80` }] };
   return {

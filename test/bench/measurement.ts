@@ -1,4 +1,4 @@
-/** What was measured of one side: milliseconds, or what the measurement's `unit` says. */
+/** Summary statistics for one implementation, in the measurement's `unit`. */
 export interface Sample {
   readonly runs: number;
   readonly median: number;
@@ -7,42 +7,44 @@ export interface Sample {
   readonly smallest: number;
 }
 
-/** A line of the report: ours, and beside it theirs, measured in the same run. */
+/** A report row. `ours` is dcos-net, and `theirs` is the baseline from the same run. */
 export type Measurement = Compared | Alone;
 
 interface Measured {
   readonly name: string;
-  /** Of the samples and the budget; `ms` when absent. */
+  /** The unit of the samples and the budget. Defaults to `ms`. */
   readonly unit?: string;
   readonly ours: Sample;
 }
 
 export interface Compared extends Measured {
-  /** Who `theirs` is. */
+  /** Describes the baseline. */
   readonly reference: string;
   readonly theirs: Sample;
-  /** Absent when the comparison only informs. */
+  /** Omitted for informational comparisons. */
   readonly budget?: Budget;
 }
 
-/** A measurement of something that no other program does. */
+/** A measurement without a baseline. */
 export interface Alone extends Measured {
   readonly theirs?: never;
-  /** Absent when the figure only informs. */
+  /** Omitted for informational measurements. */
   readonly budget?: { readonly most: number };
 }
 
-/** What the median of ours may be: at most so many times theirs, or so much; or, for what is better the more there is
- *  of it, at least so many times theirs. */
+/**
+ * A limit on the dcos-net median: a maximum ratio to the baseline (`ratio`), an absolute maximum (`most`), or a minimum
+ * ratio if higher is better (`atLeast`).
+ */
 export type Budget = { readonly ratio: number } | { readonly most: number } | { readonly atLeast: number };
 
-/** A program of `make bench`. */
+/** A benchmark that `make bench` can run. */
 export interface Benchmark {
-  /** Name on the command line and of the result file. */
+  /** Selects the benchmark on the command line and names its result file. */
   readonly name: string;
-  /** How often each side is measured when the caller doesn't say. */
+  /** The default number of runs per implementation. */
   readonly runs: number;
-  /** Why it can't run here; undefined when it can. */
+  /** Returns the reason if the benchmark cannot run on this machine. */
   readonly whyNot: () => string | undefined;
   readonly run: (runs: number) => Promise<Measurement[]>;
 }
@@ -57,12 +59,12 @@ export function summarise(times: readonly number[]): Sample {
   };
 }
 
-/** How many times theirs ours is; undefined without theirs, or when that is 0. */
+/** Returns the ratio of dcos-net to the baseline, or undefined if the baseline is missing or zero. */
 export function ratioOf({ ours, theirs }: Measurement): number | undefined {
   return theirs === undefined || theirs.median === 0 ? undefined : ours.median / theirs.median;
 }
 
-/** Which part of its budget ours takes: 1 or less is within; undefined without a budget. */
+/** Returns the fraction of the budget used, or undefined without a budget. A value above 1 is a miss. */
 export function shareOf(measurement: Measurement): number | undefined {
   const { budget, ours } = measurement;
   if (budget === undefined) return undefined;

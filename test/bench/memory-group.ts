@@ -3,27 +3,27 @@ import { join } from "node:path";
 import { mounts } from "../../kernel/mounts.ts";
 import { inCgroup } from "../support/in-cgroup.ts";
 
-/** A control group that tells how much of the kernel's memory its processes have asked for, also after their end. */
+/** A cgroup that accounts for the kernel memory allocated by its processes, even after they exit. */
 export interface MemoryGroup {
-  /** The command that runs `command` in the group. */
+  /** Wraps `command` so that it runs in the cgroup. */
   enter(command: readonly string[]): string[];
-  /** Bytes that the kernel holds on behalf of the group. */
+  /** Returns the kernel memory charged to the cgroup. */
   kernelBytes(): number;
-  /** Nothing may run in it any more. */
+  /** Removes the cgroup, which must be empty. */
   close(): void;
 }
 
-/** Why there can't be one here; undefined when there can. */
+/** Returns the reason if this machine cannot create a memory cgroup. */
 export function memoryGroupUnavailable(): string | undefined {
-  return findRoot() === undefined ? "no control groups with the memory controller" : undefined;
+  return findRoot() === undefined ? "the cgroup memory controller is unavailable" : undefined;
 }
 
 let number = 0;
 
-/** Throws where {@link memoryGroupUnavailable} says something. */
+/** Creates a memory cgroup. Throws if {@link memoryGroupUnavailable} returns a reason. */
 export function openMemoryGroup(): MemoryGroup {
   const root = findRoot();
-  if (root === undefined) throw new Error("no control groups with the memory controller");
+  if (root === undefined) throw new Error("the cgroup memory controller is unavailable");
   const path = join(root.path, `dcos-net-bench-${process.pid}-${number++}`);
   mkdirSync(path);
   return {
@@ -38,8 +38,10 @@ interface Root {
   kernelBytes(group: string): number;
 }
 
-/** The kernel's Documentation/admin-guide/cgroup-v1/memory.rst and cgroup-v2.rst (`kernel` in memory.stat is there
- *  since Linux 5.18). */
+/**
+ * See Documentation/admin-guide/cgroup-v1/memory.rst and cgroup-v2.rst in the kernel source. Linux 5.18 added the
+ * `kernel` field to memory.stat.
+ */
 function findRoot(): Root | undefined {
   for (const { path, type } of mounts()) {
     if (type === "cgroup" && existsSync(join(path, "memory.kmem.usage_in_bytes"))) {
@@ -54,6 +56,6 @@ function findRoot(): Root | undefined {
 
 function kernelOf(file: string): number {
   const [, bytes] = /^kernel (\d+)$/m.exec(readFileSync(file, "utf8")) ?? [];
-  if (bytes === undefined) throw new Error(`${file} says nothing of the kernel's memory: it takes Linux 5.18`);
+  if (bytes === undefined) throw new Error(`${file} does not report kernel memory; Linux 5.18 or later is required`);
   return Number(bytes);
 }

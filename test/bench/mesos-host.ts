@@ -6,21 +6,20 @@ import { queryBytes } from "../support/dns.ts";
 import { hostSpec, serve } from "./host.ts";
 import { ADDRESS, addressOf, discovery, startLoneAgent } from "./lone-agent.ts";
 
-/** What the process is started with. */
 export interface Spec {
   readonly executable: string;
-  /** Tasks that run all the time. */
+  /** Number of background tasks. */
   readonly tasks: number;
-  /** Settings that the agent has: where it hears of tasks. */
+  /** The Mesos APIs that the agent uses as task sources. */
   readonly hears: "agent" | "master" | "both";
 }
 
-/** So many tasks that start and end, one after the other. */
+/** The number of tasks to start and stop sequentially. */
 export interface Request {
   readonly changes: number;
 }
 
-/** From Mesos' word until the node answers so, milliseconds. */
+/** Milliseconds from each Mesos state change until DNS or the load balancer reflects it. */
 export interface Reply {
   readonly named: readonly number[];
   readonly balanced: readonly number[];
@@ -28,19 +27,18 @@ export interface Reply {
   readonly unbalanced: readonly number[];
 }
 
-// The other side of test/bench/mesos.ts: a Mesos that tells of tasks, and a real agent that hears it, alone in its
-// cluster.
+// The host process for mesos.ts. Runs a single real agent against a fake Mesos.
 
 const SERVER = "198.51.100.1";
 const LIMIT_MS = 120_000;
-/** As its systemd unit has it (Nice=). */
+/** Matches Nice= in the agent's systemd unit. */
 const AGENT_NICE = "-10";
-/** Of this side: that it looks late would be counted as the agent's doing. */
+/** This process needs a higher priority, because late polling would count as agent latency. */
 const OWN_NICE = -15;
-/** Between the start and the first change. */
+/** Delay between startup and the first change. */
 const REST_MS = 5000;
 const POLL_INTERVAL_MS = 1;
-/** Between two changes, so that none is helped by the one before. */
+/** Delay between changes, so that they are not processed together. */
 const PAUSE_MS = 50;
 
 const { executable, tasks, hears } = hostSpec<Spec>();
@@ -54,7 +52,7 @@ function launch(id: string, number: number): void {
   mesos?.launch(id, addressOf(number), { name: id, ...discovery(id) });
 }
 
-/** Starts the tasks that run all the time, on other nodes where a master tells of those; four share a name. */
+/** Starts the background tasks. If the master is a task source, they run on other nodes, four per name. */
 function keep(): void {
   if (hears === "agent") for (let number = 0; number < tasks; number++) launch(keptName(number), number);
   else {
@@ -82,7 +80,7 @@ async function start(): Promise<void> {
         connect: { hostname: SERVER, port: 53 },
         socket: {
           data: (_, bytes) => answered(packet.decode(bytes).answers?.length ? "there" : "gone"),
-          // Nobody listens yet.
+          // The DNS server is not listening yet.
           error: () => {},
         },
       });
@@ -91,12 +89,12 @@ async function start(): Promise<void> {
     }
   }
   await until("first", "there");
-  // The last of those that run all the time is told of last.
+  // Tasks are reported in order, so the last one marks the end of the sync.
   await until(keptName(tasks - 1), "there");
   await Bun.sleep(REST_MS);
 }
 
-/** Milliseconds until the node's own server says so of a task's name. */
+/** Returns the milliseconds until a task's name appears in or disappears from the node's DNS server. */
 async function until(task: string, state: "there" | "gone"): Promise<number> {
   const query = queryBytes(`${task}.marathon.containerip.dcos.thisdcos.directory`, "A");
   const begun = performance.now();
@@ -108,14 +106,16 @@ async function until(task: string, state: "there" | "gone"): Promise<number> {
     if (said === state) return performance.now() - begun;
     await Bun.sleep(POLL_INTERVAL_MS);
   }
-  throw new Error(`after ${LIMIT_MS} ms the name of ${task} isn't ${state}`);
+  throw new Error(
+    `the DNS record for ${task} was not ${state === "there" ? "added" : "removed"} within ${LIMIT_MS} ms`,
+  );
 }
 
-/** Milliseconds until the kernel has another rule set. */
+/** Returns the milliseconds until the nftables ruleset changes. */
 async function balanced(before: number): Promise<number> {
   const begun = performance.now();
   while (nftables.generation() === before) {
-    if (performance.now() - begun > LIMIT_MS) throw new Error("a virtual IP hasn't come to the kernel");
+    if (performance.now() - begun > LIMIT_MS) throw new Error("timed out waiting for a virtual IP update in nftables");
     await Bun.sleep(POLL_INTERVAL_MS);
   }
   return performance.now() - begun;

@@ -10,13 +10,13 @@ const TASKS = 100;
 const MANY_TASKS = 20_000;
 const BUDGET = { most: 100 };
 
-/** How soon a node follows the tasks of Mesos, whichever of its APIs it hears. */
+/** Measures how quickly a node applies Mesos task changes, for each combination of task sources. */
 export const MESOS: Benchmark = {
   name: "mesos",
   runs: 3,
   whyNot: () => {
     if (process.getuid?.() !== 0) return "needs root";
-    return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing: make build";
+    return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing; run make build";
   },
   run: async (runs) => {
     const all: Measurement[] = [];
@@ -35,10 +35,10 @@ async function measure(hears: Spec["hears"], tasks: number, runs: number): Promi
     while (replies.length < runs) replies.push(await host.ask({ changes: CHANGES }));
     const late = (key: keyof Reply): Sample => summarise(replies.map((reply) => p99(reply[key])));
     return [
-      { name: `${source}: running to DNS answer, p99`, ours: late("named"), budget: BUDGET },
-      { name: `${source}: running to virtual IP in the kernel, p99`, ours: late("balanced"), budget: BUDGET },
-      { name: `${source}: ended to no DNS answer, p99`, ours: late("gone"), budget: BUDGET },
-      { name: `${source}: ended to no backend in the kernel, p99`, ours: late("unbalanced"), budget: BUDGET },
+      { name: `${source}: DNS record added, p99`, ours: late("named"), budget: BUDGET },
+      { name: `${source}: VIP programmed, p99`, ours: late("balanced"), budget: BUDGET },
+      { name: `${source}: DNS record removed, p99`, ours: late("gone"), budget: BUDGET },
+      { name: `${source}: backend removed, p99`, ours: late("unbalanced"), budget: BUDGET },
     ];
   } finally {
     await host.close();

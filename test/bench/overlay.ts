@@ -5,15 +5,14 @@ import type { KernelState, Plan } from "../../overlay/plan.ts";
 import { connectedRoute, planOverlay } from "../../overlay/plan.ts";
 import { type DesiredState, tableOf } from "../../overlay/table.ts";
 
-/** What the overlay benchmarks start from: one node's table in a cluster of `peers` other nodes with both default
- *  overlays. */
+/** One node's desired state in a cluster with both default overlays. */
 export interface OverlayBench {
   readonly cluster: Cluster;
   readonly self: ClusterNode;
   readonly desired: DesiredState;
 }
 
-/** Builds it through the nodes file, as an operator would. */
+/** Builds the fixture from a nodes file with `peers` other nodes. */
 export function overlayBench(peers: number): OverlayBench {
   const cluster = parseNodesFile(nodesFile(peers + 1));
   const self = cluster.nodes[0];
@@ -22,7 +21,6 @@ export function overlayBench(peers: number): OverlayBench {
   return { cluster, self, desired: tableOf({ cluster, self, underlay, ipv6: true }) };
 }
 
-/** Text of a nodes file with this many nodes. */
 export function nodesFile(nodes: number): string {
   const list = Array.from({ length: nodes }, (_, index) => ({
     name: `node-${index}`,
@@ -31,18 +29,18 @@ export function nodesFile(nodes: number): string {
   return JSON.stringify({ nodes: list });
 }
 
-/** The first synchronisation: every operation on an empty kernel, in the order of the plan; sysctls aside. */
+/** Returns the initial sync's operations for an empty kernel, in plan order and without sysctls. */
 export function firstSync({ desired }: OverlayBench): Operation[] {
   const plan = planOverlay(desired, EMPTY);
   return [...plan.links, ...plan.local, ...plan.peers];
 }
 
-/** The plan for a kernel that holds everything: what a quiet pass computes. */
+/** Returns the plan for a kernel that is already in sync. */
 export function quietPlan({ desired }: OverlayBench): Plan {
   return planOverlay(desired, settled(desired));
 }
 
-/** The observation of a kernel that holds everything. */
+/** Returns a kernel state that matches the desired state. */
 export function settled(desired: DesiredState): KernelState {
   const links = [...(desired.vtep === undefined ? [] : [desired.vtep]), ...desired.bridges];
   return {

@@ -7,12 +7,11 @@ import { ANYONE } from "../support/api-state.ts";
 import { PageCluster, type PageClusterSize } from "../support/page-cluster.ts";
 import { linesOf } from "./lines.ts";
 
-// The other side of test/bench/page.ts: a large cluster as facts, served by the real API, in which a hundred tasks
-// change each second.
+// The host process for page.ts. Serves a large synthetic cluster through the real API and changes 100 tasks per second.
 
 export interface Reply {
   readonly port: number;
-  /** Memory of this process after it has collected its garbage. */
+  /** This process's RSS after garbage collection. */
   readonly megabytes: number;
 }
 

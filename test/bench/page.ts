@@ -6,12 +6,12 @@ import { type Benchmark, type Measurement, type Sample, summarise } from "./meas
 import type { Reply } from "./page-host.ts";
 
 const SIZE = { nodes: 1000, tasks: 10_000, vips: 1000 };
-/** How long a page is watched while a hundred tasks change each second, and the time until its memory is compared. */
+/** Total observation time, and the warm-up before the baseline heap size is taken. */
 const WATCHED_MS = 30_000;
 const SETTLED_MS = 10_000;
 const VIEWS = ["now", "nodes", "tasks", "vips"];
 
-/** Notes in the page when it showed something first, and how long its longest work took. */
+/** A browser script that records the time to first content and the longest main-thread task. */
 const OBSERVE = `
   window.seen = { first: undefined, longest: 0 };
   new PerformanceObserver((list) => {
@@ -28,26 +28,26 @@ interface Seen {
 }
 
 interface Run extends Seen {
-  /** By how much the page's and the agent's memory grew while it was watched. */
+  /** Memory growth of the browser page and the agent during the observation. */
   readonly pageMegabytes: number;
   readonly agentMegabytes: number;
 }
 
-/** The network page with ten thousand tasks, in a browser. */
+/** Measures the web UI in a browser with 10,000 tasks. */
 export const PAGE: Benchmark = {
   name: "page",
   runs: 3,
-  whyNot: () => (browserPath() === undefined ? "there is no chromium on PATH" : undefined),
+  whyNot: () => (browserPath() === undefined ? "chromium is not on PATH" : undefined),
   run: async (runs) => {
     const all: Run[] = [];
     while (all.length < runs) all.push(await measure());
     const of = (key: keyof Run): Sample => summarise(all.map((run) => run[key]));
     const size = "1,000 nodes, 10,000 tasks";
     return [
-      { name: `${size}: address to first content`, ours: of("first"), budget: { most: 1000 } },
-      { name: "longest work of the page, 100 changes/s", ours: of("longest"), budget: { most: 100 } },
-      { name: "page's memory, growth in 20 s of that", unit: "MB", ours: of("pageMegabytes"), budget: { most: 1 } },
-      { name: "agent's memory, growth by the page", unit: "MB", ours: of("agentMegabytes"), budget: { most: 5 } },
+      { name: `${size}: time to first content`, ours: of("first"), budget: { most: 1000 } },
+      { name: "Longest main-thread task, 100 changes/s", ours: of("longest"), budget: { most: 100 } },
+      { name: "Browser heap growth in 20 s", unit: "MB", ours: of("pageMegabytes"), budget: { most: 1 } },
+      { name: "Agent RSS growth with the web UI open", unit: "MB", ours: of("agentMegabytes"), budget: { most: 5 } },
     ] satisfies Measurement[];
   },
 };
@@ -64,7 +64,7 @@ async function measure(): Promise<Run> {
   const browser = await openBrowser();
   try {
     await ask();
-    // What the changes alone cost the agent isn't the page's.
+    // Let the agent's memory settle first, so that the cost of task updates is not attributed to the web UI.
     await Bun.sleep(WATCHED_MS);
     const before = await ask();
     const page = await browser.context.newPage();
@@ -87,7 +87,7 @@ async function measure(): Promise<Run> {
   }
 }
 
-/** What a page holds after it has collected its garbage, megabytes. */
+/** Returns the page's heap size after garbage collection, in MB. */
 async function heapOf(page: Page): Promise<number> {
   const session = await page.context().newCDPSession(page);
   await session.send("HeapProfiler.collectGarbage");

@@ -1,6 +1,7 @@
-/** Takes `runs` measurements of each side, given back in the order of the sides. They alternate in random order, so
- *  that whatever else the machine does meets all; the first ones, which fill caches and create what later runs find,
- *  are thrown away. */
+/**
+ * Measures each side `runs` times and returns the results in the order of `sides`. The sides alternate in random order,
+ * so that background load affects them equally. Warm-up runs are discarded.
+ */
 export async function inTurn<T>(runs: number, sides: readonly (() => T | Promise<T>)[]): Promise<T[][]> {
   const takers = sides.map((measure) => ({ measure, taken: [] as T[], turn: 0 }));
   const warmUp = Math.max(1, Math.ceil(runs / 20));
@@ -14,7 +15,7 @@ export async function inTurn<T>(runs: number, sides: readonly (() => T | Promise
   return takers.map(({ taken }) => taken);
 }
 
-/** `inTurn` with two sides. */
+/** Measures dcos-net and one baseline alternately. */
 export async function paired<T>(
   runs: number,
   ours: () => T | Promise<T>,

@@ -6,9 +6,9 @@ import { batchText } from "./batch-text.ts";
 import { hostSpec, serve, timeOf, tool } from "./host.ts";
 import { firstSync, overlayBench } from "./overlay.ts";
 
-// One side of the benchmark of peers, in a host of its own (see host.ts).
+// The host process for peers.ts (see host.ts).
 
-/** Programs everything, takes the time, and removes it again. */
+/** Times the programming of the whole overlay, then removes it. */
 export type Request = "program";
 
 export interface Reply {
@@ -24,7 +24,7 @@ export interface Spec {
 const { side, peers } = hostSpec<Spec>();
 const bench = overlayBench(peers);
 
-/** How each side takes what is timed from an empty namespace to the finished overlay. */
+/** Each function returns the action to time, which builds the overlay in an empty namespace. */
 const PROGRAM = { ours: programOurs, theirs: programTheirs } as const;
 
 function programOurs(): () => void {
@@ -46,7 +46,7 @@ function programTheirs(): () => void {
   };
 }
 
-/** Removes the links, and with them addresses, routes, neighbours and forwarding entries; and the rules. */
+/** Removes the rules and links. Deleting a link also deletes its addresses, routes, neighbors and FDB entries. */
 function clear(): void {
   for (const operation of firstSync(bench)) {
     if (operation.do === "link.add") tool(["ip", "link", "delete", operation.link.name]);
@@ -54,7 +54,7 @@ function clear(): void {
   }
 }
 
-/** What is there, so that a side that did less can't win. */
+/** Counts kernel entries to verify that both sides did the same work. */
 function countEntries(): Record<string, number> {
   const count = (...command: string[]): number => Bun.spawnSync(command).stdout.toString().split("\n").length - 1;
   return {
@@ -68,7 +68,7 @@ function countEntries(): Record<string, number> {
 function check(): void {
   const found = JSON.stringify(countEntries());
   const wanted = JSON.stringify({ routes4: 2 * peers, routes6: peers, neighbors: 2 * peers, forwarding: peers });
-  if (found !== wanted) throw new Error(`${side} programmed ${found}, wanted ${wanted}`);
+  if (found !== wanted) throw new Error(`${side} programmed ${found}, expected ${wanted}`);
 }
 
 const program = PROGRAM[side]();

@@ -4,8 +4,10 @@ import { join, resolve } from "node:path";
 /** The reference plugins as Debian installs them. */
 export const REFERENCE = "/usr/lib/cni";
 
-/** The plugins under test: the environment's OUR_PLUGINS, or what the build leaves. Another copy of the reference shows
- *  what the harness itself does to the numbers: every ratio must be near 1. */
+/**
+ * The plugins under test: OUR_PLUGINS if set, otherwise the build output. To check the harness for bias, point it at a
+ * copy of the reference plugins; every ratio should be close to 1.
+ */
 export const OURS = process.env["OUR_PLUGINS"] ?? resolve(import.meta.dir, "../../dist/cni");
 
 /** One plugin call of a chain. */
@@ -18,12 +20,14 @@ export interface Step {
 
 export interface NetworkOptions {
   readonly masquerade: boolean;
-  /** Publish port 80 of the container as this port of the host. */
+  /** The host port that forwards to container port 80. */
   readonly hostPort?: number;
 }
 
-/** The calls that attach a container with the plugins of `directory`: one where `dcos` is there, which does all in a
- *  process; bridge and portmap one after the other with the reference. */
+/**
+ * Returns the plugin chain that attaches a container: `dcos` alone if `directory` contains it, otherwise `bridge`
+ * followed by `portmap`.
+ */
 export function chainOf(directory: string, { masquerade, hostPort }: NetworkOptions): Step[] {
   const all = existsSync(join(directory, "dcos"));
   const ports = {

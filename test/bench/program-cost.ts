@@ -6,25 +6,27 @@ import { systemCall, trySystemCall } from "../../kernel/ffi.ts";
 import { closeFolder, openFolder } from "../../kernel/folder.ts";
 import { withPlainProgram } from "../support/socket-place.ts";
 
-/** linux/bpf.h, enum bpf_cmd; its only kind of statistics is the time that programs run. */
+/** From enum bpf_cmd in linux/bpf.h. Run time is the only supported statistic. */
 const BPF_ENABLE_STATS = 32;
 
-/** What a program has cost so far, as the kernel counts it. */
+/** The kernel's cumulative statistics for a BPF program. */
 interface Spent {
   readonly nanoseconds: number;
   readonly runs: number;
 }
 
-/** Nanoseconds that the programs at `hooks` of a control group run for each of `count` actions, by the kernel's own
- *  count. What counting itself takes is known from a program that does nothing, which is attached beside them
- *  meanwhile, and is taken off. `pins`: the folder of the links. */
+/**
+ * Returns the nanoseconds spent in a cgroup's BPF programs per operation, where `action` performs `count` operations.
+ * Subtracts the accounting overhead, measured with an empty program on each hook. `pins` is the directory of pinned BPF
+ * objects.
+ */
 export async function programCost(
   { cgroup, pins }: { readonly cgroup: string; readonly pins: string },
   hooks: readonly CgroupHook[],
   count: number,
   action: () => Promise<unknown>,
 ): Promise<number> {
-  const counting = systemCall("count the time of BPF programs", "bpf", BPF_ENABLE_STATS, bpfAttribute({}), 4);
+  const counting = systemCall("enable BPF run time statistics", "bpf", BPF_ENABLE_STATS, bpfAttribute({}), 4);
   const folder = openFolder(cgroup);
   const watched = hooks.map((hook) => {
     const link = CgroupLink.pinned(`${pins}/links/${hook}`);

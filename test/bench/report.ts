@@ -3,10 +3,10 @@ import { join } from "node:path";
 import { type Measurement, ratioOf, type Sample, shareOf } from "./measurement.ts";
 
 const RESULTS = join(import.meta.dir, "../../bench-results");
-const COLUMNS = [40, 17, 17, 7, 9, 0] as const;
+const COLUMNS = [60, 17, 17, 7, 9, 0] as const;
 
-/** Heads of the columns that `lineOf` fills. */
-export const HEAD = row("what", "ours", "theirs", "ratio", "budget", "verdict");
+/** The column headings of the console report. */
+export const HEAD = row("Measurement", "dcos-net", "Baseline", "Ratio", "Budget", "Result");
 
 function row(...cells: string[]): string {
   return cells
@@ -27,10 +27,10 @@ export function limitText({ budget, unit = "ms" }: Measurement): string {
 
 export function verdictText(share: number | undefined): string {
   if (share === undefined) return "";
-  return share <= 1 ? "kept" : `missed by ${Math.round((share - 1) * 100)} %`;
+  return share <= 1 ? "met" : `missed by ${Math.round((share - 1) * 100)} %`;
 }
 
-/** A measurement as a line for people. */
+/** Formats a measurement as a row of the console report. */
 export function lineOf(measurement: Measurement): string {
   const { name, ours, theirs, unit = "ms" } = measurement;
   const theirText = theirs === undefined ? "" : sampleText(theirs, unit);
@@ -38,7 +38,7 @@ export function lineOf(measurement: Measurement): string {
   return row(name, sampleText(ours, unit), theirText, ratio, limitText(measurement), verdictText(shareOf(measurement)));
 }
 
-/** Leaves the measurements of a benchmark in bench-results/NAME.json, with the machine that they were taken on. */
+/** Writes the measurements and a description of the machine to bench-results/NAME.json. */
 export async function writeResults(name: string, measurements: readonly Measurement[]): Promise<void> {
   const machine = { cpus: navigator.hardwareConcurrency, kernel: (await Bun.file("/proc/version").text()).trim() };
   const results = measurements.map((measurement) => {

@@ -3,9 +3,9 @@ import { parseArgs } from "node:util";
 import { VIP_SUFFIX, type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { memoryOf } from "./lone-agent.ts";
 
-// Everything at once, for long: containers come and go, clients ask a virtual IP, names and the API, and with --kill an
-// agent is killed each minute. Prints what the agents of hosts 1 and 2, which are never killed, hold. Exit status 1
-// when a request was lost, or when an agent had a finding though none was killed.
+// A soak test. Containers start and stop while clients use a virtual IP, DNS and the API. With --kill, one agent is
+// killed every minute. Prints the resource usage of the agents on hosts 1 and 2, which are never killed. Exits with
+// status 1 if a request is lost, or if an agent reports a finding in a run without --kill.
 
 const { values } = parseArgs({
   options: {
@@ -27,7 +27,7 @@ const lab = new VipLab();
 const findings = new Set<string>();
 let containers = 0;
 
-/** One container lives for a moment, with a name, a virtual IP and a host port of its own. */
+/** Runs a short-lived container with its own name, virtual IP and host port. */
 async function churn(): Promise<void> {
   const { cluster } = lab;
   const name = `brief${++containers}`;
@@ -54,7 +54,7 @@ async function usageOf(host: number): Promise<string> {
     }
   });
   const sockets = open.filter((target) => target.startsWith("socket:")).length;
-  return `n${host} ${megabytes("VmRSS")} MiB (${megabytes("RssAnon")} its own), ${open.length} descriptors, ${sockets} sockets`;
+  return `n${host} ${megabytes("VmRSS")} MiB (${megabytes("RssAnon")} anonymous), ${open.length} descriptors, ${sockets} sockets`;
 }
 
 try {

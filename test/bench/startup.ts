@@ -7,11 +7,11 @@ import { paired } from "./paired.ts";
 
 const EXECUTABLE = resolve(import.meta.dir, "../../dist/dcos-net");
 
-/** The executable answering CNI VERSION, beside a program that only prints a line, compiled with the same options. */
+/** Compares a CNI VERSION call with a hello world program compiled with the same options. */
 export const STARTUP: Benchmark = {
   name: "startup",
   runs: 300,
-  whyNot: () => (existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing: make build"),
+  whyNot: () => (existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing; run make build"),
   run: async (runs) => {
     const directory = mkdtempSync(join(tmpdir(), "dcos-net-bench-"));
     try {
@@ -23,7 +23,7 @@ export const STARTUP: Benchmark = {
       );
       return [
         {
-          name: "start-up, CNI VERSION",
+          name: "Startup, CNI VERSION",
           reference: "compiled hello world",
           ours: summarise(ours),
           theirs: summarise(theirs),
@@ -45,12 +45,12 @@ function compileHello(directory: string): string {
   return outfile;
 }
 
-/** Milliseconds from before the process is created until it has been waited for. */
+/** Returns a command's duration in milliseconds, including process creation and exit. */
 function timeOf(command: string[], env: Record<string, string>, stdin: string): number {
   const input = new TextEncoder().encode(stdin);
   const start = Bun.nanoseconds();
   const { exitCode, stdout } = Bun.spawnSync(command, { env, stdin: input, stdout: "pipe", stderr: "pipe" });
   const took = (Bun.nanoseconds() - start) / 1e6;
-  if (exitCode !== 0) throw new Error(`${command.join(" ")} ended with ${exitCode}: ${stdout.toString()}`);
+  if (exitCode !== 0) throw new Error(`${command.join(" ")} exited with status ${exitCode}: ${stdout.toString()}`);
   return took;
 }

@@ -1,9 +1,9 @@
 import { linesOf } from "./lines.ts";
 
-/** Starts a program at one end of a stream: in a namespace, or in a control group. */
+/** Starts the client or server in its namespace or cgroup. */
 export type Start = (command: readonly string[]) => Bun.Subprocess<"ignore", "pipe", "inherit">;
 
-/** A stream from one program to another; the address to send to may be another than the one that listens. */
+/** A TCP stream. The destination may differ from the listen address, as with a virtual IP. */
 export interface Stream {
   readonly serve: Start;
   readonly send: Start;
@@ -16,7 +16,7 @@ interface StreamEnd {
   readonly port: number;
 }
 
-/** What `iperf3 --json` says of a client's run, as far as it is read. */
+/** The relevant fields of the client's `iperf3 --json` output. */
 interface Report {
   readonly error?: string;
   readonly end: { readonly sum_received: { readonly bits_per_second: number } };
@@ -24,7 +24,7 @@ interface Report {
 
 const SECONDS = 2;
 
-/** Sends over one TCP connection for two seconds by iperf3 and tells how many Gbit/s have arrived. */
+/** Runs iperf3 over one TCP connection for two seconds and returns the received Gbit/s. */
 export async function gigabitsOf({ serve, send, listens, to }: Stream): Promise<number> {
   const bound = ["--bind", listens.address, "--port", String(listens.port)];
   const server = serve(["iperf3", "--server", "--one-off", "--forceflush", ...bound]);
@@ -53,7 +53,7 @@ async function untilListening(output: ReadableStream<Uint8Array>): Promise<void>
   const lines = linesOf(output);
   for (;;) {
     const { value, done } = await lines.next();
-    if (done) throw new Error("iperf3 ended before it listened: its message is above");
+    if (done) throw new Error("iperf3 exited before listening; see its output above");
     if (value.startsWith("Server listening")) return;
   }
 }

@@ -8,11 +8,11 @@ import { inTurn } from "./paired.ts";
 const SECONDS = "2";
 const IMAGE = "busybox:test";
 const LOADS = [
-  { name: "one TCP stream", unit: "Gbit/s", options: [], bits: 1e9 },
-  { name: "UDP packets of 64 bytes", unit: "k/s", options: ["--udp", "--bitrate=0", "--length=64"], bits: 64 * 8e3 },
+  { name: "TCP throughput, one stream", unit: "Gbit/s", options: [], bits: 1e9 },
+  { name: "UDP packet rate, 64 bytes", unit: "k/s", options: ["--udp", "--bitrate=0", "--length=64"], bits: 64 * 8e3 },
 ];
 
-/** Two more hosts on the same bridge, each with a container: the least that a routed overlay needs. */
+/** Builds a minimal routed VXLAN overlay: two extra hosts on the underlay bridge, each with one container. */
 const BY_HAND = `
 for n in 1 2; do
   other=$((3 - n))
@@ -36,13 +36,13 @@ route add default via 10.9.$n.1
 END
 done`;
 
-/** From a client's network namespace to the address of an iperf3 server on another host. */
+/** A client's network namespace and the address of an iperf3 server on another host. */
 interface Way {
   readonly netns: string;
   readonly address: string;
 }
 
-/** What passes between containers of two hosts, with masquerade, DNS and virtual IPs in place as on every node. */
+/** Measures throughput between containers on two hosts, with masquerading, DNS and virtual IPs enabled. */
 export const TUNNEL: Benchmark = {
   name: "tunnel",
   runs: 7,
@@ -72,7 +72,7 @@ export const TUNNEL: Benchmark = {
         );
         for (const [index, reference] of ["bare VXLAN", "Docker's overlay"].entries()) {
           const samples = { ours: summarise(ours), theirs: summarise(theirs[index] ?? []) };
-          lines.push({ name: `${name}, beside ${reference}`, unit, reference, ...samples, budget: { atLeast: 0.99 } });
+          lines.push({ name: `${name} vs. ${reference}`, unit, reference, ...samples, budget: { atLeast: 0.99 } });
         }
       }
       return lines;
@@ -97,7 +97,7 @@ async function bareWay(lab: ClusterLab, serve: (netns: string) => void): Promise
   return { netns: `${folder}/box1`, address: "10.9.2.2" };
 }
 
-/** A swarm of two engines, on hosts from which all of ours is taken away. */
+/** Creates a two-node Docker swarm, then removes dcos-net from both hosts. */
 async function dockerWay(lab: ClusterLab, serve: (netns: string) => void): Promise<Way> {
   const docker = async (host: number, ...args: string[]) => (await lab.onHost(host, "docker", ...args)).trim();
   await lab.up("--nodes", "2", "--docker");
@@ -108,7 +108,7 @@ async function dockerWay(lab: ClusterLab, serve: (netns: string) => void): Promi
   await docker(1, "network", "create", "--driver", "overlay", "--attachable", "--subnet", "10.8.0.0/24", "theirs");
   const container = async (host: number): Promise<string> => {
     await docker(host, "import", tar, IMAGE);
-    // The engine has process numbers of its own, so the container is found by how long it sleeps.
+    // Docker runs in a separate PID namespace, so identify the container by its unique sleep duration.
     const seconds = `${process.pid}000${host}`;
     await docker(host, "run", "--detach", "--network", "theirs", "--ip", `10.8.0.10${host}`, IMAGE, "sleep", seconds);
     return `/proc/${(await Bun.$`pgrep -fx ${`sleep ${seconds}`}`.text()).trim()}/ns/net`;

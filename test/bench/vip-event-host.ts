@@ -3,34 +3,33 @@ import { openLinux } from "../../kernel/linux.ts";
 import { hostSpec, serve } from "./host.ts";
 import { addressOf, agentStatus, DIRECTORY, memoryOf, startLoneAgent, timeToKernel } from "./lone-agent.ts";
 
-/** What the process is started with. */
 export interface Spec {
   readonly executable: string;
   readonly vips: number;
 }
 
-/** So many changes of one backend, one after the other. */
+/** The number of sequential changes to one backend. */
 export interface Request {
   readonly changes: number;
 }
 
 export interface Reply {
-  /** From before a task file is replaced until the kernel has another rule set, milliseconds. */
+  /** Milliseconds from replacing a task file until the nftables ruleset changes. */
   readonly delays: readonly number[];
-  /** At the end, and at most since the start, bytes. */
+  /** Final and peak RSS, in bytes. */
   readonly resident: number;
   readonly peak: number;
 }
 
-// The other side of test/bench/vip-event.ts: a real agent, alone in its cluster, in a network namespace of its own.
+// The host process for vip-event.ts. Runs a single real agent in a private network namespace.
 
 const TASKS = `${DIRECTORY}/tasks`;
 const BACKENDS = 3;
 const TASKS_OF_FILE = 3000;
 const LIMIT_MS = 120_000;
-/** For the agent to come to rest before the first change. */
+/** Time for the agent to become idle before the first change. */
 const REST_MS = 15_000;
-/** Between two changes. */
+/** Delay between changes. */
 const PAUSE_MS = 20;
 
 const { executable, vips } = hostSpec<Spec>();
@@ -57,9 +56,9 @@ async function start(): Promise<Bun.Subprocess> {
   const child = startLoneAgent([executable], { task_dir: TASKS });
   const started = performance.now();
   while (services() !== vips + 1) {
-    if (child.exitCode !== null) throw new Error("the agent ended: its message is above");
+    if (child.exitCode !== null) throw new Error("the agent exited; see its output above");
     if (performance.now() - started > LIMIT_MS)
-      throw new Error(`after ${LIMIT_MS} ms there are ${services()} services`);
+      throw new Error(`only ${services()} services were programmed within ${LIMIT_MS} ms`);
     await Bun.sleep(500);
   }
   await Bun.sleep(REST_MS);
@@ -71,7 +70,7 @@ function services(): number {
   return cluster?.isSettled === true ? (status?.services ?? 0) : 0;
 }
 
-/** Another address for the backend of one more virtual IP. */
+/** Changes the backend address of one extra virtual IP. */
 function change(number: number): void {
   writeTasks("change.json", [taskOf(vips * BACKENDS, `10.200.0.${1 + (number % 250)}`)]);
 }

@@ -10,18 +10,20 @@ const MANY = 10_000;
 const CHANGES = 100;
 const MEGABYTE = 1e6;
 
-/** How soon a real agent has a change of a task in the kernel, which includes the 30 ms for which a file must have
- *  rested, and what it takes in memory, with few and with many virtual IPs of three backends each. */
+/**
+ * Measures the delay from a task file change to the kernel, including the 30 ms debounce, and the agent's memory. Runs
+ * with few and with many virtual IPs, each with three backends.
+ */
 export const VIP_EVENT: Benchmark = {
   name: "vip-event",
   runs: 3,
   whyNot: () => {
     if (process.getuid?.() !== 0) return "needs root";
-    return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing: make build";
+    return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing; run make build";
   },
   run: async (runs) => {
     const [few, many] = [await measure(FEW, runs), await measure(MANY, runs)];
-    const event = (vips: number) => `task file to kernel, ${vips} VIPs`;
+    const event = (vips: number) => `Task file to kernel, ${vips} VIPs`;
     const late = (vips: number, ours: Sample): Measurement => {
       return { name: `${event(vips)}, p99`, ours, budget: { most: 100 } };
     };
@@ -35,8 +37,8 @@ export const VIP_EVENT: Benchmark = {
         ours: many.middle,
         theirs: few.middle,
       },
-      { name: `agent resident, ${MANY} VIPs x 3`, unit: "MB", ours: many.resident, budget: { most: 160 } },
-      { name: "agent resident at most since its start", unit: "MB", ours: many.peak },
+      { name: `Agent RSS, ${MANY} VIPs × 3`, unit: "MB", ours: many.resident, budget: { most: 160 } },
+      { name: "Agent peak RSS", unit: "MB", ours: many.peak },
     ];
   },
 };

@@ -9,8 +9,10 @@ import type { Service } from "../../l4lb/service.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { paired } from "./paired.ts";
 
-/** The part of the benchmark that runs in user-mode Linux: `bun vip-ipvs-inside.ts RUNS`, prints one JSON object. Both
- *  sides begin in an empty namespace each time. */
+/**
+ * The part of vip-ipvs.ts that runs in user-mode Linux. `bun vip-ipvs-inside.ts RUNS` prints one JSON object. Both
+ * sides start each run in an empty namespace.
+ */
 
 /** Times in milliseconds. */
 export interface IpvsTimes {
@@ -22,7 +24,7 @@ export const MANY = 10_000;
 export const FEW = 10;
 const BACKENDS = 3;
 const RULES = "/tmp/rules";
-/** Changes of one measurement: one alone takes less than the clock can tell. */
+/** Changes per measurement. A single change is below the clock's resolution. */
 const CHANGES = 200;
 
 function ipAt(first: number, offset: number): Ip {
@@ -44,7 +46,7 @@ function servicesOf(count: number): Service[] {
   }));
 }
 
-/** What `ipvsadm -R` reads, as `ipvsadm -S -n` writes it. */
+/** Formats input for `ipvsadm -R`, in the format of `ipvsadm -S -n`. */
 function rulesOf(services: readonly Service[]): string {
   const lines = services.flatMap(({ ip, port, backends }) => [
     `-A -t ${formatIp(ip)}:${port} -s wlc`,
@@ -56,7 +58,7 @@ function rulesOf(services: readonly Service[]): string {
 const machine = openLinux();
 let spaces = 0;
 
-/** An empty namespace. */
+/** Creates an empty network namespace. */
 function openSpace(): { readonly kernel: Kernel; close(): void } {
   const path = join("/run/netns", `bench${++spaces}`);
   machine.createNetns(path);
@@ -69,7 +71,7 @@ function openSpace(): { readonly kernel: Kernel; close(): void } {
     machine.deleteNetns(path);
   };
   kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
-  // The loading of the module is no part of what is compared.
+  // Load the kernel module before timing starts.
   kernel.ipvs.services();
   return { kernel, close };
 }
@@ -102,7 +104,7 @@ function expectServices(kernel: Kernel): void {
   if (found !== MANY) throw new Error(`${found} services instead of ${MANY}`);
 }
 
-/** From an empty kernel to all services, with their addresses. */
+/** Times the initial sync of all services and their addresses. */
 function firstOurs(services: readonly Service[]): number {
   return inSpace((kernel) => {
     const plane = planeOf(kernel);
@@ -124,7 +126,7 @@ function firstTheirs(): number {
   });
 }
 
-/** Milliseconds of one change: a backend of one service goes, or comes back. */
+/** Returns the mean milliseconds to remove or restore one backend. */
 function change(plane: Dataplane, services: readonly Service[]): number {
   const took = timed(() => {
     for (let index = 0; index < CHANGES; index++) {
@@ -153,7 +155,7 @@ async function changes(runs: number): Promise<IpvsTimes["change"]> {
     return { close, measure: () => change(plane, services) };
   });
   const [many, few] = sides;
-  if (many === undefined || few === undefined) throw new Error("two sides are compared");
+  if (many === undefined || few === undefined) throw new Error("expected two sides to compare");
   const times = await paired(runs, many.measure, few.measure);
   for (const { close } of sides) close();
   return { many: times.ours, few: times.theirs };

@@ -2,7 +2,7 @@ import { runInUml, UML_PROGRAMS } from "../support/uml.ts";
 import { type Benchmark, summarise } from "./measurement.ts";
 import { FEW, type IpvsTimes, MANY } from "./vip-ipvs-inside.ts";
 
-/** Virtual IPs on IPVS in user-mode Linux, where a system call costs about 9 µs: only ratios mean something. */
+/** Measures the IPVS data plane in user-mode Linux. A system call there costs about 9 µs, so only ratios matter. */
 export const VIP_IPVS: Benchmark = {
   name: "vip-ipvs",
   runs: 3,
@@ -14,15 +14,15 @@ export const VIP_IPVS: Benchmark = {
     const { first, change } = await timesOf(runs);
     return [
       {
-        name: `${MANY} virtual IPs into IPVS`,
+        name: `ipvs: initial sync, ${MANY} VIPs`,
         reference: "ipvsadm -R",
         ours: summarise(first.ours),
         theirs: summarise(first.theirs),
         budget: { ratio: 0.5 },
       },
       {
-        name: `one change, ${MANY} or ${FEW} virtual IPs`,
-        reference: `ours at ${FEW} virtual IPs`,
+        name: `ipvs: backend update, ${MANY} vs. ${FEW} VIPs`,
+        reference: `dcos-net with ${FEW} virtual IPs`,
         ours: summarise(change.many),
         theirs: summarise(change.few),
         budget: { ratio: 1.2 },

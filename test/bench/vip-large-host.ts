@@ -8,7 +8,7 @@ import { openSocketPlace } from "../support/socket-place.ts";
 import { serve, timeOf } from "./host.ts";
 import { serviceNumber } from "./vip-nft-plane.ts";
 
-// What the benchmark of large services measures, in a host of its own (see host.ts).
+// The host process for vip-large.ts (see host.ts).
 
 export type Plane = "nftables" | "socket";
 
@@ -16,7 +16,7 @@ export type Request =
   | { readonly do: "change"; readonly plane: Plane; readonly what: Change; readonly backends: number }
   | { readonly do: "close" };
 
-/** A backend goes and comes back, or stops taking connections and begins again. */
+/** `backend` removes and restores a backend. `weight` drains and resumes it. */
 export type Change = "backend" | "weight";
 
 const CHANGES = 20;
@@ -41,7 +41,7 @@ function without(service: Service, what: Change): Service {
   return { ...service, backends: backends.map((each, index) => (index === middle ? { ...each, weight: 0 } : each)) };
 }
 
-/** Milliseconds that one change takes. */
+/** Returns the mean milliseconds per change. */
 function changed(plane: Dataplane, what: Change, count: number): number {
   const whole = serviceOf(count);
   const less = without(whole, what);

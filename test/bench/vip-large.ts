@@ -5,7 +5,7 @@ import { type Benchmark, type Measurement, summarise } from "./measurement.ts";
 import { paired } from "./paired.ts";
 import type { Change, Plane, Request } from "./vip-large-host.ts";
 
-/** One change of a service with 6,000 backends, beside the same of one with 3. */
+/** Compares an update to a service with 6,000 backends with an update to a service with 3. */
 export const VIP_LARGE: Benchmark = {
   name: "vip-large",
   runs: 20,
@@ -16,11 +16,11 @@ export const VIP_LARGE: Benchmark = {
 const PLANES: readonly Plane[] = ["nftables", "socket"];
 const MANY = 6000;
 const FEW = 3;
-/** Milliseconds for which a change may keep the agent from everything else. */
+/** The maximum time that an update may block the agent, in milliseconds. */
 const LIMIT = 50;
 const WHAT: Readonly<Record<Change, string>> = {
-  backend: "one backend less or more",
-  weight: "one backend drained or back",
+  backend: "remove or add one backend",
+  weight: "drain or resume one backend",
 };
 
 async function measure(runs: number): Promise<Measurement[]> {
@@ -33,7 +33,7 @@ async function measure(runs: number): Promise<Measurement[]> {
         const { ours, theirs } = await paired(runs, change(MANY), change(FEW));
         measurements.push({
           name: `${plane}: ${WHAT[what]} of ${MANY}`,
-          reference: `of ${FEW}`,
+          reference: `${FEW} backends`,
           ours: summarise(ours),
           theirs: summarise(theirs),
           budget: { most: LIMIT },

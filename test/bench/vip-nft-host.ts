@@ -14,15 +14,14 @@ import { openMemoryGroup } from "./memory-group.ts";
 import { gigabitsOf, type Start } from "./stream.ts";
 import { planeWith, serviceNumber, servicesOf, settle } from "./vip-nft-plane.ts";
 
-// What the benchmark of the nftables data plane measures, in a host of its own (see host.ts). Three nodes of one make,
-// each with a server behind it: one without any firewall, one with 10,000 virtual IPs of ours, one with a rule written
-// by hand. A fourth has ten virtual IPs.
+// The host process for vip-nft.ts (see host.ts). Three otherwise identical nodes each have a backend server: one has no
+// firewall, one has 10,000 virtual IPs and one has a handwritten DNAT rule. A fourth node has ten virtual IPs.
 
 export type Place = "direct" | "ours" | "rule";
 
 export type Request =
   | { readonly do: "talk"; readonly what: "connects" | "requests"; readonly place: Place }
-  /** A first synchronisation: ours, `nft -f` of what ours has made, or of only what a packet needs of it. */
+  /** An initial sync by dcos-net, by `nft -f` with the same table, or by `nft -f` with a minimal table. */
   | { readonly do: "sync"; readonly by: "ours" | "same" | "least" }
   | { readonly do: "change"; readonly what: "weight" | "backend"; readonly services: "few" | "many" }
   | { readonly do: "stream"; readonly place: Place }
@@ -65,7 +64,7 @@ function namespace(name: string): Kernel {
   return kernel;
 }
 
-/** A node, the server behind it, and a client on it that waits to be told. */
+/** Creates a node with a backend server and a client that waits for commands. */
 async function openNode(name: string) {
   const node = namespace(name);
   const behind = namespace(`${name}-server`);
@@ -108,14 +107,14 @@ function startIn(kernel: Kernel): Start {
   return (command) => kernel.enter(() => Bun.spawn([...command], { stdio: ["ignore", "pipe", "inherit"] }));
 }
 
-/** The service of the address that the programs connect to. */
+/** Returns a service for the virtual IP that the clients connect to. */
 function leadingTo(port: number, backendPort: number): Service {
   const backends = [{ ip: parseIp(SERVER.address), port: backendPort, weight: 1 }];
   return { ...serviceNumber(0), ip: parseIp(VIP), port, backends };
 }
 
 const nodes = { direct: await openNode("direct"), ours: await openNode("ours"), rule: await openNode("rule") };
-/** Ports of the virtual address, and those of the server to which they lead. */
+/** Pairs of virtual IP port and backend port. */
 const reached = [
   [80, SERVER.port],
   [STREAM_PORT, STREAM_PORT],
@@ -137,8 +136,7 @@ nodes.rule.node.apply([{ do: "route.add", route: { dst: parsePrefix(`${VIP}/32`)
 const vacant = namespace("empty");
 const texts = writeRuleSets();
 
-/** Files with the rule set as nft prints it, whole, and without the sets that no packet looks into but to be
- *  counted. */
+/** Writes two nft files: the full ruleset, and a minimal one without the set elements used only for counters. */
 function writeRuleSets(): Readonly<Record<"same" | "least", string>> {
   const plane = planeWith(vacant, ALL);
   const same = vacant.nftables.table("inet", "dcos_l4lb") ?? "";
@@ -165,7 +163,7 @@ function sync(by: "ours" | "same" | "least"): number {
 
 let turn = 0;
 
-/** Each change differs from what is there: another weight, or a backend that goes or comes back. */
+/** Returns the mean microseconds per update. The weight or backend count varies so that no update is a no-op. */
 function change(what: "weight" | "backend", plane: Dataplane): number {
   const changed = (number: number): Service =>
     what === "weight" ? serviceNumber(number, (turn % 7) + 1) : serviceNumber(number, 1, 2 + (turn % 2));
@@ -203,7 +201,7 @@ async function measured(request: Request): Promise<number> {
   }
 }
 
-/** What 10,000 virtual IPs take of this process's memory, beside the services themselves. */
+/** Returns the data plane's heap usage for 10,000 virtual IPs in MB, excluding the service objects. */
 function ownMemory(): number {
   Bun.gc(true);
   const before = process.memoryUsage().heapUsed;
@@ -214,15 +212,17 @@ function ownMemory(): number {
   return (after - before) / 1e6;
 }
 
-/** What 10,000 virtual IPs take of the kernel's memory: table, elements and routes, made by a process that has ended
- *  since. The buckets of hash tables aren't in it, for the kernel charges them to nobody. */
+/**
+ * Returns the kernel memory in MB for the table, elements and routes of 10,000 virtual IPs, after the process that
+ * created them exits. Excludes hash table buckets, which the kernel does not charge to a cgroup.
+ */
 async function kernelMemory(): Promise<number> {
   const group = openMemoryGroup();
   const fill = async (count: number): Promise<number> => {
     const command = group.enter([process.execPath, FILL, String(count)]);
     const child = vacant.enter(() => Bun.spawn(command, { stdio: ["ignore", "inherit", "inherit"] }));
-    if ((await child.exited) !== 0) throw new Error("the virtual IPs aren't there: the message is above");
-    // What the process itself took is given back a little after its end.
+    if ((await child.exited) !== 0) throw new Error("cannot program the virtual IPs; see the output above");
+    // The kernel frees the process's own memory shortly after it exits.
     await Bun.sleep(300);
     return group.kernelBytes();
   };

@@ -5,7 +5,7 @@ import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
 import { systemClock } from "../../lib/clock.ts";
 
-/** A service with one to three backends, as they are on three nodes. */
+/** Returns a service with one to three backends, each on a different node. */
 export function serviceNumber(number: number, weight = 1, backends = 3): Service {
   const ip = { family: 4, value: 0x0b00_0000n + BigInt(number) } as const;
   const all = [1n, 2n, 3n].map((node) => ({
@@ -21,7 +21,7 @@ export function servicesOf(count: number): Service[] {
   return Array.from({ length: count }, (_, number) => serviceNumber(number));
 }
 
-/** A data plane of the namespace of `kernel`, with these services and no others in force. */
+/** Opens a data plane in the namespace of `kernel` and programs exactly these services. */
 export function planeWith(kernel: Kernel, services: readonly Service[]): Dataplane {
   const plane = openNftablesDataplane(kernel, systemClock);
   plane.prepare();

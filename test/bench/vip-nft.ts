@@ -5,11 +5,13 @@ import { memoryGroupUnavailable } from "./memory-group.ts";
 import { paired } from "./paired.ts";
 import type { Reply, Request } from "./vip-nft-host.ts";
 
-/** Streams take two seconds each, and syncs most of one, so there are fewer. */
+/** Divides the run count for slow measurements: a stream takes two seconds, and a sync almost one. */
 const FEWER = 4;
 
-/** Virtual IPs on nftables, with 10,000 of them in force: connections, requests and streams beside direct ones and
- *  beside a rule written by hand, the first synchronisation beside `nft -f`, one change, memory. */
+/**
+ * Measures the nftables data plane with 10,000 virtual IPs. Compares traffic with a direct connection and a handwritten
+ * DNAT rule, and the initial sync with `nft -f`. Also measures updates and memory.
+ */
 export const VIP_NFT: Benchmark = {
   name: "vip-nft",
   runs: 20,
@@ -50,14 +52,14 @@ type Both = (runs: number, ours: Request, theirs: Request) => Promise<Pick<Compa
 
 async function talks(runs: number, both: Both): Promise<Measurement[]> {
   const references = [
-    { place: "direct", reference: "direct, without firewall", ratio: 1.5 },
-    { place: "rule", reference: "one DNAT rule by hand", ratio: 1.1 },
+    { place: "direct", reference: "direct connection", ratio: 1.5 },
+    { place: "rule", reference: "DNAT rule", ratio: 1.1 },
   ] as const;
   const measurements: Measurement[] = [];
   for (const what of ["connects", "requests"] as const) {
     for (const { place, reference, ratio } of references) {
       const times = await both(runs, { do: "talk", what, place: "ours" }, { do: "talk", what, place });
-      const name = `nftables: a ${what.slice(0, -1)}, beside ${place}`;
+      const name = `nftables: ${what.slice(0, -1)} latency vs. ${reference}`;
       measurements.push({ name, unit: "µs", reference, ...times, budget: { ratio } });
     }
   }
@@ -66,13 +68,13 @@ async function talks(runs: number, both: Both): Promise<Measurement[]> {
 
 async function streams(runs: number, both: Both): Promise<Measurement[]> {
   const references = [
-    { place: "direct", reference: "direct, without firewall", atLeast: 0.8 },
-    { place: "rule", reference: "one DNAT rule by hand", atLeast: 0.9 },
+    { place: "direct", reference: "direct connection", atLeast: 0.8 },
+    { place: "rule", reference: "DNAT rule", atLeast: 0.9 },
   ] as const;
   const measurements: Measurement[] = [];
   for (const { place, reference, atLeast } of references) {
     const rates = await both(runs, { do: "stream", place: "ours" }, { do: "stream", place });
-    const name = `nftables: a stream, beside ${place}`;
+    const name = `nftables: throughput vs. ${reference}`;
     measurements.push({ name, unit: "Gbit/s", reference, ...rates, budget: { atLeast } });
   }
   return measurements;
@@ -80,13 +82,13 @@ async function streams(runs: number, both: Both): Promise<Measurement[]> {
 
 async function syncs(runs: number, both: Both): Promise<Measurement[]> {
   const references = [
-    { by: "same", reference: "nft -f of the same table", ratio: 1.2 },
-    { by: "least", reference: "nft -f of what packets need", ratio: 2 },
+    { by: "same", reference: "full table", ratio: 1.2 },
+    { by: "least", reference: "minimal table", ratio: 2 },
   ] as const;
   const measurements: Measurement[] = [];
   for (const { by, reference, ratio } of references) {
     const times = await both(runs, { do: "sync", by: "ours" }, { do: "sync", by });
-    measurements.push({ name: `nftables: 10,000 VIPs × 3, ${by}`, reference, ...times, budget: { ratio } });
+    measurements.push({ name: `nftables: initial sync vs. ${reference}`, reference, ...times, budget: { ratio } });
   }
   return measurements;
 }
@@ -96,7 +98,7 @@ async function changes(runs: number, both: Both): Promise<Measurement[]> {
   for (const what of ["weight", "backend"] as const) {
     const change = (services: "few" | "many"): Request => ({ do: "change", what, services });
     const times = await both(runs, change("many"), change("few"));
-    const name = `nftables: one ${what} among 10,000 VIPs`;
+    const name = `nftables: ${what} update, 10,000 vs. 10 VIPs`;
     measurements.push({ name, unit: "µs", reference: "among 10 VIPs", ...times, budget: { ratio: 1.2 } });
   }
   return measurements;
@@ -104,10 +106,10 @@ async function changes(runs: number, both: Both): Promise<Measurement[]> {
 
 async function ownMemory(host: Host<Request, Reply>): Promise<Measurement> {
   const ours = await often(host, { do: "memory" });
-  return { name: "nftables: own memory, 10,000 VIPs × 3", unit: "MB", ours, budget: { most: 30 } };
+  return { name: "nftables: heap memory, 10,000 VIPs × 3", unit: "MB", ours, budget: { most: 30 } };
 }
 
-/** Nothing where there is no memory controller to ask. */
+/** Returns no rows if the cgroup memory controller is unavailable. */
 async function kernelMemory(host: Host<Request, Reply>): Promise<Measurement[]> {
   if (memoryGroupUnavailable() !== undefined) return [];
   const ours = await often(host, { do: "kernel memory" });

@@ -14,11 +14,12 @@ import { linesOf } from "./lines.ts";
 import { programCost } from "./program-cost.ts";
 import { gigabitsOf, type Start } from "./stream.ts";
 
-/** `direct` is a client that no program sees, `beside` one whose connections aren't for a virtual IP, `through` one
- *  that goes through one. */
+/**
+ * A `direct` client has no BPF programs attached. The others do: `through` connects to a virtual IP, and `beside` to an
+ * ordinary address.
+ */
 export type How = "direct" | "beside" | "through";
 
-/** What the benchmark asks of its host. */
 export type Request =
   | { readonly do: "talk"; readonly what: "connects" | "requests"; readonly how: How }
   | { readonly do: "stream"; readonly how: How }
@@ -29,13 +30,13 @@ export type Request =
 const MANY = 10_000;
 const FEW = 10;
 const CHANGES = 100;
-/** Few at a time: what else the machine does changes from one tenth of a second to the next. */
+/** Batches are small because background load varies within a tenth of a second. */
 const COUNT = { connects: 250, requests: 500 } as const;
 const VIP = "11.255.0.1";
 const LOOPBACK = "127.0.0.1";
 const STREAM_PORT = 5201;
 
-/** Three backends for each, as they are on three nodes. */
+/** Returns a service with three backends, each on a different node. */
 function serviceNumber(number: number, weight = 1): Service {
   const backends = [1n, 2n, 3n].map((node) => ({
     ip: { family: 4, value: 0x0900_0000n + (node << 16n) + BigInt(number) } as const,
@@ -78,7 +79,7 @@ const few = nodeWith(all.slice(0, FEW));
 const many = nodeWith([...all, leadingTo(80, port), leadingTo(STREAM_PORT, STREAM_PORT)]);
 let weight = 1;
 
-/** The service of the address that the programs connect to. */
+/** Returns a service for the virtual IP that the clients connect to. */
 function leadingTo(from: number, to: number): Service {
   return {
     ...serviceNumber(0),
@@ -91,8 +92,10 @@ function leadingTo(from: number, to: number): Service {
 const client = Bun.spawn([process.execPath, PEER, "ask"], { stdio: ["pipe", "pipe", "inherit"] });
 const answers = linesOf(client.stdout);
 
-/** Nanoseconds that one takes. The same client does it in all cases, moved from one control group to another: sockets
- *  that it makes afterwards belong there. */
+/**
+ * Returns the nanoseconds per operation. One client process serves all cases and moves between cgroups; its new sockets
+ * belong to its current cgroup.
+ */
 async function talk({ what, how }: Extract<Request, { do: "talk" }>): Promise<number> {
   writeFileSync(join(cgroupOf(how), "cgroup.procs"), String(client.pid));
   const target = how === "through" ? `${VIP} 80` : `${LOOPBACK} ${port}`;
@@ -105,7 +108,7 @@ function cgroupOf(how: How): string {
   return how === "direct" ? testCgroups() : many.place.cgroup;
 }
 
-/** Gbit/s from a client in the control group that `how` says. */
+/** Returns the throughput in Gbit/s for a client in the selected cgroup. */
 function stream(how: How): Promise<number> {
   const startIn =
     (cgroup: string): Start =>
@@ -162,7 +165,7 @@ await serve<Request, number>(async (request) => {
   }
 });
 
-/** Megabytes of the kernel that the maps take, as it says itself. */
+/** Returns the memory of the BPF maps in MB, as reported by the kernel. */
 function memoryOf({ pins }: SocketPlace): number {
   let bytes = 0;
   for (const name of Object.keys(MAPS) as MapName[]) {

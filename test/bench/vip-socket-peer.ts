@@ -1,8 +1,9 @@
 import { linesOf } from "./lines.ts";
 
-/** A program of the benchmark of the socket data plane: with `serve` it greets and echoes on the loopback and prints
- *  its port; with `ask` it answers each line `connects HOST PORT COUNT` or `requests HOST PORT COUNT` with the
- *  nanoseconds that one takes. */
+/**
+ * The client and server for vip-socket.ts. `serve` runs an echo server on loopback and prints its port. `ask` reads
+ * lines of the form `connects HOST PORT COUNT` or `requests HOST PORT COUNT` and prints nanoseconds per operation.
+ */
 const [role] = process.argv.slice(2);
 if (role === "serve") serve();
 else for await (const line of linesOf(Bun.stdin.stream())) console.log(await answer(line));
@@ -27,7 +28,7 @@ async function answer(line: string): Promise<number> {
   return (Bun.nanoseconds() - start) / count;
 }
 
-/** Opens connections one after the other and resets each, so that none waits for late packets. */
+/** Opens connections sequentially and resets each to avoid TIME_WAIT. */
 function connects(hostname: string, port: number, count: number): Promise<void> {
   return new Promise((resolve, reject) => {
     let left = count;
@@ -54,7 +55,7 @@ function connects(hostname: string, port: number, count: number): Promise<void> 
   });
 }
 
-/** Sends a byte over one connection and waits for it to come back, so often. */
+/** Performs `count` one-byte round trips on one connection. */
 function requests(hostname: string, port: number, count: number): Promise<void> {
   return new Promise((resolve, reject) => {
     let left = count;

@@ -5,9 +5,10 @@ import { type Benchmark, type Measurement, type Sample, summarise } from "./meas
 import { paired } from "./paired.ts";
 import type { Request } from "./vip-socket-host.ts";
 
-/** Through a virtual IP on sockets beside a direct connection by a client that no program of ours sees; what the
- *  programs cost a client that doesn't go to a virtual IP; their time as the kernel counts it; first synchronisation,
- *  one change, memory. 10,000 virtual IPs are in force all the time. */
+/**
+ * Measures the socket data plane with 10,000 virtual IPs. Compares VIP and non-VIP traffic with a client that has no
+ * BPF programs attached. Also measures BPF run time, the initial sync, updates and memory.
+ */
 export const VIP_SOCKET: Benchmark = {
   name: "vip-socket",
   runs: 100,
@@ -15,14 +16,13 @@ export const VIP_SOCKET: Benchmark = {
   run: measure,
 };
 
-/** How many times as long as the direct way the one through a virtual IP may take. */
+/** The maximum latency relative to a direct connection. */
 const RATIOS = { connects: 1.01, requests: 1.02 } as const;
-/** A packet costs the same in both; but how much goes through the loopback differs by more than 2 % from time to
- *  time. */
+/** The per-packet cost is identical, but loopback throughput varies by more than 2% between runs. */
 const MIN_STREAM = 0.95;
-/** Talks are short and differ more. */
+/** Multiplies the run count for latency measurements, which are short and noisy. */
 const MORE = 4;
-/** A stream takes two seconds, so there are fewer. */
+/** Divides the run count for streams, which take two seconds each. */
 const FEWER = 10;
 
 async function measure(runs: number): Promise<Measurement[]> {
@@ -37,9 +37,9 @@ async function measure(runs: number): Promise<Measurement[]> {
           () => host.ask({ do: "talk", what, how: "direct" }),
         );
         talks.push({
-          name: `socket: a ${what.slice(0, -1)} ${how} a virtual IP`,
+          name: `socket: ${what.slice(0, -1)} latency, ${how === "through" ? "VIP" : "non-VIP"}`,
           unit: "µs",
-          reference: "direct, without programs",
+          reference: "direct connection without BPF",
           ours: summarise(times.ours),
           theirs: summarise(times.theirs),
           budget: { ratio: RATIOS[what] },
@@ -64,30 +64,30 @@ async function measure(runs: number): Promise<Measurement[]> {
     return [
       ...talks,
       {
-        name: "socket: time in our programs, one connection",
+        name: "socket: BPF run time per connection",
         unit: "ns",
-        reference: "one beside virtual IPs",
+        reference: "non-VIP connection",
         ours: summarise(costs.ours),
         theirs: summarise(costs.theirs),
       },
       {
-        name: "socket: a stream through a virtual IP",
+        name: "socket: throughput, VIP",
         unit: "Gbit/s",
-        reference: "direct, without programs",
+        reference: "direct connection without BPF",
         ours: summarise(rates.ours),
         theirs: summarise(rates.theirs),
         budget: { atLeast: MIN_STREAM },
       },
       {
-        name: "socket: one change among 10,000 VIPs",
+        name: "socket: weight update, 10,000 vs. 10 VIPs",
         unit: "µs",
         reference: "among 10 VIPs",
         ours: summarise(changes.ours),
         theirs: summarise(changes.theirs),
         budget: { ratio: 1.2 },
       },
-      alone("socket: first sync of 10,000 VIPs × 3", "ms", await often(5, () => host.ask({ do: "sync" })), 500),
-      alone("socket: kernel memory of 10,000 VIPs × 3", "MB", await often(1, () => host.ask({ do: "memory" })), 64),
+      alone("socket: initial sync, 10,000 VIPs × 3", "ms", await often(5, () => host.ask({ do: "sync" })), 500),
+      alone("socket: kernel memory, 10,000 VIPs × 3", "MB", await often(1, () => host.ask({ do: "memory" })), 64),
     ];
   } finally {
     await host.ask({ do: "close" });

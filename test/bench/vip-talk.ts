@@ -1,12 +1,14 @@
 import { linesOf } from "./lines.ts";
 
-/** A program of the benchmarks of virtual IPs. `serve ADDRESS PORT` echoes until its input ends; `ask` answers each
- *  line `connects ADDRESS PORT COUNT` or `requests ADDRESS PORT COUNT` with the microseconds that one takes. */
+/**
+ * The client and server for vip-nft.ts. `serve ADDRESS PORT` runs an echo server. `ask` reads lines of the form
+ * `connects ADDRESS PORT COUNT` or `requests ADDRESS PORT COUNT` and prints microseconds per operation.
+ */
 const [role = "", hostname = "", port = ""] = process.argv.slice(2);
 if (role === "serve") await serve();
 else for await (const line of linesOf(Bun.stdin.stream())) console.log(await answer(line));
 
-/** Ends with its input, so that it doesn't outlive who started it. */
+/** Exits when standard input closes, so that the server does not outlive its parent. */
 async function serve(): Promise<void> {
   const socket = { data: (peer: Bun.Socket, data: Uint8Array) => void peer.write(data), error: () => undefined };
   Bun.listen({ hostname, port: Number(port), socket });
@@ -24,7 +26,7 @@ async function answer(line: string): Promise<number> {
   return (Bun.nanoseconds() - start) / count / 1000;
 }
 
-/** Connects and resets, so that no side waits for late packets. */
+/** Connects, then resets the connection to avoid TIME_WAIT. */
 function connectOnce(address: string, to: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const socket = {
@@ -40,7 +42,7 @@ function connectOnce(address: string, to: number): Promise<void> {
   });
 }
 
-/** Sends a byte over one connection and waits for its echo, so often. */
+/** Performs `count` one-byte round trips on one connection. */
 function requests(address: string, to: number, count: number): Promise<void> {
   return new Promise((resolve, reject) => {
     let left = count;

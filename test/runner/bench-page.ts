@@ -4,20 +4,19 @@ import { type Measurement, ratioOf, type Sample, shareOf } from "../bench/measur
 import { limitText, verdictText } from "../bench/report.ts";
 
 const ROOT = join(import.meta.dir, "../..");
-/** The page that has every current figure, and has each once. */
+/** The page that publishes the benchmark results. */
 export const PAGE = join(ROOT, "docs/performance.md");
 
-const HEAD = "| what | ours | theirs | ratio | budget | |\n|---|---|---|---|---|---|\n";
-/** A table of the page, behind a comment that names its benchmarks. */
+const HEAD = "| Measurement | dcos-net | Baseline | Ratio | Budget | Result |\n|---|---|---|---|---|---|\n";
+/** Matches a table and the preceding marker that lists its benchmarks. */
 const TABLE = /(<!-- measured by: ([\w -]+) -->\n)(?:\|.*\n)*/g;
 
-/** What a file of bench-results/ has. */
+/** The contents of a file in bench-results/. */
 export interface Results {
   readonly results: readonly Measurement[];
 }
 
-/** The page with the tables of all benchmarks that `resultsOf` has results of made anew; the others stay. A table is
- *  only written whole: one whose benchmarks were measured in part stays, too. */
+/** Regenerates the page's tables. A table is left unchanged unless all of its benchmarks have results. */
 export function pageWith(page: string, resultsOf: (name: string) => Results | undefined): string {
   return page.replaceAll(TABLE, (table, comment: string, names: string) => {
     const results = names.trim().split(/ +/).map(resultsOf);
@@ -27,7 +26,7 @@ export function pageWith(page: string, resultsOf: (name: string) => Results | un
   });
 }
 
-/** Brings the figures of these benchmarks from bench-results/ into the page. */
+/** Updates the page with these benchmarks' results from bench-results/. */
 export function writePage(names: readonly string[]): void {
   const read = (name: string): Results | undefined => {
     if (!names.includes(name)) return undefined;
@@ -49,7 +48,7 @@ function rowOf(measurement: Measurement): string {
   return `| ${cells.join(" | ")} |\n`;
 }
 
-/** Three digits say all that a median of such runs knows. */
+/** Rounds fractions to three significant digits, because further digits are noise. */
 function sampleText({ median, mad }: Sample, unit: string): string {
   return `${digits(median)} ±${digits(mad)} ${unit}`;
 }

@@ -23,14 +23,12 @@ import { VIP_NFT } from "../bench/vip-nft.ts";
 import { VIP_SOCKET } from "../bench/vip-socket.ts";
 import { PAGE, writePage } from "./bench-page.ts";
 
-// Measures ours beside the reference and prints a line for each budget:
-//
-//   bun test/runner/bench.ts [NAME...] [--runs N] [--page]
-//
-// Each benchmark also leaves bench-results/NAME.json, and with --page its figures in docs/performance.md. Those that
-// are programs of their own take minutes, print their own lines and run only when they are named. Exit status: 0
-// when all were measured, whether or not a budget was kept; 1 when one could not be, or such a program failed; 2
-// wrong usage.
+// Runs benchmarks and prints each measurement with its baseline and budget.
+// Usage: bun test/runner/bench.ts [NAME...] [--runs N] [--page]
+// Results are saved in bench-results/NAME.json, and --page also updates docs/performance.md. Standalone benchmarks take
+// minutes, print their own output and run only if named.
+// Exit status: 0 if all benchmarks ran (even if over budget), 1 if one could not run or a standalone benchmark failed,
+// 2 for invalid usage.
 
 const BENCHMARKS: readonly Benchmark[] = [
   STARTUP,
@@ -57,7 +55,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   VIP_SOCKET,
   NETWORK_PAGE,
 ];
-/** By name: the command. */
+/** The command for each standalone benchmark. */
 const PROGRAMS: ReadonlyMap<string, readonly string[]> = new Map([
   ["dns-peers", ["test/bench/dns-peers.ts"]],
   ["soak", ["test/bench/soak.ts", "--kill"]],
@@ -68,11 +66,11 @@ const PROGRAMS: ReadonlyMap<string, readonly string[]> = new Map([
   ["gossip-serf", ["test/bench/gossip-serf.ts"]],
 ]);
 
-/** True when the benchmark was measured. */
+/** Runs a benchmark. Returns false if a prerequisite is missing. */
 async function measure({ name, runs, whyNot, run }: Benchmark, wanted: number | undefined): Promise<boolean> {
   const reason = whyNot();
   if (reason !== undefined) {
-    console.log(`${name} can't be measured here: ${reason}`);
+    console.log(`cannot run ${name}: ${reason}`);
     return false;
   }
   const measurements = await run(wanted ?? runs);
@@ -81,7 +79,7 @@ async function measure({ name, runs, whyNot, run }: Benchmark, wanted: number | 
   return true;
 }
 
-/** True when the program says that all is well. */
+/** Runs a standalone benchmark. Returns true if it succeeds. */
 async function runProgram(command: readonly string[]): Promise<boolean> {
   const root = join(import.meta.dir, "../..");
   const child = Bun.spawn([process.execPath, ...command], { cwd: root, stdio: ["ignore", "inherit", "inherit"] });
@@ -98,7 +96,7 @@ const programs = [...PROGRAMS].filter(([name]) => positionals.includes(name));
 const usable = runs === undefined || (Number.isInteger(runs) && runs > 0);
 if (chosen.length + programs.length < positionals.length || !usable) {
   const names = [...BENCHMARKS.map(({ name }) => name), ...PROGRAMS.keys()];
-  console.error(`usage: bench [--runs N] [--page] [NAME...]; the names are ${names.join(", ")}`);
+  console.error(`usage: bench [--runs N] [--page] [NAME...]; benchmarks: ${names.join(", ")}`);
   process.exit(2);
 }
 if (chosen.length > 0) console.log(HEAD);
@@ -108,7 +106,7 @@ for (const benchmark of chosen) {
     if (await measure(benchmark, runs)) measured.push(benchmark.name);
     else process.exitCode = 1;
   } catch (error) {
-    // One that breaks must not keep the others from being measured.
+    // Continue with the remaining benchmarks.
     console.error(`${benchmark.name} failed:`, error);
     process.exitCode = 1;
   }
@@ -119,5 +117,5 @@ for (const [name, command] of programs) {
 }
 if (values.page) {
   writePage(measured);
-  console.log(`the figures are in ${PAGE}`);
+  console.log(`updated ${PAGE}`);
 }

@@ -3,15 +3,14 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { beyond, type Package } from "./package-closure.ts";
 
-// Hides what Debian packages have put below /usr, unless the lists named by the arguments (scripts/packages) bring
-// them, or every Debian has them, or who types `make` does; and what was installed by hand in /usr/local. So a program
-// or a file that a list lacks is missing here as it is on a machine with nothing else. For a mount namespace of one's
-// own: see `enclosed`, which has the option --only for it.
+// Hides unlisted Debian packages under /usr and programs in /usr/local, so that an incomplete package list fails as it
+// would on a fresh machine. The base system, the prerequisites of `make` and the lists named as arguments (see
+// scripts/packages) stay visible, with their dependencies. Requires a private mount namespace: use `scripts/enclosed
+// --only`.
 
 const LISTS = join(import.meta.dir, "../../scripts/packages");
 const FIELDS = ["Package", "Essential", "Priority", "Provides", "Pre-Depends", "Depends"] as const;
 
-/** All packages that are installed. */
 function installed(): Package[] {
   const format = `${FIELDS.map((field) => `\${${field}}`).join("\t")}\t\${db:Status-Status}\n`;
   const { stdout } = Bun.spawnSync(["dpkg-query", "-W", "-f", format]);
@@ -27,7 +26,7 @@ function installed(): Package[] {
     }));
 }
 
-/** The paths of a package's files and directories below /usr, however it spells them. */
+/** Returns the packages' paths under /usr. Paths in /bin, /sbin and /lib* are mapped to their merged-/usr form. */
 function pathsOf(packages: readonly string[]): string[] {
   if (packages.length === 0) return [];
   const { stdout } = Bun.spawnSync(["dpkg-query", "-L", ...packages]);
@@ -49,10 +48,10 @@ const packages = installed();
 const unlisted = beyond(packages, ["bare", ...process.argv.slice(2)].flatMap(listed));
 const kept = new Set(["/usr", ...pathsOf(packages.map(({ name }) => name).filter((name) => !unlisted.includes(name)))]);
 const gone = new Set(["/usr/local/bin", "/usr/local/sbin"]);
-// A directory that is hidden hides what is in it.
+// Hiding a directory also hides its contents.
 for (const path of pathsOf(unlisted)) if (!kept.has(path) && kept.has(dirname(path))) gone.add(path);
 
-// To an overlay, a character device with the number 0 is a file that was removed (a whiteout).
+// overlayfs treats a character device numbered 0:0 as a deleted file (a whiteout).
 const layer = mkdtempSync(join(tmpdir(), "hidden-"));
 Bun.spawnSync(["mount", "-t", "tmpfs", "hidden", layer]);
 const whiteout = join(layer, "whiteout");

@@ -1,13 +1,13 @@
-/** An installed package, its relations as dpkg has them. */
+/** An installed package, with its relationship fields in dpkg syntax. */
 export interface Package {
   readonly name: string;
-  /** Every Debian has it. */
+  /** Whether the package is part of every Debian installation. */
   readonly always: boolean;
   readonly provides: string;
   readonly depends: string;
 }
 
-/** The names of packages in a field: `a (>= 1), b:any | c` has three. */
+/** Parses package names from a field. For example, `a (>= 1), b:any | c` yields a, b and c. */
 function namesIn(field: string): string[] {
   return field
     .split(/[,|]/)
@@ -15,7 +15,7 @@ function namesIn(field: string): string[] {
     .filter((name) => name !== "");
 }
 
-/** The packages that neither are wanted, nor on every Debian, nor come with one that is. */
+/** Returns the packages outside the dependency closure of `wanted` and the base system. */
 export function beyond(packages: readonly Package[], wanted: readonly string[]): string[] {
   const providers = new Map<string, Package[]>();
   for (const each of packages) {

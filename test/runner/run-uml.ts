@@ -3,7 +3,7 @@ import { byLevel } from "../support/level.ts";
 import { SEED } from "../support/seed.ts";
 import { runInUml, UML_RECORD } from "../support/uml.ts";
 
-// Runs mocha files inside user-mode Linux, where IPVS is: bun test/runner/run-uml.ts RECORD GREP FILE...
+// Runs mocha files inside user-mode Linux, which has IPVS: bun test/runner/run-uml.ts RECORD GREP FILE...
 // The arguments are passed to run-mocha.ts in the guest.
 
 const [record = "", grep = "", ...files] = process.argv.slice(2);

@@ -4,8 +4,8 @@ import { chaos, HEAL_LIMIT_MS } from "../sim/chaos.ts";
 
 // Runs a simulated cluster through random faults:
 //   bun test/runner/sim.ts [--seed N] [--nodes N] [--seconds N] [--runs N]
-// Runs after the first have the seeds that follow. Exit status: 0 when every invariant held; 1 when one was broken,
-// with the run told as a story; 2 wrong usage.
+// Each run increments the seed. Exit status: 0 if all invariants held, 1 if one was violated (the run's event history
+// is printed), 2 for invalid usage.
 
 const { values } = parseArgs({
   options: {
@@ -19,11 +19,13 @@ const [seed = 0, nodes = 0, seconds = 0, runs = 0] = [values.seed, values.nodes,
   Number,
 );
 if (![seed, nodes, seconds, runs].every((value) => Number.isInteger(value) && value >= 0) || nodes < 2) {
-  console.error("usage: sim [--seed N] [--nodes N] [--seconds N] [--runs N]; all are whole numbers, nodes 2 or more");
+  console.error(
+    "usage: sim [--seed N] [--nodes N] [--seconds N] [--runs N]; values must be non-negative integers, and --nodes at least 2",
+  );
   process.exit(2);
 }
 
-/** True when the run of this seed broke nothing. */
+/** Returns true if all invariants hold for this seed. */
 function runOnce(runSeed: number): boolean {
   const start = performance.now();
   const { world, invariants, healedMs } = chaos({ seed: runSeed, nodes, seconds, loss: 0.02, doubled: 0.01 });
@@ -32,15 +34,16 @@ function runOnce(runSeed: number): boolean {
   const healed = healedMs === undefined ? "never" : `${(healedMs / 1000).toFixed(2)} s`;
   console.log(
     `seed ${runSeed}: ${nodes} nodes, ${(world.now / 1000).toFixed(0)} s simulated in ${took} s, ` +
-      `${world.packets} packets, all equal after ${healed}, trace ${trace}`,
+      `${world.packets} packets, convergence: ${healed}, trace ${trace}`,
   );
-  if (healedMs === undefined || healedMs > HEAL_LIMIT_MS) invariants.violations.push(`equal after ${healed}`);
+  if (healedMs === undefined || healedMs > HEAL_LIMIT_MS)
+    invariants.violations.push(`convergence exceeded the time limit: ${healed}`);
   try {
     invariants.assertKept();
     return true;
   } catch (error) {
     console.log(messageOf(error));
-    console.log(`\nrepeat it with: make sim SEED=${runSeed} SIM_NODES=${nodes} SIM_SECONDS=${seconds}`);
+    console.log(`\nto reproduce: make sim SEED=${runSeed} SIM_NODES=${nodes} SIM_SECONDS=${seconds}`);
     return false;
   }
 }

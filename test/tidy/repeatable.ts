@@ -1,4 +1,4 @@
-/** Patterns that tie a test's result to the machine's speed or to chance, by the name of the rule against them. */
+/** Patterns that make a test depend on machine speed or chance, keyed by rule name. */
 export const UNREPEATABLE: Readonly<Record<string, RegExp>> = {
   "tests take their time limits from test/support/wait.ts": new RegExp(
     [

@@ -2,14 +2,14 @@ import { expect } from "chai";
 import { RULES } from "./rules.ts";
 import { importsOf, type SourceFile, withoutComments } from "./source.ts";
 
-/** A tree in memory: path to text. */
+/** File contents by path. */
 type Tree = Readonly<Record<string, string>>;
 
 interface Case {
   readonly rule: string;
-  /** Breaks the rule once. */
+  /** Violates the rule exactly once. */
   readonly bad: Tree;
-  /** Nearly the same, and keeps it. */
+  /** A similar tree that satisfies the rule. */
   readonly good: Tree;
 }
 
@@ -19,32 +19,32 @@ const lines = (count: number): string => "x\n".repeat(count);
 
 const CASES: readonly Case[] = [
   {
-    rule: "rooms import only the rooms they may",
+    rule: "directories import only their allowed dependencies",
     bad: { "lib/a.ts": use("../kernel/b.ts") },
     good: { "kernel/b.ts": use("../lib/a.ts") },
   },
   {
-    rule: "rooms import only the rooms they may",
+    rule: "directories import only their allowed dependencies",
     bad: { "overlay/plan.ts": use("../kernel/kernel.ts") },
     good: { "overlay/plan.ts": useType("../kernel/kernel.ts"), "overlay/apply.ts": use("../kernel/linux.ts") },
   },
   {
-    rule: "rooms import only the rooms they may",
+    rule: "directories import only their allowed dependencies",
     bad: { "cni/bridge.ts": use("../test/support/x.ts") },
     good: { "test/support/x.ts": use("../../cni/bridge.ts") },
   },
   {
-    rule: "rooms import only the rooms they may",
+    rule: "directories import only their allowed dependencies",
     bad: { "ipam/a.ts": use("../bin/config.ts") },
     good: { "bin/config.ts": use("../ipam/a.ts") },
   },
   {
-    rule: "outside the program's rooms, files import only the node and npm modules that they are named for",
+    rule: "Node.js and npm imports outside application directories are allowlisted",
     bad: { "overlay/apply.ts": use("node:fs") },
     good: { "agent/overlay/start.ts": use("node:fs"), "test/unit/a.ts": use("chai") },
   },
   {
-    rule: "the way into a plugin loads no node or npm module",
+    rule: "plugin startup loads no Node.js or npm module",
     bad: { "bin/dcos-net.ts": use("./name.ts"), "bin/name.ts": use("commander") },
     good: { "bin/dcos-net.ts": `await import("./cli.ts");\n`, "bin/cli.ts": use("commander") },
   },
@@ -54,22 +54,22 @@ const CASES: readonly Case[] = [
     good: { "kernel/ffi.ts": use("bun:ffi") },
   },
   {
-    rule: "no file imports itself in a circle",
+    rule: "no circular imports",
     bad: { "lib/a.ts": use("./b.ts"), "lib/b.ts": use("./c.ts"), "lib/c.ts": use("./a.ts") },
     good: { "lib/a.ts": use("./b.ts") + use("./c.ts"), "lib/b.ts": use("./c.ts"), "lib/c.ts": "" },
   },
   {
-    rule: "no file imports itself in a circle",
+    rule: "no circular imports",
     bad: { "lib/a.ts": use("./b.ts"), "lib/b.ts": 'export { x } from "./a.ts";\n' },
     good: { "test/a.ts": use("./b.ts"), "test/b.ts": useType("./a.ts") },
   },
   {
-    rule: "no file imports itself in a circle",
+    rule: "no circular imports",
     bad: { "lib/a.ts": use("./b.ts"), "lib/b.ts": useType("./a.ts") },
     good: { "lib/a.ts": use("./b.ts"), "lib/b.ts": `const load = () => require("./a.ts");\n` },
   },
   {
-    rule: "whatever is read has a largest size",
+    rule: "every read has a size limit",
     bad: { "bin/a.ts": "const text = readFileSync(path);\n" },
     good: { "bin/a.ts": 'const text = readFileSync("/proc/self/stat");\n' },
   },
@@ -79,22 +79,22 @@ const CASES: readonly Case[] = [
     good: { "lib/a.ts": "export const a = 1;\n", "bin/dcos-net.ts": `await import("../lib/a.ts");\n` },
   },
   {
-    rule: "only the program's rooms and cni/protocol.ts read environment and arguments",
+    rule: "only application directories and cni/protocol.ts read environment and arguments",
     bad: { "ipam/a.ts": `const a = process.env["A"];\n` },
     good: { "cni/protocol.ts": "const a = process.argv;\n", "ipam/a.ts": "// not from process.env\n" },
   },
   {
-    rule: "only the program's rooms, lib/clock.ts, web/time.tsx and cni/protocol.ts read a clock",
+    rule: "only application directories, lib/clock.ts, web/time.tsx and cni/protocol.ts read a clock",
     bad: { "overlay/a.ts": "const a = new Date();\n" },
     good: { "lib/clock.ts": "const a = Date.now();\n", "overlay/a.ts": "const a = new Date(ms);\n" },
   },
   {
-    rule: "only the program's rooms and cni/delegate.ts start processes",
+    rule: "only application directories and cni/delegate.ts start processes",
     bad: { "kernel/a.ts": `Bun.spawnSync(["ip"]);\n` },
     good: { "cni/delegate.ts": "Bun.spawnSync([path]);\n" },
   },
   {
-    rule: "nothing is printed outside the program's rooms",
+    rule: "nothing is printed outside application directories",
     bad: { "cni/a.ts": `console.log("here");\n` },
     good: { "bin/a.ts": `console.log("here");\n`, "test/a.ts": `console.log("here");\n` },
   },
@@ -104,12 +104,12 @@ const CASES: readonly Case[] = [
     good: { "lib/a.ts": "export const a = 1;\n" },
   },
   {
-    rule: "no leftovers",
+    rule: "no unfinished-work markers",
     bad: { "README.md": `${"TO"}${"DO"}: say more\n` },
     good: { "README.md": "mktemp name.XXXXXX\n" },
   },
   {
-    rule: "no test runs alone",
+    rule: "no exclusive tests",
     bad: { "test/a.test.ts": `it.${"only"}("x", () => {});\n` },
     good: { "test/a.test.ts": `it("x", () => {});\n` },
   },
@@ -129,12 +129,12 @@ const CASES: readonly Case[] = [
     good: { "test/a.test.ts": "const now = () => Date.now();\n" },
   },
   {
-    rule: "no path of a developer's machine",
+    rule: "no developer-specific paths",
     bad: { "a.sh": `cd /${"work"}/main\n` },
     good: { "a.sh": "cd /var/lib/mesos/work/slaves\n" },
   },
   {
-    rule: "no registry's host name",
+    rule: "no package registry hostnames",
     bad: { "a.sh": `curl registry.${"npmjs"}.org\n` },
     good: { "a.sh": "npm ci\n" },
   },
@@ -159,7 +159,7 @@ const CASES: readonly Case[] = [
     },
   },
   {
-    rule: "links between documents lead to a file, or folder, of the tree",
+    rule: "relative Markdown links point to existing files or directories",
     bad: { "docs/a.md": "see [b](../b.md#part)\n" },
     good: {
       "docs/a.md": "see [b](../b.md#part), [itself](#part), [docs](../docs), [the site](https://example.org/)\n",
@@ -177,10 +177,10 @@ function treeOf(tree: Tree): SourceFile[] {
   return Object.entries(tree).map(([path, text]) => ({ path, text }));
 }
 
-describe("the rules of the tree", () => {
+describe("repository rules", () => {
   for (const { rule, bad, good } of CASES) {
     const check = RULES.find(({ name }) => name === rule)?.check;
-    it(`"${rule}" refuses ${Object.keys(bad).join(", ")}`, () => {
+    it(`"${rule}" rejects ${Object.keys(bad).join(", ")}`, () => {
       expect(check?.(treeOf(bad))).to.have.length(1);
     });
     it(`"${rule}" accepts ${Object.keys(good).join(", ")}`, () => {
@@ -188,14 +188,14 @@ describe("the rules of the tree", () => {
     });
   }
 
-  it("have each a sample here that breaks them", () => {
+  it("each have a failing example", () => {
     const shown = new Set(CASES.map(({ rule }) => rule));
     expect(RULES.map(({ name }) => name).filter((name) => !shown.has(name))).to.deep.equal([]);
   });
 });
 
 describe("importsOf", () => {
-  it("sees static, type, bare, re-exporting and dynamic imports, over several lines", () => {
+  it("finds static, type-only, side-effect, dynamic and multiline imports and re-exports", () => {
     const text = [
       'import { a } from "./a.ts";',
       'import type { B } from "../lib/b.ts";',

@@ -1,13 +1,13 @@
 import { mustBeRepeatable, UNREPEATABLE } from "./repeatable.ts";
 import { type Import, importsOf, resolve, roomOf, type SourceFile, withoutComments } from "./source.ts";
 
-/** A rule of the tree: what it forbids, and the function that names each place where it is broken. */
+/** A repository rule. `check` returns one message per violation. */
 export interface Rule {
   readonly name: string;
   readonly check: (files: readonly SourceFile[]) => string[];
 }
 
-/** Who may import whom. A room may always import from itself, and `bin` from all. */
+/** Allowed imports between top-level directories. Every directory may import itself, and `bin` may import any. */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   lib: [],
   web: [],
@@ -48,14 +48,14 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   migrate: ["lib", "kernel", "cnm-driver", "overlay", "dns", "api", "host", "agent"],
 };
 const SHIPPED = new Set(["bin", ...Object.keys(MAY_IMPORT)]);
-/** What the network page and the agent that answers it share: types, since the page is compiled for browsers. */
+/** The web UI is compiled for browsers, so it shares only these types with the agent. */
 const PAGE_TYPES = "api/ui/shape.ts";
-/** Where the build leaves the page, for the executable to hold. */
+/** The built web UI, which the executable embeds. */
 const BUILT_PAGE = /^dist\/ui\//;
-/** The rooms of the command line. They alone use what they like of the machine: environment, clocks, processes. */
+/** The application directories. Only these have unrestricted access to the environment, clocks and processes. */
 const PROGRAM = new Set(["agent", "bin", "host", "lab", "migrate"]);
 
-/** The files of each feature that may use the kernel; the others may know its types. */
+/** Feature files that may call into kernel/. Other feature files may import only its types. */
 const KERNEL_USERS = new Set([
   "overlay/apply.ts",
   "overlay/remains.ts",
@@ -68,13 +68,15 @@ const KERNEL_USERS = new Set([
 const KERNEL_USING_FOLDERS = ["l4lb/dataplanes/"];
 const KERNEL_TYPES = new Set(["kernel/kernel.ts", "kernel/nft/nftables.ts", "kernel/conntrack.ts", "kernel/ipvs.ts"]);
 
-/** Features may know the types of facts, which are all that nodes tell each other. */
+/** Features may import the fact types, which define the data that nodes exchange. */
 const FACT_TYPES = new Set(["facts/fact.ts"]);
-/** What facts mean, for all features alike: these may use it, not only know its types. */
+/** Shared helpers that interpret facts. Features may import their values as well as their types. */
 const FACT_MEANING = new Set(["facts/task.ts", "facts/reach.ts", "facts/drained.ts"]);
 
-/** Files of other rooms that may import these modules of Node.js and npm: what talks to sockets, ciphers and other
- *  people's programs. None of them is on the way into a plugin; kernel/file.ts loads its own when it is needed. */
+/**
+ * Allowed Node.js and npm imports outside the application directories, mostly for sockets, cryptography and third-party
+ * services. None is loaded at plugin startup; kernel/file.ts loads its module lazily.
+ */
 const FOREIGN: Readonly<Record<string, readonly string[]>> = {
   "api/client.ts": ["node:http"],
   "cluster/join/agreement.ts": ["node:crypto"],
@@ -102,19 +104,21 @@ const FOREIGN: Readonly<Record<string, readonly string[]>> = {
   "lib/docker-client.ts": ["dockerode"],
 };
 
-/** Shipped files that read something whole by other means than lib/text-file.ts, lib/stream.ts and Files.read, which
- *  stop at a stated size, and what bounds it there. Files of /proc are bounded by the kernel. */
+/**
+ * Shipped files that bypass the size-limited readers (lib/text-file.ts, lib/stream.ts and Files.read), and why each is
+ * safe. The kernel bounds files in /proc.
+ */
 const OTHER_READERS: Readonly<Record<string, string>> = {
-  "api/events.ts": "answers of our own",
-  "api/ui/routes.ts": "files of the executable",
-  "agent/diagnosis/port-holder.ts": "files of /proc",
-  "agent/l7lb/certificate-files.ts": "it looks at the size first",
+  "api/events.ts": "the agent's own responses",
+  "api/ui/routes.ts": "files embedded in the executable",
+  "agent/diagnosis/port-holder.ts": "files in /proc",
+  "agent/l7lb/certificate-files.ts": "the size is checked first",
   "agent/l7lb/certificates.ts": "certificates and keys that the operator names",
-  "agent/l7lb/haproxy.ts": "the list of users; what haproxy says of its configuration",
+  "agent/l7lb/haproxy.ts": "the user list and HAProxy's configuration check output",
   "bin/report/collect.ts": "the last lines of the journal",
   "cnm-driver/socket.ts": "the server refuses larger requests",
   "facts/sources/mesos-http.ts": "certificates and keys that the operator names",
-  "migrate/names.ts": "resolv.conf, once, by hand",
+  "migrate/names.ts": "resolv.conf, read once by a manual command",
 };
 const UNBOUNDED = new RegExp(
   [
@@ -127,15 +131,15 @@ const UNBOUNDED = new RegExp(
     .join("|"),
 );
 
-/** Shipped files that no shipped file imports, and why they are there. */
+/** Shipped files that no other shipped file imports, and their purpose. */
 const ENTRIES: Readonly<Record<string, string>> = {
-  "bin/dcos-net.ts": "the entry of the executable",
-  "dns/fast/worker.ts": "the entry of the threads that answer over UDP",
-  "web/page.tsx": "the entry of the network page",
+  "bin/dcos-net.ts": "the executable's entry point",
+  "dns/fast/worker.ts": "the UDP worker's entry point",
+  "web/page.tsx": "the web UI's entry point",
   "api/ui/embedded.d.ts": "the type of files that the build embeds",
 };
 
-/** What a plugin call loads starts here; the rooms are wholly on that path. */
+/** The plugin startup path consists of this entry point and every file in the directories below. */
 const START_UP_ENTRY = "bin/dcos-net.ts";
 const START_UP_ROOMS = new Set(["cni", "firewall", "ipam", "kernel"]);
 
@@ -143,7 +147,7 @@ const RECORDED = "test/golden/released/";
 const LINES_MAX = 600;
 const COLUMNS_MAX = 120;
 
-// Written so that this file doesn't contain the words that it looks for.
+// The character classes keep these patterns from matching this file.
 const LEFTOVERS = /\b(TO[D]O|FIX[M]E|X[X]X|HAC[K])\b/;
 const MACHINE_PATHS = /(?<![\w.-])\/(?:work|farm)\/|shared\/(?:DESIGN|reference)|\/tmp\/brie[f]|\bissue [2]\b/;
 const REGISTRIES = /registry\.npm[j]s\.org|deb\.debia[n]\.org/;
@@ -152,25 +156,25 @@ const ONLY = /\b(?:describe|it|context)\.onl[y]\(/;
 const isTypeScript = ({ path }: SourceFile): boolean => /\.tsx?$/.test(path);
 const isShipped = (file: SourceFile): boolean => isTypeScript(file) && SHIPPED.has(roomOf(file.path));
 
-/** Every rule, in the order in which it is reported. */
+/** All rules, in reporting order. */
 export const RULES: readonly Rule[] = [
-  { name: "rooms import only the rooms they may", check: importsBetweenRooms },
+  { name: "directories import only their allowed dependencies", check: importsBetweenRooms },
   {
-    name: "outside the program's rooms, files import only the node and npm modules that they are named for",
+    name: "Node.js and npm imports outside application directories are allowlisted",
     check: foreignImports,
   },
-  { name: "the way into a plugin loads no node or npm module", check: startUpImports },
+  { name: "plugin startup loads no Node.js or npm module", check: startUpImports },
   { name: "only kernel/ffi.ts imports bun:ffi", check: ffiImports },
-  { name: "no file imports itself in a circle", check: circularImports },
+  { name: "no circular imports", check: circularImports },
   { name: "every shipped file is imported", check: unusedFiles },
   {
-    name: "only the program's rooms and cni/protocol.ts read environment and arguments",
+    name: "only application directories and cni/protocol.ts read environment and arguments",
     check: inShipped(/\bprocess\.(?:env|argv|argv0)\b|\bBun\.(?:env|argv)\b|\bimport\.meta\.env\b/, [
       "cni/protocol.ts",
     ]),
   },
   {
-    name: "only the program's rooms, lib/clock.ts, web/time.tsx and cni/protocol.ts read a clock",
+    name: "only application directories, lib/clock.ts, web/time.tsx and cni/protocol.ts read a clock",
     check: inShipped(/\bDate\.now\b|\bnew Date\(\)|\bperformance\.now\b|\bBun\.nanoseconds\b/, [
       "lib/clock.ts",
       "web/time.tsx",
@@ -178,27 +182,30 @@ export const RULES: readonly Rule[] = [
     ]),
   },
   {
-    name: "only the program's rooms and cni/delegate.ts start processes",
+    name: "only application directories and cni/delegate.ts start processes",
     check: inShipped(/\bBun\.(?:spawn|spawnSync|\$)/, ["cni/delegate.ts"]),
   },
-  { name: "nothing is printed outside the program's rooms", check: inShipped(/\bconsole\.|\bprocess\.stdout\b/, []) },
-  { name: "whatever is read has a largest size", check: unboundedReaders },
+  {
+    name: "nothing is printed outside application directories",
+    check: inShipped(/\bconsole\.|\bprocess\.stdout\b/, []),
+  },
+  { name: "every read has a size limit", check: unboundedReaders },
   { name: "no default exports", check: inTypeScript(/^export default\b/m) },
-  { name: "no leftovers", check: inLines(LEFTOVERS) },
-  { name: "no test runs alone", check: inLines(ONLY) },
+  { name: "no unfinished-work markers", check: inLines(LEFTOVERS) },
+  { name: "no exclusive tests", check: inLines(ONLY) },
   ...Object.entries(UNREPEATABLE).map(
     ([name, pattern]): Rule => ({
       name,
       check: (files) => inLines(pattern)(files.filter(({ path }) => mustBeRepeatable(path))),
     }),
   ),
-  { name: "no path of a developer's machine", check: inLines(MACHINE_PATHS) },
-  { name: "no registry's host name", check: inLines(REGISTRIES) },
+  { name: "no developer-specific paths", check: inLines(MACHINE_PATHS) },
+  { name: "no package registry hostnames", check: inLines(REGISTRIES) },
   { name: `no file over ${LINES_MAX} lines`, check: longFiles },
   { name: `no line of TypeScript over ${COLUMNS_MAX} columns`, check: longLines },
   { name: "files end in one newline", check: fileEnds },
   { name: "unit tests mirror a source file", check: unitTestsMirror },
-  { name: "links between documents lead to a file, or folder, of the tree", check: brokenLinks },
+  { name: "relative Markdown links point to existing files or directories", check: brokenLinks },
   { name: "systemd units clear the variables that load code into Bun", check: unitsClearVariables },
 ];
 
@@ -215,7 +222,7 @@ function importsBetweenRooms(files: readonly SourceFile[]): string[] {
   });
 }
 
-/** An import from one room into another. */
+/** An import between top-level directories. */
 interface Crossing {
   readonly path: string;
   readonly from: string;
@@ -258,7 +265,7 @@ function foreignImports(files: readonly SourceFile[]): string[] {
   });
 }
 
-/** Follows static imports only: what a file loads with `import()` is loaded by those who need it. */
+/** Follows only static imports, because `import()` loads a module on demand. */
 function startUpImports(files: readonly SourceFile[]): string[] {
   const shipped = new Map(files.filter(isShipped).map((file) => [file.path, file]));
   const roots = [...shipped.keys()].filter((path) => path === START_UP_ENTRY || START_UP_ROOMS.has(roomOf(path)));
@@ -282,8 +289,10 @@ function ffiImports(files: readonly SourceFile[]): string[] {
   );
 }
 
-/** In shipped code types count, too: what can't be read without each other isn't two files. Parts that are loaded when
- *  they are first used don't. */
+/**
+ * Type-only imports count in shipped code, because mutually dependent files cannot be understood separately. Dynamic
+ * imports never count.
+ */
 function circularImports(files: readonly SourceFile[]): string[] {
   const targets = new Map(files.filter(isTypeScript).map((file) => [file.path, circleTargetsOf(file)]));
   const finished = new Set<string>();
@@ -308,7 +317,7 @@ function unboundedReaders(files: readonly SourceFile[]): string[] {
     ...shipped
       .filter(({ path }) => OTHER_READERS[path] === undefined)
       .flatMap((file) => matchOf(file, UNBOUNDED, withoutComments(file.text))),
-    ...idle.map((path) => `${path} has a bound now: take it out of the list`),
+    ...idle.map((path) => `${path} no longer has an unbounded read; remove it from OTHER_READERS`),
   ];
 }
 
@@ -317,7 +326,7 @@ function unusedFiles(files: readonly SourceFile[]): string[] {
   const used = new Set(shipped.flatMap((file) => targetsOf(file)));
   return shipped
     .filter(({ path }) => !used.has(path) && ENTRIES[path] === undefined)
-    .map(({ path }) => `${path} is imported by nothing`);
+    .map(({ path }) => `${path} is never imported`);
 }
 
 function longFiles(files: readonly SourceFile[]): string[] {
@@ -327,7 +336,7 @@ function longFiles(files: readonly SourceFile[]): string[] {
   });
 }
 
-/** A text or template that is long by itself can't be broken, so it counts as empty. */
+/** String and template literals cannot be wrapped, so their contents do not count. */
 function longLines(files: readonly SourceFile[]): string[] {
   const columns = (line: string): number => line.replace(/"(?:\\.|[^"\\])*"|`(?:\\.|[^`\\])*`/g, '""').length;
   return files
@@ -337,7 +346,7 @@ function longLines(files: readonly SourceFile[]): string[] {
     );
 }
 
-/** What a release has stored stays as it is. */
+/** Files recorded from a release are exempt, because they must not change. */
 function fileEnds(files: readonly SourceFile[]): string[] {
   return files
     .filter(({ path, text }) => !path.startsWith(RECORDED) && text !== "" && !/[^\n]\n$/.test(text))
@@ -368,7 +377,7 @@ function unitsClearVariables(files: readonly SourceFile[]): string[] {
     .map(({ path }) => path);
 }
 
-/** Links to other sites are no affair of the tree. */
+/** Checks relative links only. */
 function brokenLinks(files: readonly SourceFile[]): string[] {
   const present = new Set(files.flatMap(({ path }) => [path, ...foldersOf(path)]));
   return files
@@ -377,7 +386,7 @@ function brokenLinks(files: readonly SourceFile[]): string[] {
       [...text.matchAll(/\]\(([^)\s#]+)(?:#[^)\s]*)?\)/g)]
         .map(([, link = ""]) => link)
         .filter((link) => !/^\w+:/.test(link) && !present.has(resolve(path, link).replace(/\/$/, "")))
-        .map((link) => `${path} leads to ${link}`),
+        .map((link) => `${path} has a broken link to ${link}`),
     );
 }
 
@@ -386,7 +395,7 @@ function foldersOf(path: string): string[] {
   return parts.map((_, index) => parts.slice(0, index + 1).join("/"));
 }
 
-/** Generated and recorded files are as long as they are. */
+/** Returns false for data and documentation files, which have no length limit. */
 function isWritten({ path }: SourceFile): boolean {
   return !/\.(?:json|md|txt)$|^LICENSE$/.test(path);
 }
@@ -407,8 +416,7 @@ function circleTargetsOf(file: SourceFile): string[] {
   return importsOf(file).flatMap((found) => (counts(found) ? (found.target ?? []) : []));
 }
 
-/** A check that shipped code of other rooms than {@link PROGRAM}, the named files apart, has no match in code (comments
- *  may name it). */
+/** Forbids a pattern in shipped code, except in comments, application directories and the listed files. */
 function inShipped(pattern: RegExp, except: readonly string[]): Rule["check"] {
   return (files) =>
     files
@@ -422,7 +430,7 @@ function inTypeScript(pattern: RegExp): Rule["check"] {
 
 function matchOf({ path }: SourceFile, pattern: RegExp, code: string): string[] {
   const found = pattern.exec(code)?.[0];
-  return found === undefined ? [] : [`${path} has ${found}`];
+  return found === undefined ? [] : [`${path} contains ${found}`];
 }
 
 function inLines(pattern: RegExp): Rule["check"] {
@@ -430,7 +438,7 @@ function inLines(pattern: RegExp): Rule["check"] {
     files.flatMap(({ path, text }) =>
       text.split("\n").flatMap((line, index) => {
         const found = pattern.exec(line)?.[0];
-        return found === undefined ? [] : [`${path}:${index + 1} has ${found}`];
+        return found === undefined ? [] : [`${path}:${index + 1} contains ${found}`];
       }),
     );
 }

@@ -1,4 +1,4 @@
-/** A text file of the tree; `path` is relative to its root. */
+/** A text file. `path` is relative to the repository root. */
 export interface SourceFile {
   readonly path: string;
   readonly text: string;
@@ -8,11 +8,11 @@ export interface SourceFile {
 export interface Import {
   /** As written: `./range.ts`, `node:fs`, `commander`. */
   readonly specifier: string;
-  /** Path in the tree when the specifier is relative. */
+  /** The resolved repository path, if the specifier is relative. */
   readonly target: string | undefined;
-  /** `import type` and `export type`: gone after compilation. */
+  /** True for `import type` and `export type`, which the compiler erases. */
   readonly typeOnly: boolean;
-  /** `import(...)` and `require(...)`: loaded only when the line is reached. */
+  /** True for `import(...)` and `require(...)`, which load on demand. */
   readonly dynamic: boolean;
 }
 
@@ -21,12 +21,12 @@ const BARE = /^import\s+"([^"]+)"/gm;
 const DYNAMIC = /\b(?:import|require)\(\s*"([^"]+)"/g;
 const STRING_OR_COMMENT = /("(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|`(?:\\.|[^`\\])*`)|\/\/[^\n]*|\/\*[\s\S]*?\*\//g;
 
-/** The text with its comments blanked out, so that a comment may name what code may not use. */
+/** Strips comments, so that they can mention constructs that are forbidden in code. */
 export function withoutComments(text: string): string {
   return text.replace(STRING_OR_COMMENT, (_match, string: string | undefined) => string ?? " ");
 }
 
-/** Every import of a file, in no order. Relies on the formatter's layout: imports begin a line, in double quotes. */
+/** Returns a file's imports, unordered. Assumes formatted code: imports start a line and use double quotes. */
 export function importsOf(file: SourceFile): Import[] {
   const code = withoutComments(file.text);
   const found = (specifier: string, typeOnly: boolean, dynamic: boolean): Import => ({
@@ -42,13 +42,13 @@ export function importsOf(file: SourceFile): Import[] {
   ];
 }
 
-/** The first folder of a path: `kernel` of `kernel/link.ts`; the empty text for files at the root. */
+/** Returns the top-level directory (`kernel` for `kernel/link.ts`), or an empty string for a file at the root. */
 export function roomOf(path: string): string {
   const slash = path.indexOf("/");
   return slash < 0 ? "" : path.slice(0, slash);
 }
 
-/** The path that `specifier`, in file `from`, stands for. */
+/** Resolves `specifier` relative to the file `from`. */
 export function resolve(from: string, specifier: string): string {
   const parts = from.split("/").slice(0, -1);
   for (const part of specifier.split("/")) {

@@ -6,7 +6,7 @@ import type { SourceFile } from "./source.ts";
 
 const ROOT = join(import.meta.dir, "../..");
 
-/** Every file of the tree that git knows or would know; of those that are no text, the path alone. */
+/** Reads all tracked and untracked files that git does not ignore. Binary files get empty text. */
 function everyFile(): SourceFile[] {
   const { stdout, exitCode, stderr } = Bun.spawnSync(["git", "ls-files", "-z", "-co", "--exclude-standard"], {
     cwd: ROOT,
@@ -21,12 +21,12 @@ function everyFile(): SourceFile[] {
     .map(({ path, text }) => ({ path, text: text.includes("\0") ? "" : text }));
 }
 
-describe("the tree", function () {
-  // Also where mocha's own two seconds are in force.
+describe("the repository", function () {
+  // Override the two-second default that applies when mocha is run directly.
   this.timeout(60_000);
   const files = everyFile();
   for (const { name, check } of RULES) {
-    it(`keeps the rule: ${name}`, () => {
+    it(`follows the rule: ${name}`, () => {
       expect(check(files)).to.deep.equal([]);
     });
   }

@@ -15,7 +15,7 @@ const PAGE_TEXT = [
   "",
 ].join("\n");
 
-describe("the page of figures", () => {
+describe("the performance page", () => {
   const results: Record<string, Results> = {
     one: {
       results: [{ name: "a call", ours: sample(5.5555), theirs: sample(4), reference: "x", budget: { ratio: 1 } }],
@@ -23,11 +23,11 @@ describe("the page of figures", () => {
     two: { results: [{ name: "memory", unit: "MB", ours: sample(1234.5) }] },
   };
 
-  it("gets the tables of what was measured, each row with ratio and verdict, and keeps the others", () => {
+  it("updates measured tables with ratios and results, and preserves the others", () => {
     expect(pageWith(PAGE_TEXT, (name) => results[name]).split("\n")).to.deep.equal([
       "# Page",
       "<!-- measured by: one two -->",
-      "| what | ours | theirs | ratio | budget | |",
+      "| Measurement | dcos-net | Baseline | Ratio | Budget | Result |",
       "|---|---|---|---|---|---|",
       "| a call | 5.56 ±0.0123 ms | 4 ±0.0123 ms | 1.39 | ≤ 1 × | missed by 39 % |",
       "| memory | 1235 ±0.0123 MB |  |  |  |  |",
@@ -39,11 +39,11 @@ describe("the page of figures", () => {
     ]);
   });
 
-  it("keeps a table whole when only a part of it was measured", () => {
+  it("leaves a table unchanged if only some of its benchmarks ran", () => {
     expect(pageWith(PAGE_TEXT, (name) => (name === "one" ? results["one"] : undefined))).to.equal(PAGE_TEXT);
   });
 
-  it("names only benchmarks that there are", () => {
+  it("refers only to existing benchmarks", () => {
     const names = [...readFileSync(PAGE, "utf8").matchAll(/<!-- measured by: ([\w -]+) -->/g)].flatMap(
       ([, list = ""]) => list.split(" "),
     );

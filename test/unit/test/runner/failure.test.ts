@@ -9,7 +9,7 @@ const ROOT = join(import.meta.dir, "../../../..");
 const LOGS = join(ROOT, "test/support/failure-logs.ts");
 const CHAI = join(ROOT, "node_modules/chai/index.js");
 
-/** A suite as those of the tree, with one test that fails, and a log of a hundred lines. */
+/** A sample suite with one failing test and a 100-line log. */
 const SUITE = `
 import { expect } from ${JSON.stringify(CHAI)};
 import { printsLogsOfFailures } from ${JSON.stringify(LOGS)};
@@ -27,7 +27,7 @@ describe("a suite that can't begin", () => {
 });
 `;
 
-describe("the record of a test run", () => {
+describe("a test failure record", () => {
   let directory = "";
   let records: TestRecord[] = [];
 
@@ -44,7 +44,7 @@ describe("the record of a test run", () => {
 
   const detailOf = (name: string) => records.find((record) => record.name.includes(name))?.detail;
 
-  it("has what a failed test expected and what came, and the ends of its programs' logs", () => {
+  it("includes the expected and actual values and the tail of each program's log", () => {
     expect(records.map(({ outcome }) => outcome)).to.deep.equal(["passed", "failed", "failed"]);
     expect(detailOf("a suite fails"))
       .to.match(/^-.*running/m)
@@ -54,13 +54,13 @@ describe("the record of a test run", () => {
       .and.not.to.include("line 50.");
   });
 
-  it("has the same of what comes before the tests of a suite", () => {
+  it("includes the error and logs of a failed setup hook", () => {
     expect(detailOf("a suite that can't begin"))
       .to.include("nothing came up")
       .and.to.match(/--- end of the log of n2\nno room$/);
   });
 
-  it("is bounded, however much an error says", () => {
+  it("truncates long errors", () => {
     const long = Array.from({ length: 10_000 }, () => "x".repeat(10_000)).join("\n");
     expect(failureText(new Error(long)).length).to.be.below(20_000);
     expect(failureText({ message: "m", actual: long, expected: `${long}!` }).length).to.be.below(40_000);

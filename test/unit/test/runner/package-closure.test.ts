@@ -5,8 +5,8 @@ function installed(name: string, more: Partial<Package> = {}): Package {
   return { name, always: false, provides: "", depends: "", ...more };
 }
 
-describe("the packages beyond those that are wanted", () => {
-  it("are neither on every Debian, nor needed by these, at whatever distance", () => {
+describe("unlisted packages", () => {
+  it("exclude the base system and transitive dependencies", () => {
     const packages = [
       installed("dpkg", { always: true, depends: "tar (>= 1.28)" }),
       installed("tar"),
@@ -19,7 +19,7 @@ describe("the packages beyond those that are wanted", () => {
     expect(beyond(packages, ["podman"])).to.deep.equal(["serf"]);
   });
 
-  it("aren't those that stand in for a package that has no body of its own", () => {
+  it("exclude providers of a required virtual package", () => {
     const packages = [
       installed("zookeeper", { depends: "default-jre | java8-runtime" }),
       installed("openjdk", { provides: "java8-runtime (= 8.0), java5-runtime" }),
