@@ -50,7 +50,7 @@ function refused(action: () => unknown): NetError {
   throw new Error("it wasn't refused");
 }
 
-describe("eBPF of the kernel", () => {
+describe("eBPF on the real kernel", () => {
   let place: SocketPlace;
   const undo: (() => void)[] = [];
   const create = (spec: MapSpec): BpfMap => {
@@ -73,7 +73,7 @@ describe("eBPF of the kernel", () => {
     for (const step of undo.splice(0).reverse()) step();
   });
 
-  it("a map keeps what is set until it is deleted", () => {
+  it("stores a map element until it is deleted", () => {
     const map = create(HASH);
     expect(map.get(key(1))).to.equal(undefined);
     map.set(key(1), value(5));
@@ -86,7 +86,7 @@ describe("eBPF of the kernel", () => {
     expect(map.get(key(2))).to.deep.equal(value(6));
   });
 
-  it("thousands of elements are set, read and deleted in few calls", () => {
+  it("sets, reads and deletes thousands of elements in batches", () => {
     const map = create(HASH);
     map.setMany(elements(0, 15_000), nothingRefused);
     const { keys, values, count } = map.dump();
@@ -101,14 +101,14 @@ describe("eBPF of the kernel", () => {
     expect(map.dump().count, "elements that are gone already are passed over").to.equal(0);
   });
 
-  it("an empty map and one of a single element are read whole", () => {
+  it("reads an empty map and a single-element map", () => {
     const map = create({ ...HASH, capacity: 1 });
     expect(map.dump().count).to.equal(0);
     map.set(key(9), value(1));
     expect(map.dump()).to.deep.equal({ keys: key(9), values: value(1), count: 1 });
   });
 
-  it("a full map refuses by name, element by element, and takes what it still can", () => {
+  it("names a full map in per-element errors and applies the updates that fit", () => {
     const map = create({ ...HASH, capacity: 10 });
     const indexes: number[] = [];
     map.set(key(11), value(1));
@@ -121,20 +121,20 @@ describe("eBPF of the kernel", () => {
     expect(refused(() => map.set(key(50), value(1))).errno).to.equal("E2BIG");
   });
 
-  it("an LRU map makes room by itself", () => {
+  it("evicts elements from a full LRU map", () => {
     const map = create({ ...HASH, name: "test_lru", type: "lru-hash", capacity: 1000 });
     map.setMany(elements(0, 5000), nothingRefused);
     expect(map.dump().count).to.be.within(1, 1000);
   });
 
-  it("an array holds all its elements from the start", () => {
+  it("preallocates all elements of an array", () => {
     const map = create({ ...HASH, name: "test_array", type: "array", capacity: 3 });
     expect(map.dump().count).to.equal(3);
     map.set(key(2), value(4));
     expect(map.get(key(2))).to.deep.equal(value(4));
   });
 
-  it("a pinned map outlives its descriptor and is taken up again if it fits", () => {
+  it("keeps a pinned map after its descriptor closes, and reuses it if compatible", () => {
     const path = `${place.pins}/map`;
     expect(BpfMap.pinned(path, HASH)).to.equal(undefined);
     const map = BpfMap.create(HASH);
@@ -152,14 +152,14 @@ describe("eBPF of the kernel", () => {
     again?.close();
   });
 
-  it("a program that isn't safe is refused with the verifier's words", () => {
+  it("rejects an unsafe program with the verifier log", () => {
     const instructions = new BpfAssembler().load(8, "r0", "r2", 0).exit().finish();
     const error = refused(() => loadProgram({ name: "unsafe", hook: "connect4", instructions }));
     expect(error.errno).to.equal("EACCES");
     expect(error.message).to.include("load BPF program unsafe for connect4").and.include("R2 !read_ok");
   });
 
-  it("a program tells its name and maps", () => {
+  it("reports a program's name and maps", () => {
     const [first, second] = [create(HASH), create({ ...HASH, name: "second" })];
     const assembler = new BpfAssembler();
     for (const map of [first, second]) {
@@ -174,7 +174,7 @@ describe("eBPF of the kernel", () => {
     expect(info.maps).to.have.members([first.id, second.id]);
   });
 
-  it("a link is attached, replaced in place, found again by its pin, and detached", () => {
+  it("attaches, updates, reopens and detaches a pinned link", () => {
     const folder = openFolder(place.cgroup);
     undo.push(() => closeFolder(folder));
     const link = withPlainProgram("connect4", (program) => CgroupLink.attach(program, folder, "connect4"));
@@ -198,7 +198,7 @@ describe("eBPF of the kernel", () => {
     expect(CgroupLink.pinned(`${place.pins}/nothing`)).to.equal(undefined);
   });
 
-  it("what isn't a control group can't be attached to", () => {
+  it("cannot attach to a path that is not a cgroup", () => {
     const folder = openFolder("/proc");
     const error = refused(() =>
       withPlainProgram("connect4", (program) => CgroupLink.attach(program, folder, "connect4")),
@@ -207,7 +207,7 @@ describe("eBPF of the kernel", () => {
     expect(error.message).to.include("attach a BPF program to cgroup hook connect4");
   });
 
-  it("finds the control groups among the mounts, and mounts them where no one has", () => {
+  it("finds the cgroup mount, or creates one", () => {
     const folder = mkdtempSync(join(tmpdir(), "dcos-net-cgroup-"));
     undo.push(() => rmdirSync(folder));
     expect(cgroupRoot(folder)).to.equal(testCgroups());
@@ -223,7 +223,7 @@ describe("eBPF of the kernel", () => {
       .and.include("cgroup.procs");
   });
 
-  it("mounts the BPF file system once, and says where it can't", () => {
+  it("mounts the BPF file system once, and reports mount failures", () => {
     const folder = mkdtempSync(join(tmpdir(), "dcos-net-bpf-"));
     undo.push(() => rmdirSync(folder));
     mountBpfFilesystem(folder);

@@ -10,7 +10,7 @@ function fakeFixture(machine: FakeKernel): Fixture {
   return openFixture(machine, "/run/netns", () => undefined);
 }
 
-describe("the bridge plugin on a kernel in memory", () => {
+describe("bridge plugin on the fake kernel", () => {
   bridgeSuite(() => fakeFixture(openFake()));
 
   /** Every kind of change that an ADD makes. */
@@ -25,7 +25,7 @@ describe("the bridge plugin on a kernel in memory", () => {
   ];
 
   for (const point of POINTS) {
-    it(`undoes a half-done ADD when ${point} fails`, () => {
+    it(`rolls back a partial ADD if ${point} fails`, () => {
       const machine = openFake();
       const bench = new BridgeBench(fakeFixture(machine));
       try {
@@ -51,11 +51,11 @@ describe("the bridge plugin on a kernel in memory", () => {
   }
 });
 
-describe("the bridge plugin on the kernel of this machine", () => {
+describe("bridge plugin on the real kernel", () => {
   before(needsRoot);
   bridgeSuite(openRealFixture);
 
-  it("limits the bandwidth of each direction, and refuses a wrong limit before it makes anything", () => {
+  it("limits bandwidth in each direction, and rejects an invalid limit before making changes", () => {
     const bench = new BridgeBench(openRealFixture());
     const queues = (kernel: Kernel) => kernel.enter(() => Bun.spawnSync(["tc", "qdisc"]).stdout.toString());
     const limited = (bandwidth: object) => bench.config({ runtimeConfig: { bandwidth } });

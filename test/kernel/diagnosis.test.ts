@@ -16,7 +16,7 @@ import { skipBecause } from "../support/needs-root.ts";
 
 const [HERE, THERE] = [parseIp("10.9.0.1"), parseIp("10.9.0.2")];
 
-describe("what a diagnosis asks the kernel", () => {
+describe("kernel queries for diagnosis", () => {
   let folder: string;
   let namespaces: Namespaces;
   let kernel: Kernel;
@@ -43,7 +43,7 @@ describe("what a diagnosis asks the kernel", () => {
     if (folder !== undefined) rmSync(folder, { recursive: true });
   });
 
-  it("pings, small and full-sized, are answered with what they carry; longer ones are refused", async () => {
+  it("echoes the payload of small and MTU-sized pings, and rejects larger ones", async () => {
     const socket = kernel.enter(() => EchoSocket.open(HERE));
     try {
       const content = Uint8Array.of(1, 2, 3, 4);
@@ -67,7 +67,7 @@ describe("what a diagnosis asks the kernel", () => {
     }
   });
 
-  it("the way of a packet follows rules of policy routing, not the main table alone", () => {
+  it("follows policy routing rules in route lookups", () => {
     const ask = () => kernel.enter(() => lookUpRoutes([{ to: THERE }, { to: parseIp("9.0.0.1") }]));
     const index = kernel.link("a")?.index;
     expect(ask()).to.deep.equal([{ link: index, table: 254 }, undefined]);
@@ -78,7 +78,7 @@ describe("what a diagnosis asks the kernel", () => {
     expect(ask()[1]).to.deep.equal({ link: index, table: 52 });
   });
 
-  it("rules of others are read with what they jump to, ours are left out", () => {
+  it("reads third-party rules with their jump targets, and omits dcos-net rules", () => {
     const flow = { hook: "input", protocol: "udp", port: 64_000 } as const;
     expect(kernel.enter(readForeignRules)).to.deep.equal({ chains: [] });
     kernel.nftables.run([
@@ -96,7 +96,7 @@ describe("what a diagnosis asks the kernel", () => {
     expect(verdictOf(kernel.enter(readForeignRules), flow)).to.deep.equal({ suspects: [] });
   });
 
-  it("sockets that wait for clients are told with their addresses, and whether they take both families", () => {
+  it("lists listening sockets with their addresses and dual-stack status", () => {
     const listen = (hostname: string, port: number) =>
       kernel.enter(() => Bun.listen({ hostname, port, socket: { data() {} } }));
     const servers = [listen("127.0.0.1", 8080), listen("::", 8081)];

@@ -29,11 +29,11 @@ import {
 
 const RUNS = Number(process.env["DIFFERENTIAL_RUNS"] ?? byLevel(60, 600));
 const OPERATIONS_MAX = 40;
-/** Random addresses differ from machine to machine; these are ours. */
+/** Prefix of the MAC addresses that this test assigns. Kernel-generated addresses are random. */
 const OURS = "0a:00:00:00:00:";
 const ZERO_MAC = "00:00:00:00:00:00";
 
-/** A small world, so that operations meet. */
+/** Use few names so that random operations often affect the same objects. */
 const BRIDGES = ["br0", "br1"];
 const PAIRS = [
   ["v0", "w0"],
@@ -45,19 +45,21 @@ const SUBNETS = ["10.1.0", "10.2.0"];
 const DESTINATIONS = ["10.8.0.0/24", "10.8.0.0/16", "10.8.0.1/32", "0.0.0.0/0", "10.1.0.0/24"];
 const DESTINATIONS_6 = ["fd08::/64", "fd08::1/128", "::/0", "fd01::/64"];
 const GATEWAYS = ["10.1.0.2", "10.1.0.3", "10.2.0.2", "192.0.2.7", "10.1.0.255"];
-/** No addresses of ours: Linux notices those only when work that it has put off is done. */
+/** Excludes local addresses, which Linux recognizes only after deferred work has run. */
 const GATEWAYS_6 = ["fd01::8", "fd01::9", "fd02::8", "fd55::7", "fe80::7"];
 
 const from = <T>(values: readonly T[]): fc.Arbitrary<T> => fc.constantFrom(...values);
 const dev = from(LINKS);
-/** The loopback is a world of its own: its subnets are local as a whole, IPv6 routes over it become unreachable, all
- *  its neighbours are one. Nobody asks for any of that here. */
+/**
+ * Excludes loopback, whose special cases dcos-net does not use: its subnets are entirely local, IPv6 routes through it
+ * become unreachable, and all its neighbors share one entry.
+ */
 const ports = from(LINKS.filter((name) => name !== "lo"));
 const maybe = <T>(value: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> => fc.option(value, { nil: undefined });
 const mac = fc.integer({ min: 1, max: 9 }).map((number) => `${OURS}0${number}`);
 const mtu = from([68, 1280, 1400, 1500, 67, 65536]);
 
-/** Without the keys whose value is undefined. */
+/** Removes keys whose value is undefined. */
 function given<T extends object>(value: T): { [Key in keyof T]?: Exclude<T[Key], undefined> } {
   const entries = Object.entries(value).filter(([, each]) => each !== undefined);
   return Object.fromEntries(entries) as { [Key in keyof T]?: Exclude<T[Key], undefined> };
@@ -152,7 +154,7 @@ const operation = fc.oneof(
   { weight: 1, arbitrary: changeRule },
 );
 
-/** What is the same on every machine. */
+/** Returns the machine-independent part of the kernel state. */
 function comparable(kernel: Kernel): object {
   const { links, ...rest } = snapshot(kernel);
   const known = (text: string) => (text.startsWith(OURS) || text === ZERO_MAC ? text : "random");
@@ -164,7 +166,7 @@ function errnoOf(error: Error | undefined): string {
   return error instanceof NetError ? (error.errno ?? error.code) : error.message;
 }
 
-/** Tells both the operations one by one; the first after which they differ, in words. */
+/** Applies each operation to both kernels and describes the first difference. */
 function firstDifference(fake: Kernel, real: Kernel, operations: readonly Operation[]): string | undefined {
   const told: string[] = [];
   for (const each of operations) {
@@ -187,11 +189,11 @@ function linesOnlyIn(inMemory: object, onLinux: object): string[] {
   ];
 }
 
-describe("the kernel in memory, beside the kernel of this machine", function () {
+describe("fake kernel compared with the real kernel", function () {
   this.timeout(TEST_LIMIT_MS + RUNS * 2000);
   before(needsRoot);
 
-  it("does and refuses the same, whatever it is told", () => {
+  it("produces the same state and errors for random operations", () => {
     const folder = mkdtempSync(join(tmpdir(), "dcos-net-differential-"));
     const linux = openLinux();
     try {
@@ -199,16 +201,15 @@ describe("the kernel in memory, beside the kernel of this machine", function () 
         fc.property(fc.array(operation, { maxLength: OPERATIONS_MAX, size: "max" }), (operations) => {
           const real = openFixture(linux, folder, () => undefined);
           try {
-            // A namespace that never had an IPv4 address has no table of local addresses, and takes every gateway for a
-            // broadcast address; the loopback's address puts that right.
+            // A namespace that never had an IPv4 address has no local table and treats every gateway as a broadcast
+            // address. Bringing up loopback creates the table.
             const difference = firstDifference(openFake(), real.kernel, [up("lo"), ...operations]);
             if (difference !== undefined) throw new Error(difference);
           } finally {
             real.close();
           }
         }),
-        // The same sequences every time: a difference that chance would find now and then must not make a test
-        // unsteady.
+        // The sequences are seeded, so a rare difference cannot make this test flaky.
         { numRuns: RUNS, endOnFailure: false },
       );
     } finally {

@@ -13,10 +13,10 @@ import { needsRoot } from "../support/needs-root.ts";
 const ADDRESSES = ["10.123.0.1", "10.123.0.2", "fd00:123::1", "fd00:123::2"];
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 
-describe("a DNS server on every address of a host", () => {
+describe("DNS server on a wildcard address", () => {
   before(needsRoot);
 
-  it("answers over UDP from the address that was asked", async () => {
+  it("sends UDP responses from the queried address", async () => {
     const folder = mkdtempSync(join(tmpdir(), "dcos-net-asked-"));
     const namespaces = new Namespaces(openLinux(), folder);
     const { kernel, path } = namespaces.open("host");

@@ -2,7 +2,7 @@ import { dnsKeeperSuite } from "../support/dns-keeper-suite.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { openRealFixture } from "./fixture.ts";
 
-describe("the DNS server's keeper on this machine's kernel", () => {
+describe("DNS reconciler on the real kernel", () => {
   before(needsRoot);
   dnsKeeperSuite(openRealFixture);
 });

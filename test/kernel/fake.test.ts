@@ -7,7 +7,7 @@ import { add, address, bridge, set, up, veth } from "./operations.ts";
 import { kernelSuite } from "./suite.ts";
 import { ipvsCases } from "./suite-ipvs.ts";
 
-describe("the kernel in memory", () => {
+describe("fake kernel", () => {
   kernelSuite(() => {
     const machine = openFake();
     return openFixture(machine, "/run/netns", (kernel, port) => {
@@ -27,7 +27,7 @@ describe("the kernel in memory", () => {
       return fixture;
     });
 
-    it("a kernel without it says so, and one with few modules too", () => {
+    it("reports missing IPVS support and missing modules", () => {
       const { ipvs } = openFake({ schedulers: [] });
       expect(() => ipvs.services()).to.throw("none");
       const few = openFake({ schedulers: ["wlc"] });
@@ -41,8 +41,8 @@ describe("the kernel in memory", () => {
     });
   });
 
-  describe("what only a test may do", () => {
-    it("the next operation of a kind fails as told, once, and does nothing", () => {
+  describe("test controls", () => {
+    it("fails the next matching operation once, with no side effects", () => {
       const kernel = openFake();
       kernel.failNext("ENOMEM", "address.add");
       const outcome = kernel.attempt([
@@ -54,7 +54,7 @@ describe("the kernel in memory", () => {
       expect(kernel.addresses("br0")).to.have.lengthOf(1);
     });
 
-    it("failures line up, reach other namespaces, and every way to change something", () => {
+    it("queues injected failures across namespaces and all kinds of change", () => {
       const kernel = openFake();
       kernel.createNetns("/run/netns/a");
       const netns = kernel.openNetns("/run/netns/a");
@@ -77,7 +77,7 @@ describe("the kernel in memory", () => {
       }
     });
 
-    it("kernels without dummy links and VLAN filtering say so", () => {
+    it("reports missing support for dummy links and VLAN filtering", () => {
       const kernel = openFake({ dummy: false, vlanFiltering: false });
       const outcome = kernel.attempt([
         add({ kind: "dummy", name: "d0" }),
@@ -88,7 +88,7 @@ describe("the kernel in memory", () => {
       expect(outcome.map((error) => hasErrno(error, "EOPNOTSUPP"))).to.deep.equal([true, true, false, true]);
     });
 
-    it("duplicate address detection lasts until it is ended", () => {
+    it("keeps duplicate address detection pending until the test completes it", () => {
       const kernel = openFake();
       kernel.apply([veth("v0", "v1", { up: true }), up("v1"), address("add", "v0", "fd00::1/64")]);
       expect(kernel.addresses("v0").every(({ tentative }) => tentative)).to.equal(true);
@@ -96,7 +96,7 @@ describe("the kernel in memory", () => {
       expect(kernel.addresses("v0").some(({ tentative }) => tentative)).to.equal(false);
     });
 
-    it("announcements are remembered, where the settings ask for them", () => {
+    it("records address announcements if sysctls enable them", () => {
       const kernel = openFake();
       const mac = "0a:00:00:00:00:01";
       kernel.apply([bridge("br0", { mac, up: true }), address("add", "br0", "10.1.0.1/24"), set("br0", { mac })]);
@@ -105,7 +105,7 @@ describe("the kernel in memory", () => {
       expect(kernel.announcements()).to.deep.equal([{ dev: "br0", ip: parseIp("10.1.0.1") }]);
     });
 
-    it("two machines behave the same, number by number", () => {
+    it("behaves identically across instances", () => {
       const states = [openFake(), openFake()].map((kernel) => {
         kernel.apply([bridge("br0"), veth("v0", "v1"), up("v0"), up("v1")]);
         return [kernel.links(), kernel.addresses(), kernel.netns().id];
@@ -113,7 +113,7 @@ describe("the kernel in memory", () => {
       expect(states[0]).to.deep.equal(states[1]);
     });
 
-    it("an unknown nft object is a mistake of the test, not a refusal", () => {
+    it("treats an unknown nft object as a test bug, not a kernel error", () => {
       expect(() => openFake().nftables.run(["add counter ip t c"])).to.throw("knows no add counter");
     });
   });

@@ -9,7 +9,7 @@ import type { Files } from "../../lib/files.ts";
 import { Namespaces } from "../support/namespaces.ts";
 import { REPLY_MS, retrySync } from "../support/wait.ts";
 
-/** A host with a bridge and two containers on it, and a machine outside that knows no way to the containers:
+/** A host with two containers on a bridge, and an external machine with no route to the containers:
  *
  *      web 10.77.0.5, fd77::5 ─┐
  *                              br0 10.77.0.1, fd77::1 ─ host ─ 192.0.2.1, 2001:db8::1 ─┐
@@ -20,9 +20,9 @@ export interface FirewallNetwork {
   readonly web: Kernel;
   readonly job: Kernel;
   readonly outside: Kernel;
-  /** The machine's files, but with locks in a folder of the network's own. */
+  /** The real file system, with locks redirected to a private directory. */
   readonly files: Files;
-  /** That folder. */
+  /** The lock directory. */
   readonly folder: string;
   close(): void;
 }
@@ -33,7 +33,7 @@ export function openFirewallNetwork(): FirewallNetwork {
   const namespaces = new Namespaces(machine, folder);
   const space = (name: string) => {
     const { kernel, netns } = namespaces.open(name);
-    // Duplicate address detection would keep link-local addresses, and with them all of IPv6, waiting for a second.
+    // Duplicate address detection would delay link-local addresses, and therefore all IPv6 traffic, by a second.
     kernel.setSysctl("net/ipv6/conf/default/accept_dad", "0");
     kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
     return { kernel, netns };
@@ -60,8 +60,8 @@ export function openFirewallNetwork(): FirewallNetwork {
       ...addresses("br0", "10.77.0.1/24", "fd77::1/64"),
       ...addresses("out", "192.0.2.1/24", "2001:db8::1/64"),
     ]);
-    // Bridged packets would pass the rules too, and a neighbour's answer that misses the host would be translated after
-    // all.
+    // Otherwise bridged packets would traverse the rules, and NAT would also apply to direct replies between
+    // containers.
     host.kernel.setSysctl("net/bridge/bridge-nf-call-iptables", "0");
     host.kernel.setSysctl("net/bridge/bridge-nf-call-ip6tables", "0");
     host.kernel.setSysctl("net/ipv4/ip_forward", "1");
@@ -115,7 +115,7 @@ function attach(container: Kernel, v4: string, v6: string): void {
   ]);
 }
 
-/** Servers that answer with `name`, and the address they see, over TCP and UDP, in both families. */
+/** Starts dual-stack TCP and UDP servers that reply with `name` and the client address. */
 export async function serve(where: Kernel, name: string, port: number): Promise<{ close(): void }> {
   const tcp = where.enter(() =>
     Bun.listen({
@@ -145,12 +145,12 @@ export async function serve(where: Kernel, name: string, port: number): Promise<
   };
 }
 
-/** An IPv4 address as such, not in the IPv6 form that a socket of both families gives. */
+/** Converts an IPv4-mapped IPv6 address to IPv4. */
 function plain(address: string): string {
   return address.replace(/^::ffff:/, "");
 }
 
-/** What a TCP server says to `from`; `no answer` when there is none or the connection is refused. */
+/** Returns a TCP server's reply, or `no answer` if the connection times out or is refused. */
 export function askTcp(from: Kernel, hostname: string, port: number, limitMs = REPLY_MS): Promise<string> {
   return new Promise((resolve) => {
     let heard = "";
@@ -170,7 +170,7 @@ export function askTcp(from: Kernel, hostname: string, port: number, limitMs = R
   });
 }
 
-/** A client that keeps its UDP port, as one connection tracking entry needs. */
+/** Creates a UDP client with a fixed source port, so that it uses a single conntrack entry. */
 export async function udpClient(from: Kernel, hostname: string, port: number) {
   let hear: (text: string) => void = () => undefined;
   const socket = await from.enter(() =>
@@ -193,7 +193,7 @@ export async function udpClient(from: Kernel, hostname: string, port: number) {
   };
 }
 
-/** What a UDP server says to a new client in `from`. */
+/** Returns a UDP server's reply to a new client in `from`. */
 export async function askUdp(from: Kernel, hostname: string, port: number, limitMs = REPLY_MS): Promise<string> {
   const client = await udpClient(from, hostname, port);
   try {
@@ -203,7 +203,7 @@ export async function askUdp(from: Kernel, hostname: string, port: number, limit
   }
 }
 
-/** The whole rule set of a namespace by the nft tool. */
+/** Lists a namespace's ruleset with nft. */
 export function ruleset(where: Kernel): string {
   return where.enter(() => Bun.spawnSync(["nft", "list", "ruleset"])).stdout.toString();
 }

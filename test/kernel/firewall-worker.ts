@@ -6,8 +6,10 @@ import { linuxFiles } from "../../kernel/file.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { parsePrefix } from "../../lib/address.ts";
 
-/** One of many processes that start and stop a container each, again and again, in the namespace that they are born
- *  in. Arguments: folder for the locks, number of the container (2 … 250), rounds. */
+/**
+ * Concurrency test worker: repeatedly adds and removes one container in the inherited network namespace. Arguments:
+ * lock directory, container number (2 to 250), number of rounds.
+ */
 const [folder = "", number = "", rounds = ""] = process.argv.slice(2);
 const kernel = openLinux();
 const files = {

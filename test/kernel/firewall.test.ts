@@ -66,7 +66,7 @@ function caught(action: () => unknown): NetError {
   throw new Error("it was not refused");
 }
 
-describe("the firewall on this machine's kernel", () => {
+describe("firewall on the real kernel", () => {
   let net: FirewallNetwork;
   const servers: { close(): void }[] = [];
   const add = (...entries: (FirewallEntry | FirewallEntry[])[]) => addFirewall(net.host, net.files, entries.flat());
@@ -91,7 +91,7 @@ describe("the firewall on this machine's kernel", () => {
     net.close();
   });
 
-  it("masquerade gives the outside the host's address, but not the own subnet and not the exclusions", async () => {
+  it("masquerades outbound traffic, except to the container subnet and excluded networks", async () => {
     expect(await both("web", "192.0.2.2", 99, PROBE_MS), "no way back without").to.deep.equal(nobody);
     add(masqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [parsePrefix("198.51.100.0/24")] }));
     expect(await both("web", "192.0.2.2", 99)).to.deep.equal(["outside sees 192.0.2.1", "outside sees 192.0.2.1"]);
@@ -110,7 +110,7 @@ describe("the firewall on this machine's kernel", () => {
     ]);
   });
 
-  it("new exclusions hold for containers that run already", async () => {
+  it("applies new exclusions to running containers", async () => {
     net.outside.apply([
       { do: "route.add", route: { dst: parsePrefix("10.77.0.0/24"), gateway: parseIp("192.0.2.1") } },
     ]);
@@ -123,7 +123,7 @@ describe("the firewall on this machine's kernel", () => {
     expect(ruleset(net.host)).to.equal("");
   });
 
-  it("a host port is reached from outside, the host, its loopback, the container and its neighbour", async () => {
+  it("serves a host port to external, host, loopback, hairpin and same-bridge clients", async () => {
     openHostPorts(net.host, net.files, ports(WEB, [mapping("tcp", 8080, 80), mapping("udp", 8080, 80)]));
     expect(await both("outside", "192.0.2.1", 8080)).to.deep.equal(["web sees 192.0.2.2", "web sees 192.0.2.2"]);
     expect(await both("outside", "2001:db8::1", 8080)).to.deep.equal(["web sees 2001:db8::2", "web sees 2001:db8::2"]);
@@ -141,7 +141,7 @@ describe("the firewall on this machine's kernel", () => {
     expect(await both("job", "10.77.0.5", 80), "direct").to.deep.equal(["web sees 10.77.0.6", "web sees 10.77.0.6"]);
   });
 
-  it("a host port may be one of SCTP", () => {
+  it("supports SCTP host ports", () => {
     const server = listenSctp(net.web);
     const gateway = net.host.link("out")?.mac ?? "";
     const send = (from: number) => sendSctpInit(net.outside, gateway, ["192.0.2.2", "192.0.2.1"], [from, 3868]);
@@ -156,7 +156,7 @@ describe("the firewall on this machine's kernel", () => {
     }
   });
 
-  it("route_localnet doesn't let a container reach the host's loopback", async () => {
+  it("blocks container access to the host's loopback despite route_localnet", async () => {
     servers.push(await serve(net.host, "host", 7000));
     add(ports(WEB, [mapping("tcp", 8080, 80)]));
     net.job.apply([{ do: "route.add", route: { dst: parsePrefix("127.0.0.2/32"), gateway: parseIp("10.77.0.1") } }]);
@@ -172,7 +172,7 @@ describe("the firewall on this machine's kernel", () => {
     ]);
   });
 
-  it("a port bound to one host address is reached there and nowhere else", async () => {
+  it("serves a port bound to one host address only on that address", async () => {
     add(ports(WEB, [mapping("tcp", 8080, 80, "192.0.2.1"), mapping("udp", 8080, 80, "2001:db8::1")]));
     expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
     expect(await askUdp(net.outside, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
@@ -181,7 +181,7 @@ describe("the firewall on this machine's kernel", () => {
     expect(await both("job", "10.77.0.1", 8080, PROBE_MS)).to.deep.equal(nobody);
   });
 
-  it("without snat the container sees real addresses and loops don't work; masqAll hides all addresses", async () => {
+  it("preserves source addresses and disables hairpin without snat; masqAll hides all sources", async () => {
     add(ports(WEB, [mapping("tcp", 8080, 80)], { snat: false }));
     expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
     expect(await askTcp(net.job, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
@@ -189,7 +189,7 @@ describe("the firewall on this machine's kernel", () => {
     expect(await askTcp(net.outside, "192.0.2.1", 9090)).to.equal("job sees 10.77.0.1");
   });
 
-  it("conditions limit a mapping of their own container only", async () => {
+  it("conditions limit only their own container's mapping", async () => {
     add(ports(WEB, [mapping("tcp", 8080, 80)], { conditions: { 4: "ip saddr 192.0.2.0/24", 6: "iifname lo" } }));
     add(ports(JOB, [mapping("tcp", 9090, 80)]));
     expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
@@ -198,7 +198,7 @@ describe("the firewall on this machine's kernel", () => {
     expect(await askTcp(net.job, "192.0.2.1", 9090)).to.equal("job sees 10.77.0.1");
   });
 
-  it("excluded devices lead nowhere but for the container itself", async () => {
+  it("does not forward from excluded interfaces, except for the container's own traffic", async () => {
     add(ports(WEB, [mapping("tcp", 8080, 80)], { excludeDevices: ["br0", "br1"] }));
     expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
     expect(await askTcp(net.job, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
@@ -208,7 +208,7 @@ describe("the firewall on this machine's kernel", () => {
     expect(ruleset(net.host)).to.equal("");
   });
 
-  it("a host port that another container holds is refused naming it, and nothing changes", async () => {
+  it("rejects a host port in use, names its owner and changes nothing", async () => {
     add(ports(WEB, [mapping("tcp", 8080, 80)]));
     const before = ruleset(net.host);
     for (const hostIp of [undefined, "192.0.2.1"]) {
@@ -221,14 +221,14 @@ describe("the firewall on this machine's kernel", () => {
     }
   });
 
-  it("a port of all addresses and one of a single address exclude each other both ways, two single ones don't", () => {
+  it("treats wildcard and specific bindings as conflicting, but allows two specific addresses", () => {
     add(ports(WEB, [mapping("tcp", 8080, 80, "192.0.2.1")]));
     expect(caught(() => add(ports(JOB, [mapping("tcp", 8080, 80)]))).message).to.include("192.0.2.1:8080/tcp");
     add(ports(JOB, [mapping("tcp", 8080, 80, "10.77.0.1")]));
     expect(caught(() => add(ports(JOB, [mapping("tcp", 8080, 80, "192.0.2.1")]))).code).to.equal("conflict");
   });
 
-  it("what a container left behind is replaced by its own next ADD and by the next holder of its address", async () => {
+  it("replaces stale entries on the container's next ADD or when its address is reused", async () => {
     add(ports(WEB, [mapping("tcp", 8080, 80), mapping("tcp", 8081, 80)]));
     add(
       masqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [] }),
@@ -246,7 +246,7 @@ describe("the firewall on this machine's kernel", () => {
     expect(ruleset(net.host)).to.equal("");
   });
 
-  it("a UDP client that never stops finds the next container behind the port", async () => {
+  it("moves a continuous UDP flow to the next container that uses the port", async () => {
     const client = await udpClient(net.outside, "192.0.2.1", 5353);
     try {
       const first = ports(WEB, [mapping("udp", 5353, 80)]);
@@ -268,7 +268,7 @@ describe("the firewall on this machine's kernel", () => {
     }
   });
 
-  it("flows to the same port of other machines are not forgotten", async () => {
+  it("preserves flows to the same port on other machines", async () => {
     net.outside.apply([
       { do: "route.add", route: { dst: parsePrefix("10.77.0.0/24"), gateway: parseIp("192.0.2.1") } },
     ]);
@@ -280,7 +280,7 @@ describe("the firewall on this machine's kernel", () => {
     expect(flows()).to.equal(1);
   });
 
-  it("a guarded bridge port sends with its own hardware address only", async () => {
+  it("blocks MAC spoofing on a protected bridge port", async () => {
     const mac = net.web.link("eth0")?.mac ?? "";
     add(macSpoofEntry(WEB, "vweb", mac));
     expect(await askTcp(net.web, "10.77.0.6", 80)).to.equal("job sees 10.77.0.5");
@@ -291,11 +291,11 @@ describe("the firewall on this machine's kernel", () => {
     expect(await askTcp(net.job, "10.77.0.1", 7000), "others are free").to.equal("host sees 10.77.0.6");
     remove(WEB);
     expect(ruleset(net.host)).to.equal("");
-    // For some seconds its kernel fails connections to a neighbour that it has looked for in vain.
+    // After neighbor resolution fails, the kernel rejects connections to that neighbor for a few seconds.
     await becomes(SOON_MS, () => askTcp(net.web, "10.77.0.1", 7000, PROBE_MS), "host sees 10.77.0.5");
   });
 
-  it("sixteen processes that add and remove at once get no error and leave nothing", async () => {
+  it("handles concurrent changes from sixteen processes without errors or leaks", async () => {
     const worker = join(import.meta.dirname, "firewall-worker.ts");
     const children = Array.from({ length: 16 }, (_, index) =>
       net.host.enter(() =>
@@ -312,7 +312,7 @@ describe("the firewall on this machine's kernel", () => {
     expect(ruleset(net.host)).to.equal("");
   });
 
-  it("CHECK finds what is missing", () => {
+  it("CHECK detects missing entries", () => {
     const entries = [
       ...masqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [] }),
       ...ports(WEB, [mapping("tcp", 8080, 80)]),
@@ -327,7 +327,7 @@ describe("the firewall on this machine's kernel", () => {
     checkFirewall(net.host, entries);
   });
 
-  it("GC removes what no valid attachment of that network owns, and nothing else", async () => {
+  it("GC removes only the network's orphaned entries", async () => {
     const other = { ...JOB, network: "dcos-2" };
     add(
       masqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [] }),
@@ -345,7 +345,7 @@ describe("the firewall on this machine's kernel", () => {
     expect(ruleset(net.host)).to.equal("");
   });
 
-  it("rules of others are left alone", () => {
+  it("preserves third-party rules", () => {
     net.host.nftables.run(["add table inet other", "add chain inet other c"]);
     add(ports(WEB, [mapping("tcp", 8080, 80)]));
     remove(WEB);

@@ -9,21 +9,21 @@ import { formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.
 import { NetError } from "../../lib/error.ts";
 import { type Machine, type Namespace, Namespaces } from "../support/namespaces.ts";
 
-/** An empty network namespace, real or in memory, and what a test needs around it. */
+/** An empty network namespace, real or fake, with test helpers. */
 export interface Fixture {
   readonly kernel: Kernel;
-  /** The kernel that the namespaces were made with. */
+  /** The kernel handle that created the namespaces. */
   readonly machine: Kernel;
-  /** Where the namespace is mounted. */
+  /** The namespace's mount point. */
   readonly path: string;
-  /** One more empty namespace of the same machine; it goes with the fixture. */
+  /** Creates another empty namespace on the same machine, which is removed with the fixture. */
   another(): Namespace;
-  /** Sends a UDP datagram from 127.0.0.1 to 127.0.0.1, so that a flow is tracked (the loopback must be up). */
+  /** Sends a UDP datagram over 127.0.0.1 to create a conntrack entry. Loopback must be up. */
   sendUdp(port: number): void;
   close(): void;
 }
 
-/** Makes namespaces below `folder` by the kernel interface itself. */
+/** Creates namespaces in the given directory through the kernel interface. */
 export function openFixture<Inner extends Kernel>(
   machine: Machine<Inner>,
   folder: string,
@@ -39,7 +39,7 @@ export function openFixture<Inner extends Kernel>(
   return { kernel, machine, path, another, sendUdp: (port) => sendUdp(kernel, port), close: () => namespaces.close() };
 }
 
-/** An empty namespace of this machine's kernel, for suites that send no datagram. */
+/** Opens an empty namespace on the real kernel, for suites that send no datagrams. */
 export function openRealFixture(): Fixture {
   const folder = mkdtempSync(join(tmpdir(), "dcos-net-fixture-"));
   const machine = openLinux();
@@ -54,7 +54,7 @@ export function openRealFixture(): Fixture {
   };
 }
 
-/** Carries out the operation and expects this refusal: the errno, the words of the operation, and nothing changed. */
+/** Asserts that the operation fails with `errno`, is described in the error, and changes nothing. */
 export function refuses(kernel: Kernel, operation: Operation, errno: string): void {
   const before = snapshot(kernel);
   const [error] = kernel.attempt([operation]);
@@ -66,8 +66,10 @@ export function refuses(kernel: Kernel, operation: Operation, errno: string): vo
   expect(snapshot(kernel)).to.deep.equal(before);
 }
 
-/** What a refusal must not change. Link-local addresses come by themselves at their own time, and so does the
- *  carrier. */
+/**
+ * Captures the state that a failed operation must preserve. Omits link-local addresses and carrier state, which change
+ * asynchronously.
+ */
 export function snapshot(kernel: Kernel) {
   const links = kernel.links().map(({ running, bridge, bridgePort, ...link }) => ({
     ...link,
@@ -100,13 +102,13 @@ export function snapshot(kernel: Kernel) {
   };
 }
 
-/** A route as text with all that it says. */
+/** Formats a route with all its attributes. */
 export function routeText(route: Route): string {
   const { dst, ...rest } = route;
   return `${textOf(dst)} ${textOf(rest)}`;
 }
 
-/** Any value as text: addresses hold bigints, for which JSON has no form. */
+/** Serializes a value, including the bigints in addresses, which JSON does not support. */
 export function textOf(value: unknown): string {
   if (typeof value !== "object" || value === null) return String(value);
   if ("family" in value && "value" in value) return formatIp(value as Ip);

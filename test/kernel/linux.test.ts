@@ -18,13 +18,13 @@ import { kernelSuite } from "./suite.ts";
 const SOL_SOCKET = 1;
 const SO_RCVBUF = 8;
 
-/** The shell opens a socket by itself, inside the namespace in which it is born. */
+/** Sends from a shell, which opens its socket in the namespace that it inherits. */
 function sendUdp(kernel: Kernel, port: number): void {
   const sent = kernel.enter(() => Bun.spawnSync(["bash", "-c", `echo hello > /dev/udp/127.0.0.1/${port}`]));
   if (!sent.success) throw new Error(`no datagram could be sent: ${sent.stderr}`);
 }
 
-describe("the kernel of this machine", () => {
+describe("real kernel", () => {
   before(needsRoot);
 
   const open = () => {
@@ -44,7 +44,7 @@ describe("the kernel of this machine", () => {
 
   kernelSuite(open);
 
-  it("a named pipe at a namespace's path is no namespace, and nobody waits for its writer", () => {
+  it("rejects a named pipe as a namespace without blocking", () => {
     const { machine, folder, close } = open();
     try {
       const path = join(folder, "pipe");
@@ -55,11 +55,11 @@ describe("the kernel of this machine", () => {
     }
   });
 
-  it("when answers of a batch are lost it has failed, and the next one is answered", () => {
+  it("fails a batch whose replies are lost, and recovers for the next batch", () => {
     const { kernel, close } = open();
     const socket = kernel.enter(() => Netlink.open(NETLINK_ROUTE));
     try {
-      // The least that the kernel gives: a few refusals fill it.
+      // Use the minimum buffer size, which a few error replies fill.
       const descriptor: unknown = Reflect.get(socket, "descriptor");
       if (typeof descriptor !== "number") throw new Error("a netlink socket has a descriptor");
       trySystemCall("setsockopt", descriptor, SOL_SOCKET, SO_RCVBUF, new Uint8Array(4), 4);
@@ -74,16 +74,16 @@ describe("the kernel of this machine", () => {
     }
   });
 
-  it("a list that changes while it is read is read again until it is whole, but not forever", () => {
+  it("retries an interrupted dump a limited number of times", () => {
     const { kernel, close } = open();
     const many = Array.from({ length: 2000 }, (_, index) =>
       address("add", "br0", `10.${index >> 8}.${index & 255}.1/24`),
     );
     const socket = kernel.enter(() => Netlink.open(NETLINK_ROUTE));
-    /** Changes the list when the first part of a reading has come, in the first `disturbed` readings. */
+    /** Modifies the list partway through each of the first `disturbed` dumps. */
     const read = (disturbed: number) => {
       const readings = new Set<number>();
-      // Only listing all links' addresses lets the kernel notice.
+      // The kernel detects the interruption only when it dumps the addresses of all links.
       const found = socket.dump({ message: addressDump(0), tried: () => "list addresses" }, (message) => {
         if (!readings.has(message.sequence) && readings.size < disturbed) {
           kernel.apply([address("add", "br0", "192.0.2.1/24"), address("delete", "br0", "192.0.2.1/24")]);
@@ -94,7 +94,7 @@ describe("the kernel of this machine", () => {
       return { addresses: found.length, readings: readings.size };
     };
     try {
-      // Its link-local address would change the list at a time of its own.
+      // A link-local address would change the list asynchronously.
       kernel.setSysctl("net/ipv6/conf/default/disable_ipv6", "1");
       kernel.apply([bridge("br0"), ...many]);
       expect(read(3)).to.deep.equal({ addresses: many.length, readings: 4 });

@@ -12,7 +12,7 @@ import { type FirewallNetwork, openFirewallNetwork, ruleset } from "./firewall-n
 const OWNER = { network: "dcos", containerId: "web-1", ifname: "eth0" };
 const ADDRESSES = ["10.77.0.5/24", "fd77::5/64"].map(parsePrefix);
 
-/** Every shape of command that the CNI plugins make. */
+/** Covers every form of command that the CNI plugins generate. */
 function everyEntry(): FirewallEntry[] {
   const mapping = { hostPort: 8080, containerPort: 80 };
   return [
@@ -40,18 +40,18 @@ function everyEntry(): FirewallEntry[] {
   ];
 }
 
-/** The rules for virtual IPs that look into a map, on a table that has grown. */
+/** Returns the virtual IP rules that use map lookups, for a table that has grown. */
 function vipCommands(): string[] {
   const growth = ([4, 6] as const).flatMap((family): Growth[] => [
     { kind: "random", family, number: 3 },
     { kind: "hash", family, number: 251 },
-    // nft 1.0.6 ends itself at the rules that note an IPv6 client.
+    // nft 1.0.6 aborts on the rules that record IPv6 client affinity.
     ...(family === 4 ? ([{ kind: "affine", family, number: 300 }] as const) : []),
   ]);
   return tableRepair(undefined, growth).transactions.flat();
 }
 
-describe("commands encoded for the kernel directly", () => {
+describe("nft commands encoded directly as netlink", () => {
   let net: FirewallNetwork;
 
   before(needsRoot);
@@ -60,7 +60,7 @@ describe("commands encoded for the kernel directly", () => {
   });
   afterEach(() => net.close());
 
-  it("make the same rule set as nft makes of their text", () => {
+  it("produce the same ruleset as the nft tool", () => {
     const commands = everyEntry().flatMap((entry) => additionCommands(entry, undefined));
     expect(
       encodeCommands(commands, () => undefined),
@@ -74,7 +74,7 @@ describe("commands encoded for the kernel directly", () => {
     expect(ruleset(net.host)).to.equal(ruleset(net.outside)).and.include("dnat ip to");
   });
 
-  it("make the same rules for virtual IPs as nft makes of their text", () => {
+  it("produce the same virtual IP rules as the nft tool", () => {
     const commands = vipCommands();
     const sets = commands.filter((command) => !command.startsWith("add rule"));
     const rules = commands.filter((command) => command.startsWith("add rule"));
@@ -90,7 +90,7 @@ describe("commands encoded for the kernel directly", () => {
     expect(untyped(net.host)).to.equal(untyped(net.outside)).and.include("numgen random mod 3 map @random6_3");
   });
 
-  it("add to and remove from what nft has made", () => {
+  it("modify objects created by nft", () => {
     const commands = everyEntry().flatMap((entry) => additionCommands(entry, undefined));
     net.host.enter(() =>
       Bun.spawnSync(["nft", "-f", "-"], { stdin: new TextEncoder().encode(`${commands.join("\n")}\n`) }),
@@ -109,7 +109,7 @@ describe("commands encoded for the kernel directly", () => {
     expect(ruleset(net.host)).to.equal(before);
   });
 
-  it("are one transaction, whose refusal names the command", () => {
+  it("run as one transaction and name the failing command", () => {
     const { nftables } = net.host;
     nftables.run(["add table ip t", "add set ip t s { type ipv4_addr; }"]);
     const before = ruleset(net.host);
@@ -124,7 +124,7 @@ describe("commands encoded for the kernel directly", () => {
     expect(ruleset(net.host)).to.equal(before);
   });
 
-  it("leave to libnftables what they don't know, in whole transactions", () => {
+  it("fall back to libnftables for the whole transaction if a command is unsupported", () => {
     for (const command of [
       "add rule ip t c tcp dport 80 accept",
       "add rule ip t c ip saddr { 10.0.0.0/8 } drop",
@@ -149,8 +149,10 @@ describe("commands encoded for the kernel directly", () => {
   });
 });
 
-/** nft takes a rule with a random number only for a map whose key is declared with one. Releases before 1.0.6 don't
- *  take that, so ours has a mark there, which is as long. */
+/**
+ * nft allows a lookup by random number only if the map declares that key type. Versions before 1.0.6 reject the
+ * declaration, so dcos-net declares a mark, which has the same size.
+ */
 function asNftDeclares(command: string): string {
   return command.replace(/type ipv([46])_addr .* \. mark : [^;]*;/, (_, family) => {
     const address = family === "4" ? "ip daddr" : "ip6 daddr";

@@ -1,7 +1,7 @@
 import type { AddressSpec, FdbEntry, LinkChanges, LinkSpec, Operation, Route, Rule } from "../../kernel/kernel.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 
-/** Short forms of operations for the suite, with addresses as text. */
+/** Shorthand constructors for operations, with addresses as strings. */
 
 export function add(link: LinkSpec): Operation {
   return { do: "link.add", link };

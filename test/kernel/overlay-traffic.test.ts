@@ -7,7 +7,7 @@ import { PROBE_SECONDS, retrySync } from "../support/wait.ts";
 
 const ISOLATED = "a-very-long-name";
 
-describe("packets in the overlay", () => {
+describe("overlay traffic", () => {
   let network: OverlayNetwork;
   let here: Container;
   let there: Container;
@@ -25,7 +25,7 @@ describe("packets in the overlay", () => {
     there6 = network.container(2, "dcos6", 1);
     closedHere = network.container(1, ISOLATED, 1);
     closedThere = network.container(2, ISOLATED, 1);
-    // Ports of a bridge and IPv6 neighbours need a moment after the links are up.
+    // Bridge ports and IPv6 neighbors are not ready immediately after the links come up.
     const pairs: [Container, Container][] = [
       [here, there],
       [here6, there6],
@@ -39,7 +39,7 @@ describe("packets in the overlay", () => {
 
   after(() => network?.close());
 
-  it("go from container to container on another node, IPv4 and IPv6", () => {
+  it("flows between containers on different nodes over IPv4 and IPv6", () => {
     expect(here.addresses).to.deep.equal(["9.0.0.2"]);
     expect(there.addresses).to.deep.equal(["9.0.1.2"]);
     expect(here.ping("9.0.1.2")).to.equal(true);
@@ -47,19 +47,19 @@ describe("packets in the overlay", () => {
     expect(there6.ping(first(here6))).to.equal(true);
   });
 
-  it("of the size of the MTU pass unfragmented, and larger ones are refused", () => {
+  it("passes unfragmented up to the MTU and is rejected above it", () => {
     expect(here.ping("9.0.1.2", 1450)).to.equal(true);
     expect(here.ping("9.0.1.2", 1451, PROBE_SECONDS)).to.equal(false);
     expect(here6.ping(first(there6), 1450)).to.equal(true);
   });
 
-  it("go between nodes and containers in both directions", () => {
+  it("flows between nodes and containers in both directions", () => {
     expect(network.node(3).ping("9.0.0.2")).to.equal(true);
     expect(here.ping("10.0.0.3")).to.equal(true);
     expect(here.ping("10.0.0.1")).to.equal(true);
   });
 
-  it("from a container to another node's own address keep to the tunnel", () => {
+  it("uses the tunnel from a container to another node's address", () => {
     const underlay = network.node(2).kernel;
     underlay.nftables.run([
       "add table ip seen",
@@ -75,17 +75,17 @@ describe("packets in the overlay", () => {
     expect(listing).to.match(/counter wrapped \{\s*packets 1 /);
   });
 
-  it("pass between containers of an isolated overlay on different nodes", () => {
+  it("flows across nodes within an isolated overlay", () => {
     for (const address of closedThere.addresses) expect(closedHere.ping(address), address).to.equal(true);
   });
 
-  it("from an isolated overlay reach no other overlay, on the same node or another", () => {
+  it("is blocked from an isolated overlay to other overlays on any node", () => {
     expect(closedHere.knock("9.0.0.2", 80)).to.equal("filtered");
     expect(closedHere.knock("9.0.1.2", 80)).to.equal("filtered");
     expect(closedHere.ping(first(there6), undefined, PROBE_SECONDS)).to.equal(false);
   });
 
-  it("from an isolated overlay reach neither nodes nor the gateway's services, but the gateway answers pings", () => {
+  it("is blocked from an isolated overlay to nodes and the gateway, except for gateway pings", () => {
     expect(closedHere.knock("10.0.0.1", 22)).to.equal("filtered");
     expect(closedHere.knock("10.0.0.2", 22)).to.equal("filtered");
     const gateway = first(closedHere).replace(/\.2$/, ".1");
@@ -93,28 +93,28 @@ describe("packets in the overlay", () => {
     expect(closedHere.ping(gateway)).to.equal(true);
   });
 
-  it("from other overlays don't reach an isolated one", () => {
+  it("is blocked from other overlays to an isolated overlay", () => {
     expect(here.knock(first(closedHere), 80)).to.equal("filtered");
     expect(here.knock(first(closedThere), 80)).to.equal("filtered");
   });
 
-  it("between overlays that are not isolated pass", () => {
+  it("flows between non-isolated overlays", () => {
     expect(here.knock("9.0.1.2", 80)).to.equal("refused");
   });
 
-  it("from a node's own processes reach an isolated container: health checks work", () => {
+  it("flows from the local node to an isolated container, for health checks", () => {
     expect(network.node(1).ping(first(closedHere))).to.equal(true);
     expect(network.node(2).ping(first(closedHere))).to.equal(true);
   });
 
-  it("from an isolated overlay reach the DNS addresses, on the DNS port only", () => {
+  it("flows from an isolated overlay to the DNS addresses on the DNS port only", () => {
     const { kernel } = network.node(1);
     kernel.apply([{ do: "address.add", address: { dev: "lo", address: parsePrefix("198.51.100.1/32") } }]);
     expect(closedHere.knock("198.51.100.1", 53)).to.equal("refused");
     expect(closedHere.knock("198.51.100.1", 22)).to.equal("filtered");
   });
 
-  it("from an isolated overlay reach what a virtual IP is translated to, also on another node", () => {
+  it("flows from an isolated overlay to virtual IP backends, including remote ones", () => {
     const { kernel } = network.node(1);
     kernel.nftables.run([
       "add table ip vip",
@@ -125,7 +125,7 @@ describe("packets in the overlay", () => {
     expect(closedHere.knock("9.0.1.2", 8080)).to.equal("filtered");
   });
 
-  it("flow again after somebody removed the tunnel's entries and the agent's next pass", () => {
+  it("resumes after reconciliation restores deleted tunnel entries", () => {
     const { kernel } = network.node(1);
     const entries = kernel.fdb("vtep1024");
     kernel.apply(entries.map((entry) => ({ do: "fdb.delete", entry })));

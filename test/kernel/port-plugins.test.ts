@@ -7,9 +7,8 @@ import { needsRoot } from "../support/needs-root.ts";
 import { PROBE_MS } from "../support/wait.ts";
 import { askTcp, askUdp, type FirewallNetwork, openFirewallNetwork, ruleset, serve } from "./firewall-network.ts";
 
-/** The plugins that map ports, called in this process, on a host of its own with bridge `br0` (see
- *  firewall-network.ts). */
-describe("the port plugins on this machine's kernel", () => {
+/** Runs the plugins in-process in a host namespace with bridge `br0` (see firewall-network.ts). */
+describe("port mapping plugins on the real kernel", () => {
   let net: FirewallNetwork;
   let undo: (() => void)[] = [];
 
@@ -42,7 +41,7 @@ describe("the port plugins on this machine's kernel", () => {
     return callPlugin(pluginFor(plugin), { kernel: net.host, files, stdin, env: { CNI_COMMAND: verb, ...env } });
   }
 
-  /** What Mesos puts on standard input. */
+  /** The configuration that Mesos writes to stdin. */
   const mesos = (hostPort: number) => ({
     name: "dcos",
     type: "mesos-cni-port-mapper",
@@ -74,7 +73,7 @@ describe("the port plugins on this machine's kernel", () => {
     },
   });
 
-  it("connect a Mesos task, lead its host ports to it, and free everything without a namespace", async () => {
+  it("attach a Mesos task, forward its host ports, and clean up without a namespace", async () => {
     const links = net.host.links().length;
     const task = container("task");
     const outcome = call("mesos-cni-port-mapper", "ADD", mesos(31300), { CNI_NETNS: task.path });
@@ -99,7 +98,7 @@ describe("the port plugins on this machine's kernel", () => {
     expect(leases()).to.deep.equal([]);
   });
 
-  it("take back everything when the port is another task's", () => {
+  it("roll back if another task owns the port", () => {
     call("mesos-cni-port-mapper", "ADD", mesos(31300), { CNI_NETNS: container("task").path });
     const before = [ruleset(net.host), net.host.links().length, leases().length];
     const refused = call("mesos-cni-port-mapper", "ADD", mesos(31300), {
@@ -111,7 +110,7 @@ describe("the port plugins on this machine's kernel", () => {
     expect([ruleset(net.host), net.host.links().length, leases().length]).to.deep.equal(before);
   });
 
-  it("serve as portmap behind a bridge plugin", async () => {
+  it("work as portmap chained after a bridge plugin", async () => {
     const server = await serve(net.web, "web", 80);
     undo.push(() => server.close());
     const config = {
@@ -141,7 +140,7 @@ describe("the port plugins on this machine's kernel", () => {
     expect(ruleset(net.host)).to.equal("");
   });
 
-  it("refuse conditions that nft doesn't understand, in its own words, and change nothing", () => {
+  it("reject conditions that nft cannot parse, report its error and change nothing", () => {
     const config = {
       cniVersion: "1.0.0",
       name: "podman",
@@ -155,7 +154,7 @@ describe("the port plugins on this machine's kernel", () => {
     expect(ruleset(net.host)).to.equal("");
   });
 
-  /** Names of the leases of network `dcos`. */
+  /** Lists the leases of network `dcos`. */
   function leases(): string[] {
     return net.files.list(`${net.folder}/leases/dcos`).filter((name) => /^(10\.77|fd77)/.test(name));
   }

@@ -3,10 +3,10 @@ import { homeNetnsOf, inhabitedNetns, netnsIdentity, processesIn } from "../../h
 import { inNetns, openNetns } from "../../kernel/netns.ts";
 import { needsRoot } from "../support/needs-root.ts";
 
-describe("the processes of a network namespace", () => {
+describe("network namespace process list", () => {
   before(needsRoot);
 
-  it("are those that live in it, and none that only looks in", async () => {
+  it("includes only processes that run in the namespace", async () => {
     const resident = Bun.spawn(["unshare", "--net", "sh", "-c", "echo in; exec sleep 1h"]);
     await resident.stdout.getReader().read();
     const netns = openNetns(`/proc/${resident.pid}/ns/net`) ?? expect.fail("it has ended");

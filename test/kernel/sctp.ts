@@ -11,8 +11,10 @@ const SO_RCVTIMEO = 20;
 const ETHERNET_HEADER = 14;
 const IP_HEADER = 20;
 
-/** Sends the packet that begins an SCTP association (RFC 9260 section 3.3.2) as a frame from `eth0` of `from` to the
- *  hardware address `gateway`: many kernels track and translate SCTP without speaking it. */
+/**
+ * Sends an SCTP INIT (RFC 9260 section 3.3.2) from `eth0` in `from` to the MAC address `gateway`. Uses a raw frame
+ * because many kernels support SCTP conntrack and NAT but not SCTP sockets.
+ */
 export function sendSctpInit(
   from: Kernel,
   gateway: string,
@@ -43,13 +45,13 @@ export function sendSctpInit(
   }
 }
 
-/** Hears all SCTP over IPv4 that reaches `where`. */
+/** Captures all IPv4 SCTP packets that reach `where`. */
 export function listenSctp(where: Kernel) {
   const descriptor = where.enter(() => systemCall("open a raw socket", "socket", AF_INET, SOCK_RAW, IPPROTO_SCTP));
   const timeout = new Uint8Array(new BigInt64Array([0n, 400_000n]).buffer);
   systemCall("set a time limit", "setsockopt", descriptor, SOL_SOCKET, SO_RCVTIMEO, timeout, timeout.length);
   return {
-    /** Destination port of the next packet; undefined when none comes. */
+    /** Returns the next packet's destination port, or undefined if none arrives. */
     nextPort(): number | undefined {
       const packet = new Uint8Array(1500);
       const length = trySystemCall("recvfrom", descriptor, packet, packet.length, 0, null);

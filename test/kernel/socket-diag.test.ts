@@ -13,7 +13,7 @@ import { skipBecause } from "../support/needs-root.ts";
 
 const LOOPBACK = parseIp("127.0.0.1");
 
-describe("sockets of a namespace", () => {
+describe("socket diagnostics", () => {
   const undo: (() => void)[] = [];
   let diag: SocketDiag;
 
@@ -52,7 +52,7 @@ describe("sockets of a namespace", () => {
     return socket;
   }
 
-  it("tell whose they are, as long as somebody has them", async () => {
+  it("reports a socket's owner while the socket is open", async () => {
     const { port } = await server("127.0.0.1");
     const own = await client("127.0.0.1", port);
     const mapped = await client("::ffff:127.0.0.1", port);
@@ -60,7 +60,7 @@ describe("sockets of a namespace", () => {
     expect(diag.owners(sourceOf(own), port)).to.deep.equal([0]);
     expect(diag.owners(sourceOf(mapped), port)).to.deep.equal([0]);
     expect(diag.owners(sourceOf(own), port + 1)).to.deep.equal([]);
-    // Says its port, and hangs up without waiting for the other side.
+    // The client prints its port and closes without waiting for the peer.
     const script = `exec 3<>/dev/tcp/127.0.0.1/${port}; cat <&0 >/dev/null; exec 3>&-; exec sleep 1h`;
     const other = Bun.spawn(["setpriv", "--reuid=65534", "--clear-groups", "bash", "-c", script], { stdin: "pipe" });
     undo.push(() => other.kill());
@@ -82,7 +82,7 @@ describe("sockets of a namespace", () => {
     );
   });
 
-  it("those with a peer are found by it, in both families, and with very many peers asked for", async () => {
+  it("finds IPv4 and IPv6 sockets by peer, even with a long peer list", async () => {
     const four = await server("127.0.0.1");
     const six = await server("::1");
     await client("127.0.0.1", four.port);
@@ -102,7 +102,7 @@ describe("sockets of a namespace", () => {
     expect(all.filter(({ cookie }) => cookies.has(cookie))).to.have.length(2);
   });
 
-  it("a connection is ended on both sides, and ending it again is no error", async () => {
+  it("terminates both ends of a connection idempotently", async () => {
     const { port, accepted } = await server("127.0.0.1");
     const doomed = await client("127.0.0.1", port);
     const kept = await client("127.0.0.1", port);
@@ -123,7 +123,7 @@ describe("sockets of a namespace", () => {
     expect(kept.readyState).to.equal("open");
   });
 
-  it("every namespace is found once, also one that only a mount keeps", () => {
+  it("lists each namespace once, including one held only by a mount", () => {
     const folder = mkdtempSync(join(tmpdir(), "dcos-net-netns-"));
     undo.push(() => rmSync(folder, { recursive: true }));
     const path = join(folder, "kept");
@@ -146,7 +146,7 @@ describe("sockets of a namespace", () => {
     expect(new Set(cookies).size).to.equal(all.length);
   });
 
-  it("are those of the namespace in which they were asked for", async () => {
+  it("lists only the sockets of the queried namespace", async () => {
     const { port } = await server("127.0.0.1");
     await client("127.0.0.1", port);
     const folder = mkdtempSync(join(tmpdir(), "dcos-net-netns-"));

@@ -5,7 +5,7 @@ import { retrySync } from "../support/wait.ts";
 import { type Fixture, refuses, routeText } from "./fixture.ts";
 import { address, down, remove, route, up, veth } from "./operations.ts";
 
-/** Addresses of a link as text, those that the kernel gives by itself left out. */
+/** Lists a link's addresses as strings, omitting those assigned automatically. */
 function given(kernel: Kernel, dev: string): string[] {
   const own = kernel.addresses(dev).filter(({ address: { ip }, scope }) => ip.family === 4 || scope !== "link");
   return own.map(({ address: prefix }) => formatPrefix(prefix)).sort();
@@ -16,7 +16,7 @@ function destinations(kernel: Kernel, dev: string): string[] {
   return routes.filter((text) => text !== "fe80::/64").sort();
 }
 
-/** Cases about addresses and what comes and goes with them. */
+/** Tests addresses and their side effects. */
 export function addressCases(current: () => Fixture): void {
   const pair = (): Kernel => {
     const { kernel } = current();
@@ -24,7 +24,7 @@ export function addressCases(current: () => Fixture): void {
     return kernel;
   };
 
-  it("an address has the prefix, scope and link that it was given", () => {
+  it("reports an address's prefix, scope and link", () => {
     const kernel = pair();
     kernel.apply([
       address("add", "v0", "10.1.0.5/16", { broadcast: parseIp("10.1.255.255") }),
@@ -48,7 +48,7 @@ export function addressCases(current: () => Fixture): void {
     expect(kernel.addresses("nothing")).to.deep.equal([]);
   });
 
-  it("the same IPv4 address twice is refused, another prefix length is not", () => {
+  it("rejects a duplicate IPv4 address unless the prefix length differs", () => {
     const kernel = pair();
     kernel.apply([address("add", "v0", "10.1.0.1/24")]);
     refuses(kernel, address("add", "v0", "10.1.0.1/24"), "EEXIST");
@@ -60,7 +60,7 @@ export function addressCases(current: () => Fixture): void {
     expect(given(kernel, "v0")).to.deep.equal(["10.1.0.1/24", "10.1.0.1/25"]);
   });
 
-  it("an IPv6 address is refused on the same link with any prefix length", () => {
+  it("rejects a duplicate IPv6 address on a link regardless of prefix length", () => {
     const kernel = pair();
     kernel.apply([address("add", "v0", "fd00::1/64", { noDad: true })]);
     refuses(kernel, address("add", "v0", "fd00::1/64", { noDad: true }), "EEXIST");
@@ -69,12 +69,12 @@ export function addressCases(current: () => Fixture): void {
     expect(given(kernel, "v0")).to.deep.equal(["fd00::1/64"]);
   });
 
-  it("an IPv6 address that no link may have is refused", () => {
+  it("rejects an unassignable IPv6 address", () => {
     const kernel = pair();
     for (const text of ["::/64", "::1/128", "ff02::5/64"]) refuses(kernel, address("add", "v0", text), "EADDRNOTAVAIL");
   });
 
-  it("an IPv6 address is usable at once without duplicate address detection, tentative with it", () => {
+  it("marks an IPv6 address tentative only with duplicate address detection", () => {
     const kernel = pair();
     kernel.apply([
       address("add", "v0", "fd00::1/64", { noDad: true }),
@@ -87,7 +87,7 @@ export function addressCases(current: () => Fixture): void {
     expect(found("fe80::7/64")).to.include({ tentative: false, scope: "link" });
   });
 
-  it("an address is deleted with its own prefix length only", () => {
+  it("deletes an address only if the prefix length matches", () => {
     const kernel = pair();
     kernel.apply([address("add", "v0", "10.1.0.1/24"), address("add", "v0", "fd00::1/64", { noDad: true })]);
     refuses(kernel, address("delete", "v0", "10.1.0.7/24"), "EADDRNOTAVAIL");
@@ -98,13 +98,13 @@ export function addressCases(current: () => Fixture): void {
     expect(given(kernel, "v0")).to.deep.equal([]);
   });
 
-  it("an address of a missing link is ENODEV", () => {
+  it("returns ENODEV for an address on a missing link", () => {
     const { kernel } = current();
     refuses(kernel, address("add", "nothing", "10.1.0.1/24"), "ENODEV");
     refuses(kernel, address("delete", "nothing", "10.1.0.1/24"), "ENODEV");
   });
 
-  it("an address brings a connected route on a link that is up, and takes it along", () => {
+  it("adds and removes the connected route with the address", () => {
     const kernel = pair();
     kernel.apply([
       address("add", "v0", "10.1.0.1/24"),
@@ -124,7 +124,7 @@ export function addressCases(current: () => Fixture): void {
     expect(destinations(kernel, "v0")).to.deep.equal(["fd09::1/128"]);
   });
 
-  it("a connected route waits for the link to come up, and goes when it goes down", () => {
+  it("keeps a connected route only while the link is up", () => {
     const { kernel } = current();
     kernel.apply([
       veth("v0", "v1"),
@@ -138,7 +138,7 @@ export function addressCases(current: () => Fixture): void {
     expect(destinations(kernel, "v0")).to.deep.equal([]);
   });
 
-  it("a link that goes down keeps its IPv4 addresses and loses its IPv6 ones", () => {
+  it("keeps IPv4 addresses and removes IPv6 addresses on link down", () => {
     const kernel = pair();
     kernel.apply([
       address("add", "v0", "10.1.0.1/24"),
@@ -151,7 +151,7 @@ export function addressCases(current: () => Fixture): void {
     expect(given(kernel, "v0")).to.deep.equal(["10.1.0.1/24", "fd00::1/64"]);
   });
 
-  it("two addresses of one IPv6 subnet share the connected route", () => {
+  it("shares one connected route between addresses in an IPv6 subnet", () => {
     const kernel = pair();
     kernel.apply([
       address("add", "v0", "fd00::1/64", { noDad: true }),
@@ -161,7 +161,7 @@ export function addressCases(current: () => Fixture): void {
     expect(destinations(kernel, "v0")).to.deep.equal(["fd00::/64"]);
   });
 
-  it("the first IPv4 address of a subnet takes the others along, unless they are promoted", () => {
+  it("deletes secondary IPv4 addresses with the primary unless promotion is enabled", () => {
     const kernel = pair();
     const three = ["10.1.0.1/24", "10.1.0.2/24", "10.1.0.3/24"].map((text) => address("add", "v0", text));
     kernel.apply([...three, address("delete", "v0", "10.1.0.1/24")]);
@@ -174,7 +174,7 @@ export function addressCases(current: () => Fixture): void {
     ]);
   });
 
-  it("routes of the main table from an address go with it, and all IPv4 routes of a link with its last one", () => {
+  it("deletes main table routes with their source address, and a link's IPv4 routes with its last address", () => {
     const kernel = pair();
     kernel.apply([
       address("add", "v0", "10.1.0.1/24"),
@@ -190,7 +190,7 @@ export function addressCases(current: () => Fixture): void {
     expect(destinations(kernel, "v0")).to.deep.equal([]);
   });
 
-  it("a link takes its addresses and routes along when it is deleted", () => {
+  it("deletes addresses and routes with their link", () => {
     const kernel = pair();
     kernel.apply([address("add", "v0", "10.1.0.1/24"), route("add", "10.9.0.0/24", { dev: "v0", table: 42 })]);
     kernel.apply([remove("v0")]);
@@ -198,7 +198,7 @@ export function addressCases(current: () => Fixture): void {
     expect(kernel.routes({ table: 42 })).to.deep.equal([]);
   });
 
-  it("the loopback gets its addresses when it comes up", () => {
+  it("assigns loopback addresses on link up", () => {
     const { kernel } = current();
     kernel.apply([up("lo")]);
     const found = kernel.addresses("lo").map(({ address: prefix, scope }) => `${formatPrefix(prefix)} ${scope}`);
@@ -206,7 +206,7 @@ export function addressCases(current: () => Fixture): void {
     expect(kernel.routes()).to.deep.equal([]);
   });
 
-  it("a working link gets a link-local address from its hardware address", () => {
+  it("derives a running link's link-local address from its MAC address", () => {
     const { kernel } = current();
     kernel.apply([veth("v0", "v1", { mac: "02:00:00:00:00:01", up: true })]);
     const local = () => kernel.addresses("v0").map(({ address: prefix, scope }) => `${formatPrefix(prefix)} ${scope}`);
@@ -215,7 +215,7 @@ export function addressCases(current: () => Fixture): void {
     retrySync(() => expect(local()).to.deep.equal(["fe80::ff:fe00:1/64 link"]));
   });
 
-  it("where IPv6 is switched off there are no IPv6 addresses, and none can be added", () => {
+  it("allows no IPv6 addresses if IPv6 is disabled", () => {
     const kernel = pair();
     kernel.apply([address("add", "v0", "fd00::1/64", { noDad: true })]);
     kernel.setSysctl("net/ipv6/conf/v0/disable_ipv6", "1");

@@ -5,7 +5,7 @@ import { hasErrno } from "../../lib/error.ts";
 import { type Fixture, refuses } from "./fixture.ts";
 import { address, bridge, fdb, neighbor, remove, route, rule, set, up, veth, vxlan } from "./operations.ts";
 
-/** Cases about many operations at once. */
+/** Tests batched operations. */
 export function attemptCases(current: () => Fixture): void {
   it("an empty batch does nothing", () => {
     const { kernel } = current();
@@ -13,7 +13,7 @@ export function attemptCases(current: () => Fixture): void {
     kernel.apply([]);
   });
 
-  it("a failure in the middle stops neither what comes before nor what comes after", () => {
+  it("applies the operations before and after a failure", () => {
     const { kernel } = current();
     const outcome = kernel.attempt([
       bridge("br0"),
@@ -38,7 +38,7 @@ export function attemptCases(current: () => Fixture): void {
     expect(kernel.link("br0")?.name).to.equal("br0");
   });
 
-  it("an operation may use links that an earlier one makes, moves, renames or ties together", () => {
+  it("resolves links created, moved, renamed or attached earlier in the batch", () => {
     const { kernel } = current();
     kernel.apply([
       bridge("br0"),
@@ -53,7 +53,7 @@ export function attemptCases(current: () => Fixture): void {
     expect(kernel.routes({ dev: "br0" }).map(({ dst }) => formatPrefix(dst))).to.include("10.2.0.0/24");
   });
 
-  it("a name is looked up anew after its link was deleted and made again", () => {
+  it("resolves a name again after its link is recreated", () => {
     const { kernel } = current();
     kernel.apply([
       veth("v0", "v1"),
@@ -69,21 +69,21 @@ export function attemptCases(current: () => Fixture): void {
     expect(kernel.link("v1")).to.include({ kind: "bridge", up: true });
   });
 
-  it("a link that gets an alias and another name at once keeps both", () => {
+  it("sets a link's alias and name in one operation", () => {
     const { kernel } = current();
     kernel.apply([bridge("br0", { alias: "first" }), set("br0", { name: "br1" }), bridge("br0", { alias: "second" })]);
     expect(kernel.link("br1")?.alias).to.equal("first");
     expect(kernel.link("br0")?.alias).to.equal("second");
   });
 
-  it("a link that is refused because its name is taken leaves the other its alias", () => {
+  it("preserves the existing link's alias after a name conflict", () => {
     const { kernel } = current();
     kernel.apply([bridge("br0", { alias: "first" })]);
     expect(hasErrno(kernel.attempt([bridge("br0", { alias: "second" })])[0], "EEXIST")).to.equal(true);
     expect(kernel.link("br0")?.alias).to.equal("first");
   });
 
-  it("a name that moved to another link leads to that link", () => {
+  it("resolves a reassigned name to the new link", () => {
     const { kernel } = current();
     kernel.apply([
       bridge("a"),
@@ -101,7 +101,7 @@ export function attemptCases(current: () => Fixture): void {
     expect(kernel.addresses("c").filter(({ scope }) => scope === "global")).to.deep.equal([]);
   });
 
-  it("a batch of a thousand failures and successes gives each its own answer", () => {
+  it("returns a result for each of a thousand failing and successful operations", () => {
     const { kernel } = current();
     const operations = Array.from({ length: 1000 }, (_, index) =>
       index % 2 === 0
@@ -114,7 +114,7 @@ export function attemptCases(current: () => Fixture): void {
     );
   });
 
-  it("says whether something changed since it was last asked", () => {
+  it("reports whether the state changed since the last check", () => {
     const { kernel } = current();
     expect(kernel.changed()).to.equal(true);
     expect(kernel.changed()).to.equal(false);
@@ -138,7 +138,7 @@ export function attemptCases(current: () => Fixture): void {
     }
   });
 
-  it("a neighbour on a link that is no tunnel is no change", () => {
+  it("does not report a neighbor on a non-tunnel link as a change", () => {
     const { kernel } = current();
     kernel.apply([bridge("br0")]);
     kernel.changed();
@@ -146,7 +146,7 @@ export function attemptCases(current: () => Fixture): void {
     expect(kernel.changed()).to.equal(false);
   });
 
-  it("a refusal is no change", () => {
+  it("does not report a failed operation as a change", () => {
     const { kernel } = current();
     kernel.apply([bridge("br0")]);
     kernel.changed();

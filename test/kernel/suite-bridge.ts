@@ -14,12 +14,12 @@ import { formatIp, formatPrefix, parsePrefix } from "../../lib/address.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Fixture } from "./fixture.ts";
 
-/** A network's configuration as these cases write it. */
+/** A CNI network configuration. */
 export type Config = Readonly<Record<string, unknown>>;
 
 type Env = Readonly<Record<string, string>>;
 
-/** What one call answered. */
+/** The result of a plugin call. */
 export interface Answer {
   readonly exitCode: number;
   /** The document on standard output; undefined when nothing was printed. */
@@ -33,7 +33,7 @@ const PROGRAM = { name: "dcos", load: () => ({ plugin, answer }) };
 export class BridgeBench {
   readonly folder = mkdtempSync(join(tmpdir(), "dcos-net-bridge-"));
   readonly container: ReturnType<Fixture["another"]>;
-  /** The machine's files, but with locks of this test's own. */
+  /** The real file system, with locks private to this test. */
   readonly files: Files = {
     ...linuxFiles,
     stat: (path) => linuxFiles.stat(this.#own(path)),
@@ -50,7 +50,7 @@ export class BridgeBench {
     return path.startsWith("/run/") ? join(this.folder, path.slice(path.lastIndexOf("/"))) : path;
   }
 
-  /** A configuration with one IPv4 range, changed by `changes`. */
+  /** Returns a configuration with one IPv4 range and the given overrides. */
   config(changes: Config = {}): Config {
     return {
       cniVersion: "1.1.0",
@@ -125,7 +125,7 @@ export class BridgeBench {
       .map(({ name }) => name);
   }
 
-  /** Fails unless no attachment has left anything. */
+  /** Asserts that no attachment leaked resources. */
   expectNothingLeft(): void {
     expect(this.leases(), "leases").to.deep.equal([]);
     expect(this.ports(), "host links").to.deep.equal([]);
@@ -150,7 +150,7 @@ const addressesOf = (kernel: Kernel, dev: string) =>
 const defaultGateways = (kernel: Kernel) =>
   kernel.routes().flatMap(({ dst, gateway }) => (dst.length === 0 && gateway !== undefined ? [formatIp(gateway)] : []));
 
-/** What the bridge plugin does, on any kernel. */
+/** Bridge plugin tests shared by the real and fake kernels. */
 export function bridgeSuite(open: () => Fixture): void {
   let bench: BridgeBench;
   beforeEach(() => {
@@ -159,7 +159,7 @@ export function bridgeSuite(open: () => Fixture): void {
   afterEach(() => bench.close());
 
   describe("ADD and DEL", () => {
-    it("ADD connects the container to the bridge and DEL leaves nothing of it", () => {
+    it("ADD attaches the container to the bridge and DEL cleans up", () => {
       const config = bench.config({ hairpinMode: true, portIsolation: true, mtu: 1420 });
       const result = bench.succeed("ADD", config);
       expect(result["ips"]).to.deep.equal([{ interface: 2, address: "10.1.0.2/24", gateway: "10.1.0.1" }]);
@@ -181,7 +181,7 @@ export function bridgeSuite(open: () => Fixture): void {
       bench.expectNothingLeft();
     });
 
-    it("ADD gives both families, with a default route of each when isDefaultGateway is set", () => {
+    it("ADD configures IPv4 and IPv6, with default routes if isDefaultGateway is set", () => {
       const ranges = [[{ subnet: "10.1.0.0/24" }], [{ subnet: "fd01::/64" }]];
       const config = bench.config({ isDefaultGateway: true, ipam: bench.ipam({ ranges, routes: [] }) });
       bench.succeed("ADD", config);
@@ -192,19 +192,19 @@ export function bridgeSuite(open: () => Fixture): void {
       bench.expectNothingLeft();
     });
 
-    it("isDefaultGateway and a default route without gateway from IPAM are one route", () => {
+    it("merges isDefaultGateway with an IPAM default route that has no gateway", () => {
       const config = bench.config({ isDefaultGateway: true });
       bench.succeed("ADD", config);
       expect(defaultGateways(bench.container.kernel)).to.deep.equal(["10.1.0.1"]);
     });
 
-    it("a configuration without a version gets the result that Mesos parses", () => {
+    it("returns a Mesos-compatible result if the configuration has no version", () => {
       const { cniVersion: _, ...config } = bench.config();
       const result = bench.succeed("ADD", config);
       expect(result["ip4"]).to.deep.equal({ ip: "10.1.0.2/24", gateway: "10.1.0.1", routes: [{ dst: "0.0.0.0/0" }] });
     });
 
-    it("without IPAM there is only the link", () => {
+    it("creates only the link without IPAM", () => {
       const { ipam: _, ...config } = bench.config({ isGateway: false });
       const result = bench.succeed("ADD", config);
       expect(result["ips"]).to.equal(undefined);
@@ -213,21 +213,21 @@ export function bridgeSuite(open: () => Fixture): void {
       bench.expectNothingLeft();
     });
 
-    it("a result that the version can't express is refused before anything is made", () => {
+    it("fails before making changes if the CNI version cannot express the result", () => {
       const { ipam: _, ...config } = bench.config({ cniVersion: "0.2.0" });
       expect(bench.fail("ADD", config).msg).to.include("no valid IP addresses");
       expect(bench.fixture.kernel.link("br0")).to.equal(undefined);
       bench.expectNothingLeft();
     });
 
-    it("a gateway outside of the container's own network is on the link", () => {
+    it("treats a gateway outside the container's subnet as on-link", () => {
       const ipam = bench.ipam({ ranges: [[{ subnet: "10.1.0.9/32", gateway: "169.254.1.1" }]] });
       const answer = bench.call("ADD", bench.config({ isGateway: false, ipam }));
       expect(answer.exitCode, JSON.stringify(answer.document)).to.equal(0);
       expect(defaultGateways(bench.container.kernel)).to.deep.equal(["169.254.1.1"]);
     });
 
-    it("the container's hardware address comes from runtimeConfig, then args.cni, then CNI_ARGS", () => {
+    it("takes the container's MAC address from runtimeConfig, then args.cni, then CNI_ARGS", () => {
       const macs = ["02:00:00:00:00:0a", "02:00:00:00:00:0b", "02:00:00:00:00:0c"] as const;
       const env = { CNI_ARGS: `IgnoreUnknown=1;MAC=${macs[2]}` };
       const wishes = [
@@ -242,7 +242,7 @@ export function bridgeSuite(open: () => Fixture): void {
       }
     });
 
-    it("addresses have their network's broadcast address, on both sides", () => {
+    it("sets the broadcast address on the bridge and in the container", () => {
       bench.succeed("ADD", bench.config());
       const sides = [bench.container.kernel.addresses("eth0"), bench.fixture.kernel.addresses("br0")];
       for (const addresses of sides) {
@@ -251,7 +251,7 @@ export function bridgeSuite(open: () => Fixture): void {
       }
     });
 
-    it("a bridge that was there keeps its hardware address, whatever the containers' are", () => {
+    it("preserves an existing bridge's MAC address", () => {
       bench.fixture.kernel.apply([{ do: "link.add", link: { kind: "bridge", name: "br0" } }]);
       const before = bench.fixture.kernel.link("br0")?.mac;
       const result = bench.succeed("ADD", bench.config({ runtimeConfig: { mac: "02:00:00:00:00:01" } }));
@@ -259,7 +259,7 @@ export function bridgeSuite(open: () => Fixture): void {
       expect(result["interfaces"]).to.deep.include({ name: "br0", mac: before, mtu: 1500 });
     });
 
-    it("DEL waits for an ADD of the same attachment, and for no other", () => {
+    it("DEL waits only for an ADD of the same attachment", () => {
       const config = bench.config();
       bench.succeed("ADD", config);
       const held = lockAttachment(bench.files, { network: "net", containerId: "c1", ifname: "eth0" });
@@ -276,13 +276,13 @@ export function bridgeSuite(open: () => Fixture): void {
       bench.expectNothingLeft();
     });
 
-    it("the MTU is the bridge's when the configuration gives none", () => {
+    it("defaults to the bridge's MTU", () => {
       bench.fixture.kernel.apply([{ do: "link.add", link: { kind: "bridge", name: "br0", mtu: 1400, up: true } }]);
       bench.succeed("ADD", bench.config());
       expect(bench.container.kernel.link("eth0")?.mtu).to.equal(1400);
     });
 
-    it("DEL succeeds twice, without an ADD, without a namespace, and frees the address each time", () => {
+    it("DEL succeeds and releases the address when repeated, without an ADD or without a namespace", () => {
       const config = bench.config();
       bench.succeed("DEL", config);
       bench.succeed("ADD", config);
@@ -292,13 +292,13 @@ export function bridgeSuite(open: () => Fixture): void {
       bench.succeed("DEL", config);
     });
 
-    it("DEL takes away the firewall entries of an ADD, whatever its own configuration says", () => {
+    it("DEL removes firewall entries regardless of its configuration", () => {
       bench.succeed("ADD", bench.config({ ipMasq: true }));
       bench.succeed("DEL", bench.config());
       bench.expectNothingLeft();
     });
 
-    it("two interfaces of a container live and go by themselves", () => {
+    it("manages two interfaces of one container independently", () => {
       const config = bench.config();
       bench.succeed("ADD", config);
       bench.succeed("ADD", config, { CNI_IFNAME: "eth1" });
@@ -310,8 +310,8 @@ export function bridgeSuite(open: () => Fixture): void {
     });
   });
 
-  describe("refusals", () => {
-    it("an interface that is there already is left alone, and no address is kept", () => {
+  describe("errors", () => {
+    it("preserves an existing interface and leaks no address", () => {
       const { kernel } = bench.container;
       kernel.apply([{ do: "link.add", link: { kind: "veth", name: "eth0", peer: { name: "other" } } }]);
       expect(bench.fail("ADD", bench.config()).msg).to.include('"eth0") already exists');
@@ -320,7 +320,7 @@ export function bridgeSuite(open: () => Fixture): void {
       expect(kernel.link("eth0")).to.not.equal(undefined);
     });
 
-    it("a second ADD of the same attachment leaves the first as it is", () => {
+    it("preserves the attachment on a duplicate ADD", () => {
       bench.succeed("ADD", bench.config());
       expect(bench.fail("ADD", bench.config()).msg).to.include("duplicate allocation is not allowed");
       expect(bench.leases()).to.deep.equal(["10.1.0.2"]);
@@ -328,14 +328,14 @@ export function bridgeSuite(open: () => Fixture): void {
       bench.expectNothingLeft();
     });
 
-    it("a link of the bridge's name that is none is refused", () => {
+    it("rejects a non-bridge link that has the bridge's name", () => {
       bench.fixture.kernel.apply([{ do: "link.add", link: { kind: "veth", name: "br0", peer: { name: "br1" } } }]);
       const { msg } = bench.fail("ADD", bench.config());
       expect(msg).to.include("already exists but is not a bridge");
       expect(bench.leases()).to.deep.equal([]);
     });
 
-    it("another address on the bridge is refused unless forceAddress is set", () => {
+    it("rejects a different bridge address unless forceAddress is set", () => {
       const { kernel } = bench.fixture;
       const other = { dev: "br0", address: parsePrefix("192.168.7.1/24") };
       kernel.apply([
@@ -349,7 +349,7 @@ export function bridgeSuite(open: () => Fixture): void {
       expect(addressesOf(kernel, "br0")).to.deep.equal(["10.1.0.1/24"]);
     });
 
-    it("a full pool is refused by name, size and holders, and STATUS says so beforehand", () => {
+    it("reports an exhausted pool's name, size and lease owners, and fails STATUS", () => {
       const config = bench.config({ ipam: bench.ipam({ subnet: "10.1.0.0/30" }) });
       bench.succeed("STATUS", config);
       bench.succeed("ADD", config);
@@ -359,7 +359,7 @@ export function bridgeSuite(open: () => Fixture): void {
       expect(refusal.msg).to.include("net").and.to.include("10.1.0.1-10.1.0.2").and.to.include("c1");
     });
 
-    it("contradictions and bad values are refused with nothing changed", () => {
+    it("rejects conflicting and invalid values without making changes", () => {
       const bad: Config[] = [
         { hairpinMode: true, promiscMode: true },
         { vlan: 4095 },
@@ -376,7 +376,7 @@ export function bridgeSuite(open: () => Fixture): void {
   });
 
   describe("CHECK", () => {
-    it("passes after ADD and names each thing that is taken away", () => {
+    it("passes after ADD and names each missing resource", () => {
       const plain = bench.config({ hairpinMode: true });
       const config = { ...plain, prevResult: bench.succeed("ADD", plain) };
       bench.succeed("CHECK", config);
@@ -402,14 +402,14 @@ export function bridgeSuite(open: () => Fixture): void {
       expect(bench.fail("CHECK", config).msg).to.include("Failed to find address");
     });
 
-    it("works on layer 2, where the reference always fails", () => {
+    it("supports layer 2 networks, unlike the reference plugin", () => {
       const { ipam: _, ...plain } = bench.config({ isGateway: false });
       bench.succeed("CHECK", { ...plain, prevResult: bench.succeed("ADD", plain) });
     });
   });
 
   describe("GC", () => {
-    it("removes the links and leases that no valid attachment has, of this network only", () => {
+    it("removes only this network's orphaned links and leases", () => {
       const config = bench.config();
       const other = bench.config({ name: "other", ipam: bench.ipam({ subnet: "10.2.0.0/24" }), bridge: "br1" });
       const second = bench.fixture.another();
@@ -424,7 +424,7 @@ export function bridgeSuite(open: () => Fixture): void {
       expect(second.kernel.link("eth0")).to.not.equal(undefined);
     });
 
-    it("removes the link of an ADD that was killed before it could label it, unless that ADD still runs", () => {
+    it("removes an unlabeled link left by a killed ADD, but not by a running ADD", () => {
       const attachment = { network: "another", containerId: "c9", ifname: "eth0" };
       const name = hostLinkName(attachment);
       const add = { kind: "veth", name, mac: hostMac(name), peer: { name: "eth9" } } as const;
@@ -439,7 +439,7 @@ export function bridgeSuite(open: () => Fixture): void {
       expect(bench.ports()).to.include("veth00000001").and.not.include(name);
     });
 
-    it("removes firewall entries though nothing says that there ever were any", () => {
+    it("removes firewall entries even if there is no record of them", () => {
       const config = bench.config({ ipMasq: true, "cni.dev/valid-attachments": [] });
       bench.succeed("ADD", config);
       rmSync(join(bench.folder, "firewall.lock"));
@@ -447,7 +447,7 @@ export function bridgeSuite(open: () => Fixture): void {
       bench.expectNothingLeft();
     });
 
-    it("removes nothing when the runtime gives no list", () => {
+    it("removes nothing if the runtime provides no attachment list", () => {
       bench.succeed("ADD", bench.config());
       bench.succeed("GC", bench.config());
       expect(bench.leases()).to.deep.equal(["10.1.0.2"]);

@@ -7,7 +7,7 @@ import { up } from "./operations.ts";
 
 const UDP = 17;
 
-/** Runs the commands and expects this refusal, with nothing changed in table `inet t`. */
+/** Asserts that the commands fail with `errno` and leave table `inet t` unchanged. */
 function nftRefuses({ nftables }: Kernel, commands: readonly string[], errno: string | undefined): void {
   const before = nftables.table("inet", "t");
   let error: unknown;
@@ -23,7 +23,7 @@ function nftRefuses({ nftables }: Kernel, commands: readonly string[], errno: st
   expect(nftables.table("inet", "t")).to.equal(before);
 }
 
-/** Cases about nftables transactions and tracked connections. */
+/** Tests nftables transactions and conntrack. */
 export function firewallCases(current: () => Fixture): void {
   const withTable = (): Kernel => {
     const { kernel } = current();
@@ -38,17 +38,17 @@ export function firewallCases(current: () => Fixture): void {
     return kernel;
   };
 
-  it("no commands do nothing", () => {
+  it("accepts an empty command list", () => {
     current().kernel.nftables.run([]);
   });
 
-  it("a missing table has no text and no elements", () => {
+  it("returns no listing or elements for a missing table", () => {
     const { nftables } = current().kernel;
     expect(nftables.table("inet", "t")).to.equal(undefined);
     expect(nftables.elements("inet", "t", "s")).to.equal(undefined);
   });
 
-  it("commands of one run are one transaction", () => {
+  it("runs a command list as one transaction", () => {
     const kernel = withTable();
     nftRefuses(
       kernel,
@@ -59,7 +59,7 @@ export function firewallCases(current: () => Fixture): void {
     nftRefuses(kernel, ["add element inet t s { 10.0.0.1 }", "nonsense"], "EINVAL");
   });
 
-  it("what is added twice is there once, what is created twice is EEXIST", () => {
+  it("ignores a repeated add and returns EEXIST for a repeated create", () => {
     const kernel = withTable();
     kernel.nftables.run(["add table inet t", "add chain inet t d", "add set inet t s { type ipv4_addr; }"]);
     nftRefuses(kernel, ["create table inet t"], "EEXIST");
@@ -69,7 +69,7 @@ export function firewallCases(current: () => Fixture): void {
     nftRefuses(kernel, ["create element inet t s { 10.0.0.1 }"], "EEXIST");
   });
 
-  it("what is missing can't be deleted, flushed or added to", () => {
+  it("cannot delete, flush or add to a missing object", () => {
     const kernel = withTable();
     for (const command of [
       "delete table inet no",
@@ -88,14 +88,14 @@ export function firewallCases(current: () => Fixture): void {
     }
   });
 
-  it("a set that is there keeps its type, and a base chain its hook", () => {
+  it("preserves an existing set's type and a base chain's hook", () => {
     const kernel = withTable();
     nftRefuses(kernel, ["add set inet t s { type inet_service; }"], "EEXIST");
     const moved = "add chain inet t c { type nat hook postrouting priority 101; policy accept; }";
     nftRefuses(kernel, [moved], "EOPNOTSUPP");
   });
 
-  it("rules keep their order and comments, and lead only to chains and sets that are there", () => {
+  it("preserves rule order and comments, and rejects references to missing chains and sets", () => {
     const kernel = withTable();
     kernel.nftables.run([
       'add rule inet t d ip saddr @s counter drop comment "second"',
@@ -146,14 +146,14 @@ export function firewallCases(current: () => Fixture): void {
     expect(nftables.elements("inet", "t", "s")).to.deep.equal([]);
   });
 
-  it("a key of a map has one value", () => {
+  it("allows one value per map key", () => {
     const kernel = withTable();
     kernel.nftables.run(["add element inet t m { tcp . 80 : 10.0.0.1 . 8080 }"]);
     kernel.nftables.run(["add element inet t m { tcp . 80 : 10.0.0.1 . 8080 }"]);
     nftRefuses(kernel, ["add element inet t m { tcp . 80 : 10.0.0.2 . 8080 }"], "EEXIST");
   });
 
-  it("intervals of a set don't overlap", () => {
+  it("rejects overlapping intervals in a set", () => {
     const { nftables } = withTable();
     nftables.run(["add set inet t i { type ipv4_addr; flags interval; }", "add element inet t i { 10.0.0.0/8 }"]);
     expect(() => nftables.run(["add element inet t i { 10.1.0.0/16 }"])).to.throw(NetError);
@@ -172,15 +172,15 @@ export function firewallCases(current: () => Fixture): void {
     expect(nftables.elements("inet", "t", "n")?.map(({ key }) => key)).to.deep.equal([["eth0"]]);
   });
 
-  it("a table goes with all that is in it", () => {
+  it("deletes a table with its contents", () => {
     const { nftables } = withTable();
     nftables.run(["add rule inet t c jump d", "delete table inet t"]);
     expect(nftables.table("inet", "t")).to.equal(undefined);
   });
 
-  it("a flow is listed and deleted when it matches, at once and meanwhile", async () => {
+  it("lists and deletes matching flows, synchronously and asynchronously", async () => {
     const { kernel, sendUdp } = current();
-    // Connections are tracked once something in the namespace asks for it.
+    // Conntrack is enabled only after a rule in the namespace requires it.
     kernel.nftables.run([
       "add table inet t",
       "add chain inet t o { type filter hook output priority 0; }",

@@ -35,7 +35,7 @@ function must({ ipvs }: Kernel, operations: readonly IpvsOperation[]): void {
   for (const error of ipvs.attempt(operations)) if (error !== undefined) throw error;
 }
 
-/** Services with their destinations as text, in an order of their own. */
+/** Lists services and their destinations as sorted strings. */
 function listed({ ipvs }: Kernel): string[] {
   return ipvs
     .services()
@@ -50,7 +50,7 @@ function listed({ ipvs }: Kernel): string[] {
     .sort();
 }
 
-/** Expects the operation to be refused so, in its own words, with nothing changed. */
+/** Asserts that the operation fails with `errno`, is described in the error, and changes nothing. */
 function refuses(kernel: Kernel, operation: IpvsOperation, errno: string): void {
   const before = listed(kernel);
   const [error] = kernel.ipvs.attempt([operation]);
@@ -61,16 +61,16 @@ function refuses(kernel: Kernel, operation: IpvsOperation, errno: string): void 
   expect(listed(kernel)).to.deep.equal(before);
 }
 
-/** Cases about virtual services and their destinations, for every kernel that has them. */
+/** IPVS tests shared by the real and fake kernels. */
 export function ipvsCases(current: () => Fixture): void {
   beforeEach(() => current().kernel.apply([up("lo")]));
 
-  it("a namespace begins without services", () => {
+  it("has no services in a new namespace", () => {
     expect(current().kernel.ipvs.services()).to.deep.equal([]);
     expect(current().kernel.ipvs.destinations(WEB)).to.deep.equal([]);
   });
 
-  it("services and destinations come back as they were given", () => {
+  it("round-trips services and destinations", () => {
     const { kernel } = current();
     const dns: IpvsServiceKey = { protocol: UDP, ip: parseIp("11.0.0.1"), port: 53 };
     const mark: IpvsServiceKey = { family: 4, mark: 7 };
@@ -99,7 +99,7 @@ export function ipvsCases(current: () => Fixture): void {
     expect(counters).to.deep.equal({ connections: 0, packetsIn: 0, packetsOut: 0, bytesIn: 0, bytesOut: 0 });
   });
 
-  it("setting changes a service or a destination, and nothing else", () => {
+  it("updates only the specified service or destination", () => {
     const { kernel } = current();
     must(kernel, [addService(WEB), addEnd(WEB, end("9.0.1.5", 80)), addEnd(WEB, end("9.0.1.6", 80))]);
     must(kernel, [
@@ -113,7 +113,7 @@ export function ipvsCases(current: () => Fixture): void {
     expect(listed(kernel)[0]).to.include("persistence 0");
   });
 
-  it("deleting a destination leaves the others; deleting a service takes its own along", () => {
+  it("deletes a single destination, or a service with all its destinations", () => {
     const { kernel } = current();
     must(kernel, [addService(WEB), addService(WEB6), addEnd(WEB, end("9.0.1.5", 80)), addEnd(WEB, end("9.0.1.6", 80))]);
     must(kernel, [{ do: "destination.delete", service: WEB, destination: end("9.0.1.5", 80) }]);
@@ -123,7 +123,7 @@ export function ipvsCases(current: () => Fixture): void {
     expect(kernel.ipvs.destinations(WEB)).to.deep.equal([]);
   });
 
-  it("what is there can't be added, and what isn't can't be changed", () => {
+  it("rejects duplicate entries and changes to missing entries", () => {
     const { kernel } = current();
     refuses(kernel, { do: "service.set", service: service(WEB) }, "ESRCH");
     refuses(kernel, { do: "service.delete", service: WEB }, "ESRCH");
@@ -136,7 +136,7 @@ export function ipvsCases(current: () => Fixture): void {
     refuses(kernel, { do: "destination.delete", service: WEB6, destination: end("fd01:b::5", 80) }, "ESRCH");
   });
 
-  it("what makes no sense is refused", () => {
+  it("rejects invalid operations", () => {
     const { kernel } = current();
     refuses(kernel, addService(WEB, { scheduler: "none-such" }), "ENOENT");
     must(kernel, [addService(WEB), addService(WEB6), addEnd(WEB, end("9.0.1.5", 80))]);
@@ -149,7 +149,7 @@ export function ipvsCases(current: () => Fixture): void {
     for (const ip of ["ff02::1", "fe80::1"]) refuses(kernel, addEnd(WEB6, end(ip, 80)), "EINVAL");
   });
 
-  it("a batch goes on after a refusal, and says which it was", () => {
+  it("continues a batch after an error and identifies the failed operation", () => {
     const { kernel } = current();
     const many = Array.from({ length: 1500 }, (_, index) => addEnd(WEB, end("9.0.1.5", 1 + (index % 1000))));
     const outcome = kernel.ipvs.attempt([addService(WEB), ...many, addService(WEB6)]);
@@ -159,7 +159,7 @@ export function ipvsCases(current: () => Fixture): void {
     expect(kernel.ipvs.services()).to.have.lengthOf(2);
   });
 
-  it("a namespace without any IPv4 address takes no IPv4 destinations", () => {
+  it("rejects IPv4 destinations in a namespace without an IPv4 address", () => {
     const { kernel } = current().another();
     must(kernel, [addService(WEB)]);
     refuses(kernel, addEnd(WEB, end("9.0.1.5", 80)), "EINVAL");

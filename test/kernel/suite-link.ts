@@ -6,15 +6,15 @@ import { retrySync } from "../support/wait.ts";
 import { type Fixture, refuses } from "./fixture.ts";
 import { add, address, bridge, down, remove, set, up, veth, vxlan } from "./operations.ts";
 
-/** Cases about links, bridges and their ports. */
+/** Tests links, bridges and bridge ports. */
 export function linkCases(current: () => Fixture): void {
-  it("a fresh namespace has only its loopback, down", () => {
+  it("starts a namespace with only a loopback link, which is down", () => {
     const [lo, ...others] = current().kernel.links();
     expect(others).to.deep.equal([]);
     expect(lo).to.include({ name: "lo", index: 1, up: false, loopback: true, mtu: 65536, kind: undefined });
   });
 
-  it("a bridge has the address, MTU, alias and state that it was given", () => {
+  it("creates a bridge with the requested address, MTU, alias and state", () => {
     const { kernel } = current();
     kernel.apply([bridge("br0", { mac: "0a:00:00:00:00:01", mtu: 1400, alias: "made by a test", up: true })]);
     expect(kernel.link("br0")).to.deep.include({
@@ -30,7 +30,7 @@ export function linkCases(current: () => Fixture): void {
     });
   });
 
-  it("a bridge without ports runs until it is given an address", () => {
+  it("reports an empty bridge as running until its MAC address is set", () => {
     const { kernel } = current();
     kernel.apply([bridge("br0", { up: true }), bridge("br1", { mac: "0a:00:00:00:00:01", up: true })]);
     expect(kernel.link("br0")?.running).to.equal(true);
@@ -40,7 +40,7 @@ export function linkCases(current: () => Fixture): void {
     retrySync(() => expect(kernel.link("br0")?.running).to.equal(false));
   });
 
-  it("a link is found by name and by number, or not at all", () => {
+  it("looks up existing and missing links by name and index", () => {
     const { kernel } = current();
     kernel.apply([bridge("br0")]);
     const index = kernel.link("br0")?.index ?? 0;
@@ -49,7 +49,7 @@ export function linkCases(current: () => Fixture): void {
     expect(kernel.linkAt(12345)).to.equal(undefined);
   });
 
-  it("an alias may be 255 bytes long, not more", () => {
+  it("limits an alias to 255 bytes", () => {
     const { kernel } = current();
     kernel.apply([bridge("br0"), set("br0", { alias: "x".repeat(255) })]);
     expect(kernel.link("br0")?.alias).to.equal("x".repeat(255));
@@ -59,7 +59,7 @@ export function linkCases(current: () => Fixture): void {
     expect(kernel.link("br0")?.alias).to.equal(undefined);
   });
 
-  it("a name that is taken is refused with EEXIST", () => {
+  it("returns EEXIST for a duplicate name", () => {
     const { kernel } = current();
     kernel.apply([bridge("br0"), veth("v0", "v1")]);
     refuses(kernel, bridge("br0"), "EEXIST");
@@ -69,7 +69,7 @@ export function linkCases(current: () => Fixture): void {
     refuses(kernel, set("v0", { name: "v1" }), "EEXIST");
   });
 
-  it("a name that no link may have is refused", () => {
+  it("rejects an invalid link name", () => {
     const { kernel } = current();
     for (const name of ["", ".", "..", "a/b", "a:b", "a b"]) refuses(kernel, bridge(name), "EINVAL");
     refuses(kernel, bridge("sixteen-letters!"), "ERANGE");
@@ -79,7 +79,7 @@ export function linkCases(current: () => Fixture): void {
     refuses(kernel, set("br0", { name: "sixteen-letters!" }), "ERANGE");
   });
 
-  it("an MTU out of bounds is refused with EINVAL", () => {
+  it("returns EINVAL for an out-of-range MTU", () => {
     const { kernel } = current();
     refuses(kernel, bridge("br0", { mtu: 67 }), "EINVAL");
     refuses(kernel, vxlan("vx0", { mtu: 65536 }), "EINVAL");
@@ -90,7 +90,7 @@ export function linkCases(current: () => Fixture): void {
     expect(kernel.link("v0")?.mtu).to.equal(65535);
   });
 
-  it("a hardware address that is not unicast is refused with EADDRNOTAVAIL", () => {
+  it("returns EADDRNOTAVAIL for a non-unicast MAC address", () => {
     const { kernel } = current();
     refuses(kernel, bridge("br0", { mac: "01:00:00:00:00:01" }), "EADDRNOTAVAIL");
     refuses(kernel, veth("v0", "v1", { mac: "00:00:00:00:00:00" }), "EADDRNOTAVAIL");
@@ -98,14 +98,14 @@ export function linkCases(current: () => Fixture): void {
     refuses(kernel, set("v0", { mac: "01:00:00:00:00:01" }), "EADDRNOTAVAIL");
   });
 
-  it("a hardware address that is none is refused before the kernel is asked", () => {
+  it("rejects a malformed MAC address before calling the kernel", () => {
     const { kernel } = current();
     const [error] = kernel.attempt([bridge("br0", { mac: "not an address" })]);
     expect(error).to.include({ code: "invalid" });
     expect(kernel.link("br0")).to.equal(undefined);
   });
 
-  it("a link that is missing is ENODEV, whatever is wanted of it", () => {
+  it("returns ENODEV for any operation on a missing link", () => {
     const { kernel } = current();
     refuses(kernel, up("nothing"), "ENODEV");
     refuses(kernel, remove("nothing"), "ENODEV");
@@ -118,7 +118,7 @@ export function linkCases(current: () => Fixture): void {
     refuses(current().kernel, remove("lo"), "EOPNOTSUPP");
   });
 
-  it("a pair works when both ends are up", () => {
+  it("reports a veth pair as running when both ends are up", () => {
     const { kernel } = current();
     kernel.apply([veth("v0", "v1", { up: true })]);
     expect(kernel.link("v0")).to.include({ kind: "veth", up: true, running: false });
@@ -131,7 +131,7 @@ export function linkCases(current: () => Fixture): void {
     retrySync(() => expect(kernel.link("v1")?.running).to.equal(false));
   });
 
-  it("both ends of a pair get what they were given and know each other", () => {
+  it("reports the attributes and peer of each veth end", () => {
     const { kernel } = current();
     const peer = { name: "v1", mac: "0a:00:00:00:00:02", mtu: 1300 };
     kernel.apply([veth("v0", "v1", { mac: "0a:00:00:00:00:01", mtu: 1200, alias: "one", peer })]);
@@ -146,7 +146,7 @@ export function linkCases(current: () => Fixture): void {
     expect(kernel.links().map(({ name }) => name)).to.deep.equal(["lo"]);
   });
 
-  it("a link can be renamed, and its settings go with the name", () => {
+  it("moves a link's sysctls when it is renamed", () => {
     const { kernel } = current();
     kernel.apply([veth("v0", "v1", { up: true })]);
     kernel.setSysctl("net/ipv4/conf/v0/rp_filter", "2");
@@ -156,7 +156,7 @@ export function linkCases(current: () => Fixture): void {
     expect(kernel.sysctl("net/ipv4/conf/v0/rp_filter")).to.equal(undefined);
   });
 
-  it("promiscuous mode is switched on and off", () => {
+  it("enables and disables promiscuous mode", () => {
     const { kernel } = current();
     kernel.apply([bridge("br0"), set("br0", { promiscuous: true })]);
     expect(kernel.link("br0")?.promiscuous).to.equal(true);
@@ -164,7 +164,7 @@ export function linkCases(current: () => Fixture): void {
     expect(kernel.link("br0")?.promiscuous).to.equal(false);
   });
 
-  it("a VXLAN device has the attributes that it was given", () => {
+  it("creates a VXLAN device with the requested attributes", () => {
     const { kernel } = current();
     const local = parseIp("192.0.2.1");
     kernel.apply([vxlan("vx0", { vni: 7, port: 4789, learning: true, local, mac: "70:b3:d5:80:00:01", mtu: 1420 })]);
@@ -176,7 +176,7 @@ export function linkCases(current: () => Fixture): void {
     expect(kernel.link("vx1")).to.include({ up: true, running: true, mtu: 1500 });
   });
 
-  it("a second VXLAN device with the same identifier, port and family is refused with EEXIST", () => {
+  it("returns EEXIST for a duplicate VNI, port and family", () => {
     const { kernel } = current();
     kernel.apply([vxlan("vx0")]);
     refuses(kernel, vxlan("vx1"), "EEXIST");
@@ -189,11 +189,11 @@ export function linkCases(current: () => Fixture): void {
     expect(kernel.link("vx3")?.vxlan?.local).to.deep.equal(parseIp("fd00::1"));
   });
 
-  it("a VXLAN identifier of more than 24 bits is refused with ERANGE", () => {
+  it("returns ERANGE for a VNI longer than 24 bits", () => {
     refuses(current().kernel, vxlan("vx0", { vni: 1 << 24 }), "ERANGE");
   });
 
-  it("a dummy link works, where the kernel has the kind", function () {
+  it("creates a dummy link if the kernel supports it", function () {
     const { kernel } = current();
     const [error] = kernel.attempt([add({ kind: "dummy", name: "d0", up: true })]);
     if (hasErrno(error, "EOPNOTSUPP")) {
@@ -207,7 +207,7 @@ export function linkCases(current: () => Fixture): void {
 }
 
 function portCases(current: () => Fixture): void {
-  it("a port knows its bridge, and its bridge takes the lowest address of its ports", () => {
+  it("reports a port's bridge, which inherits the lowest port MAC address", () => {
     const { kernel } = current();
     kernel.apply([
       bridge("br0", { up: true }),
@@ -223,7 +223,7 @@ function portCases(current: () => Fixture): void {
     expect(kernel.link("br0")?.mac).to.equal("0a:00:00:00:00:05");
   });
 
-  it("a bridge that was given an address keeps it", () => {
+  it("preserves an explicit bridge MAC address", () => {
     const { kernel } = current();
     kernel.apply([
       bridge("br0", { mac: "0a:00:00:00:00:09" }),
@@ -238,7 +238,7 @@ function portCases(current: () => Fixture): void {
     expect(kernel.link("v0")?.master).to.equal(kernel.link("br1")?.index);
   });
 
-  it("a bridge takes the lowest MTU of its ports until one is set", () => {
+  it("uses the lowest port MTU until the bridge MTU is set", () => {
     const { kernel } = current();
     kernel.apply([bridge("br0", { mtu: 9000 }), veth("v0", "v1", { mtu: 1400 }), set("v0", { master: "br0" })]);
     expect(kernel.link("br0")?.mtu).to.equal(1400);
@@ -248,7 +248,7 @@ function portCases(current: () => Fixture): void {
     expect(kernel.link("br0")?.mtu).to.equal(1300);
   });
 
-  it("setting the MTU that a bridge has already doesn't keep it from following its ports", () => {
+  it("keeps tracking port MTUs if the bridge MTU is set to its current value", () => {
     const { kernel } = current();
     kernel.apply([bridge("br0", { mtu: 1420 }), set("br0", { mtu: 1420 })]);
     kernel.apply([veth("v0", "v1", { mtu: 1500 }), set("v0", { master: "br0" })]);
@@ -279,7 +279,7 @@ function portCases(current: () => Fixture): void {
     });
   });
 
-  it("only a bridge takes ports, and not every link can be one", () => {
+  it("rejects a non-bridge master and ineligible ports", () => {
     const { kernel } = current();
     kernel.apply([bridge("br0"), bridge("br1"), veth("v0", "v1")]);
     refuses(kernel, set("v0", { master: "v1" }), "EOPNOTSUPP");
@@ -296,11 +296,11 @@ function portCases(current: () => Fixture): void {
     expect(kernel.addresses("br0")).to.deep.equal([]);
   });
 
-  it("a port has the VLANs that it was given, where the kernel filters VLANs", function () {
+  it("configures port VLANs if the kernel supports VLAN filtering", function () {
     const { kernel } = current();
     const [error] = kernel.attempt([bridge("br0", { vlanFiltering: true })]);
     if (hasErrno(error, "EOPNOTSUPP")) {
-      // This kernel has no VLAN filtering, so that is what it must say, of the operation on a port too.
+      // This kernel lacks VLAN filtering, so the port operation must report that too.
       kernel.apply([bridge("br0"), veth("v0", "v1"), set("v0", { master: "br0" })]);
       refuses(kernel, { do: "vlan.add", dev: "v0", vid: 10, pvid: true, untagged: true }, "EOPNOTSUPP");
       skipBecause(this, "this kernel has no VLAN filtering");

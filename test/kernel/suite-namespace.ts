@@ -14,9 +14,9 @@ function thrownBy(action: () => void): unknown {
   return undefined;
 }
 
-/** Cases about namespaces, links between them, and settings. */
+/** Tests namespaces, cross-namespace links and sysctls. */
 export function namespaceCases(current: () => Fixture): void {
-  it("two handles of one namespace have the same identity, those of two have not", () => {
+  it("gives handles the same ID only if they refer to the same namespace", () => {
     const { kernel, machine, path, another } = current();
     const first = machine.openNetns(path);
     const second = machine.openNetns(path);
@@ -32,14 +32,14 @@ export function namespaceCases(current: () => Fixture): void {
     }
   });
 
-  it("a path without a namespace opens nothing", () => {
+  it("returns no handle for a path without a namespace", () => {
     const { machine, path } = current();
     expect(machine.openNetns(`${path}-missing`)).to.equal(undefined);
     expect(machine.openNetns(`${path}/below`)).to.equal(undefined);
     expect(machine.deleteNetns(`${path}-missing`)).to.equal(false);
   });
 
-  it("a namespace is made once at a path, and deleted once", () => {
+  it("creates and deletes a namespace only once per path", () => {
     const { machine, path } = current();
     const extra = `${path}-extra`;
     machine.createNetns(extra);
@@ -57,13 +57,13 @@ export function namespaceCases(current: () => Fixture): void {
     expect(machine.openNetns(extra)).to.equal(undefined);
   });
 
-  it("an action runs inside, and its result comes out", () => {
+  it("runs a callback in the namespace and returns its result", () => {
     const { kernel } = current();
     expect(kernel.enter(() => 42)).to.equal(42);
     expect(() => kernel.enter(() => expect.fail("from inside"))).to.throw("from inside");
   });
 
-  it("a veth peer is made in another namespace, under a name that may be taken here", () => {
+  it("creates a veth peer in another namespace, even if its name is in use locally", () => {
     const { kernel, another } = current();
     const there = another();
     kernel.apply([bridge("eth0"), veth("v0", "eth0", { peer: { name: "eth0", mtu: 1400, netns: there.netns } })]);
@@ -76,7 +76,7 @@ export function namespaceCases(current: () => Fixture): void {
     expect(there.kernel.link("eth0")).to.equal(undefined);
   });
 
-  it("deleting the far end deletes the near one", () => {
+  it("deletes a veth when its peer in another namespace is deleted", () => {
     const { kernel, another } = current();
     const there = another();
     kernel.apply([veth("v0", "eth0", { peer: { name: "eth0", netns: there.netns } })]);
@@ -86,7 +86,7 @@ export function namespaceCases(current: () => Fixture): void {
     expect(kernel.changed()).to.equal(true);
   });
 
-  it("a link that moves arrives under its new name, down and bare", () => {
+  it("leaves a moved link renamed, down and unconfigured", () => {
     const { kernel, another } = current();
     const there = another();
     kernel.apply([
@@ -105,7 +105,7 @@ export function namespaceCases(current: () => Fixture): void {
     expect(there.kernel.neighbors("eth0")).to.deep.equal([]);
   });
 
-  it("a link doesn't move where its name is taken, and bridges and loopbacks don't move at all", () => {
+  it("cannot move a bridge, loopback or a link whose name is in use in the target", () => {
     const { kernel, another } = current();
     const there = another();
     there.kernel.apply([bridge("v0")]);
@@ -115,7 +115,7 @@ export function namespaceCases(current: () => Fixture): void {
     refuses(kernel, set("lo", { netns: there.netns }), "EINVAL");
   });
 
-  it("a namespace that goes takes its pairs along", () => {
+  it("deletes veth pairs with their namespace", () => {
     const { kernel, machine, path } = current();
     const extra = `${path}-extra`;
     machine.createNetns(extra);
@@ -128,7 +128,7 @@ export function namespaceCases(current: () => Fixture): void {
     retrySync(() => expect(kernel.link("v0")).to.equal(undefined));
   });
 
-  it("a setting is read, set and missing", () => {
+  it("reads and writes sysctls, and reports missing ones", () => {
     const { kernel } = current();
     expect(kernel.sysctl("net/ipv4/ip_forward")).to.match(/^[01]$/);
     kernel.setSysctl("net/ipv4/ip_forward", "1");
@@ -141,14 +141,14 @@ export function namespaceCases(current: () => Fixture): void {
     expect(hasErrno(wrong, "EINVAL")).to.equal(true);
   });
 
-  it("a setting outside net is our own mistake", () => {
+  it("treats a sysctl outside net as a programming error", () => {
     const { kernel } = current();
     expect(() => kernel.setSysctl("kernel/hostname", "x"))
       .to.throw(Error, "net/")
       .and.not.be.instanceOf(NetError);
   });
 
-  it("settings of all links reach every link where Linux says so", () => {
+  it("propagates conf/all sysctls to links as Linux does", () => {
     const { kernel, another } = current();
     kernel.apply([veth("v0", "v1")]);
     kernel.setSysctl("net/ipv4/ip_forward", "0");
@@ -164,7 +164,7 @@ export function namespaceCases(current: () => Fixture): void {
     expect(another().kernel.sysctl("net/ipv6/conf/all/forwarding")).to.equal("0");
   });
 
-  it("a link has settings as long as it is there, which start as the default's", () => {
+  it("initializes per-link sysctls from the defaults and removes them with the link", () => {
     const { kernel } = current();
     kernel.setSysctl("net/ipv6/conf/default/accept_dad", "0");
     expect(kernel.sysctl("net/ipv4/conf/v0/route_localnet")).to.equal(undefined);
@@ -175,7 +175,7 @@ export function namespaceCases(current: () => Fixture): void {
     expect(kernel.sysctl("net/ipv4/conf/v0/route_localnet")).to.equal(undefined);
   });
 
-  it("setting arp_notify with the link needs no second step", () => {
+  it("sets arp_notify together with the link", () => {
     const { kernel } = current();
     kernel.apply([vxlan("vx0", { local: parseIp("192.0.2.1") }), set("vx0", { arpNotify: true, up: true })]);
     expect(kernel.sysctl("net/ipv4/conf/vx0/arp_notify")).to.equal("1");

@@ -6,9 +6,9 @@ import { address, bridge, down, dropNeighbor, fdb, neighbor, remove, set, up, ve
 const MAC = "02:00:00:00:00:05";
 const OTHER_MAC = "02:00:00:00:00:06";
 
-/** Cases about neighbour entries and VXLAN forwarding entries. */
+/** Tests neighbor entries and VXLAN FDB entries. */
 export function neighborCases(current: () => Fixture): void {
-  it("a permanent neighbour is listed as it was given", () => {
+  it("round-trips a permanent neighbor", () => {
     const { kernel } = current();
     kernel.apply([vxlan("vx0", { up: true })]);
     kernel.apply([neighbor("add", "vx0", "44.128.0.2", MAC), neighbor("add", "vx0", "fd01:b::2", OTHER_MAC)]);
@@ -19,7 +19,7 @@ export function neighborCases(current: () => Fixture): void {
     expect(kernel.neighbors("nothing")).to.deep.equal([]);
   });
 
-  it("a neighbour can be one that the kernel may forget", () => {
+  it("supports non-permanent neighbors", () => {
     const { kernel } = current();
     kernel.apply([
       veth("v0", "v1", { up: true }),
@@ -30,7 +30,7 @@ export function neighborCases(current: () => Fixture): void {
     expect(kernel.neighbors("v0")).to.deep.include(entry);
   });
 
-  it("a neighbour that is there is EEXIST, a missing one ENOENT, a missing link ENODEV", () => {
+  it("returns EEXIST for a duplicate neighbor, ENOENT for a missing one and ENODEV for a missing link", () => {
     const { kernel } = current();
     kernel.apply([bridge("br0"), neighbor("add", "br0", "10.1.0.5", MAC)]);
     refuses(kernel, neighbor("add", "br0", "10.1.0.5", OTHER_MAC), "EEXIST");
@@ -43,7 +43,7 @@ export function neighborCases(current: () => Fixture): void {
     expect(kernel.neighbors("br0")).to.deep.equal([]);
   });
 
-  it("neighbours go when their link goes down, and when its hardware address is set, even to what it is", () => {
+  it("flushes neighbors on link down and when the MAC address is set, even to the same value", () => {
     const { kernel } = current();
     kernel.apply([vxlan("vx0", { mac: MAC, up: true })]);
     const add = neighbor("add", "vx0", "44.128.0.2", OTHER_MAC);
@@ -55,7 +55,7 @@ export function neighborCases(current: () => Fixture): void {
     expect(kernel.neighbors("vx0").filter(({ permanent }) => permanent)).to.have.lengthOf(1);
   });
 
-  it("IPv4 neighbours go with the last IPv4 address of the link", () => {
+  it("flushes IPv4 neighbors with the link's last IPv4 address", () => {
     const { kernel } = current();
     kernel.apply([
       bridge("br0", { up: true }),
@@ -68,14 +68,14 @@ export function neighborCases(current: () => Fixture): void {
     expect(left.map(({ ip }) => textOf(ip))).to.deep.equal(["fd00::5"]);
   });
 
-  it("a forwarding entry is listed as it was given, and survives its link's going down", () => {
+  it("round-trips an FDB entry and keeps it on link down", () => {
     const { kernel } = current();
     kernel.apply([vxlan("vx0", { up: true }), fdb("add", "vx0", MAC, "192.0.2.1"), down("vx0")]);
     expect(kernel.fdb("vx0")).to.deep.equal([{ dev: "vx0", mac: MAC, remote: parseIp("192.0.2.1") }]);
     expect(kernel.fdb("nothing")).to.deep.equal([]);
   });
 
-  it("a hardware address has one remote, which can be replaced", () => {
+  it("keeps one replaceable remote per MAC address", () => {
     const { kernel } = current();
     kernel.apply([vxlan("vx0"), fdb("add", "vx0", MAC, "192.0.2.1")]);
     refuses(kernel, fdb("add", "vx0", MAC, "192.0.2.1"), "EEXIST");
@@ -87,7 +87,7 @@ export function neighborCases(current: () => Fixture): void {
     ]);
   });
 
-  it("deleting an entry by another remote leaves it, deleting a missing one is ENOENT", () => {
+  it("ignores a delete with a different remote, and returns ENOENT for a missing entry", () => {
     const { kernel } = current();
     kernel.apply([vxlan("vx0"), fdb("add", "vx0", MAC, "192.0.2.1"), fdb("delete", "vx0", MAC, "192.0.2.99")]);
     expect(kernel.fdb("vx0")).to.have.lengthOf(1);
@@ -97,7 +97,7 @@ export function neighborCases(current: () => Fixture): void {
     refuses(kernel, fdb("delete", "nothing", MAC, "192.0.2.1"), "ENODEV");
   });
 
-  it("a remote of the other family is refused", () => {
+  it("rejects a remote of the wrong address family", () => {
     const { kernel } = current();
     kernel.apply([vxlan("vx4"), vxlan("vx6", { local: parseIp("fd00::1") })]);
     refuses(kernel, fdb("add", "vx4", MAC, "fd00::2"), "EAFNOSUPPORT");
@@ -106,14 +106,14 @@ export function neighborCases(current: () => Fixture): void {
     expect(kernel.fdb("vx6")).to.deep.equal([{ dev: "vx6", mac: MAC, remote: parseIp("fd00::2") }]);
   });
 
-  it("entries for all addresses can be added, not replaced", () => {
+  it("can add but not replace default FDB entries", () => {
     const { kernel } = current();
     kernel.apply([vxlan("vx0"), fdb("add", "vx0", "00:00:00:00:00:00", "192.0.2.1")]);
     refuses(kernel, fdb("replace", "vx0", "00:00:00:00:00:00", "192.0.2.2"), "EOPNOTSUPP");
     refuses(kernel, fdb("replace", "vx0", "01:00:5e:00:00:01", "192.0.2.2"), "EOPNOTSUPP");
   });
 
-  it("a deleted link takes its neighbours and entries along, also when its name is used again", () => {
+  it("deletes neighbors and FDB entries with their link, even if its name is reused", () => {
     const { kernel } = current();
     kernel.apply([vxlan("vx0"), neighbor("add", "vx0", "44.128.0.2", MAC), fdb("add", "vx0", MAC, "192.0.2.1")]);
     kernel.apply([remove("vx0"), vxlan("vx0")]);
@@ -121,7 +121,7 @@ export function neighborCases(current: () => Fixture): void {
     expect(kernel.fdb("vx0")).to.deep.equal([]);
   });
 
-  it("thousands of entries are listed whole", () => {
+  it("lists thousands of entries without truncation", () => {
     const { kernel } = current();
     const peers = Array.from({ length: 3000 }, (_, index) => {
       const [high, low] = [(index >> 8).toString(16).padStart(2, "0"), (index & 255).toString(16).padStart(2, "0")];

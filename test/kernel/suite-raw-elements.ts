@@ -7,7 +7,7 @@ import type { Fixture } from "./fixture.ts";
 const FIRST = { key: "0a00000106000000", data: "0b000001" } as const;
 const SECOND = { key: "0a00000211000000", data: "0b000002", comment: "the second" } as const;
 
-/** Cases about elements in the kernel's own form, and about what a table consists of. */
+/** Tests binary set elements and table introspection. */
 export function rawElementCases(current: () => Fixture): void {
   const withTable = (): Kernel => {
     const { kernel } = current();
@@ -37,7 +37,7 @@ export function rawElementCases(current: () => Fixture): void {
     throw new Error("it was not refused");
   };
 
-  it("elements are created and deleted in one transaction, and read back as they were written", () => {
+  it("creates and deletes elements in one transaction, and reads them back unchanged", () => {
     const kernel = withTable();
     const { nftables } = kernel;
     expect(elements(kernel)).to.deep.equal([]);
@@ -53,7 +53,7 @@ export function rawElementCases(current: () => Fixture): void {
     expect(nftables.rawElements("inet", "t", "s")).to.deep.equal([{ key: "0a000001" }]);
   });
 
-  it("a refused element leaves all as it was", () => {
+  it("changes nothing if an element is rejected", () => {
     const kernel = withTable();
     kernel.nftables.changeElements("inet", "t", [{ do: "create", set: "m", elements: [FIRST] }]);
     const add = (set: string) => ({ do: "create", set, elements: [SECOND] }) as const;
@@ -62,7 +62,7 @@ export function rawElementCases(current: () => Fixture): void {
     refuses(kernel, [add("m"), add("missing")], "ENOENT");
   });
 
-  it("more elements than one message takes are one transaction still", () => {
+  it("keeps a transaction atomic across multiple messages", () => {
     const kernel = withTable();
     const many = Array.from({ length: 5000 }, (_, index) => ({
       key: `0a00${index.toString(16).padStart(4, "0")}06000000`,
@@ -74,14 +74,14 @@ export function rawElementCases(current: () => Fixture): void {
     refuses(kernel, [{ do: "delete", set: "m", elements: again }], "ENOENT");
   });
 
-  it("the elements of what is missing are undefined", () => {
+  it("returns undefined for the elements of a missing set", () => {
     const { nftables } = current().kernel;
     expect(nftables.rawElements("inet", "t", "m")).to.equal(undefined);
     withTable();
     expect(nftables.rawElements("inet", "t", "missing")).to.equal(undefined);
   });
 
-  it("the outline of a table names its chains, sets and the comments of its rules", () => {
+  it("lists a table's chains, sets and rule comments", () => {
     const { nftables } = current().kernel;
     expect(nftables.outline("inet", "t")).to.equal(undefined);
     withTable();
@@ -95,7 +95,7 @@ export function rawElementCases(current: () => Fixture): void {
     ]);
   });
 
-  it("the generation tells whether anybody has changed a table", () => {
+  it("advances the generation when a table changes", () => {
     const kernel = withTable();
     const { nftables } = kernel;
     const before = nftables.generation();
@@ -109,7 +109,7 @@ export function rawElementCases(current: () => Fixture): void {
     expect(nftables.generation()).to.equal(before + 2);
   });
 
-  it("a watch tells which generations have changed its table, and nothing of others", () => {
+  it("reports only the generations that changed the watched table", () => {
     const { nftables } = withTable();
     const watch = nftables.watch("inet", "t");
     try {

@@ -19,7 +19,7 @@ function ruleTexts(rules: readonly Rule[]): string[] {
   });
 }
 
-/** Cases about routes, in the main table and others, and policy rules. */
+/** Tests routing tables and policy rules. */
 export function routeCases(current: () => Fixture): void {
   const pair = (): Kernel => {
     const { kernel } = current();
@@ -32,7 +32,7 @@ export function routeCases(current: () => Fixture): void {
     return kernel;
   };
 
-  it("a watch tells of the link of its name and of routes to single addresses, once each", () => {
+  it("notifies a watcher once per change to its link or to a host route", () => {
     const kernel = pair();
     const watch = kernel.watchHostRoutes("v0");
     try {
@@ -55,7 +55,7 @@ export function routeCases(current: () => Fixture): void {
     }
   });
 
-  it("a local route makes an address the host's own, and is listed apart", () => {
+  it("makes an address local with a local route, which is listed separately", () => {
     const kernel = pair();
     kernel.apply([
       route("replace", "11.0.0.1/32", { dev: "v0", table: 255, local: true }),
@@ -78,7 +78,7 @@ export function routeCases(current: () => Fixture): void {
     expect(local()).to.deep.equal([]);
   });
 
-  it("a route has what it was given and what the kernel adds", () => {
+  it("reports a route's requested attributes and kernel defaults", () => {
     const kernel = pair();
     kernel.apply([
       route("add", "0.0.0.0/0", { gateway: "10.1.0.2", mtu: 1400, advmss: 1360 }),
@@ -127,7 +127,7 @@ export function routeCases(current: () => Fixture): void {
     expect(list({ family: 4 })).to.deep.equal(["10.1.0.0/24"]);
   });
 
-  it("a second route to the same destination with the same priority is refused", () => {
+  it("rejects a route with a duplicate destination and priority", () => {
     const kernel = pair();
     kernel.apply([route("add", "10.9.0.0/24", { dev: "v0" }), route("add", "fd09::/64", { dev: "v0" })]);
     refuses(kernel, route("add", "10.9.0.0/24", { dev: "v0" }), "EEXIST");
@@ -142,7 +142,7 @@ export function routeCases(current: () => Fixture): void {
     expect(routesTo(kernel, "fd09::/64")).to.have.lengthOf(2);
   });
 
-  it("a route can be appended once to those that are there", () => {
+  it("appends the same route only once", () => {
     const kernel = pair();
     kernel.apply([route("add", "10.9.0.0/24", { dev: "v0" }), route("append", "10.9.0.0/24", { dev: "v1" })]);
     refuses(kernel, route("append", "10.9.0.0/24", { dev: "v1" }), "EEXIST");
@@ -152,7 +152,7 @@ export function routeCases(current: () => Fixture): void {
     ]);
   });
 
-  it("appending makes IPv6 gateways that are both listed and deleted one by one", () => {
+  it("lists and deletes appended IPv6 gateways individually", () => {
     const kernel = pair();
     kernel.apply([
       route("add", "fd09::/64", { gateway: "fd00::2" }),
@@ -165,7 +165,7 @@ export function routeCases(current: () => Fixture): void {
     expect(routesTo(kernel, "fd09::/64")).to.deep.equal([expected("fd00::3")]);
   });
 
-  it("replacing takes the first route of the same priority, or adds", () => {
+  it("replaces the first route with the same priority, or adds one", () => {
     const kernel = pair();
     kernel.apply([
       route("add", "10.9.0.0/24", { dev: "v0", priority: 5 }),
@@ -183,7 +183,7 @@ export function routeCases(current: () => Fixture): void {
     ]);
   });
 
-  it("an IPv4 gateway must be on a connected network, unless told otherwise", () => {
+  it("requires a directly connected IPv4 gateway unless onlink is set", () => {
     const kernel = pair();
     kernel.apply([route("add", "10.8.0.0/24", { gateway: "10.1.0.2" }), route("add", "10.9.0.0/24", { dev: "v0" })]);
     refuses(kernel, route("add", "10.7.0.0/24", { gateway: "192.168.7.7" }), "ENETUNREACH");
@@ -200,7 +200,7 @@ export function routeCases(current: () => Fixture): void {
     ]);
   });
 
-  it("an IPv6 gateway must be on a connected network, foreign, and link-local ones need a link", () => {
+  it("requires a directly connected, non-local IPv6 gateway, and a device if it is link-local", () => {
     const kernel = pair();
     kernel.apply([route("add", "fd09::/64", { gateway: "fd00::9" })]);
     refuses(kernel, route("add", "fd07::/64", { gateway: "fd55::2" }), "EHOSTUNREACH");
@@ -212,7 +212,7 @@ export function routeCases(current: () => Fixture): void {
     expect(routesTo(kernel, "fd07::/64")).to.have.lengthOf(1);
   });
 
-  it("a route that makes no sense is refused with EINVAL", () => {
+  it("returns EINVAL for an invalid route", () => {
     const kernel = pair();
     refuses(kernel, route("add", "10.9.0.1/24", { dev: "v0" }), "EINVAL");
     refuses(kernel, route("add", "10.9.0.0/24", { gateway: "10.1.0.255" }), "EINVAL");
@@ -221,13 +221,13 @@ export function routeCases(current: () => Fixture): void {
     refuses(kernel, route("add", "fd09::/64", { gateway: "fd00::2", source: "fd55::1" }), "EINVAL");
   });
 
-  it("an IPv6 destination loses its host bits", () => {
+  it("clears the host bits of an IPv6 destination", () => {
     const kernel = pair();
     kernel.apply([route("add", "fd09::1/64", { gateway: "fd00::2" })]);
     expect(routesTo(kernel, "fd09::/64")).to.have.lengthOf(1);
   });
 
-  it("a route over a link that is missing or down is refused", () => {
+  it("rejects a route through a link that is missing or down", () => {
     const kernel = pair();
     refuses(kernel, route("add", "10.9.0.0/24"), "ENODEV");
     refuses(kernel, route("add", "10.9.0.0/24", { dev: "nothing" }), "ENODEV");
@@ -240,7 +240,7 @@ export function routeCases(current: () => Fixture): void {
     refuses(kernel, route("add", "fd09::/64", { gateway: "fe80::2", dev: "v0" }), "ENETDOWN");
   });
 
-  it("a route is deleted when it has all that is asked for, and is ESRCH otherwise", () => {
+  it("deletes a route if all given attributes match, and returns ESRCH otherwise", () => {
     const kernel = pair();
     kernel.apply([
       route("add", "10.8.0.0/24", { gateway: "10.1.0.2" }),
@@ -265,7 +265,7 @@ export function routeCases(current: () => Fixture): void {
     expect(routesTo(kernel, "fd08::/64")).to.deep.equal([]);
   });
 
-  it("a missing IPv6 default route is ENOENT, and ESRCH when more than that is asked for", () => {
+  it("returns ENOENT for a missing IPv6 default route, or ESRCH if more attributes are given", () => {
     const kernel = pair();
     refuses(kernel, route("delete", "::/0"), "ENOENT");
     refuses(kernel, route("delete", "::/0", { dev: "v0" }), "ESRCH");
@@ -273,7 +273,7 @@ export function routeCases(current: () => Fixture): void {
     refuses(kernel, route("delete", "0.0.0.0/0"), "ESRCH");
   });
 
-  it("a fresh namespace has the three rules of the kernel", () => {
+  it("starts a namespace with the three default rules", () => {
     const { kernel } = current();
     expect(ruleTexts(kernel.rules(4))).to.deep.equal([
       "0: from all lookup 255",
@@ -283,7 +283,7 @@ export function routeCases(current: () => Fixture): void {
     expect(ruleTexts(kernel.rules(6))).to.deep.equal(["0: from all lookup 255", "32766: from all lookup 254"]);
   });
 
-  it("a rule without priority comes before those that are there", () => {
+  it("inserts a rule without a priority before existing rules", () => {
     const { kernel } = current();
     kernel.apply([
       rule("add", "10.0.0.0/8"),
@@ -301,7 +301,7 @@ export function routeCases(current: () => Fixture): void {
     expect(ruleTexts(kernel.rules(6))).to.include("32765: from fd00::/64 lookup 42");
   });
 
-  it("the same rule at the same priority is EEXIST, a missing one ENOENT", () => {
+  it("returns EEXIST for a duplicate rule and ENOENT for a missing one", () => {
     const { kernel } = current();
     kernel.apply([rule("add", "10.0.0.0/8", { priority: 100 })]);
     refuses(kernel, rule("add", "10.0.0.0/8", { priority: 100 }), "EEXIST");

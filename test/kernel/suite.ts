@@ -8,8 +8,7 @@ import { neighborCases } from "./suite-neighbor.ts";
 import { rawElementCases } from "./suite-raw-elements.ts";
 import { routeCases } from "./suite-route.ts";
 
-/** What every kernel must do, Linux and the one in memory: the same cases on both. `open` gives a fresh empty
- *  namespace. */
+/** Contract tests shared by the real and fake kernels. `open` returns a new, empty namespace. */
 export function kernelSuite(open: () => Fixture): void {
   let fixture: Fixture | undefined;
   const current = (): Fixture => {
@@ -26,9 +25,9 @@ export function kernelSuite(open: () => Fixture): void {
   describe("links", () => linkCases(current));
   describe("addresses", () => addressCases(current));
   describe("routes and rules", () => routeCases(current));
-  describe("neighbours and forwarding entries", () => neighborCases(current));
+  describe("neighbors and FDB entries", () => neighborCases(current));
   describe("batches", () => attemptCases(current));
-  describe("namespaces and settings", () => namespaceCases(current));
+  describe("namespaces and sysctls", () => namespaceCases(current));
   describe("nftables and connection tracking", () => firewallCases(current));
-  describe("elements of sets in their own form", () => rawElementCases(current));
+  describe("binary set elements", () => rawElementCases(current));
 }

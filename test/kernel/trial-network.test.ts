@@ -9,14 +9,14 @@ import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { needsRoot } from "../support/needs-root.ts";
 
-describe("trials with real packets", () => {
+describe("probes with real packets", () => {
   before(needsRoot);
 
-  it("find all that preflight requires on this machine", () => {
+  it("detect every feature that preflight requires on this machine", () => {
     expect(preflight(openLinux()).filter(({ required, works }) => required && !works)).to.deep.equal([]);
   });
 
-  it("let `auto` pass over a data plane that the kernel takes, but that carries nothing", () => {
+  it("make `auto` skip a data plane that installs but forwards no traffic", () => {
     const sound = (kernel: Kernel) => openNftablesDataplane(kernel, systemClock);
     const idle = (kernel: Kernel) => Object.assign(sound(kernel), { apply: () => [undefined] });
     const reasonWith = (first: typeof sound) => {

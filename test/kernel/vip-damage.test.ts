@@ -14,7 +14,7 @@ import { deviceAndRoutes, keeps } from "../support/vip-damages.ts";
 import type { VipDamage } from "../support/vip-harness.ts";
 import { openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
 
-describe("every object of a data plane, deleted by somebody else", () => {
+describe("external deletion of data plane objects", () => {
   let network: VipNetwork;
   before(function () {
     needsRoot.call(this);
@@ -22,7 +22,7 @@ describe("every object of a data plane, deleted by somebody else", () => {
   });
   after(() => network?.close());
 
-  it("nftables: is put back and named, one by one", () => {
+  it("nftables: restores and reports each object", () => {
     const { node } = network;
     const open = () => openNftablesDataplane(node, systemClock);
     const damages = keeps(open, node, () => [...nftObjects(node), ...elements(node), ...deviceAndRoutes(routes(node))]);
@@ -31,7 +31,7 @@ describe("every object of a data plane, deleted by somebody else", () => {
     expect(damages.filter((what) => what.startsWith("route "))).to.have.length(3);
   });
 
-  it("socket: is put back and named, one by one", function () {
+  it("socket: restores and reports each object", function () {
     const reason = socketPlaceUnavailable();
     if (reason !== undefined) skipBecause(this, reason);
     const place = openSocketPlace();
@@ -49,8 +49,7 @@ describe("every object of a data plane, deleted by somebody else", () => {
   });
 });
 
-/** Chains and rules as `nft` shows them. Chains that rules lead to, and sets, can't be deleted by anybody: they are
- *  emptied. */
+/** Covers the chains and rules that `nft` lists. Sets and referenced chains cannot be deleted, so they are flushed. */
 function nftObjects(node: Kernel): VipDamage[] {
   const text = node
     .enter(() => Bun.spawnSync(["nft", "-t", "-a", "list", "table", "inet", "dcos_l4lb"]))
@@ -71,7 +70,7 @@ function nftObjects(node: Kernel): VipDamage[] {
   return damages.filter(({ what }) => !EMPTY_CHAINS.includes(what));
 }
 
-/** They have rules only where a service has affinity, which none of IPv4 has here, or very many backends. */
+/** These chains are empty because no IPv4 service here has affinity and no service has enough backends. */
 const EMPTY_CHAINS = ["chain sticky4", "chain large4", "chain large6"];
 
 function withoutChain(name: string): string[] {
@@ -82,7 +81,7 @@ function nft(what: string, ...commands: readonly string[]): VipDamage {
   return { what, do: (node) => node.nftables.run(commands) };
 }
 
-/** Elements of a set that are deleted, each by itself: all of them, but for hundreds of slots of one service. */
+/** Maximum number of elements to delete per set. Only a service with hundreds of slots exceeds it. */
 const MAX_ELEMENTS = 6;
 
 function elements(node: Kernel): VipDamage[] {
@@ -121,7 +120,7 @@ function links({ pins }: SocketPlace): VipDamage[] {
   });
 }
 
-/** What the maps hold for services; what they remember of clients is nobody's loss. */
+/** Maps that hold service configuration. Client state does not need to be restored. */
 const SERVING: readonly MapName[] = ["addresses", "services", "slots", "tables", "members"];
 
 function maps({ pins }: SocketPlace): VipDamage[] {
@@ -132,7 +131,7 @@ function maps({ pins }: SocketPlace): VipDamage[] {
   return [...pinned, ...SERVING.flatMap((name) => mapElements(name, path(name)))];
 }
 
-/** By their place: a service that is put back has other keys for what belongs to it. */
+/** Selects elements by position, because restoring a service changes its keys. */
 function mapElements(name: MapName, path: string): VipDamage[] {
   const map = BpfMap.pinned(path, MAPS[name]);
   if (map === undefined) return [];

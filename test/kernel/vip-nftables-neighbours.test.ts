@@ -17,7 +17,7 @@ import { service } from "../support/vip-services.ts";
 const { node, client, far } = ADDRESS[4];
 const [FAR] = far;
 
-describe("virtual IPs on nftables beside other tables of ours", () => {
+describe("virtual IPs on nftables alongside other dcos-net tables", () => {
   let network: VipNetwork;
   const peers: Peer[] = [];
   const start = async (place: "node" | "client" | "far" | "job"): Promise<Peer> => {
@@ -41,7 +41,7 @@ describe("virtual IPs on nftables beside other tables of ours", () => {
     network.close();
   });
 
-  it("a host port takes nothing from a virtual IP with the same port, nor that from it", async () => {
+  it("keeps a host port independent of a virtual IP with the same port", async () => {
     const [web, job, elsewhere] = [await start("client"), await start("job"), await start("far")];
     await web.serve({ protocol: "tcp", address: client, port: 80 });
     await elsewhere.serve({ protocol: "tcp", address: FAR, port: BACKEND_PORT });
@@ -63,7 +63,7 @@ describe("virtual IPs on nftables beside other tables of ours", () => {
     }
   });
 
-  it("an isolated container reaches virtual IPs, and what is refused there is refused at once", async () => {
+  it("lets an isolated container reach virtual IPs and receive immediate rejections", async () => {
     const [isolated, elsewhere] = [await start("client"), await start("far")];
     await elsewhere.serve({ protocol: "tcp", address: FAR, port: BACKEND_PORT });
     network.node.apply([{ do: "link.set", dev: "br0", set: { up: false } }]);
@@ -79,7 +79,7 @@ describe("virtual IPs on nftables beside other tables of ours", () => {
     expect(refusal).to.be.oneOf(["refused", "unreachable"]);
   });
 
-  it("a socket of the node on all addresses doesn't answer for a virtual IP", async () => {
+  it("does not deliver virtual IP traffic to a wildcard listener on the node", async () => {
     const [web, host, elsewhere] = [await start("client"), await start("node"), await start("far")];
     await host.serve({ protocol: "tcp", address: "0.0.0.0", port: 81 });
     await elsewhere.serve({ protocol: "tcp", address: FAR, port: BACKEND_PORT });

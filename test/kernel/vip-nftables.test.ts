@@ -6,12 +6,12 @@ import { forgetsAtOnce } from "../support/forgets-at-once.ts";
 import { vipBehaviour } from "../support/vip-behaviour.ts";
 import type { VipDamage } from "../support/vip-harness.ts";
 
-/** Damage done by nft commands. */
+/** Introduces drift by running nft commands. */
 function nft(...commands: readonly string[]): VipDamage {
   return { what: commands.join("; "), do: (node) => node.nftables.run(commands) };
 }
 
-/** Damage done to an object that is found by its text: the first element of a set or map. */
+/** Introduces drift in the first listed element of a set or map. */
 function firstElement(set: string): VipDamage {
   return {
     what: `delete an element of ${set}`,
@@ -76,7 +76,7 @@ vipBehaviour({
   left: ruleset,
 });
 
-/** All tables, by the nft tool. */
+/** Lists all tables with nft. */
 function ruleset(node: Kernel): string {
   return node.enter(() => Bun.spawnSync(["nft", "list", "ruleset"])).stdout.toString();
 }

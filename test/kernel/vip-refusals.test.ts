@@ -16,7 +16,7 @@ import { needsRoot } from "../support/needs-root.ts";
 import { keepsThrough } from "../support/vip-refusals.ts";
 import { service } from "../support/vip-services.ts";
 
-describe("the keeper of virtual IPs, when calls to this machine's kernel fail", () => {
+describe("virtual IP reconciler with failing calls to the real kernel", () => {
   const folder = mkdtempSync(join(tmpdir(), "dcos-net-refusals-"));
   const machine = openLinux();
   let count = 0;
@@ -34,7 +34,7 @@ describe("the keeper of virtual IPs, when calls to this machine's kernel fail", 
   }
   const planeOf = (kernel: Kernel) => openNftablesDataplane(kernel, systemClock);
 
-  it("ends with what is wanted, on nftables", () => {
+  it("converges on nftables", () => {
     const went = keepsThrough(open, planeOf, 40);
     expect(went.failures).to.be.greaterThan(40);
     expect(went.refusals).to.be.greaterThan(5);
@@ -43,10 +43,10 @@ describe("the keeper of virtual IPs, when calls to this machine's kernel fail", 
 
   const WEB = [service("tcp 11.0.0.1:80", ["9.0.1.5", "9.0.1.6"]), service("tcp [fd11::1]:80", ["fd01:b::5"])];
 
-  it("has its services where libnftables takes no integer in a key", () => {
+  it("installs services if libnftables rejects integer keys", () => {
     const { kernel, close } = open();
     const { run } = kernel.nftables;
-    // Newer ones refuse this form in the same words.
+    // Newer versions reject this form with the same message.
     const refusing = (commands: readonly string[]) =>
       run(commands.map((each) => each.replace(/typeof .*;/, "type mark . integer : mark ;")));
     Object.assign(kernel.nftables, { run: refusing });
@@ -59,7 +59,7 @@ describe("the keeper of virtual IPs, when calls to this machine's kernel fail", 
     }
   });
 
-  it("leaves a table that nft can load from its own listing, as from a saved rule set", () => {
+  it("creates a table that nft can restore from its own listing", () => {
     const [saved, booted] = [open(), open()];
     try {
       planeWith(saved.kernel, WEB).close();
@@ -71,7 +71,7 @@ describe("the keeper of virtual IPs, when calls to this machine's kernel fail", 
     }
   });
 
-  it("sees with the next pass what was made though its answer was lost, and the reading after it failed", () => {
+  it("detects an applied change on the next pass after a lost reply and a failed read", () => {
     const { kernel, close } = open();
     const failures: Failure[] = [];
     const plane = planeOf(failingKernel(kernel, () => failures.shift()));

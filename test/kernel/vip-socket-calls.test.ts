@@ -31,10 +31,10 @@ import {
 import { service, sorted } from "../support/vip-services.ts";
 import { HANG_MS, REPLY_MS } from "../support/wait.ts";
 
-/** Changes, and connections at least, of the test that makes them at the same time. */
+/** Number of updates and minimum number of connections in the concurrency test. */
 const ROUNDS = 30;
 
-/** Moves this process, with all sockets that it makes from now on, into a control group. */
+/** Moves this process into a cgroup. Only sockets created afterwards are affected. */
 function enterCgroup(path: string): void {
   writeFileSync(join(path, "cgroup.procs"), String(process.pid));
 }
@@ -44,7 +44,7 @@ function ownCgroup(): string {
   return join(testCgroups(), path);
 }
 
-/** A server on the loopback that greets with its name. */
+/** Starts a loopback server that sends its name to each client. */
 async function greeter(name: string, host = "127.0.0.1"): Promise<{ readonly port: number; readonly server: Server }> {
   const server = createServer((socket) => {
     socket.on("error", () => undefined);
@@ -56,7 +56,7 @@ async function greeter(name: string, host = "127.0.0.1"): Promise<{ readonly por
   return { port: address.port, server };
 }
 
-/** Resolves when the greeting has come; rejects with the error's code. */
+/** Resolves when the greeting arrives, or rejects with the error code. */
 function dial(host: string, port = 80): Promise<{ readonly socket: Socket; readonly greeting: string }> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port });
@@ -71,13 +71,13 @@ async function greetingOf(host: string, port = 80): Promise<string> {
   return greeting;
 }
 
-/** What another program, in the control group of this process, is told when it connects. */
+/** Returns the connect error of a child process in the current cgroup. */
 function refusalBy(protocol: "tcp" | "udp", host: string, port: number): string {
   const command = ["bash", "-c", `exec 3<> /dev/${protocol}/${host}/${port}`];
   return Bun.spawnSync(command, { env: { LC_ALL: "C", PATH: "/usr/bin:/bin" } }).stderr.toString();
 }
 
-/** A datagram server on the loopback that answers with its name. */
+/** Starts a loopback UDP server that replies with its name. */
 async function answerer(name: string, type: SocketType = "udp4"): Promise<Datagrams> {
   const socket = createSocket(type);
   socket.on("message", (_, from) => socket.send(name, from.port, from.address));
@@ -85,7 +85,7 @@ async function answerer(name: string, type: SocketType = "udp4"): Promise<Datagr
   return socket;
 }
 
-/** The next thing that happens to a socket: `text from address:port`, or an error's code. */
+/** Waits for the next socket event and returns `text from address:port` or an error code. */
 function next(socket: Datagrams): Promise<string> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => resolve("timeout"), REPLY_MS);
@@ -118,7 +118,7 @@ function ended(socket: Socket): Promise<string> {
   });
 }
 
-/** A service whose backends are ports of the loopback. */
+/** Builds a service with loopback backends. */
 function onLoopback(name: string, ports: readonly (number | readonly [port: number, weight: number])[]): Service {
   const { ip, ...rest } = service(name, []);
   const backends = ports
@@ -128,7 +128,7 @@ function onLoopback(name: string, ports: readonly (number | readonly [port: numb
   return { ...rest, ip, backends };
 }
 
-describe("virtual IPs at the system calls of sockets", () => {
+describe("socket-level load balancing", () => {
   const undo: (() => void)[] = [];
   let place: SocketPlace;
   let plane: Dataplane;
@@ -184,7 +184,7 @@ describe("virtual IPs at the system calls of sockets", () => {
       values.subarray(part * PART.bytes + PART.held, part * PART.bytes + PART.places).toHex(),
     );
   };
-  /** All places seem to be taken. */
+  /** Simulates a state with no free entries. */
   const takePlaces = (): void => {
     const { keys, values, count } = map("connections").dump();
     const view = new DataView(values.buffer, values.byteOffset);
@@ -195,7 +195,7 @@ describe("virtual IPs at the system calls of sockets", () => {
       throw error;
     });
   };
-  /** Loads the program of a hook anew and puts it in place of the present one. */
+  /** Reloads a hook's program and replaces the attached one. */
   const replaceProgram = (hook: CgroupHook, isRecent: boolean): void => {
     const descriptors = Object.fromEntries(
       Object.entries(maps()).map(([name, { descriptor }]) => [name, descriptor]),
@@ -223,7 +223,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     for (const step of undo.splice(0).reverse()) step();
   });
 
-  it("a client believes that it is connected to the virtual IP", async () => {
+  it("reports the virtual IP as the peer address", async () => {
     want(
       onLoopback("tcp 11.0.0.1:80", [await greet("four")]),
       onLoopback("tcp [fd11::1]:80", [await greet("six", "::1")]),
@@ -242,7 +242,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     }
   });
 
-  it("a client that goes to the backend itself sees the backend", async () => {
+  it("reports the backend as the peer of a direct connection", async () => {
     const port = await greet("direct");
     want(onLoopback("tcp 11.0.0.1:80", [port]));
     const { socket } = await dial("127.0.0.1", port);
@@ -250,14 +250,14 @@ describe("virtual IPs at the system calls of sockets", () => {
     socket.destroy();
   });
 
-  it("the error of a refused connection says that it was refused", () => {
+  it("fails a rejected connection with ECONNREFUSED", () => {
     want(onLoopback("tcp 11.0.0.1:80", []), onLoopback("udp 11.0.0.1:53", []));
     expect(refusalBy("tcp", "11.0.0.1", 80)).to.include("Connection refused");
     expect(refusalBy("tcp", "11.0.0.1", 81)).to.include("Connection refused");
     expect(refusalBy("udp", "11.0.0.1", 53)).to.include("Connection refused");
   });
 
-  it("programs for kernels that can't set the error refuse too", () => {
+  it("also rejects connections on kernels where programs cannot set errno", () => {
     want(onLoopback("tcp 11.0.0.1:80", []));
     replaceProgram("connect4", false);
     expect(refusalBy("tcp", "11.0.0.1", 80)).to.include("Operation not permitted");
@@ -267,7 +267,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     ["udp4", "11.0.0.1", "11.0.0.1"],
     ["udp6", "fd11::1", "fd11::1"],
   ] as const) {
-    it(`answers to a UDP socket come from the virtual IP, connected or not (${type})`, async () => {
+    it(`reports the virtual IP as the reply source on connected and unconnected UDP sockets (${type})`, async () => {
       const name = `udp ${host.includes(":") ? `[${host}]` : host}:53`;
       want(onLoopback(name, [await answer("served", type)]));
       expect(await sendTo(client(type), host, 53)).to.equal(`served from ${shown}:53`);
@@ -280,13 +280,13 @@ describe("virtual IPs at the system calls of sockets", () => {
     });
   }
 
-  it("an IPv6 socket reaches an IPv4 service by the mapped address, over UDP too", async () => {
+  it("reaches an IPv4 service through an IPv4-mapped address, including over UDP", async () => {
     want(onLoopback("udp 11.0.0.1:53", [await answer("mapped")]));
     const socket = client("udp6");
     expect(await sendTo(socket, "::ffff:11.0.0.1", 53)).to.match(/^mapped from ::ffff:(?:11\.0\.0\.1|b00:1):53$/);
   });
 
-  it("a connected UDP socket is ended with its backend, another goes on", async () => {
+  it("terminates only the connected UDP sockets of a removed backend", async () => {
     const [first, second] = [await answer("first"), await answer("second")];
     want(onLoopback("udp 11.0.0.1:53", [first]));
     const doomed = await connected("udp4", "11.0.0.1", 53);
@@ -301,7 +301,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     expect(await heard).to.equal("second from 11.0.0.1:53");
   });
 
-  it("an unconnected UDP socket keeps its backend while that has weight 0, a new one goes elsewhere", async () => {
+  it("keeps an unconnected UDP socket on a zero-weight backend and sends new sockets elsewhere", async () => {
     const [first, second] = [await answer("first"), await answer("second")];
     want(onLoopback("udp 11.0.0.1:53", [first]));
     const old = client("udp4");
@@ -311,7 +311,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     expect(await sendTo(client("udp4"), "11.0.0.1", 53)).to.match(/^second/);
   });
 
-  it("one UDP socket talks to several services at a time", async () => {
+  it("lets one UDP socket use several services concurrently", async () => {
     want(onLoopback("udp 11.0.0.1:53", [await answer("one")]), onLoopback("udp 11.0.0.2:53", [await answer("two")]));
     const socket = client("udp4");
     for (let times = 0; times < 3; times++) {
@@ -326,7 +326,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     ["by programs for older kernels", () => replaceProgram("connect4", false)],
   ];
   for (const [where, prepare] of cases) {
-    it(`connections are counted as they come and go, show the virtual IP, and end with their backend (${where})`, async () => {
+    it(`counts connections, reports the virtual IP as their peer and terminates them with their backend (${where})`, async () => {
       const port = await greet("counted");
       want(onLoopback("tcp 11.0.0.1:80", [port]));
       prepare();
@@ -351,7 +351,7 @@ describe("virtual IPs at the system calls of sockets", () => {
   }
 
   for (const [where, prepare] of cases) {
-    it(`a UDP socket that connects again has one connection, to whom it connected last (${where})`, async () => {
+    it(`tracks only the latest connection of a reconnected UDP socket (${where})`, async () => {
       const [first, second] = [await answer("first"), await answer("second")];
       want(onLoopback("udp 11.0.0.1:53", [first]), onLoopback("udp 11.0.0.2:53", [second]));
       prepare();
@@ -365,7 +365,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     });
   }
 
-  it("processes outside the control group notice nothing", async () => {
+  it("does not affect processes outside the cgroup", async () => {
     const port = await greet("inside");
     want(onLoopback("tcp 127.0.0.1:81", [port]));
     expect(await greetingOf("127.0.0.1", 81)).to.equal("inside");
@@ -374,7 +374,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     enterCgroup(place.cgroup);
   });
 
-  it("two data planes in control groups of their own know nothing of each other", async () => {
+  it("isolates data planes in separate cgroups", async () => {
     const other = openPlace();
     want(onLoopback("tcp 11.0.0.1:80", [await greet("mine")]));
     expect(other.plane.read()).to.deep.equal([]);
@@ -386,7 +386,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     enterCgroup(place.cgroup);
   });
 
-  it("connections are made all the time while services and programs are replaced", async () => {
+  it("keeps accepting connections while services and programs are replaced", async () => {
     const ports = [await greet("a"), await greet("b"), await greet("c")];
     const variants = ports.map((gone) =>
       onLoopback(
@@ -405,7 +405,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     };
     const hammers = Promise.all([hammer(), hammer(), hammer()]);
     for (let round = 0; round < ROUNDS || dialled < ROUNDS; round++) {
-      // Weights, not members, so that no connection is ended on purpose.
+      // Change only weights, because removing a backend would terminate its connections.
       const present = variants[round % 3];
       const all = ports.map((port) => [port, present?.backends.some((each) => each.port === port) ? 1 : 0] as const);
       want(onLoopback("tcp 11.0.0.1:80", all));
@@ -417,7 +417,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     await hammers;
   });
 
-  it("what a killed process has made stands, and is taken over", async () => {
+  it("preserves and adopts the state of a killed process", async () => {
     const port = await greet("survivor");
     plane.remove();
     const program = `
@@ -440,7 +440,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     expect(await end).to.equal("ECONNABORTED");
   });
 
-  it("where somebody keeps a hook to himself, it says so and leaves nothing half done", async () => {
+  it("reports an exclusively attached hook and leaves no partial state", async () => {
     plane.remove();
     withExclusiveProgram(place.cgroup, "connect6", () => {
       expect(() => plane.prepare()).to.throw(/cgroup hook connect6: EPERM .*is attached exclusively/);
@@ -452,7 +452,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     expect(await greetingOf("11.0.0.1")).to.equal("later");
   });
 
-  it("an heir makes anew what somebody removed while nobody held it", async () => {
+  it("recreates objects that were deleted between runs", async () => {
     const services = [
       onLoopback("tcp 11.0.0.1:80", [await greet("again")]),
       onLoopback("tcp 11.0.0.1:81", [await greet("other")]),
@@ -472,7 +472,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     }
   });
 
-  it("what a broken-off change has left is swept, after the plan had its chance to finish it", async () => {
+  it("cleans up an interrupted update only after the plan has had a chance to complete it", async () => {
     const port = await greet("half");
     want(onLoopback("tcp 11.0.0.1:80", [port]));
     const { socket } = await dial("11.0.0.1");
@@ -495,7 +495,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     expect(plane.prepare().made).to.deep.equal([]);
   });
 
-  it("an IPv4 address in IPv6 form is refused, because programs can't tell it from the IPv4 address", () => {
+  it("rejects an IPv4-mapped address, which the programs cannot distinguish from IPv4", () => {
     const outcome = plane.apply([
       { do: "put", service: onLoopback("tcp [::ffff:11.0.0.1]:80", []), before: undefined },
       { do: "put", service: service("tcp [fd11::1]:80", ["::ffff:10.0.0.1"]), before: undefined },
@@ -504,7 +504,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     expect(plane.read()).to.deep.equal([]);
   });
 
-  it("a service that doesn't fit any more is refused by itself and leaves nothing", async () => {
+  it("rejects only the service that exceeds capacity, and leaks nothing", async () => {
     const { keyBytes, valueBytes, capacity } = MAPS.slots;
     const count = capacity - 5;
     const keys = new Uint8Array(count * keyBytes);
@@ -528,7 +528,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     }
   });
 
-  it("a large service changes in place, and its backends keep their counts", async () => {
+  it("updates a large service in place and preserves backend counters", async () => {
     const port = await greet("any", "0.0.0.0");
     const weights = new Map(Array.from({ length: 260 }, (_, index) => [index, 1]));
     const large = (): Service => {
@@ -541,7 +541,7 @@ describe("virtual IPs at the system calls of sockets", () => {
     const totals = () => new Map(plane.counters()[0]?.backends.map(({ ip, total }) => [ip.value, total]));
     want(large());
     const first = version();
-    // The last slots are those that move.
+    // Only the last slots move.
     const change = fc.tuple(fc.integer({ min: 240, max: 270 }), fc.constantFrom(0, 1, undefined));
     for (const changes of fc.sample(fc.array(change, { maxLength: 6 }), { numRuns: 100, seed: SEED })) {
       for (let call = 0; call < 5; call++) expect(await greetingOf("11.0.0.1")).to.equal("any");

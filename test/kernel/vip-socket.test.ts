@@ -26,7 +26,7 @@ const HOOKS: readonly CgroupHook[] = [
   "getpeername6",
   "release",
 ];
-/** Maps in which there is something for every service. */
+/** Maps that have entries for every service. */
 const SERVING: readonly MapName[] = ["addresses", "services", "slots", "members"];
 
 function unmount(folder: string): void {
