@@ -10,6 +10,7 @@ import { REPLY_SECONDS } from "../support/wait.ts";
 const ZONE = "lab.containerip.dcos.thisdcos.directory";
 /** Compiling the Go standard library takes much longer than the test, so the result is cached. */
 const GO_CACHE = join(import.meta.dir, "../../.cache/go");
+/** Number of instances that share one name in the large-response test. */
 const INSTANCES = 5000;
 
 /** Runs a command with private copies of /etc/resolv.conf and /etc/nsswitch.conf. */

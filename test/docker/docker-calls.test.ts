@@ -6,17 +6,17 @@ import { DockerNode, IMAGE, lines, PLUGIN_SOCKET } from "../support/docker-node.
 
 const RECORDER = fileURLToPath(new URL("../support/docker-recorder.ts", import.meta.url));
 const RECORDING = "/run/calls";
-/** Docker calls a driver as its socket is called. */
+/** Docker names a driver after its socket. */
 const DRIVER = "recorded";
 
-describeDockers("the recording of what Docker says", ["curl"], (engine) => {
+describeDockers("the recording of Docker's driver calls", ["curl"], (engine) => {
   const release = RECORDED.find((each) => each === engine.release);
   if (release === undefined) {
     it.skip(`matches the engine (skipped: no recording of ${engine.name})`);
     return;
   }
 
-  it("is what it says today", async () => {
+  it("matches the engine", async () => {
     // Node n1's half of the overlay.
     const expected = lifeOf({ v4: "9.0.0", v6: "fd01:b::8000:0" }, release);
     const calls = await record(engine);
@@ -24,7 +24,7 @@ describeDockers("the recording of what Docker says", ["curl"], (engine) => {
   });
 });
 
-/** The calls of a network's life in the names of the recording. */
+/** Records the calls of a network's lifecycle, normalized to the names in the recording. */
 async function record(engine: DockerEngine): Promise<unknown[]> {
   const node = await DockerNode.start({ engine, hidden: true });
   try {

@@ -30,7 +30,7 @@ const PROJECT = {
   },
 };
 
-describeDocker("a Compose file with networks of our driver", ["docker-compose", "curl"], () => {
+describeDocker("a Compose file with dcos-net networks", ["docker-compose", "curl"], () => {
   let node: DockerNode;
   const compose = (...words: string[]) =>
     node.machine.must(["docker-compose", "--file", "/run/test/compose.yaml", ...words]);
@@ -42,7 +42,7 @@ describeDocker("a Compose file with networks of our driver", ["docker-compose", 
   });
   after(() => node?.stop());
 
-  it("comes up with names, fixed addresses, options and ports, and leaves nothing when it goes down", async () => {
+  it("starts with DNS names, static addresses, options and ports, and leaves nothing behind on teardown", async () => {
     await compose("up", "--detach");
     for (const [asked, name] of [
       ["web", "web"],

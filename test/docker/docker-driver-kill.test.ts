@@ -9,11 +9,11 @@ import { REPLY_SECONDS } from "../support/wait.ts";
 /** Node n1's half of the overlay. */
 const PLACE = { v4: "9.0.0", v6: "fd01:b::8000:0" };
 const KILLS_WITHIN = 40;
-/** A call takes about so long, seconds. */
+/** Approximate duration of one call. */
 const CALL_SECONDS = 0.03;
 
 const MAKE_NAMESPACE = "ip netns add box";
-/** What Docker does with the link that Join names. */
+/** Reproduces how Docker sets up the link that Join returns. */
 const MOVE_IN = `
   ip link set vconeeeeeeeeeee netns box name eth0
   ip -n box address add 9.0.0.130/25 dev eth0
@@ -22,17 +22,17 @@ const MOVE_IN = `
   ip -n box route add default via 9.0.0.129
   ip -n box route add default via fd01:b::8000:0:1
 `;
-/** And what when the container ends, between Leave and DeleteEndpoint. */
+/** Reproduces how Docker releases the link when the container stops, between Leave and DeleteEndpoint. */
 const MOVE_OUT = `
   ip -n box link set eth0 down
   ip -n box link set eth0 netns 1 name vconeeeeeeeeeee
   ip netns delete box
 `;
 
-/** What is done to the agent before, during or after a call. */
+/** Injects an agent fault before, during or after a call. */
 type Disturb = (index: number, call: () => Promise<string>) => Promise<string>;
 
-describePeer("the agent killed while Docker calls it", { programs: ["curl", "ping"] }, () => {
+describePeer("an agent that is killed while serving Docker", { programs: ["curl", "ping"] }, () => {
   const random = seededRandom(SEED);
   let node: DockerNode;
   let undisturbed: string;
@@ -48,7 +48,7 @@ describePeer("the agent killed while Docker calls it", { programs: ["curl", "pin
   });
   after(() => node?.stop());
 
-  /** What there is of the container in the kernel, in files and for its peers. */
+  /** Describes the container's kernel state, files and reachability. */
   async function container(): Promise<string> {
     const links = await node.machine.script(`
       ip -o -d link show vetheeeeeeeeeee | grep -oE 'mtu [0-9]+|master [^ ]+|hairpin o[nf]+|isolated o[nf]+|alias.*'
@@ -65,11 +65,14 @@ describePeer("the agent killed while Docker calls it", { programs: ["curl", "pin
     (await node.machine.run(["ip", "netns", "exec", "box", "ping", "-c", "1", "-W", String(REPLY_SECONDS), peer]))
       .code === 0;
 
-  /** Plays the recorded life with `disturb` around every call; gives what there was of the container before it left. */
+  /**
+   * Replays the recorded lifecycle with `disturb` around every call. Returns the container's state before it left the
+   * network.
+   */
   async function live(release: Release, disturb: Disturb): Promise<string> {
     let seen = "";
     const early = release >= 28;
-    // Addresses are given in turn; each life is to get the first.
+    // Allocation is round-robin. Reset it so that each replay gets the first address.
     await node.machine.script("rm -rf /var/lib/leases-n1/dcos.docker*");
     for (const [index, life] of lifeOf(PLACE, release).entries()) {
       const [method, , expected] = life;
@@ -90,9 +93,9 @@ describePeer("the agent killed while Docker calls it", { programs: ["curl", "pin
   }
 
   for (const release of RECORDED) {
-    it(`goes on after SIGKILL between any two calls of Docker ${release}`, async () => {
+    it(`recovers from SIGKILL between any two calls from Docker ${release}`, async () => {
       const calls = lifeOf(PLACE, release).length;
-      // Half of the moments with each release, so that all of them are met.
+      // Each release covers half of the kill points.
       for (let kill = release === 20 ? 0 : 1; kill < calls; kill += 2) {
         const seen = await live(release, async (index, call) => {
           const reply = await call();
@@ -106,12 +109,12 @@ describePeer("the agent killed while Docker calls it", { programs: ["curl", "pin
     });
   }
 
-  it(`leaves nothing when it is killed within calls, ${KILLS_WITHIN} times, and Docker repeats them`, async () => {
+  it(`leaks nothing after ${KILLS_WITHIN} kills during calls that Docker retries`, async () => {
     let within = 0;
     const methods = lifeOf(PLACE, 28).map(([method]) => method);
     for (let kills = 0; kills < KILLS_WITHIN; ) {
       const seen = await live(28, async (index, call) => {
-        // An address that nobody heard of is found by its age only.
+        // If the response is lost, the allocated address can only be reclaimed by age.
         if (methods[index] === "IpamDriver.RequestAddress" || random() < 0.5) return call();
         kills++;
         const pending = call();
@@ -132,7 +135,7 @@ describePeer("the agent killed while Docker calls it", { programs: ["curl", "pin
   }
 });
 
-/** Every call but those without a body. */
+/** Returns the request body to send. Some calls have none. */
 function bodyOf([, body]: LifeCall): object | string {
   return body ?? "";
 }

@@ -10,10 +10,10 @@ import { REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 const RECORDER = fileURLToPath(new URL("../support/docker-recorder.ts", import.meta.url));
 const PROGRAMS = ["curl", "ping", "iptables"];
 const HOST_PORT = ["curl", "--silent", "--max-time", String(REPLY_SECONDS), "http://127.0.0.1:8080"];
-/** The same, of a container that has only just been started: its server may not listen yet. */
+/** Adds retries for a new container, whose server may not be listening yet. */
 const HOST_PORT_SOON = [...HOST_PORT, "--retry", String(REPLY_SECONDS), "--retry-delay", "1", "--retry-connrefused"];
 
-describeDockers("Docker containers that outlive engine and agent", PROGRAMS, (engine) => {
+describeDockers("Docker containers that outlive the engine and the agent", PROGRAMS, (engine) => {
   const random = seededRandom(SEED);
   let node: DockerNode;
 
@@ -55,7 +55,7 @@ describeDockers("Docker containers that outlive engine and agent", PROGRAMS, (en
       await node.killAgent();
       await node.killEngine();
       const engineStarts = node.startEngine();
-      // Since release 28 it waits for us when containers of ours are running (15 s for each).
+      // Docker 28 and later wait for the driver at startup, 15 s for each running container that uses it.
       if (engine.release < 28) await engineStarts;
       await node.startAgent();
       await engineStarts;
@@ -69,7 +69,7 @@ describeDockers("Docker containers that outlive engine and agent", PROGRAMS, (en
   }
 
   for (const [what, restart] of Object.entries(RESTARTS)) {
-    it(`go on talking while ${what}, and can be stopped, started and removed afterwards`, async () => {
+    it(`stay connected while ${what}, and can then be stopped, started and removed`, async () => {
       await node.run("web", "--network", "dcos", "-p", "8080:80");
       const web = await node.address("web");
       const traffic = node.machine.run(
@@ -92,11 +92,11 @@ describeDockers("Docker containers that outlive engine and agent", PROGRAMS, (en
     });
   }
 
-  it("can be made anew when Docker, started without the agent, couldn't tell of their end", async () => {
+  it("can be recreated if Docker started without the agent and could not report their exit", async () => {
     await node.run("gone", "--network", "dcos");
     await node.killAgent();
     await node.killEngine();
-    // It refuses every call at once: Docker would repeat each for 15 s if nobody answered.
+    // Reject every call immediately. Without a listener, Docker would retry each call for 15 s.
     await node.machine.script(`rm ${PLUGIN_SOCKET}`);
     const nobody = ["/run/nowhere.sock", "/run/refused"];
     const refusal = await node.machine.start([process.execPath, RECORDER, PLUGIN_SOCKET, ...nobody]);
@@ -110,13 +110,13 @@ describeDockers("Docker containers that outlive engine and agent", PROGRAMS, (en
     await node.run("gone", "--network", "dcos");
   });
 
-  // Docker's patience and ours take minutes here, so one release has to do.
+  // The Docker and agent timeouts add up to minutes, so test only one release.
   if (engine !== DOCKER) return;
 
-  it("leave nothing when the agent is killed again and again, and when they end while it is dead", async () => {
+  it("leak nothing if the agent is killed repeatedly or they exit while it is down", async () => {
     const start = `docker -H unix:///run/docker.sock run --rm --network dcos -p 90N:80 ${IMAGE} busybox true`;
     let finished = false;
-    // A call that was under way fails when Docker repeats it, because it repeats it without its body.
+    // An interrupted call fails on retry, because Docker resends it without its body.
     const starts = node.machine
       .run(["sh", "-c", `seq 10 49 | xargs -P 6 -I N sh -c '${start} && echo started'`], { timeoutMs: TEST_LIMIT_MS })
       .finally(() => {
@@ -132,7 +132,7 @@ describeDockers("Docker containers that outlive engine and agent", PROGRAMS, (en
     await node.run("stopped", "--network", "dcos", "-p", "8080:80", "--stop-signal", "KILL");
     await node.run("removed", "--network", "dcos");
     await node.killAgent();
-    // Docker tries for 45 s to tell us.
+    // Docker tries to notify the driver for 45 s.
     await Promise.all([node.docker("stop", "stopped"), node.docker("rm", "--force", "removed")]);
     await node.startAgent();
     await node.until("nothing is left", async () => (await node.leftovers()).length === 0);
@@ -141,7 +141,7 @@ describeDockers("Docker containers that outlive engine and agent", PROGRAMS, (en
   });
 });
 
-describeDockers("Docker containers that end with their engine", PROGRAMS, (engine) => {
+describeDockers("Docker containers that stop with their engine", PROGRAMS, (engine) => {
   let node: DockerNode;
 
   before(async () => {
@@ -193,7 +193,7 @@ describeDockers("Docker containers that end with their engine", PROGRAMS, (engin
   };
 
   for (const [what, end] of Object.entries(ENDS)) {
-    it(`leave nothing when it is ${what}, and start again with it when they are told to`, async () => {
+    it(`leak nothing when the engine is ${what}, and follow their restart policy`, async () => {
       const sleeper = ["--network", "dcos", "--ip", "9.0.0.210", "-p", "8080:80", "--stop-signal", "KILL"];
       await node.docker("run", "--detach", "--name", "web", "--restart", "always", ...sleeper, IMAGE, "sleep", "1000");
       await end();

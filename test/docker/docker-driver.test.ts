@@ -7,13 +7,13 @@ import { NODE } from "../support/peer-machine.ts";
 import { PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const SUBNETS = "{{range .IPAM.Config}}{{.Subnet}} {{end}}";
-/** Its pool has been given to the agent's network already, so it has to be named. */
+/** The agent's network already holds this pool, so the subnet must be explicit. */
 const EXTRA_OPTIONS = ["--subnet", "10.65.0.128/25"];
 const OUTSIDE = "198.51.100.77";
 const ECHO = fileURLToPath(new URL("../support/peer-echo.ts", import.meta.url));
 const RESOLVER = fileURLToPath(new URL("../support/docker-dns.ts", import.meta.url));
 
-describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine) => {
+describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"], (engine) => {
   let node: DockerNode;
 
   before(async () => {
@@ -26,7 +26,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     expect(await node.leftovers()).to.deep.equal([]);
   });
 
-  it("has a network for each overlay with the upper half of the node's subnet, and again when it is removed", async () => {
+  it("has a network per overlay on the upper half of the node's subnet, which is recreated if removed", async () => {
     expect(await node.networks()).to.include.members(["dcos", "closed"]);
     const subnets = await node.docker("network", "inspect", "dcos", "--format", SUBNETS);
     expect(subnets.trim()).to.equal("9.0.0.128/25 fd01:b::8000:0:0/81");
@@ -37,7 +37,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     await node.docker("network", "rm", "other");
   });
 
-  it("follows the overlays: a new one gets its network, one that is gone loses it when no container is on it", async () => {
+  it("gets a network for a new overlay, and loses a removed overlay's network once it is unused", async () => {
     const extra = { name: "extra", subnet: "10.65.0.0/16", prefix: 24 };
     const only6 = { name: "only6", subnet6: "fd06:b::/64", prefix6: 80 };
     await node.changeCluster({ ...CLUSTER, overlays: [...CLUSTER.overlays, extra, only6] });
@@ -83,7 +83,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     expect(await node.address("web", "dcos", true)).to.match(/^fd01:b::8000:0:/);
   });
 
-  it("connects Docker and CNI containers of both nodes, both ways", async () => {
+  it("connects Docker and CNI containers across both nodes in both directions", async () => {
     const near = await node.cni(1, "netns-near");
     const far = await node.cni(2, "netns-far");
     await node.run("web", "--network", "dcos");
@@ -96,7 +96,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     expect(await node.fetch("client", web)).to.equal("web");
   });
 
-  it("publishes ports on the host, refuses one that is taken, and frees it when the container stops", async () => {
+  it("publishes host ports, rejects a port in use and releases it when the container stops", async () => {
     await node.run("web", "--network", "dcos", "-p", "8080:80", "-p", "8081:80");
     const curl = async (url: string, prefix: string[] = []) =>
       (await node.machine.run([...prefix, "curl", "--silent", "--max-time", String(REPLY_SECONDS), url])).stdout.trim();
@@ -111,7 +111,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     expect(await curl("http://127.0.0.1:8080")).to.equal("next");
   });
 
-  it("gives the addresses that are asked for, once, and keeps them for the container", async () => {
+  it("assigns requested addresses only once and keeps them for the container", async () => {
     const wish = ["--network", "dcos", "--ip", "9.0.0.200", "--ip6", "fd01:b::8000:0:99"];
     await node.run("web", ...wish);
     expect([await node.address("web"), await node.address("web", "dcos", true)]).to.deep.equal([
@@ -137,8 +137,8 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     expect(await node.pings("web", "9.0.1.1"), "the first overlay").to.equal(true);
   });
 
-  it("masquerades what leaves the overlays, and lets nothing out of an internal network", async () => {
-    // A host that is no node, beyond the uplink.
+  it("masquerades traffic that leaves the overlays and blocks egress from an internal network", async () => {
+    // An external host beyond the uplink.
     await node.machine.script(`ip -n internet address replace ${OUTSIDE}/24 dev wan0`);
     const server = ["ip", "netns", "exec", "internet", process.execPath, ECHO, "7000", OUTSIDE];
     const echo = await node.machine.start(server);
@@ -156,7 +156,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     await echo.stop();
   });
 
-  it("lets containers ask the node's resolver through Docker's own", async () => {
+  it("lets containers query the node's DNS server through Docker's embedded resolver", async () => {
     const resolver = await node.machine.start([process.execPath, RESOLVER, NODE.v4]);
     await node.machine.write("/etc/resolv.conf", `nameserver ${NODE.v4}\n`);
     await node.run("web", "--network", "dcos");
@@ -176,7 +176,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     await resolver.stop();
   });
 
-  it("refuses unknown options by name, and foreign subnets with the right one", async () => {
+  it("rejects unknown options by name, and suggests the correct subnet for a foreign one", async () => {
     const create = ["network", "create", "--driver", "dcos", "--ipam-driver", "dcos"];
     const same = ["--subnet", "9.0.0.128/25"];
     expect(await node.refusal(...create, ...same, "-o", "speed=high", "x")).to.include('driver option "speed"');
@@ -187,7 +187,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     expect(await node.networks()).not.to.include("x");
   });
 
-  it("makes a network of this host where Docker chooses the addresses, as Compose asks for it", async () => {
+  it("creates a host-local network with Docker-assigned addresses, as Compose requests", async () => {
     await node.docker("network", "create", "--driver", "dcos", "-o", "com.docker.network.enable_ipv6=false", "plain");
     await node.run("web", "--network", "plain", "-p", "8080:80");
     await node.run("other", "--network", "plain");
@@ -200,7 +200,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     await node.docker("network", "rm", "plain");
   });
 
-  it("gives a second network the overlay's addresses without naming them, also after a restart of Docker", async () => {
+  it("gives a second network the overlay's addresses by default, even after Docker restarts", async () => {
     await node.docker(
       "network",
       "create",
@@ -222,7 +222,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     await node.docker("network", "rm", "two");
   });
 
-  it("refuses a host port on which a program of the host listens, and names it", async () => {
+  it("rejects and reports a host port that a local process listens on", async () => {
     const listener = await node.machine.start(["sh", "-c", "echo; exec busybox nc -l -p 9999"]);
     await node.until("it listens", async () => (await node.machine.must(["ss", "-ltn"])).includes(":9999"));
     const said = await node.refusal("run", "--network", "dcos", "-p", "9999:80", IMAGE, "sleep", "1");
@@ -230,7 +230,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     await listener.stop();
   });
 
-  it("isolates the containers of a network from each other when told so, and reserves auxiliary addresses", async () => {
+  it("isolates a network's containers from each other on request, and reserves auxiliary addresses", async () => {
     const create = ["network", "create", "--driver", "dcos", "--ipam-driver", "dcos", "--subnet", "9.0.0.128/25"];
     await node.docker(...create, "-o", "isolated=true", "--aux-address", "printer=9.0.0.250", "apart");
     await node.run("one", "--network", "apart");
@@ -244,7 +244,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     await node.docker("network", "rm", "apart");
   });
 
-  it("opens FORWARD for the overlays only, behind Docker's own rules and the operator's", async () => {
+  it("opens FORWARD only for the overlays, after Docker's and the operator's rules", async () => {
     await node.docker("network", "create", "plain");
     await node.run("web", "--network", "dcos");
     await node.run("inner", "--network", "plain");
@@ -260,7 +260,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     await node.docker("network", "rm", "plain");
   });
 
-  it("repairs within seconds what a firewall reload takes away, and leaves Docker's own policy in place", async () => {
+  it("restores rules within seconds of a firewall reload and keeps Docker's policy", async () => {
     await node.run("web", "--network", "dcos", "-p", "8080:80");
     await node.machine.script("iptables -F FORWARD; nft delete table ip dcos_host_ports");
     await node.machine.script("ip link set d-dcos down; ip address flush dev d-dcos");
@@ -280,7 +280,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     expect(await node.pings("web", "9.0.1.1")).to.equal(true);
   });
 
-  it("carries traffic again after the whole firewall was flushed, Docker restarted, and the policy set again", async () => {
+  it("recovers after a firewall flush, a Docker restart and a policy reset", async () => {
     await node.machine.must(["nft", "flush", "ruleset"]);
     await node.stopEngine();
     await node.startEngine();
@@ -303,7 +303,7 @@ describeDockers("Docker with our plugin", ["curl", "ping", "iptables"], (engine)
     expect(await node.machine.must(["iptables", "-S", "FORWARD"])).to.include("-P FORWARD DROP");
   });
 
-  it("starts and removes many containers, eight at a time, and leaves nothing", async () => {
+  it("starts and removes many containers, eight at a time, without leaks", async () => {
     await node.machine.script(
       `seq ${byLevel(16, 40)} | xargs -P 8 -I N docker -H unix:///run/docker.sock run --rm --network dcos ${IMAGE} busybox true`,
       { timeoutMs: TEST_LIMIT_MS },

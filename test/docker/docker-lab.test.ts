@@ -15,7 +15,7 @@ const NEEDS = { programs: ["dockerd", "docker", "containerd", "runc", "busybox",
 const ADDRESSES = '{{with index .NetworkSettings.Networks "dcos"}}{{.IPAddress}} {{.GlobalIPv6Address}}{{end}}';
 const CGROUPS = "/sys/fs/cgroup";
 
-/** A container of the lab: its name says by which way it came and on which host it is. */
+/** A lab container. The name encodes its runtime and host. */
 interface Member {
   readonly name: string;
   readonly host: number;
@@ -66,13 +66,13 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
     return { name, host, addresses: containers.find((each) => each.name === name)?.addresses ?? [] };
   }
 
-  /** Output of a command in a container. */
+  /** Runs a command in a container and returns its output. */
   const within = ({ name, host }: Member, ...command: string[]) =>
     name.startsWith("docker")
       ? docker(host, "exec", name, ...command)
       : labs.ok("lab", "exec", "--name", name, "--", ...command);
 
-  /** What the HTTP server at an address answers, asked from a container. */
+  /** Sends an HTTP request from a container and returns the response. */
   async function fetchFrom(member: Member, address: string): Promise<string> {
     const script = `printf 'GET / HTTP/1.0\\r\\nHost: peer\\r\\n\\r\\n' | busybox nc -w ${REPLY_SECONDS} ${address} 80`;
     return within(member, "sh", "-c", script);
@@ -84,7 +84,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
     await eventually(SOON_MS, ask, (answer) => answer.includes(member.name));
   }
 
-  it("gives Docker's containers the upper half of each host's subnet, where CNI's have the lower", () => {
+  it("allocate the upper half of each host's subnet to Docker and the lower half to CNI", () => {
     const places = members.map(({ addresses }) => {
       const [, subnet, last] = /^(9\.0\.\d+)\.(\d+)$/.exec(addresses[0] ?? "") ?? [];
       return { subnet, half: Number(last) < 128 ? "lower" : "upper", v6: addresses[1]?.includes(":8000:0:") };
@@ -100,20 +100,20 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
   });
 
   for (const family of [4, 6] as const) {
-    it(`lets every container reach every other over IPv${family}, Docker's and CNI's, on both hosts`, async () => {
+    it(`connect all Docker and CNI containers on both hosts over IPv${family}`, async () => {
       const pairs = members.flatMap((from) => members.filter((to) => to !== from).map((to) => [from, to] as const));
       expect(pairs).to.have.length(12);
       for (const [from, to] of pairs) {
         const answer = await fetchFrom(from, addressOf(to, family));
         expect(answer, `${from.name} asks ${to.name}`).to.match(new RegExp(`^${to.name}$`, "m"));
-        // The servers of CNI containers tell who has asked.
+        // The servers in CNI containers echo the client address.
         const asked = to.name.startsWith("cni") ? /^client (.*)$/m.exec(answer)?.[1] : addressOf(from, family);
         expect(asked, `${to.name} is asked by ${from.name}`).to.equal(addressOf(from, family));
       }
     });
   }
 
-  it("leads from a host's published port to the container, asked from the other host", async () => {
+  it("forward a published port to its container from the other host", async () => {
     for (const [from, address] of [
       [1, "10.77.0.2"],
       [2, "10.77.0.1"],
@@ -125,7 +125,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
     }
   });
 
-  it("knows a container with a label as a task, whose name the containers of both hosts can use", async () => {
+  it("register a labeled container as a task whose name resolves on both hosts", async () => {
     const labels = ["--label", "dcos.task=shop", "--network", "dcos"];
     await docker(1, "run", "--detach", "--name", "labelled", ...labels, IMAGE, "sleep", "1000");
     const addresses = (await docker(1, "inspect", "--format", ADDRESSES, "labelled")).split(" ");
@@ -137,7 +137,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
       () => onHost(2, ...show),
       (tasks) => tasks.includes('"shop"') && hasAll(tasks),
     );
-    // Docker's resolver in the container asks the agent on the container's host.
+    // Docker's embedded resolver forwards the query to the agent on the container's host.
     const asked = ["busybox", "nslookup", "shop.docker.containerip.dcos.thisdcos.directory", "127.0.0.11"];
     for (const host of [1, 2]) {
       await eventually(SOON_MS, () => docker(host, "exec", `docker${host}`, ...asked).catch(String), hasAll);
@@ -145,7 +145,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
     await docker(1, "rm", "--force", "labelled");
   });
 
-  it("leaves the machine's own Docker as it was", async () => {
+  it("leave the machine's own Docker installation unchanged", async () => {
     const groups = controlGroups(cgroupOf(labLayout(labs.root, "lab"), ""));
     expect(new Set(groups).size, "control groups of the hosts").to.equal(2);
     expect(await docker(1, "info", "--format", "{{.DockerRootDir}}")).to.equal("/run/host/data");
@@ -153,7 +153,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
   });
 });
 
-/** What Docker and containerd have on the machine itself: names and times. */
+/** Lists the names and timestamps of Docker and containerd files outside the lab. */
 function machinesOwn(): string {
   const paths = ["/run", "/etc", "/opt", "/var/lib"].flatMap((path) => [`${path}/docker`, `${path}/containerd`]);
   return Bun.spawnSync([
@@ -171,7 +171,7 @@ function addressOf({ addresses }: Member, family: 4 | 6): string {
   return addresses[family === 4 ? 0 : 1] ?? "none";
 }
 
-/** Names of control groups that begin so, in all hierarchies. */
+/** Lists the cgroups with this prefix in all hierarchies. */
 function controlGroups(prefix: string): string[] {
   const directories = [CGROUPS, ...readdirSync(CGROUPS).map((name) => join(CGROUPS, name))];
   return directories.flatMap((path) => {

@@ -15,7 +15,7 @@ const random = seededRandom(SEED);
 
 const AGENT = { id: "node-a", addresses: ["198.51.100.1", "2001:db8:51::1"] };
 
-describeDocker("the docker source beside a real engine", [], () => {
+describeDocker("the Docker task source with a real engine", [], () => {
   let machine: DockerMachine;
   let source: Source | undefined;
   let sink = new RecordingSink();
@@ -37,7 +37,7 @@ describeDocker("the docker source beside a real engine", [], () => {
 
   function start(): void {
     const engine = dockerEngine(machine.socket, REPLY_MS);
-    // The list is so far off that what is seen is seen through events.
+    // The poll interval is so long that only events can reveal changes.
     const options = { engine, agent: AGENT, clock: systemClock, random, listEveryMs: 3_600_000 };
     source = dockerSource({ ...options, maxRetryMs: 500 });
     source.start(sink);
@@ -50,7 +50,7 @@ describeDocker("the docker source beside a real engine", [], () => {
   const addressOf = (name: string, network = "bridge"): Promise<string> =>
     machine.docker("inspect", "--format", `{{(index .NetworkSettings.Networks "${network}").IPAddress}}`, name);
 
-  it("tells at first of the containers that have our labels, and of no other", async () => {
+  it("initially reports only containers with dcos-net labels", async () => {
     const id = await machine.run(
       "web-1",
       "--label",
@@ -82,7 +82,7 @@ describeDocker("the docker source beside a real engine", [], () => {
     });
   });
 
-  it("sees containers come and go", async () => {
+  it("detects containers that start and stop", async () => {
     start();
     await retry(() => expect(sink.calls).to.deep.equal(["replace"]));
     await machine.run("one", "--label", "dcos.task=one");
@@ -95,7 +95,7 @@ describeDocker("the docker source beside a real engine", [], () => {
     await names("other");
   });
 
-  it("calls a task that was asked to end killing, until it has ended", async () => {
+  it("reports a stopping task as killing until it exits", async () => {
     start();
     await machine.run("slow", "--label", "dcos.task=slow");
     await names("slow");
@@ -107,7 +107,7 @@ describeDocker("the docker source beside a real engine", [], () => {
     await eventuallyTask("slow", (task) => expect(task?.state).to.equal("running"));
   });
 
-  it("calls a paused container unhealthy", async () => {
+  it("reports a paused container as unhealthy", async () => {
     start();
     await machine.run("one", "--label", "dcos.task=one");
     await machine.docker("pause", "one");
@@ -116,7 +116,7 @@ describeDocker("the docker source beside a real engine", [], () => {
     await eventuallyTask("one", (task) => expect(task?.health).to.equal("unknown"));
   });
 
-  it("follows the container's own health check, unhealthy before its first result", async () => {
+  it("follows the container's health check and reports unhealthy until the first result", async () => {
     start();
     const check = ["--health-cmd", "cat /tmp/good", "--health-interval", "1s", "--health-retries", "1"];
     await machine.run("checked", "--label", "dcos.task=checked", ...check);
@@ -125,7 +125,7 @@ describeDocker("the docker source beside a real engine", [], () => {
     await eventuallyTask("checked", (task) => expect(task?.health).to.equal("healthy"));
   });
 
-  it("follows the addresses of a running container from network to network, IPv6 too", async () => {
+  it("tracks a running container's IPv4 and IPv6 addresses across networks", async () => {
     const range = ["--subnet", "10.77.0.0/24", "--ipv6", "--subnet", "fd77::/64"];
     await machine.docker("network", "create", ...range, "second");
     try {
@@ -144,7 +144,7 @@ describeDocker("the docker source beside a real engine", [], () => {
     }
   });
 
-  it("gives a container in host mode the node's addresses, and one in another's network those of that one", async () => {
+  it("uses the node's addresses in host mode and the other container's addresses in container mode", async () => {
     await machine.run("hosted", "--label", "dcos.task=hosted", "--network", "host", "--label", "VIP_0=/hosted:80");
     await machine.run("owner");
     await machine.run("guest", "--label", "dcos.task=guest", "--network", "container:owner");
@@ -159,7 +159,7 @@ describeDocker("the docker source beside a real engine", [], () => {
     expect(sink.named("guest")?.addresses).to.deep.equal([{ address, network: "bridge" }]);
   });
 
-  it("doesn't offer a port that is bound to loopback to other nodes", async () => {
+  it("does not advertise a loopback-bound port to other nodes", async () => {
     await machine.run("local", "--label", "dcos.task=local", "-p", "127.0.0.1:31001:80", "-p", "31002:81");
     start();
     await names("local");
@@ -169,7 +169,7 @@ describeDocker("the docker source beside a real engine", [], () => {
     ]);
   });
 
-  it("names container and label of a mistake, and goes on with the others", async () => {
+  it("reports an invalid label with its container and still processes other containers", async () => {
     start();
     await machine.run("bad", "--label", "VIP_0=/bad");
     await machine.run("good", "--label", "dcos.task=good");
@@ -180,7 +180,7 @@ describeDocker("the docker source beside a real engine", [], () => {
     ]);
   });
 
-  it("keeps the tasks while the engine is away, and sees afterwards what came and went", async () => {
+  it("keeps its tasks while the engine is down and catches up afterward", async () => {
     await machine.run("stays", "--label", "dcos.task=stays");
     await machine.run("dies", "--label", "dcos.task=dies");
     const pid = await machine.docker("inspect", "--format", "{{.State.Pid}}", "dies");
@@ -199,7 +199,7 @@ describeDocker("the docker source beside a real engine", [], () => {
     await names("late", "later", "stays");
   });
 
-  it("waits for an engine that isn't there yet, and says so", async () => {
+  it("reports an engine that has not started yet and waits for it", async () => {
     await machine.killEngine();
     try {
       start();
@@ -211,7 +211,7 @@ describeDocker("the docker source beside a real engine", [], () => {
     await retry(() => expect(sink.calls).to.deep.equal(["replace"]));
   });
 
-  it("agrees with the engine after many containers came and went at once", async () => {
+  it("matches the engine after many concurrent starts and stops", async () => {
     start();
     const all = Array.from({ length: 9 }, (_, index) => `many-${index}`);
     await Promise.all(all.map((name) => machine.run(name, "--label", `dcos.task=${name}`)));
@@ -219,7 +219,7 @@ describeDocker("the docker source beside a real engine", [], () => {
     await names(...all.filter((_, index) => index % 3 !== 0));
   });
 
-  it("tells nothing after it was stopped", async () => {
+  it("sends no updates after it is stopped", async () => {
     start();
     await retry(() => expect(sink.calls).to.deep.equal(["replace"]));
     await source?.stop();

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 bats_require_minimum_version 1.5.0
-# The command line as a shell sees it: exit statuses, what goes to which stream, and the life of a lab.
+# Tests the CLI from a shell: exit statuses, output streams and the lab lifecycle.
 
 setup() {
   PROGRAM="${DCOS_NET_EXECUTABLE:-$BATS_TEST_DIRNAME/../../dist/dcos-net}"
@@ -9,7 +9,7 @@ setup() {
   cd "$BATS_TEST_TMPDIR"
   unset CNI_COMMAND
   export DCOS_NET_LAB_DIR="$BATS_TEST_TMPDIR/labs"
-  # Agents of tests that aren't about names: none stands in for them when they end.
+  # Disable DNS so that a stopped agent leaves no standby DNS process behind.
   export DCOS_NET_DNS=off
 }
 
@@ -24,7 +24,7 @@ as_root() {
   [ "$(id -u)" -eq 0 ] || skip "needs root"
 }
 
-@test "help goes to standard output with status 0, a mistake to standard error with status 2" {
+@test "help goes to standard output with status 0, and usage errors to standard error with status 2" {
   run --separate-stderr "$PROGRAM" --help
   [ "$status" -eq 0 ]
   [[ "$output" == *"Exit status: 0 success; 1 failure"* ]]
@@ -35,25 +35,25 @@ as_root() {
   [[ "$stderr" == *"Did you mean status?"* ]]
 }
 
-@test "every command explains itself" {
+@test "every command has help text" {
   for command in agent status "overlay show" "overlay peers" "overlay explain" "ipam show" "ipam check" "ipam gc" \
     "vip ls" "vip show" "trace vip" ping "drain node" "drain task" "drain ls" \
     "cni install" "cni uninstall" "cni config" preflight "config show" "config explain" completion \
     "lab up" "lab run" "lab exec" "lab status" "lab list" "lab stop" "lab down" "lab serve" "lab fetch"; do
-    # The words of a command are arguments of their own.
+    # Unquoted, so that each word of the command is a separate argument.
     run "$PROGRAM" $command --help
     [ "$status" -eq 0 ]
     [[ "$output" == "Usage: dcos-net $command"* ]]
   done
 }
 
-@test "status tells scripts by its exit status that no agent runs, and why in JSON" {
+@test "status reports a missing agent in its exit status and gives the reason in JSON" {
   run --separate-stderr "$PROGRAM" status --run-dir "$PWD" --json
   [ "$status" -eq 1 ]
   echo "$output" | jq -e '.healthy == false and (.news | length) == 1'
 }
 
-@test "a wrong configuration file is refused with every problem at once, and nothing is done" {
+@test "an invalid configuration file is rejected with all of its errors and has no effect" {
   echo '{"run_dri": "/x", "resync_ms": "soon"}' >config.json
   run --separate-stderr "$PROGRAM" --config config.json status
   [ "$status" -eq 1 ]
@@ -68,7 +68,7 @@ as_root() {
     jq -e '.[] | select(.key == "log_level") | .value == "debug" and .origin == "DCOS_NET_LOG_LEVEL"'
 }
 
-@test "bash takes the completion script and offers what can follow" {
+@test "bash loads the completion script and offers completions" {
   "$PROGRAM" completion bash >completion
   source ./completion
   COMP_WORDS=(dcos-net lab up --nod)
@@ -77,10 +77,10 @@ as_root() {
   [ "${COMPREPLY[*]}" = --nodes ]
 }
 
-@test "zsh takes the completion script and offers what can follow" {
+@test "zsh loads the completion script and offers completions" {
   command -v zsh || skip "zsh is not installed"
   "$PROGRAM" completion zsh >completion
-  # The two functions stand for zsh's completion system, which needs a terminal.
+  # The two functions replace zsh's completion system, which needs a terminal.
   run zsh -fc 'compdef() {}; _describe() { print -l -- "${(@P)argv[-1]}" }
     source ./completion
     words=(dcos-net lab ""); CURRENT=3; _dcos_net'
@@ -88,7 +88,7 @@ as_root() {
   [[ "${lines[0]}" == "up:start a lab"* ]]
 }
 
-@test "fish takes the completion script and offers what can follow" {
+@test "fish loads the completion script and offers completions" {
   command -v fish || skip "fish is not installed"
   "$PROGRAM" completion fish >completion
   offered() { HOME=$PWD fish --no-config -c 'source completion; complete -C "$argv[1]"' "$1"; }
@@ -97,11 +97,11 @@ as_root() {
   [ "$(offered "dcos-net lab up --no" | cut -f1)" = --nodes ]
 }
 
-@test "who reads the output may stop at any time, and a full disk is told" {
+@test "a closed output pipe is tolerated and a full disk is reported" {
   for command in --help version "config show" "config show --json" "completion bash" "cni config podman" "status --json" \
     "ipam show --data-dir $PWD" "lab list" "dns --help" nodes; do
     for _ in 1 2 3; do
-      # The reader has ended before the first line comes.
+      # The reader exits before the first line is written.
       run --separate-stderr bash -o pipefail -c "{ sleep 0.01; \"\$0\" $command; } | true" "$PROGRAM"
       [[ "$stderr" != *EPIPE* ]]
       [[ "$stderr" != *" at "*:* ]]
@@ -112,14 +112,14 @@ as_root() {
   [[ "$stderr" == "dcos-net: cannot write the output: ENOSPC"* ]]
 }
 
-@test "preflight tries the machine and leaves no namespace" {
+@test "preflight checks the host and leaves no namespace behind" {
   as_root
   run --separate-stderr "$PROGRAM" preflight --json
   echo "$output" | jq -e 'map(select(.name == "VXLAN"))[0] | .required == true and (.works | type) == "boolean"'
   ! grep dcos-net-preflight /proc/self/mountinfo
 }
 
-@test "plugins are installed as links to one file, answer as plugins, and are uninstalled exactly" {
+@test "plugins install as links to one file, respond to CNI calls and uninstall cleanly" {
   mkdir plugins
   echo original >plugins/bridge
   "$PROGRAM" cni install --dir plugins --as bridge,host-local,portmap --json |
@@ -133,14 +133,14 @@ as_root() {
   [ "$(cat plugins/bridge)" = original ]
 }
 
-@test "an unknown name to install as is refused, and nothing is installed" {
+@test "an unknown plugin name is rejected and nothing is installed" {
   run --separate-stderr "$PROGRAM" cni install --dir plugins --as brigde
   [ "$status" -eq 2 ]
   [[ "$stderr" == *'did you mean "bridge"?'* ]]
   [ ! -e plugins ]
 }
 
-@test "what the operating system refuses is said in one line, without a stack" {
+@test "an operating system error is reported in one line without a stack trace" {
   touch file
   run --separate-stderr "$PROGRAM" cni install --dir file/plugins
   [ "$status" -eq 1 ]
@@ -148,12 +148,12 @@ as_root() {
   [ "${#stderr_lines[@]}" -eq 1 ]
 }
 
-@test "an agent ends on SIGTERM and leaves the kernel as it made it" {
+@test "an agent exits on SIGTERM and leaves its kernel state in place" {
   as_root
   echo '{"nodes": [{"name": "a", "address": "10.0.0.1"}, {"name": "b", "address": "10.0.0.2"}]}' >nodes.json
   printf '{"nodes_file": "%s/nodes.json", "node": "a", "run_dir": "%s/run", "cni_dir": "%s/cni"}' \
     "$PWD" "$PWD" "$PWD" >config.json
-  # Its namespace ends with the shell in it.
+  # The namespace is destroyed when the shell exits.
   run timeout 180 unshare --net sh -euc '
     "$1" --config config.json agent >agent.log &
     until "$1" --config config.json status >status; do sleep 0.1; done
@@ -171,7 +171,7 @@ as_root() {
   [ ! -e run/agent.pid ]
 }
 
-@test "an agent reads its nodes file again on SIGHUP" {
+@test "an agent reloads its nodes file on SIGHUP" {
   as_root
   echo '{"nodes": [{"name": "a", "address": "10.0.0.1"}]}' >nodes.json
   printf '{"nodes_file": "%s/nodes.json", "node": "a", "run_dir": "%s/run", "cni_dir": "%s/cni", "nodes_poll_ms": 60000}' \
@@ -189,14 +189,14 @@ as_root() {
   [ "$status" -eq 0 ]
 }
 
-@test "an agent without a usable nodes file says why and ends" {
+@test "an agent without a valid nodes file reports the reason and exits" {
   as_root
   run timeout 180 "$PROGRAM" agent --nodes "$PWD/none.json" --node a --run-dir "$PWD/run"
   [ "$status" -eq 1 ]
   [[ "$output" == *"the file does not exist"* ]]
 }
 
-@test "a lab comes up, runs containers, tells their statuses, and goes down" {
+@test "a lab starts, runs containers, reports their status and shuts down" {
   as_root
   "$PROGRAM" lab up --nodes 2
   "$PROGRAM" lab list --json | jq -e '. == ["lab"]'
@@ -205,7 +205,7 @@ as_root() {
   "$PROGRAM" lab run --node 2 --name idle -- sleep 1h
   "$PROGRAM" lab exec --name idle -- dcos-net lab fetch --wait 60 --json "http://$web/" | jq -e '.status == 200'
   "$PROGRAM" lab status --json | jq -e '.healthy and (.containers | length) == 2'
-  # On a host of a lab commands find its own agent.
+  # Commands on a lab host connect to that host's agent.
   "$PROGRAM" lab exec --node 2 -- dcos-net status --json | jq -e '.healthy and .agent.node[0:2] == "n2"'
   "$PROGRAM" lab exec --node 2 -- dcos-net overlay peers | grep -q n1
   "$PROGRAM" lab stop --name idle
@@ -215,7 +215,7 @@ as_root() {
   ! grep "$DCOS_NET_LAB_DIR" /proc/self/mountinfo
 }
 
-@test "the exit status of a command in a lab is handed on, its output too" {
+@test "a lab passes through a command's exit status and output" {
   as_root
   "$PROGRAM" lab up --nodes 1
   run --separate-stderr "$PROGRAM" lab exec --node 1 -- sh -c 'echo out; echo err >&2; exit 7'
@@ -228,7 +228,7 @@ as_root() {
   "$PROGRAM" lab status --json | jq -e '.containers == []'
 }
 
-@test "what a lab hasn't is refused with what it has" {
+@test "a lab rejects unknown names and lists the valid ones" {
   as_root
   "$PROGRAM" lab up --nodes 1
   run "$PROGRAM" lab run --node 2 --name a -- true

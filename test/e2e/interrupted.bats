@@ -67,7 +67,7 @@ interrupt_tests() {
   wait_for_output "lab down --lab $lab"
   kill -INT "-$run" || true
   wait "$run" || true
-  # `make` doesn't wait after the second.
+  # After the second SIGINT, `make` does not wait for the demo to exit.
   while pgrep -f scripts/demo.ts; do sleep 0.1; done
   [ -z "$(pgrep -f "$lab")" ]
   [ ! -e "/run/dcos-net/lab/$lab" ]

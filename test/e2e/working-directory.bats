@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The executable runs as root in whatever directory its caller is in, so nothing there may steer it.
+# The executable runs as root in the caller's working directory, so files in that directory must not affect it.
 
 setup() {
   PROGRAM="$BATS_TEST_DIRNAME/../../dist/dcos-net"
@@ -7,7 +7,7 @@ setup() {
   cd "$BATS_TEST_TMPDIR"
 }
 
-# Files that a Bun program with autoloading takes settings and code from. The code leaves a file called `ran`.
+# Creates the settings and code files that Bun autoloads. If the code runs, it creates the file `ran`.
 plant() {
   echo 'require("node:fs").writeFileSync("ran", "");' >hostile.ts
   printf '%s\n' 'CNI_COMMAND=VERSION' 'BUN_BE_BUN=1' 'HOSTILE=1' >.env
@@ -19,8 +19,8 @@ plant() {
   echo '{ "name": "hostile", "main": "hostile.ts" }' >package.json
 }
 
-@test "a plugin call answers the same with hostile .env, bunfig.toml, tsconfig.json and package.json beside it" {
-  # Standard error is left out: without root the call can't be logged, and says so there.
+@test "a plugin call ignores malicious .env, bunfig.toml, tsconfig.json and package.json files" {
+  # Ignore standard error: without root, the plugin warns that it cannot log the call.
   call() { echo '{"cniVersion":"1.0.0"}' | CNI_COMMAND=VERSION "$PROGRAM" 2>/dev/null; }
   expected=$(call)
   plant
@@ -31,7 +31,7 @@ plant() {
   [ ! -e ran ]
 }
 
-@test "the command line answers the same with hostile .env, bunfig.toml, tsconfig.json and package.json beside it" {
+@test "the CLI ignores malicious .env, bunfig.toml, tsconfig.json and package.json files" {
   expected=$("$PROGRAM" --help)
   [ -n "$expected" ]
   plant
@@ -41,7 +41,7 @@ plant() {
   [ ! -e ran ]
 }
 
-@test "the hostile files do work on a program that was built with autoloading" {
+@test "the malicious files do affect a program built with autoloading" {
   bun="$BATS_TEST_DIRNAME/../../node_modules/.bin/bun"
   [ -x "$bun" ] || skip "Bun is not installed: make npm"
   echo 'console.log(process.env["HOSTILE"] ?? "clean");' >program.ts
@@ -52,7 +52,7 @@ plant() {
   [ -e ran ]
 }
 
-@test "a library that lies in the working directory isn't loaded where the system lacks it" {
+@test "a missing system library is not loaded from the working directory" {
   [ "$(id -u)" -eq 0 ] || skip "needs root"
   library=$(ldconfig -p | awk '/libnftables.so.1 / { print $NF; exit }')
   cp -L "$library" libnftables.so.1

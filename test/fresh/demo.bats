@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
-# What a newcomer does first, on a machine with nothing on it.
+# Tests a new user's first steps on a minimal system.
 
-@test "the README's demo and the npm package work on a minimal Debian 12, and install whatever they need" {
+@test "the README's demo and the npm package install their dependencies and work on a minimal Debian 12" {
   run "$BATS_TEST_DIRNAME/../../scripts/fresh" bookworm demo "sh test/fresh/npm-package"
   echo "$output"
   [ "$status" -eq 0 ]

@@ -6,10 +6,10 @@ import { describePeer, namedProgram } from "../support/peer-needs.ts";
 
 const QEMU = namedProgram("QEMU_AARCH64");
 const PACKAGES = join(import.meta.dir, "../../packaging/packages.ts");
-/** Debian's cross compiler brings them. */
+/** Installed with Debian's cross compiler. */
 const LIBRARIES = "/usr/aarch64-linux-gnu";
 
-describePeer("the package for ARM64", { files: [LIBRARIES], unavailable: QEMU.unavailable }, () => {
+describePeer("the ARM64 package", { files: [LIBRARIES], unavailable: QEMU.unavailable }, () => {
   let folder: string;
 
   before(async () => {
@@ -19,7 +19,7 @@ describePeer("the package for ARM64", { files: [LIBRARIES], unavailable: QEMU.un
   });
   after(() => rmSync(folder, { recursive: true, force: true }));
 
-  it("leases an address, by the system calls of that architecture", async () => {
+  it("leases an address using ARM64 system calls", async () => {
     const config = { cniVersion: "1.0.0", name: "arm", ipam: { subnet: "10.1.0.0/24", dataDir: `${folder}/leases` } };
     const env = { CNI_COMMAND: "ADD", CNI_CONTAINERID: "one", CNI_IFNAME: "eth0", CNI_NETNS: "/none", CNI_PATH: "/" };
     const plugin = [QEMU.path, "-L", LIBRARIES, "-0", "host-local", `${folder}/usr/bin/dcos-net`];

@@ -13,7 +13,7 @@ import { HANG_MS } from "../support/wait.ts";
 const IMAGE = "busybox:test";
 const NEEDS = { programs: ["dockerd", "docker", "containerd", "runc", "busybox", "ip", "nft"] };
 
-describePeer("cleaning a host up", NEEDS, () => {
+describePeer("host cleanup", NEEDS, () => {
   const lab = new ClusterLab();
   const folder = mkdtempSync(join(tmpdir(), "cleanup-"));
   let place: SocketPlace;
@@ -33,7 +33,7 @@ describePeer("cleaning a host up", NEEDS, () => {
     rmSync(folder, { recursive: true });
   });
 
-  /** `variables` are as NAME=VALUE. */
+  /** Each entry of `variables` has the form NAME=VALUE. */
   const run = (options: readonly string[] = [], variables: readonly string[] = []): Promise<Finished> => {
     const command = ["dcos-net", "--config", lab.path(1, "config.json"), "cleanup", ...options];
     const bins = ["--cni-bin-dir", join(folder, "plugins")];
@@ -43,7 +43,7 @@ describePeer("cleaning a host up", NEEDS, () => {
     const { status, stdout } = await run([...options, "--json"]);
     return { status, steps: JSON.parse(stdout) as readonly CleanupStep[] };
   };
-  /** Links, rules, routes and nftables tables of the host, without what changes by itself. */
+  /** Lists the host's links, rules, routes and nftables tables, omitting volatile values. */
   const kernel = async (): Promise<string> => {
     const links = JSON.parse(await lab.onHost(1, "ip", "-json", "link")) as readonly { readonly ifname: string }[];
     const rules = await lab.onHost(1, "ip", "rule");
@@ -62,7 +62,7 @@ describePeer("cleaning a host up", NEEDS, () => {
     expect((await lab.node(1)).agent.healthy).to.equal(true);
   });
 
-  it("tells what there is, and changes nothing, in a dry run", async () => {
+  it("lists resources without changing them in a dry run", async () => {
     await lab.labs.ok("lab", "run", "--node", "1", "--name", "web", "--publish", "8080:80", "--", "sleep", "1d");
     await lab.onHost(1, "docker", "run", "--detach", "--name", "peer", "--network", "dcos", IMAGE, "sleep", "999");
     await lab.onHost(1, "dcos-net", "cni", "install", "--dir", join(folder, "plugins"));
@@ -87,7 +87,7 @@ describePeer("cleaning a host up", NEEDS, () => {
     expect(await kernel()).to.equal(before);
   });
 
-  it("leaves what containers use, with the reason, and says so by its status", async () => {
+  it("keeps resources that containers use, explains why and reflects this in its exit status", async () => {
     const { status, steps: done } = await steps("--state");
     expect(status).to.equal(1);
     expect(done.filter(({ did }) => did !== "removed").map(({ what, did }) => `${did} ${what}`)).to.deep.equal([
@@ -104,7 +104,7 @@ describePeer("cleaning a host up", NEEDS, () => {
     expect(existsSync(lab.path(1, "state")), "its memory").to.equal(true);
   });
 
-  it("takes the rest once the containers have gone, so that a last call finds nothing", async () => {
+  it("removes the remaining resources once the containers are gone", async () => {
     await lab.labs.ok("lab", "stop", "--name", "web");
     await lab.start(1);
     await lab.onHost(1, "docker", "rm", "--force", "peer");
@@ -118,7 +118,7 @@ describePeer("cleaning a host up", NEEDS, () => {
     expect(await lab.onHost(1, "docker", "network", "ls", "--format", "{{.Name}}")).to.equal("bridge\nhost\nnone\n");
   });
 
-  it("takes the programs of data plane socket, and with force what containers still use", async () => {
+  it("removes the socket data plane's programs and, if forced, resources still in use", async () => {
     const variables = ["L4LB=socket", `L4LB_CGROUP=${place.cgroup}`, `L4LB_BPF_DIR=${place.pins}`].map(
       (variable) => `DCOS_NET_${variable}`,
     );

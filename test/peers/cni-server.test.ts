@@ -35,7 +35,7 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
   const call = (verb: string, config: object | string = CONFIG, env: object = {}) =>
     invoke(machine, { plugin: "dcos", env: { ...attachment(verb, "box"), ...env }, stdin: config });
   const lastLine = async () => JSON.parse(await machine.must(["tail", "-n", "1", "/var/log/dcos-net/cni.log"]));
-  /** Who has carried out a call that must succeed. */
+  /** Makes a call that must succeed and returns which process handled it. */
   const via = async (...what: Parameters<typeof call>) => {
     const { code, stdout, stderr } = await call(...what);
     expect(code, stdout + stderr).to.equal(0);
@@ -51,7 +51,7 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
     machine.script(`DCOS_NET_DNS=off DCOS_NET_L4LB=off setsid -f \
       dcos-net agent --nodes /run/test/nodes.json --node only </dev/null >>/run/test/agent.log 2>&1`);
 
-  /** An ADD that stands still with its address and link made, since the firewall is locked, while `script` runs. */
+  /** Runs `script` while an ADD is blocked on the firewall lock, after it has created its address and link. */
   async function addDuring(script: string) {
     await machine.script(`exec 9>/run/dcos-net/firewall.lock; flock 9
       setsid -f sh -c 'until rm /run/test/go; do sleep 0.05; done' </dev/null >/dev/null 2>&1`);
@@ -80,7 +80,7 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
   });
   after(() => machine?.stop());
 
-  it("carries out calls, for root alone, and keeps no descriptor of them", async () => {
+  it("handles calls only for root and leaks no file descriptors", async () => {
     const cycle = async () => expect([await via("ADD"), await via("DEL")]).to.deep.equal(["server", "server"]);
     await cycle();
     const open = await machine.script(`ls /proc/${SERVER}/fd | wc -l`);
@@ -89,13 +89,13 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
     expect(await machine.script("stat -c '%a %U' /run/dcos-net/cni.sock")).to.equal("600 root\n");
   });
 
-  it("reads a configuration that comes in many parts, and leaves one that is too large to the program", async () => {
+  it("reads a configuration in many chunks and leaves an oversized one to the plugin process", async () => {
     expect(await via("ADD", { ...CONFIG, padding: "x".repeat(900_000) })).to.equal("server");
     const { code, stdout } = await call("ADD", { ...CONFIG, padding: "x".repeat(1_100_000) });
     expect([code, JSON.parse(stdout).code]).to.deep.equal([1, 5]);
   });
 
-  it("leaves calls that start other programs to the plugin's process", async () => {
+  it("leaves calls that start other programs to the plugin process", async () => {
     const config = { ...CONFIG, ipam: { type: "static", addresses: [{ address: "10.76.0.99/24" }] } };
     expect(await via("ADD", config, { CNI_PATH: REFERENCE })).to.equal("process");
   });
@@ -114,7 +114,7 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
     });
   }
 
-  it("is passed over while it hangs", async () => {
+  it("is bypassed while it hangs", async () => {
     await machine.script(`kill -STOP ${SERVER}`);
     try {
       expect(await via("ADD")).to.equal("process");
@@ -123,19 +123,19 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
     }
   });
 
-  it("can be killed in the middle of an ADD, which the program then makes; the agent starts another", async () => {
+  it("is restarted by the agent if killed during an ADD, which the plugin process completes", async () => {
     const line = await addDuring(`kill -KILL ${SERVER}`);
     expect(line.notes).to.deep.equal(["retried: the CNI server exited during the call"]);
     await isServed();
   });
 
-  it("finishes an ADD during which the plugins are upgraded and the agent is killed, and ends then", async () => {
+  it("completes an ADD during a plugin upgrade and an agent kill, then exits", async () => {
     expect((await addDuring(`dcos-net cni install; kill -KILL ${AGENT}`)).via).to.equal("server");
     await until(`[ -z "${SERVER}" ] && [ ! -e /run/dcos-net/cni.sock ]`);
     await startAgent();
   });
 
-  it("ends with the agent; a relay without its program says what helps", async () => {
+  it("exits with the agent, and a relay whose executable is missing suggests a fix", async () => {
     await machine.script(`kill ${AGENT}`);
     await until(`[ -z "${SERVER}" ] && [ ! -e /run/dcos-net/agent.pid ]`);
     await machine.script(`rm ${PLUGIN_PATH}/.dcos-net-program

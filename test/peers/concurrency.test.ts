@@ -19,14 +19,14 @@ const CONFIG = {
   ipam: { type: "host-local", ranges: [[{ subnet: "10.78.0.0/22" }]], routes: [{ dst: "0.0.0.0/0" }] },
 };
 
-/** What one process answered. */
+/** The result of one plugin process. */
 interface Answer {
   readonly container: string;
   readonly code: number;
   readonly stdout: string;
 }
 
-/** Calls the plugin once for each container, every call a process of its own, {@link AT_ONCE} at a time. */
+/** Runs one plugin process per container, {@link AT_ONCE} at a time. */
 async function callForAll(machine: Machine, command: string): Promise<Answer[]> {
   await machine.write("/run/test/config", JSON.stringify(CONFIG));
   await machine.write(
@@ -55,7 +55,7 @@ function addressOf({ stdout }: Answer): string {
 }
 
 for (const { way, plugins } of WAYS) {
-  describePeer(`${CONTAINERS} containers at once (${way})`, { programs: ["xargs", "seq"] }, () => {
+  describePeer(`${CONTAINERS} concurrent containers (${way})`, { programs: ["xargs", "seq"] }, () => {
     let machine: Machine;
     let added: Answer[];
 
@@ -76,11 +76,11 @@ for (const { way, plugins } of WAYS) {
       expect(added.length).to.equal(CONTAINERS);
     });
 
-    it("each get an address that nobody else has", () => {
+    it("each get a unique address", () => {
       expect(new Set(added.map(addressOf)).size).to.equal(CONTAINERS);
     });
 
-    it("carry the address that they were told, with a lease that names them", async () => {
+    it("have the reported address and a matching lease", async () => {
       const text = await machine.script(
         `for c in $(seq -f 'c%g' ${CONTAINERS}); do
          a=$(ip -n $c -4 -o address show dev eth0 | awk '{print $4}')
@@ -92,7 +92,7 @@ for (const { way, plugins } of WAYS) {
       expect(text.trim().split("\n")).to.deep.equal(expected);
     });
 
-    it("leave nothing when all are deleted at once", async () => {
+    it("leave nothing behind when deleted concurrently", async () => {
       const deleted = await callForAll(machine, "DEL");
       expect(deleted.filter(({ code }) => code !== 0)).to.deep.equal([]);
       const marks = added.flatMap((answer) => [answer.container, addressOf(answer).replace(/\/.*/, "")]);

@@ -31,7 +31,7 @@ async function startContainerd(plugins: string): Promise<Machine> {
     "echo started; exec containerd --config /etc/containerd/config.toml --log-level error",
   ]);
   await retry(() => ctr(machine, ["version"]));
-  // The agent writes a file for Mesos beside the list, which nobody else may take.
+  // The agent writes a Mesos configuration next to the conflist. Other runtimes must not load it.
   await machine.write("/etc/cni/net.d/peer.conf", '{"name": "peer", "type": "for-mesos"}');
   return machine;
 }
@@ -39,7 +39,7 @@ async function startContainerd(plugins: string): Promise<Machine> {
 async function openNerdctl(plugins: string, conflist: string): Promise<Runtime> {
   const machine = await startContainerd(plugins);
   await machine.write(`/etc/cni/net.d/${listFile("peer")}`, conflist);
-  // For its default network, which it makes before anything else.
+  // nerdctl needs these plugins for its default network, which it creates first.
   await machine.must(["cp", `${REFERENCE}/firewall`, `${REFERENCE}/tuning`, PLUGIN_PATH]);
   const nerdctl = (...argv: readonly string[]) => machine.must([NERDCTL.path, "--cgroup-manager=cgroupfs", ...argv]);
   const inspect = async (name: string): Promise<Container> => {
@@ -51,7 +51,7 @@ async function openNerdctl(plugins: string, conflist: string): Promise<Runtime> 
     run: async (name, isPublished) => {
       const rootfs = `/run/test/${name}`;
       await machine.script(`rm -rf ${rootfs}; cp -a ${ROOTFS} ${rootfs}`);
-      // Without an address nerdctl asks for IPv4 alone.
+      // Without a host address, nerdctl publishes the port only on IPv4.
       const ports = PORT_MAPPINGS.flatMap(({ hostPort, containerPort, protocol }) =>
         ["", "[::]:"].map((at) => `--publish=${at}${hostPort}:${containerPort}/${protocol}`),
       );
@@ -75,11 +75,11 @@ async function openContainerd(plugins: string, bare: string, published: string):
   return {
     machine,
     run: async (name, isPublished) => {
-      // ctr reads the first file of the default directory at each run, and has no option to publish ports.
+      // On each run, ctr reads the first file in the default directory. It has no option to publish ports.
       await machine.write(`/etc/cni/net.d/${listFile("peer")}`, isPublished ? published : bare);
       const rootfs = `/run/test/${name}`;
       await machine.script(`rm -rf ${rootfs}; cp -a ${ROOTFS} ${rootfs}`);
-      // Attached: only then ctr calls DEL, after the container has ended.
+      // Run attached, because a detached ctr does not call DEL when the container exits.
       const attempt = machine.run([
         "ctr",
         "run",
@@ -117,7 +117,7 @@ function failed({ code, stderr }: Ran): never {
   throw new Error(`ctr run ended early with ${code}: ${stderr}`);
 }
 
-/** The container once it runs and has its address. */
+/** Returns the container once it is running and has an address. */
 async function find(machine: Machine, name: string): Promise<Container> {
   const tasks = await ctr(machine, ["task", "list"]);
   const [, pid] = new RegExp(`^${name}\\s+(\\d+)\\s+RUNNING`, "m").exec(tasks) ?? [];
@@ -131,7 +131,7 @@ for (const { way, plugins } of WAYS) {
     const conflist = networkCases("1.0.0", false).at(-1)?.conflist ?? "";
     runtimeCases({ restarts: true, lateDel: true }, () => openNerdctl(plugins(), conflist));
 
-    it("runs a Compose file on our network, with a port", async () => {
+    it("runs a Compose file with a published port on a dcos-net network", async () => {
       const { machine, stop } = await openNerdctl(plugins(), conflist);
       const web = { image: "localhost/peer:1", command: nameServer("web"), ports: ["8080:80"], stop_signal: "SIGKILL" };
       const project = { services: { web }, networks: { default: { name: "peer", external: true } } };

@@ -31,7 +31,7 @@ const CONFIG = {
   },
 };
 
-/** What the rule set says about a container of this network. */
+/** Strings in the ruleset that indicate a container on this network. */
 const MARKS = ["8080", "5353", ...Array.from({ length: 253 }, (_, host) => `10.79.0.${host + 2}`)];
 
 const NEEDS = { beyondReference: "keep what a kill leaves" };
@@ -65,7 +65,7 @@ for (const { way, plugins } of WAYS) {
       if (code !== 0) throw new Error(`${command} ${id} ended with ${code}: ${stdout}`);
     };
 
-    /** Runs one call under `timeout`, which sends SIGKILL after `seconds`; true when that ended it. */
+    /** Runs one call under `timeout`, which sends SIGKILL after `seconds`. Returns true if the call was killed. */
     const killed = async (command: string, id: string, seconds: number) => {
       const { code } = await machine.run(
         ["timeout", "--signal", "KILL", seconds.toFixed(6), `${PLUGIN_PATH}/${PLUGIN}`],
@@ -74,8 +74,10 @@ for (const { way, plugins } of WAYS) {
       return code === 137;
     };
 
-    /** Seconds that a whole call takes, the median of several, timed inside the machine as {@link killed} counts;
-     *  with them the moments of kills begin (see {@link nextWhole}). */
+    /**
+     * Returns the median duration of a call in seconds, measured inside the machine as in {@link killed}. This is the
+     * initial estimate for timing the kills (see {@link nextWhole}).
+     */
     const duration = async (command: string, before: string | undefined, after: string | undefined) => {
       await machine.write("/run/test/config", JSON.stringify(CONFIG));
       const all: number[] = [];
@@ -98,7 +100,7 @@ for (const { way, plugins } of WAYS) {
       expect(await machine.must(["ip", "-n", "box", "-o", "link", "show", "type", "veth"]), what).to.equal("");
     };
 
-    it(`leaves nothing after DEL or GC, at ${KILLS} moments of ADD`, async () => {
+    it(`leaks nothing after DEL or GC, for ${KILLS} kill points in ADD`, async () => {
       let whole = await duration("ADD", undefined, "DEL");
       let kills = 0;
       for (let round = 0; round < KILLS; round++) {
@@ -113,7 +115,7 @@ for (const { way, plugins } of WAYS) {
       expect(kills, "calls that were really killed").to.be.greaterThan(KILLS / 4);
     });
 
-    it(`leaves nothing after another DEL, at ${KILLS} moments of DEL`, async () => {
+    it(`leaks nothing after a second DEL, for ${KILLS} kill points in DEL`, async () => {
       let whole = await duration("DEL", "ADD", undefined);
       let kills = 0;
       for (let round = 0; round < KILLS; round++) {
@@ -130,8 +132,10 @@ for (const { way, plugins } of WAYS) {
   });
 }
 
-/** How long a call seems to take, after one that had so many seconds: what ended before it was killed takes less, and
- *  the machine may have become slower meanwhile. */
+/**
+ * Updates the estimated call duration after a call with a limit of `seconds`. If the call finished in time, the
+ * estimate was too high. If it was killed, the machine may have slowed down.
+ */
 function nextWhole(whole: number, seconds: number, isKilled: boolean): number {
   return isKilled ? whole * 1.02 : Math.max(seconds, whole / 2);
 }

@@ -9,7 +9,7 @@ import { PORT_MAPPINGS, type Runtime, runtimeCases } from "../support/peer-runti
 
 const PROGRAMS = namedProgram("CRIO_DIR");
 const IMAGE = "localhost/peer:1";
-/** `NamespaceMode.CONTAINER` of the CRI: a pod whose containers share no processes needs no pause container. */
+/** The CRI's `NamespaceMode.CONTAINER`. A pod without a shared PID namespace needs no pause container. */
 const OWN_PROCESSES = { namespace_options: { pid: 1 } };
 
 const CONFIG = `
@@ -29,11 +29,11 @@ async function startCrio(plugins: string): Promise<Machine> {
   const machine = await Machine.start(plugins, [PROGRAMS.path]);
   const list = JSON.parse(networkCases("1.0.0", false).at(-1)?.conflist ?? "");
   await machine.write(`/etc/cni/net.d/${listFile("peer")}`, JSON.stringify({ ...list, ...listHead("peer") }));
-  // The agent writes a file for Mesos beside the list, which nobody else may take.
+  // The agent writes a Mesos configuration next to the conflist. Other runtimes must not load it.
   await machine.write("/etc/cni/net.d/peer.conf", '{"name": "peer", "type": "for-mesos"}');
   await machine.write("/etc/crio/crio.conf", CONFIG);
   await machine.write("/etc/crictl.yaml", "runtime-endpoint: unix:///run/crio/crio.sock\ntimeout: 60\n");
-  // CRI-O has no import of its own, and shares the store of podman.
+  // CRI-O cannot import images, but it shares Podman's image store.
   await configurePodman(machine);
   await writeImage(machine);
   await machine.script(`podman import --quiet ${ROOTFS_TAR} ${IMAGE}

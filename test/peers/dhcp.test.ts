@@ -4,7 +4,7 @@ import { describePeer, PLUGINS, REFERENCE } from "../support/peer-needs.ts";
 import { REPLY_SECONDS } from "../support/wait.ts";
 
 const NEEDS = { programs: ["busybox"], files: [`${REFERENCE}/dhcp`] };
-/** A site's network with a DHCP server of its own, and the daemon of the plugin, which keeps leases. */
+/** Sets up a site network with a DHCP server, and the DHCP plugin's daemon, which maintains leases. */
 const SITE = `
   ip link add lan type bridge
   ip link set lan up
@@ -29,7 +29,7 @@ END
   ip netns add web
 `;
 
-describePeer("a bridge network with addresses by DHCP", NEEDS, () => {
+describePeer("a bridge network with DHCP", NEEDS, () => {
   let machine: Machine;
 
   before(async () => {
@@ -39,7 +39,7 @@ describePeer("a bridge network with addresses by DHCP", NEEDS, () => {
 
   after(() => machine.stop());
 
-  it("asks for them through the container's link, and gives them back", async () => {
+  it("requests an address over the container's link and releases it", async () => {
     const config = { cniVersion: "1.0.0", name: "site", type: "bridge", bridge: "lan", ipam: { type: "dhcp" } };
     const call = (command: string) =>
       machine.must([`${PLUGINS}/bridge`], {

@@ -7,7 +7,7 @@ import { describePeer, PLUGINS, REFERENCE, TESTING_REFERENCE } from "../support/
 import { CONTAINERS, type Observation, play, type Scenario } from "../support/peer-scenario.ts";
 import { scenarios } from "../support/peer-scenarios.ts";
 
-/** Every path that one side lacks or shows with another value, after each call of a scenario. */
+/** Lists the paths that are missing or different on either side after each call of a scenario. */
 function compare(
   { name, steps }: Scenario,
   reference: readonly Observation[],
@@ -46,7 +46,7 @@ function describeDifference({ index, step, path, reference, ours }: Difference):
 
 const needs = { programs: ["iptables"], files: [`${REFERENCE}/bridge`] };
 
-describePeer("the same calls to the reference plugins and to ours", needs, () => {
+describePeer("identical calls to the reference plugins and the dcos-net plugins", needs, () => {
   const used = new Set<string>();
   let calls = 0;
 
@@ -67,7 +67,7 @@ describePeer("the same calls to the reference plugins and to ours", needs, () =>
     });
   }
 
-  it("are some hundreds, and every intended difference still shows", function () {
+  it("number in the hundreds and exercise every intended difference", function () {
     expect(calls).to.be.greaterThan(300);
     if (TESTING_REFERENCE || !existsSync(PLUGINS) || process.env["REFERENCE_DIR"] !== undefined)
       skipBecause(this, "the intended differences apply only to Debian's reference plugins");

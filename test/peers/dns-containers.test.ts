@@ -8,12 +8,12 @@ import { describePeer, PLUGINS } from "../support/peer-needs.ts";
 import { configurePodman, whyNoCni } from "../support/peer-podman.ts";
 import { PROBE_SECONDS } from "../support/wait.ts";
 
-/** The machine's own uplink has the first of the usual addresses. */
+/** The test machine's uplink already uses the first default DNS address. */
 const SERVER = "198.51.100.3";
 const NAME = "shop.web.containerip.dcos.thisdcos.directory";
 const TASKS = '{"framework": "web", "tasks": [{"name": "shop", "mode": "container", "addresses": ["9.0.77.1"]}]}';
 
-/** Starts an agent with DNS in a machine; what names it has comes from a file. */
+/** Starts an agent that serves DNS names from a task file. */
 async function startAgent(machine: Pick<Machine, "write" | "start" | "run">): Promise<void> {
   await machine.write("/etc/dcos-net/nodes.json", `{"nodes": [{"name": "node-a", "address": "${NODE.v4}"}]}`);
   await machine.write("/etc/dcos-net/tasks/web.json", TASKS);
@@ -28,12 +28,12 @@ async function startAgent(machine: Pick<Machine, "write" | "start" | "run">): Pr
   );
 }
 
-/** What the agent's HTTP API says on the host. */
+/** Queries the agent's HTTP API from the host. */
 async function told(machine: Pick<Machine, "must">, path: string): Promise<unknown> {
   return JSON.parse(await machine.must(["curl", "--silent", "--fail", `http://127.0.0.1:62080${path}`]));
 }
 
-/** Every way of a container to the name: by the address, and by the resolver that the runtime has set up. */
+/** Asserts that a container resolves the name both directly and through the runtime's configured resolver. */
 async function resolves(inside: (...command: string[]) => Promise<string>): Promise<void> {
   expect(await inside("busybox", "nslookup", NAME, SERVER)).to.include("9.0.77.1");
   expect(await inside("busybox", "nslookup", NAME)).to.include("9.0.77.1");
@@ -42,7 +42,7 @@ async function resolves(inside: (...command: string[]) => Promise<string>): Prom
 
 const PODMAN = { programs: ["podman", "runc", "busybox", "dig"], unavailable: whyNoCni() };
 
-describePeer("names in a podman container", PODMAN, () => {
+describePeer("DNS names in a Podman container", PODMAN, () => {
   let machine: Machine;
 
   before(async () => {
@@ -56,7 +56,7 @@ describePeer("names in a podman container", PODMAN, () => {
   });
   after(() => machine?.stop());
 
-  it("are told by the agent's HTTP API, though its cluster is static", async () => {
+  it("are available from the agent's HTTP API, even in a static cluster", async () => {
     expect(await told(machine, `/v1/hosts/${NAME}`)).to.deep.equal([{ host: NAME, ip: "9.0.77.1" }]);
     expect(await told(machine, `/v1/services/_http._tcp.${NAME}`)).to.deep.equal([]);
     expect(await told(machine, "/v1/records")).to.deep.include({ name: NAME, rtype: "A", host: "9.0.77.1" });
@@ -67,7 +67,7 @@ describePeer("names in a podman container", PODMAN, () => {
     expect(await machine.must([EXECUTABLE, "dns", "zones"])).to.include("dcos.thisdcos.directory");
   });
 
-  it("are resolved by the agent's address, and by the resolv.conf that podman writes", async () => {
+  it("resolve at the agent's address and through Podman's resolv.conf", async () => {
     const placing = ["--network", "peer", "--cgroup-parent", `/${machine.cgroup}`, "--dns", SERVER];
     await machine.must(["podman", "run", "--detach", "--name", "c", ...placing, "localhost/peer:1", "sleep", "1000"]);
     await resolves((...command) => machine.must(["podman", "exec", "c", ...command]));
@@ -75,7 +75,7 @@ describePeer("names in a podman container", PODMAN, () => {
   });
 });
 
-describeDocker("names in a Docker container", ["dig"], () => {
+describeDocker("DNS names in a Docker container", ["dig"], () => {
   let docker: DockerMachine;
 
   before(async () => {
@@ -84,7 +84,7 @@ describeDocker("names in a Docker container", ["dig"], () => {
   });
   after(() => docker?.stop());
 
-  it("are resolved on the default bridge, and through Docker's own server on a user network", async () => {
+  it("resolve on the default bridge, and through Docker's embedded resolver on a user-defined network", async () => {
     await docker.docker("network", "create", "users");
     for (const network of ["bridge", "users"]) {
       const id = await docker.run(`c-${network}`, "--network", network, "--dns", SERVER);

@@ -7,7 +7,7 @@ import { a, answerTo } from "../support/dns-upstream.ts";
 import { unboundConfiguration } from "../support/unbound.ts";
 import { HANG_MS, PROBE_SECONDS, until } from "../support/wait.ts";
 
-/** A real unbound that knows a zone, on a port of its own. */
+/** An Unbound process that serves one zone on its own port. */
 class Unbound {
   readonly port: number;
   readonly #directory: string;
@@ -46,7 +46,7 @@ class Unbound {
   }
 }
 
-/** A server that does with a query what the test says. */
+/** Starts a DNS server that passes each query to `reply`. */
 async function scripted(reply: (message: Buffer, send: (bytes: Uint8Array) => void) => void, hostname = "127.0.0.1") {
   const socket = await Bun.udpSocket({
     hostname,
@@ -67,7 +67,7 @@ function freePort(): number {
 const missing = ["dig", "unbound"].filter((program) => Bun.which(program) === null);
 const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} missing)`;
 
-(missing.length === 0 ? describe : describe.skip)(`names that a real resolver answers for${why}`, () => {
+(missing.length === 0 ? describe : describe.skip)(`queries forwarded to a real resolver${why}`, () => {
   const stops: (() => unknown)[] = [];
   let served: DnsProcess;
   let unbound: Unbound;
@@ -92,7 +92,7 @@ const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} mis
     for (const stop of stops.splice(0).reverse()) await stop();
   });
 
-  it("are answered over UDP and TCP, with and without EDNS, again and again, beside the local ones", async () => {
+  it("are answered repeatedly over UDP and TCP, with and without EDNS, alongside local queries", async () => {
     await start();
     for (const how of ["+nocookie", "+cookie", "+noedns", "+tcp", "+dnssec", "+cdflag", "+nocookie"]) {
       for (let index = 0; index < 2; index++) {
@@ -112,13 +112,13 @@ const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} mis
       .and.to.match(/ANSWER: 0/);
   });
 
-  it("come whole over TCP when there is much of them", async () => {
+  it("return large responses in full over TCP", async () => {
     await start();
     expect((await served.dig("+short", "many.example.org")).trim().split("\n").length).to.equal(200);
     expect(await served.dig("+nocookie", "+ignore", "many.example.org")).to.match(/flags: qr tc rd ra/);
   });
 
-  it("lead to the upstream of the longest zone", async () => {
+  it("go to the upstream with the longest matching zone", async () => {
     const other = await scripted((message, send) =>
       send(answerTo(message, { answers: [a("x.www.example.org", "192.0.2.99")] })),
     );
@@ -138,7 +138,7 @@ const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} mis
       .and.to.match(/EDE: 22.*127.0.0.1:9 ECONNREFUSED/);
   });
 
-  it("are asked of upstreams with IPv6 addresses too", async () => {
+  it("reach IPv6 upstreams", async () => {
     const six = await scripted(
       (message, send) => send(answerTo(message, { answers: [a("www.six", "192.0.2.66")] })),
       "::1",
@@ -148,7 +148,7 @@ const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} mis
     expect(await served.dig("+short", "www.six")).to.equal("192.0.2.66\n");
   });
 
-  it("survive upstreams that are dead, lie, talk nonsense or are silent", async () => {
+  it("succeed despite dead or silent upstreams and forged or malformed responses", async () => {
     const liars = [
       (message: Buffer, send: (bytes: Uint8Array) => void) =>
         send(answerTo(message, { id: 1, answers: [a("a", "203.0.113.1")] })),
@@ -165,11 +165,11 @@ const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} mis
     const bad = await Promise.all(liars.map((liar) => scripted(liar)));
     for (const { stop } of bad) stops.push(stop);
     await start("--upstream", "127.0.0.1:9", ...bad.flatMap(({ upstream }) => ["--upstream", upstream]));
-    // Each within the patience of a client that asks once.
+    // Each query must succeed within the client's timeout, without a retry.
     for (let index = 0; index < 30; index++) expect(await served.dig(`n${index}.example.org`)).to.match(/NXDOMAIN/);
   });
 
-  it("are fetched over TCP from one that cuts, and checked there too", async () => {
+  it("are retried over TCP after truncation, and the TCP response is also validated", async () => {
     const whole = Array.from({ length: 100 }, (_, index) => a("big.example.com", `192.0.2.${index}`));
     const cutting = await scripted((message, send) => send(answerTo(message, { flags: packet.TRUNCATED_RESPONSE })));
     const tcp = Bun.listen({
@@ -188,7 +188,7 @@ const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} mis
     expect((await served.dig("+short", "big.example.com")).trim().split("\n").length).to.equal(100);
   });
 
-  it("are given from what was known when all upstreams are dead, and fresh again when they are back", async () => {
+  it("get stale answers while all upstreams are down, and fresh answers after recovery", async () => {
     await start();
     expect(await served.dig("+short", "short.example.org")).to.equal("192.0.2.8\n");
     unbound.signal("SIGSTOP");
@@ -202,7 +202,7 @@ const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} mis
     expect(await served.dig("+short", "shop.web.containerip.dcos.thisdcos.directory")).to.equal("9.0.1.7\n");
   });
 
-  it("don't go round between two servers that ask each other", async () => {
+  it("do not loop between two servers that forward to each other", async () => {
     const port = freePort();
     const first = await serve("--upstream", `127.0.0.1:${port}`);
     const second = await serve("--listen", `127.0.0.1:${port}`, "--upstream", `127.0.0.1:${first.port}`);
@@ -214,7 +214,7 @@ const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} mis
     expect(answer).to.match(/SERVFAIL|REFUSED/);
   });
 
-  it("aren't asked of the server itself", async () => {
+  it("are never sent to the server itself", async () => {
     const port = freePort();
     const own = new DnsProcess();
     stops.push(() => own.stop());

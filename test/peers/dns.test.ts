@@ -14,7 +14,7 @@ tasks:
 ${Array.from({ length: 200 }, (_, index) => `  - { name: many, addresses: [9.0.2.${index}] }`).join("\n")}
 `;
 
-/** A server of the built executable over a directory of tasks, on a port that the kernel chose. */
+/** Runs the built executable as a DNS server for a task directory, on an ephemeral port. */
 class Served {
   readonly directory = mkdtempSync(join(tmpdir(), "dcos-net-dns-"));
   readonly #tasks = join(this.directory, "tasks");
@@ -67,7 +67,7 @@ class Served {
   }
 }
 
-describe("dcos-net dns serve, asked by others,", () => {
+describe("dcos-net dns serve with third-party clients", () => {
   const served = new Served();
   const missing = ["dig", "kdig"].filter((program) => Bun.which(program) === null);
 
@@ -80,7 +80,7 @@ describe("dcos-net dns serve, asked by others,", () => {
     if (missing.length === 0) expect(await served.stop()).to.equal(0);
   });
 
-  it("answers dig over UDP, by the workers and by the main thread, and over TCP", () => {
+  it("answers dig over UDP from the workers and the main thread, and over TCP", () => {
     const name = `shop.web.containerip.${DCOS}`;
     for (const how of ["+nocookie", "+cookie", "+noedns", "+tcp"]) {
       expect(served.dig("+short", how, name, "A")).to.equal("9.0.1.7\n");
@@ -89,25 +89,25 @@ describe("dcos-net dns serve, asked by others,", () => {
     expect(served.dig("+short", "-x", "9.0.1.7")).to.equal(`${name}.\n`);
   });
 
-  it("gives services with their addresses", () => {
+  it("returns SRV records with their addresses", () => {
     const answer = served.dig(`_http._shop._tcp.web.containerip.${DCOS}`, "SRV");
     expect(answer).to.match(/SRV\s+1 1 8080 shop-\w{5}-\S+\.web\.containerip/);
     expect(answer).to.match(/ADDITIONAL SECTION:\n\S+\s+5\s+IN\s+A\s+9\.0\.1\.7/);
   });
 
-  it("lets dig come back over TCP for what doesn't fit", () => {
+  it("makes dig retry over TCP if the response is too large", () => {
     const name = `many.web.containerip.${DCOS}`;
     expect(served.dig("+nocookie", "+ignore", name, "A")).to.match(/flags: qr aa tc/);
     expect(served.dig("+short", name, "A").trim().split("\n").length).to.equal(200);
   });
 
-  it("answers kdig for many queries on one connection", () => {
+  it("answers many kdig queries on one connection", () => {
     const names = Array.from({ length: 20 }, () => `shop.web.agentip.${DCOS}`);
     const answers = served.kdig("+tcp", "+keepopen", "+short", ...names);
     expect(answers.trim().split("\n")).to.deep.equal(names.map(() => "10.0.0.7"));
   });
 
-  it("says with the reason what it doesn't answer for", () => {
+  it("gives a reason for queries that it does not serve", () => {
     const answer = served.dig("example.org", "A");
     expect(answer)
       .to.match(/status: REFUSED/)
@@ -115,7 +115,7 @@ describe("dcos-net dns serve, asked by others,", () => {
     expect(served.dig("+opcode=update", `shop.web.agentip.${DCOS}`, "A")).to.match(/status: NOTIMP/);
   });
 
-  it("follows the files", async () => {
+  it("picks up changes to task files", async () => {
     const name = `late.web.agentip.${DCOS}`;
     expect(served.dig(name, "A")).to.match(/status: NXDOMAIN/);
     served.write("late.yaml", "framework: web\ntasks: [{ name: late }]\n");

@@ -7,15 +7,15 @@ import { Machine } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
 import { PROBE_SECONDS, REPLY_SECONDS } from "../support/wait.ts";
 
-/** Where scripts/install-beside puts firewalld and ufw, and the reason why it couldn't. */
+/** The directory where scripts/install-beside installs firewalld and ufw, or records why it failed. */
 const FIREWALLS = fileURLToPath(new URL("../../.cache/firewalls", import.meta.url));
 const SETUP = fileURLToPath(new URL("../support/firewalls.sh", import.meta.url));
 const HOST = "/run/dcos-net/lab/lab/n1";
 const OPEN = "host, other host, its containers, from there, outside, host port, names";
 const CONFIGURED = ["dcos-net", "--config", `${HOST}/config.json`];
-/** In the command line of its agent. */
+/** Identifies the host's agent by its command line. */
 const AGENT = `--config ${HOST}/config.json agent`;
-/** What a careful site has in /etc/nftables.conf. */
+/** A typical restrictive /etc/nftables.conf. */
 const SITE_RULES = `table inet site {
   chain incoming {
     type filter hook input priority filter; policy drop;
@@ -40,7 +40,7 @@ function whyMissing(): string | undefined {
 
 const NEEDS = { programs: ["dbus-daemon", "iptables", "dig", "python3"], unavailable: whyMissing() };
 
-describePeer("a host with a firewall of its own", NEEDS, function () {
+describePeer("a host firewall", NEEDS, function () {
   this.timeout(TEST_LIMIT_MS);
   let machine: Machine;
   let addresses: { one: string; two: string };
@@ -115,11 +115,11 @@ describePeer("a host with a firewall of its own", NEEDS, function () {
 
   const ufw = (...words: string[]) => machine.must(onHost(1, "ufw", ...words));
 
-  it("is all open without one", async () => {
+  it("blocks nothing before it is configured", async () => {
     await becomes(SOON_MS, open, OPEN);
   });
 
-  it("is told by preflight what its own rules drop, and which rules let containers through", async () => {
+  it("is checked by preflight, which reports dropped traffic and suggests rules to allow it", async () => {
     const preflight = async () => {
       const { stdout } = await machine.run(onHost(1, "dcos-net", "preflight", "--json"));
       const checks = JSON.parse(stdout) as { name: string; works: boolean; problem?: string; remedy: string }[];
@@ -138,7 +138,7 @@ describePeer("a host with a firewall of its own", NEEDS, function () {
     await machine.must(onHost(1, "nft", "delete table inet site"));
   });
 
-  it("is opened in ufw by the agent, whose place is kept when ufw is started anew", async () => {
+  it("is opened in ufw by the agent, whose rules keep their position when ufw restarts", async () => {
     await stopAgent();
     await ufw("--force", "enable");
     expect(await open(), "before").to.equal("");
@@ -151,7 +151,7 @@ describePeer("a host with a firewall of its own", NEEDS, function () {
     await ufw("--force", "disable");
   });
 
-  it("is opened in firewalld by the agent, and stays so without it through reload and restart", async () => {
+  it("is opened in firewalld and stays open across a reload and restart without the agent", async () => {
     await stopAgent();
     await startFirewalld();
     expect(await open("host port"), "before").to.equal("host port");
@@ -184,7 +184,7 @@ describePeer("a host with a firewall of its own", NEEDS, function () {
     await stopAgent();
   });
 
-  it("has nothing of ours in its firewalls after a cleanup", async () => {
+  it("contains no dcos-net rules after a cleanup", async () => {
     const zones = () => machine.must(["firewall-cmd", "--permanent", "--list-all-zones"]);
     const chains = () => machine.must(onHost(1, "iptables-save"));
     expect(await zones())

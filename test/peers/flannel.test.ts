@@ -57,7 +57,7 @@ describePeer("flannel on the same hosts", { programs: ["etcd", "curl", "iptables
   printsLogsOfFailures(() => lab.labs.logs());
   after(() => lab.labs.clear());
 
-  it("has containers that reach ours and are reached, unless a rule keeps them apart", async () => {
+  it("exchanges traffic with dcos-net containers unless a rule isolates them", async () => {
     for (const host of [1, 2]) await lab.onHost(host, "nft", APART);
     for (const host of [1, 2]) {
       await reaches(await lab.netnsOf("dcos"), theirs.get(host));
@@ -66,14 +66,14 @@ describePeer("flannel on the same hosts", { programs: ["etcd", "curl", "iptables
     }
   });
 
-  it("is named by status and trace, and has taken nothing of ours", async () => {
+  it("is reported by status and trace, and leaves dcos-net resources intact", async () => {
     expect(await lab.onHost(1, "dcos-net", "status"))
       .to.match(/^other networks +flannel$/m)
       .and.include("0 of them repairs");
     expect(await lab.onHost(1, "dcos-net", "trace", theirs.get(2) ?? "")).to.include("in a network managed by flannel");
   });
 
-  it("keeps its routes and rules when all of ours is taken off a host", async () => {
+  it("keeps its routes and rules when dcos-net is removed from a host", async () => {
     const state = () => script(2, "ip route | grep 10.244; iptables-save | grep -- '-A.*FLANNEL'");
     const before = await state();
     await lab.signal(2, "SIGTERM");

@@ -21,7 +21,7 @@ const MAPPER = {
 };
 
 describePeer(
-  "DEL of a container that a former plugin has connected",
+  "DEL for a container attached by a previously installed plugin",
   { programs: ["iptables"], files: [`${REFERENCE}/portmap`], beyondReference: "are the former ones" },
   () => {
     let machine: Machine;
@@ -45,7 +45,7 @@ describePeer(
 
     const rules = async () => (await machine.must(["iptables", "-t", "nat", "-S"])).trim().split("\n");
 
-    /** Connects by the reference plugins; gives the configuration of portmap. */
+    /** Attaches a container with the reference plugins and returns the portmap configuration. */
     async function connect(id: string, ports: readonly object[]): Promise<object> {
       const prevResult = JSON.parse(await call(REFERENCE, "bridge", "ADD", id, BRIDGE));
       const portmap = { ...BRIDGE, type: "portmap", runtimeConfig: { portMappings: ports }, prevResult };
@@ -53,7 +53,7 @@ describePeer(
       return portmap;
     }
 
-    it("removes the rules and chains of that container, and those of no other", async () => {
+    it("removes only that container's rules and chains", async () => {
       await connect("one", PORTS);
       const before = await rules();
       const portmap = await connect("two", [{ ...PORTS[0], hostPort: 8081 }]);
@@ -63,7 +63,7 @@ describePeer(
       expect(await rules()).to.deep.equal(before);
     });
 
-    it("removes what Mesos' port mapper has made, but not for a container whose id begins alike", async () => {
+    it("removes its Mesos port mapper rules but keeps those of a container with the same ID prefix", async () => {
       const rule = (id: string, port: number) =>
         `iptables -t nat -A M-DCOS ! -i m-dcos -p tcp -m tcp --dport ${port} -j DNAT --to-destination 9.0.1.9:80 \
            -m comment --comment "container_id: ${id}"`;

@@ -16,7 +16,7 @@ const RANGES = [
 const sets = rangeSets(["10.0.0.0/24 10.0.0.1-10.0.0.9"], ["fd01::/64 fd01::a-fd01::13"]);
 const eth0 = (id: string) => ({ id, ifname: "eth0" });
 
-describe("Debian's host-local and our leases in one directory", () => {
+describe("Debian's host-local and dcos-net IPAM sharing a lease directory", () => {
   let scratch: Scratch;
   before(function () {
     if (!existsSync(REFERENCE)) {
@@ -28,7 +28,7 @@ describe("Debian's host-local and our leases in one directory", () => {
   });
   afterEach(() => scratch.remove());
 
-  /** One call of the reference; the addresses or the message that it answers. */
+  /** Calls the reference plugin and returns the addresses or the error message. */
   function reference(verb: "ADD" | "DEL" | "CHECK", id: string, args = ""): string[] | string {
     const config = {
       cniVersion: "1.0.0",
@@ -56,7 +56,7 @@ describe("Debian's host-local and our leases in one directory", () => {
 
   const ours = (id: string) => [...addresses(allocate(scratch.store(), sets, eth0(id)))];
 
-  it("go on in each other's order, and give no address twice", () => {
+  it("continue each other's allocation order without duplicates", () => {
     const given = ["a", "b", "c", "d", "e", "f"].flatMap((id, turn) =>
       turn % 2 === 0 ? ours(id) : reference("ADD", id),
     );
@@ -77,7 +77,7 @@ describe("Debian's host-local and our leases in one directory", () => {
     expect([text("last_reserved_ip.0"), text("last_reserved_ip.1")]).to.deep.equal(["10.0.0.4", "fd01::c"]);
   });
 
-  it("release what the other one leased", () => {
+  it("release each other's leases", () => {
     ours("ours");
     reference("ADD", "theirs");
     expect(reference("CHECK", "ours")).to.deep.equal([]);
@@ -89,7 +89,7 @@ describe("Debian's host-local and our leases in one directory", () => {
     expect(scratch.leases()).to.deep.equal({});
   });
 
-  it("refuse the same things in the same words", () => {
+  it("reject the same requests with the same messages", () => {
     reference("ADD", "a");
     ours("b");
     const refused = (id: string, ...requested: string[]) =>
@@ -110,7 +110,7 @@ describe("Debian's host-local and our leases in one directory", () => {
     expect(said?.startsWith(String(reference("ADD", "late")))).to.equal(true);
   });
 
-  it("take turns through many adds and deletes without losing one", () => {
+  it("alternate over many adds and deletes without losing a lease", () => {
     const alive = new Map<string, string[]>();
     for (let turn = 0; turn < 60; turn++) {
       const id = `c${turn}`;

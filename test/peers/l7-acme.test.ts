@@ -24,7 +24,7 @@ const random = seededRandom(SEED);
 const KEY = deriveClusterKey(new Uint8Array(32).fill(3), undefined);
 const NAME = "dcos.example";
 
-/** A node that gossips, with a HAProxy on an address of its own. */
+/** A gossip node that runs HAProxy on its own address. */
 class Node {
   readonly folder = mkdtempSync(`${tmpdir()}/acme-`);
   readonly log: string[] = [];
@@ -86,7 +86,7 @@ class Node {
   }
 }
 
-describe("certificates of an ACME server", () => {
+describe("ACME certificates", () => {
   let nodes: readonly Node[] = [];
   let pebble: Pebble;
   let cluster: TestAuthority;
@@ -128,7 +128,7 @@ describe("certificates of an ACME server", () => {
 
   const logs = (): string => nodes.map(({ log }) => log.join("")).join("\n") + pebble.log;
 
-  it("are asked for by one balancer, while all answer the challenge, and handed on to the others", async () => {
+  it("are ordered by one load balancer and shared with the others, while all answer the challenge", async () => {
     const seen = new Set<string>();
     for (const { address } of nodes) {
       await until(async () => {
@@ -142,7 +142,7 @@ describe("certificates of an ACME server", () => {
     expect(pebble.issued).to.equal(1);
   });
 
-  it("are not asked for again soon after a refusal, by nobody", async () => {
+  it("are not reordered by any node soon after a rejection", async () => {
     const refusals = () => nodes.flatMap(({ log }) => log.filter((line) => /certificate refused/.test(line)));
     await until(() => refusals().length > 0, logs);
     const said = () => [...(nodes[0]?.member?.view.snapshot().certificates.values() ?? [])];
@@ -153,7 +153,7 @@ describe("certificates of an ACME server", () => {
     expect(refusals()).to.have.length(1);
   });
 
-  it("have keys that are in no fact and no log, and in files for root alone", () => {
+  it("keep their private keys out of facts and logs, in files that only root can read", () => {
     const facts = [...(nodes[0]?.member?.view.snapshot().certificates.values() ?? [])];
     expect(facts.length).to.be.greaterThan(2);
     expect(JSON.stringify(facts) + logs()).not.to.match(/PRIVATE|-----BEGIN/);

@@ -10,7 +10,7 @@ import { REPLY_SECONDS } from "../support/wait.ts";
 const NAME = "dcos.example";
 const ASKERS = 4;
 
-describe("the pool admin-router", () => {
+describe("the admin-router pool", () => {
   let balancer: L7Balancer;
   let own: TestAuthority;
   let cluster: TestAuthority;
@@ -46,7 +46,7 @@ describe("the pool admin-router", () => {
     for (const authority of [own, cluster, stranger]) authority.remove();
   });
 
-  /** A master that makes whole URLs of its redirects, as nginx does: without the port that it was asked at. */
+  /** Starts a master that, like nginx, redirects to absolute URLs that omit the requested port. */
   async function begin(address: string, signer: TestAuthority): Promise<void> {
     const { certificate, key } = signer.issue(["master.mesos"]);
     const options = { cert: certificate + signer.intermediate, key };
@@ -85,7 +85,7 @@ describe("the pool admin-router", () => {
     ]).stdout.text();
   }
 
-  it("shows the operator's certificate, and keeps name and port of who asks", async () => {
+  it("serves the operator's certificate and preserves the requested hostname and port", async () => {
     await until(
       async () => (await curl("/")).endsWith(` ${NAME}:${port} https`),
       () => balancer.log.join(""),
@@ -100,7 +100,7 @@ describe("the pool admin-router", () => {
     expect(plain.headers.get("location")).to.equal(`https://${NAME}:${port}/x?y=1`);
   });
 
-  it("loses nothing when a master stops, and asks no stranger", async () => {
+  it("loses no requests when a master stops, and never uses an untrusted server", async () => {
     await begin("127.0.0.4", stranger);
     const seen = new Map<string, number>();
     let isOver = false;

@@ -15,7 +15,7 @@ for (const program of HAPROXIES) {
       await balancer.stop();
     });
 
-    it("lose no request and no WebSocket, and take no reload", async () => {
+    it("lose no requests or WebSockets and need no reload", async () => {
       for (const app of [...APPS, "live"]) deploys.start(app, 3);
       await balancer.start({ l7_haproxy: program });
       for (const app of APPS) for (const keepAlive of [true, false]) deploys.load(app, keepAlive);

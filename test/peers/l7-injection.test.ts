@@ -15,7 +15,7 @@ import { sampleTask, taskFact } from "../support/facts.ts";
 import { describePeer } from "../support/peer-needs.ts";
 
 const HASH = "$5$Zx3$9sPHtjS.iEl8iY.M//s.Ew6jugDJredMO755MPmxbp0";
-/** Each label with a value that is good, which what is random stands beside, before or behind. */
+/** A valid value for each label. The test adds random text alongside, before or after it. */
 const GOOD: Readonly<Record<string, string>> = {
   VHOST: "a.example",
   PATH: "/a",
@@ -87,7 +87,7 @@ const labels = fc.record(Object.fromEntries(Object.entries(GOOD).map(([name, goo
 });
 const application = fc.record({ name: fc.oneof(nasty, fc.constant("web")), labels });
 
-describePeer("layer 7: text of users", { programs: ["haproxy"] }, () => {
+describePeer("layer 7: user input", { programs: ["haproxy"] }, () => {
   const folder = mkdtempSync(join(tmpdir(), "l7-text-"));
   const places: Places = {
     config: `${folder}/haproxy.cfg`,
@@ -118,13 +118,13 @@ describePeer("layer 7: text of users", { programs: ["haproxy"] }, () => {
   });
   after(() => rmSync(folder, { recursive: true, force: true }));
 
-  it("never becomes configuration, whatever it holds", () => {
+  it("is never interpreted as HAProxy configuration", () => {
     fc.assert(
       fc.property(fc.array(application, { minLength: 40, maxLength: 60 }), (applications) => {
         const text = write(applications, places);
         const { status, stderr } = spawnSync("haproxy", ["-c", "-f", places.config]);
         expect(status, `${stderr}${text}`).to.equal(0);
-        // Outside of quotes there are words of our own only.
+        // User input may appear only inside quotes.
         const own = text.replace(/'[^']*'/g, "");
         expect(own).not.to.match(/(?:^|\s)(?:server|backend|listen|use_backend|bind) +(?:evil|:1\b)/m);
       }),

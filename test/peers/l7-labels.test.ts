@@ -13,12 +13,12 @@ describePeer("layer 7: labels, through a real HAProxy", HAPROXY, () => {
     result = only;
   });
 
-  it("each do what they say, beside applications with bad ones", () => {
+  it("take effect even if other applications have invalid labels", () => {
     const wrong = result.answers.flatMap((answers, index) => wrongWith(index, answers) ?? []);
     expect(wrong).to.deep.equal([]);
   });
 
-  it("that can't be used are named with their application", () => {
+  it("are reported with their application if invalid", () => {
     expect(result.problems.map(({ object, at }) => `${object} ${at}`).sort()).to.deep.equal([
       "/bad/auth HAPROXY_0_AUTH",
       "/bad/balance HAPROXY_0_BALANCE",

@@ -33,17 +33,17 @@ describePeer("layer 7: limits and compression, through a real HAProxy", { progra
     );
   }
 
-  it("answer 429 to who asks more often in 10 s than the label allows", async () => {
+  it("return 429 to a client that exceeds the label's request limit per 10 s", async () => {
     await isServed("limited.example");
     let taken = 1;
     while ((await ask("limited.example")).status === 200) taken += 1;
-    // More where the requests took longer than 10 s.
+    // More requests are accepted if sending them takes longer than 10 s.
     expect(taken).to.be.at.least(20);
     expect((await ask("limited.example")).status).to.equal(429);
     expect((await ask("small.example")).status).to.equal(200);
   });
 
-  it("compress text for who takes it, and nothing else", async () => {
+  it("compress only text, and only for clients that accept it", async () => {
     const packed = await ask("small.example", "/", "gzip");
     expect(packed.headers.get("content-encoding")).to.equal("gzip");
     expect(gunzipSync(await packed.arrayBuffer()).toString()).to.equal(PAGE);

@@ -6,7 +6,7 @@ import { L7Balancer } from "../support/l7-balancer.ts";
 import { becomes, SOON_MS } from "../support/lab.ts";
 import { describePeer } from "../support/peer-needs.ts";
 
-// One pool for each kind of example in the manual of Edge-LB 1.5; that with weights is in l7-pools.test.ts.
+// One pool for each kind of example in the Edge-LB 1.5 manual. The weighted example is in l7-pools.test.ts.
 
 const backend = (app: string, more: object = {}) => ({
   name: app,
@@ -16,7 +16,7 @@ const backend = (app: string, more: object = {}) => ({
 });
 const TO_SHOP = { defaultBackend: "shop" };
 
-/** fromPath, toPath, what is asked for, and what the task sees. */
+/** Columns: fromPath, toPath, the requested path and the path that the task receives. */
 const REWRITES = [
   ["/old", "", "/old", "/"],
   ["/old", "/", "/old/", "/"],
@@ -28,7 +28,7 @@ const REWRITES = [
   ["/old/", "/new/", "/old/b.html", "/new/b.html"],
 ] as const;
 
-describePeer("layer 7: the kinds of pools that Edge-LB documents", { programs: ["haproxy", "curl"] }, () => {
+describePeer("layer 7: pool examples from the Edge-LB manual", { programs: ["haproxy", "curl"] }, () => {
   const balancer = new L7Balancer();
   const { pools } = balancer.source;
   const state = { pools: () => pools.latest(), writePool: pools.write.bind(pools) };
@@ -49,7 +49,7 @@ describePeer("layer 7: the kinds of pools that Edge-LB documents", { programs: [
       () => Bun.$`curl -sS --noproxy '*' --connect-to ::127.0.0.1: ${options} ${url} 2>&1`.nothrow().text(),
       wanted,
     );
-  /** Gives the options by which curl trusts it. */
+  /** Issues a certificate and returns the options that make curl trust it. */
   async function certify(file: string, name: string): Promise<string[]> {
     const path = `${balancer.certificates}/${file}.pem`;
     await Bun.write(path, selfSigned(name, Date.now()));
@@ -62,12 +62,12 @@ describePeer("layer 7: the kinds of pools that Edge-LB documents", { programs: [
   });
   after(() => balancer.stop());
 
-  it("an application by the name of its port, in an internal pool on a virtual network", async () => {
+  it("an application selected by port name, in an internal pool on a virtual network", async () => {
     const port = await create({}, [backend("shop")], { role: "*", virtualNetworks: [{ name: "dcos", labels: {} }] });
     await answers(`http://any.example:${port}/a`, "shop /a");
   });
 
-  it("paths that choose the backend and are rewritten", async () => {
+  it("path-based routing and rewriting", async () => {
     const map = REWRITES.map((_, index) => ({ hostEq: `r${index}.example`, pathBeg: "/old", backend: `r${index}` }));
     const rewriting = REWRITES.map(([fromPath, toPath], index) =>
       backend("wiki", { name: `r${index}`, rewriteHttp: { path: { fromPath, toPath } } }),
@@ -84,14 +84,14 @@ describePeer("layer 7: the kinds of pools that Edge-LB documents", { programs: [
     await answers(`http://any.example:${await create({}, [backend("shop", { services })])}/`, "fixed /");
   });
 
-  it("TCP to tasks of another framework, by a pattern and the number of their port", async () => {
+  it("TCP to another framework's tasks, selected by pattern and port number", async () => {
     const port = await serve("queue-0", { framework: { id: "F9", name: "queues" } });
     const services = [{ mesos: { frameworkName: "queues", taskNamePattern: "^queue-" }, endpoint: { port } }];
     const bound = await create({ protocol: "TCP" }, [backend("shop", { protocol: "TCP", services })]);
     await answers(`http://any.example:${bound}/`, "queue-0 /");
   });
 
-  it("host names by SNI, with certificates that come after the pool", async () => {
+  it("SNI routing with certificates added after the pool", async () => {
     const map = [
       { hostEq: "shop.example", backend: "shop" },
       { hostReg: "[.]wiki[.]example$", backend: "wiki" },
@@ -105,13 +105,13 @@ describePeer("layer 7: the kinds of pools that Edge-LB documents", { programs: [
     await answers(`https://en.wiki.example:${port}/`, "wiki /", ...two);
   });
 
-  it("a certificate of the balancer's own making", async () => {
+  it("a self-signed certificate", async () => {
     const frontend = { protocol: "HTTPS", certificates: ["$AUTOCERT"] };
     const port = await create(frontend, [backend("shop")], { autoCertificate: true });
     await answers(`https://any.example:${port}/`, "shop /", "--insecure");
   });
 
-  it("a certificate among the variables, whose key isn't stored", async () => {
+  it("a certificate in an environment variable, whose key is not stored", async () => {
     const environmentVariables = { ELB_FILE_SITE: selfSigned("site.example", Date.now()) };
     const frontend = { protocol: "HTTPS", certificates: ["$ENVFILE/ELB_FILE_SITE"] };
     const port = await create(frontend, [backend("shop")], { environmentVariables });
@@ -121,7 +121,7 @@ describePeer("layer 7: the kinds of pools that Edge-LB documents", { programs: [
     await answers(`https://site.example:${port}/`, "shop /", ...(await certify("ELB_FILE_SITE", "site.example")));
   });
 
-  it("labels of an auto pool; a rule that isn't understood draws no requests", async () => {
+  it("auto pool labels, where an unsupported rule matches no requests", async () => {
     const exposed = (labels: object) => ({
       l7: { values: { "edgelb.expose": "true", "edgelb.template": "external", ...labels } },
     });

@@ -5,7 +5,7 @@ import { HAPROXIES, L7Balancer, until } from "../support/l7-balancer.ts";
 import { describePeer } from "../support/peer-needs.ts";
 
 for (const program of HAPROXIES) {
-  describePeer(`layer 7: pools by documents of Edge-LB (${program})`, { programs: ["haproxy"] }, () => {
+  describePeer(`layer 7: Edge-LB pools (${program})`, { programs: ["haproxy"] }, () => {
     const balancer = new L7Balancer();
     const { pools } = balancer.source;
     const state = {
@@ -78,7 +78,7 @@ for (const program of HAPROXIES) {
     });
     after(() => balancer.stop());
 
-    it("are served as they say", async () => {
+    it("route requests as defined", async () => {
       const services = [{ marathon: { serviceID: "/shop" }, endpoint: { type: "AUTO_IP" } }];
       const written = await writePool(state, { action: "create", pool: document(services) });
       expect(written).to.include({ name: "web", did: "created" });
@@ -95,7 +95,7 @@ for (const program of HAPROXIES) {
       expect((await fetch(`http://127.0.0.1:${second}/free`)).status).to.equal(200);
     });
 
-    it("give a canary its share, without a reload", async () => {
+    it("send a canary its share of traffic without a reload", async () => {
       const services = [
         { marathon: { serviceID: "/shop" }, endpoint: { miscStr: "weight 30" } },
         { marathon: { serviceID: "/canary" }, endpoint: { miscStr: "weight 10" } },
@@ -116,7 +116,7 @@ for (const program of HAPROXIES) {
       expect(web?.balancer()?.metrics.reloads).to.equal(0);
     });
 
-    it("are refused with the place of the mistake, and stay as they were", async () => {
+    it("reject an invalid definition, report the error's location and stay unchanged", async () => {
       const bad = document([{ endpoint: { type: "ADDRESS", address: "a b", port: 1 } }]);
       let said = "";
       await writePool(state, { action: "update", pool: bad }).catch((error: Error) => {
@@ -134,7 +134,7 @@ for (const program of HAPROXIES) {
       expect(vips).to.include.members([`/web:${port}`, `/external:${balancer.http}`]);
     });
 
-    it("end with their process", async () => {
+    it("stop their process when deleted", async () => {
       const masters = balancer.masters.length;
       await writePool(state, { action: "delete", name: "web" });
       await until(

@@ -9,7 +9,7 @@ import { describePeer, recordingsAt } from "../support/peer-needs.ts";
 
 const RECORDINGS = recordingsAt("marathon-lb");
 
-describePeer("layer 7, asked what marathon-lb was asked", { ...HAPROXY, recordings: "marathon-lb" }, () => {
+describePeer("layer 7: a replay of requests to marathon-lb", { ...HAPROXY, recordings: "marathon-lb" }, () => {
   const cases = casesIn(RECORDINGS);
   let results: readonly L7Result[] = [];
 
@@ -17,7 +17,7 @@ describePeer("layer 7, asked what marathon-lb was asked", { ...HAPROXY, recordin
     results = await play(cases);
   });
 
-  it("answers as recorded, but for what is meant to differ", () => {
+  it("matches the recorded responses, except for intended differences", () => {
     const found = cases.flatMap((each, index) =>
       each.requests.flatMap((request, position) => {
         const ours = kindsOf(results[index]?.answers[position] ?? [], (server) => server);

@@ -19,7 +19,7 @@ for (const program of HAPROXIES) {
       await balancer.stop();
     });
 
-    it(`lose no request, ${RELOADS} times`, async () => {
+    it(`lose no requests across ${RELOADS} reloads`, async () => {
       deploys.start("shop", 3);
       await balancer.start({ l7_haproxy: program });
       for (const keepAlive of [true, true, false, false]) deploys.load("shop", keepAlive);

@@ -32,13 +32,13 @@ for (const program of HAPROXIES) {
     });
     after(() => balancer.stop());
 
-    it("shows the operator's error page, and names one that is too large", async () => {
+    it("serves a custom error page and reports an oversized one", async () => {
       const answer = await ask("nobody");
       expect([answer.status, await answer.text()]).to.deep.equal([503, "<p>Back soon: 100% sure…"]);
       expect(balancer.logged(/error page not used.*502\.html/)).to.equal(true);
     });
 
-    it("reads templates only with the setting that it names, and a bad one hurts its own application at most", async () => {
+    it("names the setting that enables templates, and confines an invalid template to its application", async () => {
       expect(await markOf("good")).to.equal(null);
       expect(problems()).to.include("l7_templates");
       await balancer.leave();

@@ -10,7 +10,7 @@ import { REPLY_SECONDS } from "../support/wait.ts";
 for (const program of HAPROXIES) suite(program);
 
 function suite(program: string): void {
-  describe(`certificates of a balancer of layer 7 (${versionOf(program)})`, () => {
+  describe(`layer 7 certificates (${versionOf(program)})`, () => {
     let balancer: L7Balancer;
     let authority: TestAuthority;
 
@@ -27,12 +27,12 @@ function suite(program: string): void {
       authority.remove();
     });
 
-    /** Files with certificate, chain and key in one. */
+    /** Writes the certificate, chain and key to one file. */
     function put(file: string, { certificate, key }: Issued): void {
       writeFileSync(`${balancer.certificates}/${file}`, certificate + authority.intermediate + key);
     }
 
-    /** Waits until clients that ask for this name are shown this certificate. */
+    /** Waits until HAProxy serves this certificate for the given server name. */
     async function shows(name: string, { certificate }: Pick<Issued, "certificate">): Promise<void> {
       const wanted = Buffer.from(certificate.replace(/-----.*-----|\s/g, ""), "base64");
       let seen: PeerCertificate | string = "";
@@ -63,7 +63,7 @@ function suite(program: string): void {
       );
     }
 
-    it("are taken by the running process, the first one, too, for exact names and wildcards", async () => {
+    it("load without a reload, including the first one, for exact names and wildcards", async () => {
       const [shop, apps] = [authority.issue(["shop.example"]), authority.issue(["*.apps.example", "apps.example"])];
       put("shop.pem", shop);
       await shows("shop.example", shop);
@@ -78,7 +78,7 @@ function suite(program: string): void {
       expect(balancer.logged(/reloaded/), balancer.log.join("")).to.equal(false);
     });
 
-    it("are found as certbot, lego, dehydrated, acme.sh and people write them", async () => {
+    it("are found in certbot, lego, dehydrated, acme.sh and hand-made layouts", async () => {
       const folder = balancer.certificates;
       const files = (name: string, all: Readonly<Record<string, string>>): void => {
         mkdirSync(`${folder}/${name}`, { recursive: true });
@@ -109,7 +109,7 @@ function suite(program: string): void {
       });
       files("acme-sh.example_ecc", { "acme-sh.example.cer": acmeSh.certificate, "ca.cer": intermediate });
       files("acme-sh.example_ecc", { "acme-sh.example.key": acmeSh.key });
-      // The key first, and no chain beside it: it is among the others' files.
+      // The key comes first and the chain is omitted, because the other files contain it.
       files("", { "people.pem": people.key + people.certificate });
       for (const [index, by] of ["certbot", "lego", "dehydrated", "acme-sh", "people"].entries()) {
         await shows(`${by}.example`, issued[index] as Issued);
@@ -117,7 +117,7 @@ function suite(program: string): void {
       }
     });
 
-    it("are named when they can't be used, and take nobody else down", async () => {
+    it("are reported if invalid, without affecting other certificates", async () => {
       const good = authority.issue(["steady.example"]);
       put("steady.pem", good);
       await shows("steady.example", good);
@@ -157,7 +157,7 @@ function suite(program: string): void {
       );
     });
 
-    it("serve HTTP/2, gRPC, WebSockets and clients with certificates, while they are renewed", async () => {
+    it("serve HTTP/2, gRPC, WebSockets and mutual TLS during renewal", async () => {
       const names = ["web.example", "grpc.example", "admin.example"];
       put("web.pem", authority.issue(names));
       await balancer.serve("web", { HAPROXY_0_VHOST: "web.example", HAPROXY_0_USE_HSTS: "true" }, (_, answer) => {
@@ -227,14 +227,14 @@ function suite(program: string): void {
       chat.close();
     });
 
-    it("may be longer than what a running process can be told at once", async () => {
+    it("may exceed the size limit of an HAProxy runtime command", async () => {
       const names = (count: number): string[] => [
         `n${count}.example`,
         ...Array.from({ length: count }, (_, index) => `${"a".repeat(60)}.${index}.n${count}.example`),
       ];
       const reloads = (): number => balancer.log.filter((line) => /balancer reloaded/.test(line)).length;
       const before = reloads();
-      // HAProxy has 16 KiB for a command. Without its key this one fits, the other doesn't.
+      // HAProxy limits a command to 16 KiB. The first certificate fits without its key; the second does not.
       const [long, longest] = [authority.issue(names(120)), authority.issue(names(200))];
       put("long.pem", long);
       await shows("n120.example", long);
@@ -247,7 +247,7 @@ function suite(program: string): void {
       );
     });
 
-    it("have keys that no log shows, in files for root alone", () => {
+    it("keep their private keys out of logs, in files that only root can read", () => {
       expect(balancer.log.join("")).not.to.include("PRIVATE KEY");
       const shelf = `${balancer.folder}/state/l7/certificates`;
       const open = readdirSync(shelf).filter((file) => (statSync(`${shelf}/${file}`).mode & 0o077) !== 0);

@@ -11,7 +11,7 @@ import { ZooKeeperServer, zooKeeperProblem } from "../support/zookeeper-server.t
 const problem = Bun.which("dig") === null ? "there is no dig" : zooKeeperProblem();
 const why = problem === undefined ? "" : ` (skipped: ${problem})`;
 
-(problem === undefined ? describe : describe.skip)(`dcos-net mesos-dns, with a file of Mesos-DNS,${why}`, () => {
+(problem === undefined ? describe : describe.skip)(`dcos-net mesos-dns with a Mesos-DNS config file${why}`, () => {
   const stops: (() => unknown)[] = [];
   const served = new DnsProcess();
   let zooKeeper: ZooKeeperServer;
@@ -66,21 +66,21 @@ const why = problem === undefined ? "" : ` (skipped: ${problem})`;
     for (const stop of stops.reverse()) await stop();
   });
 
-  it("finds the masters in ZooKeeper and numbers them, the leader first", async () => {
+  it("discovers the masters in ZooKeeper and numbers them, starting with the leader", async () => {
     await served.until(async () => (await served.dig("+short", "master1.mesos")) === "10.9.9.9\n");
     expect(await served.dig("+short", "leader.mesos")).to.equal("127.0.0.1\n");
     expect(await served.dig("+short", "master0.mesos")).to.equal("127.0.0.1\n");
     expect(await served.dig("+short", "nginx.marathon.mesos")).to.equal("10.1.1.1\n");
   });
 
-  it("asks the file's resolvers about other names", async () => {
+  it("forwards external queries to the configured resolvers", async () => {
     expect(await served.dig("+short", "www.example.org")).to.equal("192.0.2.7\n");
     expect(await served.dig("x.dead.test"))
       .to.match(/SERVFAIL/)
       .and.to.match(/127.0.0.1:9 ECONNREFUSED/);
   });
 
-  it("forgets a master that is gone", async () => {
+  it("removes a departed master", async () => {
     await second.leave();
     await served.until(async () => (await served.dig("master1.mesos")).includes("NXDOMAIN"));
   });

@@ -16,7 +16,10 @@ const CALLS = recordingsAt(RECORDINGS) ?? "";
 const LEASES = "/var/lib/mesos/ipam";
 const ECHO = fileURLToPath(new URL("../support/peer-echo.ts", import.meta.url));
 
-/** A recording. The reference has no port mapper: what that called stands in its place when the reference is tested. */
+/**
+ * Loads a recording. The reference plugins have no Mesos port mapper, so tests against them replay its delegated calls
+ * instead.
+ */
 function recording(file: string): Recorded[] {
   const calls: Recorded[] = JSON.parse(readFileSync(join(CALLS, file), "utf8"));
   return callsOfMesos(calls.filter((call) => !TESTING_REFERENCE || existsSync(join(PLUGINS, call.plugin))));
@@ -35,8 +38,7 @@ function networkOf(call: Recorded): { name: string; ipam: { ranges?: { subnet: s
   return { name: config.name, ipam: (config.delegate ?? config).ipam };
 }
 
-/** A machine laid out as the recorded agent: plugins in its directory, a namespace handle for each recorded
- *  container. */
+/** Creates a machine with the recorded agent's plugin directory and a namespace handle for each container. */
 async function agentMachine(plugins: string, calls: readonly Recorded[]): Promise<Machine> {
   const machine = await Machine.start(plugins);
   await machine.script(`mkdir -p /var/lib/mesos/plugins; mount --rbind ${PLUGIN_PATH} /var/lib/mesos/plugins`);
@@ -47,20 +49,22 @@ async function agentMachine(plugins: string, calls: readonly Recorded[]): Promis
   return machine;
 }
 
-/** Runs a call with exactly the recorded environment and input; `env` changes variables, undefined removes one. */
+/** Replays a call with its recorded environment and input. `env` overrides variables; undefined unsets one. */
 function replay(machine: Machine, call: Recorded, env: Record<string, string | undefined> = {}): Promise<Ran> {
   const merged = Object.entries({ ...call.env, ...env }).filter((entry): entry is [string, string] => !!entry[1]);
   return machine.run([`/var/lib/mesos/plugins/${call.plugin}`], { env: Object.fromEntries(merged), stdin: call.stdin });
 }
 
-/** The same call with another verb or container: what the agent makes of its checkpointed configuration. */
+/** Copies a call with a different command or container, as Mesos does from its checkpointed configuration. */
 function as(call: Recorded, command: string, id = call.env.CNI_CONTAINERID): Recorded {
   const netns = (call.env.CNI_NETNS ?? "").replace(call.env.CNI_CONTAINERID, id);
   return { ...call, command, env: { ...call.env, CNI_COMMAND: command, CNI_CONTAINERID: id, CNI_NETNS: netns } };
 }
 
-/** Marks every network's addresses before its first recorded one as just used, so that a replay allocates as
- *  recorded. */
+/**
+ * Positions each network's allocator just before its first recorded address, so that a replay allocates the same
+ * addresses.
+ */
 async function seedLeases(machine: Machine, calls: readonly Recorded[]): Promise<void> {
   const networks = new Set<string>();
   for (const call of calls.filter(({ command, rc }) => command === "ADD" && rc === "0")) {
@@ -75,7 +79,7 @@ async function seedLeases(machine: Machine, calls: readonly Recorded[]): Promise
   }
 }
 
-/** The DELs of containers that were still running when the recording ended. */
+/** Returns DEL calls for the containers that were still running when the recording ended. */
 function endings(calls: readonly Recorded[]): Recorded[] {
   const same = (a: Recorded, b: Recorded) =>
     a.env.CNI_CONTAINERID === b.env.CNI_CONTAINERID && a.env.CNI_IFNAME === b.env.CNI_IFNAME;
@@ -105,12 +109,12 @@ for (const { way, plugins } of WAYS) {
     });
 
     for (const file of existsSync(CALLS) ? readdirSync(CALLS) : []) {
-      it(`are answered as then: ${file}`, async () => {
+      it(`return the recorded results: ${file}`, async () => {
         const calls = recording(file).filter((call) => call.rc === "0");
         machine = await agentMachine(plugins(), calls);
         await seedLeases(machine, calls);
         for (const call of [...calls, ...endings(calls)]) {
-          // The agent leaves CNI_NETNS out when the namespace handle is gone, as after a reboot.
+          // Mesos omits CNI_NETNS if the namespace handle is gone, for example after a reboot.
           if (call.env.CNI_NETNS === undefined) await machine.script(`umount ${handleOf(calls, call)}`);
           const { code, stdout } = await replay(machine, call);
           expect([code, call.command === "DEL" ? stdout : ""], `${call.time} ${call.plugin}: ${stdout}`).to.deep.equal([
@@ -141,14 +145,14 @@ for (const { way, plugins } of WAYS) {
       const add = single();
       machine = await agentMachine(plugins(), [add]);
       expect((await replay(machine, add)).code).to.equal(0);
-      // As a reboot takes the namespace away, and with it both ends of the container's link, a moment later.
+      // Simulate a reboot by removing the namespace. The kernel deletes the veth pair shortly afterward.
       await machine.script(`umount ${add.env.CNI_NETNS}`);
       const deleted = await replay(machine, as(add, "DEL"), { CNI_NETNS: undefined });
       expect([deleted.code, deleted.stdout]).to.deep.equal([0, ""]);
       expect(await leftovers(machine, marksOf([add]), LEASES)).to.deep.equal([]);
     });
 
-    it("accept a DEL before any ADD, however often", async () => {
+    it("accept repeated DELs before any ADD", async () => {
       const add = single();
       machine = await agentMachine(plugins(), [add]);
       for (let round = 0; round < 2; round++) {
@@ -158,7 +162,7 @@ for (const { way, plugins } of WAYS) {
       expect(await leftovers(machine, marksOf([add]), LEASES)).to.deep.equal([]);
     });
 
-    it("keep a nested container connected when its parent goes", async () => {
+    it("keep a nested container connected when its parent is deleted", async () => {
       const file = "50-nested-and-ipv6.json";
       const nested = recorded(file, (call) => call.command === "ADD" && call.env.CNI_CONTAINERID.includes("."));
       const [parentId = ""] = nested.env.CNI_CONTAINERID.split(".");
@@ -176,7 +180,7 @@ for (const { way, plugins } of WAYS) {
       expect(await leftovers(machine, marksOf([nested, parent]), LEASES)).to.deep.equal([]);
     });
 
-    it("join two networks at the same time and leave them at the same time", async () => {
+    it("join and leave two networks concurrently", async () => {
       const first = single();
       const [subnet, bridge] = ["9.0.4.0/25", "m-second"];
       const config = JSON.parse(first.stdin);
@@ -197,11 +201,11 @@ for (const { way, plugins } of WAYS) {
       expect(await leftovers(node, marksOf(calls), LEASES)).to.deep.equal([]);
     });
 
-    it("leave nothing when DEL comes while ADD still runs", async () => {
+    it("leak nothing if DEL arrives during ADD", async () => {
       const add = single();
       const node = await agentMachine(plugins(), [add]);
       machine = node;
-      // ADD has to wait for the lease directory's lock, which somebody else holds, and so DEL comes while it runs.
+      // Hold the lease directory's lock so that ADD is still running when DEL arrives.
       await node.script(`mkdir -p ${LEASES}/dcos`);
       const holder = await node.start(["flock", "--close", `${LEASES}/dcos/lock`, "sh", "-c", "echo held; sleep 1h"]);
       const adding = replay(node, add);
@@ -216,7 +220,7 @@ for (const { way, plugins } of WAYS) {
       expect(await leftovers(node, marksOf([add]), LEASES)).to.deep.equal([]);
     });
 
-    it("make the port mapper's host ports reach the container from outside", async function () {
+    it("forward external traffic to the container through the port mapper's host ports", async function () {
       if (TESTING_REFERENCE) skipBecause(this, "the reference plugins behave differently");
       const add = recorded("10-normal-tasks.json", (call) => call.stdin.includes("31300") && call.command === "ADD");
       machine = await agentMachine(plugins(), [add]);

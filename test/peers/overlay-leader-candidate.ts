@@ -1,5 +1,5 @@
-// A master for the tests: stands for leadership on the ZooKeeper given, takes `<id> <address>` lines on its input as nodes that
-// appeared, and writes a JSON line for everything that it publishes.
+// A test master that runs for leader on the given ZooKeeper. It reads new nodes from standard input as `<id> <address>`
+// lines and prints everything that it publishes as JSON lines.
 import { createInterface } from "node:readline";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";

@@ -24,11 +24,11 @@ import { ZooKeeperServer, zooKeeperProblem } from "../support/zookeeper-server.t
 
 const random = seededRandom(SEED);
 
-/** Long enough that a busy machine expires no session. */
+/** Long enough that sessions do not expire on a busy machine. */
 const SESSION_MS = REPLY_MS;
-/** For a session whose expiry a test waits for. */
+/** For tests that wait for a session to expire. */
 const EXPIRING_SESSION_MS = 10_000;
-/** For candidates that stand again by themselves. */
+/** For candidates that rejoin the election automatically. */
 const SHORT_SESSION_MS = 2000;
 const NETWORK = parseOverlayNetwork(DEFAULT_NETWORK);
 const CANDIDATE = fileURLToPath(new URL("./overlay-leader-candidate.ts", import.meta.url));
@@ -59,10 +59,10 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
   return outcome instanceof NetError ? outcome.code : String(outcome);
 }
 
-describe("leadership in a real ZooKeeper", () => {
+describe("leader election with a real ZooKeeper", () => {
   let server: ZooKeeperServer;
   let url: ZooKeeperUrl;
-  /** Undone after each test, last first, whatever has failed. */
+  /** Run in reverse order after each test, even if it failed. */
   const cleanups: (() => unknown)[] = [];
   let count = 0;
 
@@ -93,13 +93,13 @@ describe("leadership in a real ZooKeeper", () => {
     return opened;
   }
 
-  /** Waits until so many candidates stand in ZooKeeper. */
+  /** Waits until `count` candidates are registered in ZooKeeper. */
   async function standing(count: number, admin: ZooKeeperSession): Promise<void> {
     const election = `${url.path}/election`;
     await until(async () => (await admin.children(election)).length === count, `${count} candidates`);
   }
 
-  /** Takes the candidate znode of the leader away, so that another one is elected while it believes to lead. */
+  /** Deletes the leader's candidate znode, so that a successor is elected without the leader noticing. */
   async function dethrone(): Promise<void> {
     const admin = await session();
     const election = `${url.path}/election`;
@@ -126,7 +126,7 @@ describe("leadership in a real ZooKeeper", () => {
     return { running, publications };
   }
 
-  it("elects one candidate at a time, in the order in which they came, with a higher epoch each", async () => {
+  it("elects one candidate at a time, in arrival order, with increasing epochs", async () => {
     const first = await lead("first");
     const admin = await session();
     const order: string[] = [];
@@ -149,7 +149,7 @@ describe("leadership in a real ZooKeeper", () => {
     expect(order[1]).to.equal(`third ${first.epoch + 2}`);
   });
 
-  it("keeps what was stored for the next leader, and tells making from changing and removing", async () => {
+  it("preserves stored data for the next leader and distinguishes creates, updates and deletes", async () => {
     const first = await lead("first");
     expect(first.stored).to.deep.equal({ network: undefined, records: [] });
     await first.commit([put("a", 1), put("b", 2), { do: "network", network: NETWORK }]);
@@ -159,7 +159,7 @@ describe("leadership in a real ZooKeeper", () => {
     expect(second.stored).to.deep.equal({ network: NETWORK, records: [record("a", 3), record("c", 2)] });
   });
 
-  it("stores more than one request can carry", async () => {
+  it("stores more data than fits in one request", async () => {
     const first = await lead("first");
     const changes = Array.from({ length: 4000 }, (_, index) =>
       put(`node-${String(index).padStart(5, "0")}`, index + 1),
@@ -169,7 +169,7 @@ describe("leadership in a real ZooKeeper", () => {
     expect((await lead("second")).stored.records).to.have.length(4000);
   });
 
-  it("shuts a leader out that doesn't know that another one has begun", async () => {
+  it("fences a leader that has not noticed its successor", async () => {
     const first = await lead("first");
     await first.commit([put("a", 1)]);
     await dethrone();
@@ -183,7 +183,7 @@ describe("leadership in a real ZooKeeper", () => {
     expect(third.stored.records.map(({ id }) => id)).to.deep.equal(["a", "b", "d"]);
   });
 
-  it("shuts the old leader out from the moment the new one begins, before that has stored anything", async () => {
+  it("fences the old leader as soon as the new one starts, before its first write", async () => {
     const first = await lead("first");
     await dethrone();
     const second = await lead("second");
@@ -192,13 +192,13 @@ describe("leadership in a real ZooKeeper", () => {
     expect((await lead("third")).stored.records).to.deep.equal([]);
   });
 
-  it("tells a leader whose session has expired", async () => {
+  it("notifies a leader when its session expires", async () => {
     const cable = await Cable.to(server.port);
     cleanups.push(() => cable.remove());
     const far = parseZooKeeperUrl(`zk://127.0.0.1:${cable.port}${url.path}`);
     const first = await lead("first", far, never, EXPIRING_SESSION_MS);
     const waiting = lead("second");
-    // The server took this one's candidacy before the way to it is cut.
+    // Make sure that the server has registered this candidate before cutting the connection.
     const admin = await session();
     await standing(2, admin);
     cable.cut();
@@ -209,7 +209,7 @@ describe("leadership in a real ZooKeeper", () => {
     expect(await codeOf(first.commit([put("x", 1)]))).to.equal("conflict");
   });
 
-  it("gives a candidacy up when told to, and leaves nothing behind", async () => {
+  it("withdraws a candidacy on request and leaves nothing behind", async () => {
     await lead("first");
     const controller = new AbortController();
     const outcome = codeOf(lead("second", url, controller.signal));
@@ -220,7 +220,7 @@ describe("leadership in a real ZooKeeper", () => {
     await standing(1, admin);
   });
 
-  it("leaves a store of a newer release alone", async () => {
+  it("does not modify a store written by a newer release", async () => {
     const admin = await session();
     await admin.makePath(`${url.path}/epoch`);
     await admin.set(`${url.path}/epoch`, Buffer.from(JSON.stringify({ format: 2 })));
@@ -228,7 +228,7 @@ describe("leadership in a real ZooKeeper", () => {
     expect((await admin.read(`${url.path}/epoch`))?.version).to.equal(1);
   });
 
-  it("keeps others out with user and password", async () => {
+  it("restricts access with a username and password", async () => {
     const secret = parseZooKeeperUrl(`zk://us:secret@127.0.0.1:${server.port}${url.path}`);
     const first = await lead("first", secret);
     await first.commit([put("a", 1)]);
@@ -237,13 +237,13 @@ describe("leadership in a real ZooKeeper", () => {
     expect(await codeOf(stranger.set(`${url.path}/epoch`, new Uint8Array()))).to.equal("permission");
   });
 
-  it("says so when no server answers", async () => {
+  it("reports that no server is reachable", async () => {
     const nowhere = parseZooKeeperUrl("zk://127.0.0.1:1/x");
     const store = zooKeeperStore({ url: nowhere, clock: systemClock, sessionMs: 500, name: "x" });
     expect(await codeOf(store.lead(never))).to.equal("unavailable");
   });
 
-  it("goes on with the same allocations after ZooKeeper was killed and started again", async () => {
+  it("keeps its allocations after ZooKeeper is killed and restarted", async () => {
     const nodes = new Map([fact("a", "10.0.0.1"), fact("b", "10.0.0.2")].map((node) => [node.id, node]));
     const { running, publications } = campaign("only", nodes);
     await until(() => running.leader()?.registry.records.size === 2, "two nodes");
@@ -260,7 +260,7 @@ describe("leadership in a real ZooKeeper", () => {
     expect(last.at(-1)?.epoch).to.equal(running.leader()?.epoch);
   });
 
-  it("lets go of leadership when ZooKeeper hangs, and leads again when it goes on", async () => {
+  it("gives up leadership while ZooKeeper hangs and regains it afterward", async () => {
     const nodes = new Map([["a", fact("a", "10.0.0.1")]]);
     const { running } = campaign("only", nodes);
     await until(() => running.leader()?.registry.records.size === 1, "one node");
@@ -275,7 +275,7 @@ describe("leadership in a real ZooKeeper", () => {
     expect(running.leader()?.registry.records.size).to.equal(1);
   });
 
-  it("gives no address twice when a leader is stopped in its tracks and wakes up deposed", async () => {
+  it("allocates no duplicate addresses if a suspended leader resumes after being replaced", async () => {
     const lines: { event: string; node?: string; epoch?: number; mac?: string }[] = [];
     const target = `zk://127.0.0.1:${server.port}${url.path}`;
     const child = Bun.spawn({
@@ -300,7 +300,7 @@ describe("leadership in a real ZooKeeper", () => {
     const nodes = new Map([["b", fact("b", "10.0.0.2")]]);
     const { running, publications } = campaign("other", nodes);
     child.kill("SIGSTOP");
-    // The child finds these on its input when it wakes, and takes itself for the leader still.
+    // When the child resumes, it reads these nodes while still acting as the leader.
     tell("c 10.0.0.3\nd 10.0.0.4\n");
     await until(() => running.leader()?.registry.records.size === 2, "the other leads");
     nodes.set("e", fact("e", "10.0.0.5"));

@@ -32,7 +32,7 @@ async function openPodman(plugins: string, conflist: string): Promise<Runtime> {
       return inspect(machine, container.name);
     },
     remove: async (container) => {
-      // Before release 4 `rm` can't be told not to wait.
+      // Before Podman 4, `rm` has no option to skip the stop timeout.
       await podman(machine, ["stop", "--time", "0", container.name]);
       await podman(machine, ["rm", "--force", container.name]);
     },

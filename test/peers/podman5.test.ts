@@ -9,7 +9,7 @@ import { describePeer, PLUGINS } from "../support/peer-needs.ts";
 import { configurePodman5 } from "../support/peer-podman.ts";
 import { type Container, NETWORK, PORTS, type Runtime, runtimeCases } from "../support/peer-runtime.ts";
 
-/** Where scripts/install-beside puts podman 5, and the reason why it couldn't. */
+/** The directory where scripts/install-beside installs Podman 5, or records why it failed. */
 const PODMAN = fileURLToPath(new URL("../../.cache/podman", import.meta.url));
 const IMAGE = "localhost/peer:1";
 
@@ -68,11 +68,11 @@ async function openPodman(): Promise<Runtime> {
   };
 }
 
-describePeer("podman 5 with our driver", NEEDS, () => {
+describePeer("podman 5 with the dcos-net driver", NEEDS, () => {
   runtimeCases({ restarts: true, lateDel: false }, openPodman);
 });
 
-describePeer("networks of podman 5", NEEDS, () => {
+describePeer("podman 5 networks", NEEDS, () => {
   let machine: Machine;
   const podman = (...words: string[]) => machine.must(["podman", ...words]);
 
@@ -84,7 +84,7 @@ describePeer("networks of podman 5", NEEDS, () => {
     await machine.stop();
   });
 
-  it("get addresses that nothing on the host uses, and a container joins several with its address on each", async () => {
+  it("get addresses that are unused on the host, and give a container one address per network", async () => {
     await podman("network", "create", "--driver", "dcos", "shop");
     await podman("network", "create", "--driver", "dcos", "--ipv6", "bank");
     const subnetsOf = async (name: string) => {
@@ -102,14 +102,14 @@ describePeer("networks of podman 5", NEEDS, () => {
     expect((await machine.must(["curl", "--silent", "http://127.0.0.1:8080/"])).trim()).to.equal("both");
   });
 
-  it("are put back by `podman network reload`", async () => {
+  it("are restored by `podman network reload`", async () => {
     await machine.must(["nft", "flush", "ruleset"]);
     await podman("network", "reload", "both");
     expect((await machine.must(["curl", "--silent", "http://127.0.0.1:8080/"])).trim()).to.equal("both");
     await podman("rm", "--force", "--time", "0", "both");
   });
 
-  it("are refused by name when something about them can't be had", async () => {
+  it("are rejected with an error that names the unsupported setting", async () => {
     const refusal = async (...words: string[]) => {
       const { code, stderr } = await machine.run(["podman", "network", "create", "--driver", "dcos", ...words]);
       expect(code).not.to.equal(0);
@@ -146,7 +146,7 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
     await machine.stop();
   });
 
-  it("gives its containers addresses and names that all hosts know", async () => {
+  it("gives its containers cluster-wide addresses and DNS names", async () => {
     await podman("network", "create", "--driver", "dcos", "dcos");
     const placing = ["--cgroup-parent", `/${machine.cgroup}`, "--network", "dcos", "--network-alias", "shop"];
     await podman("run", "--detach", "--name", "web", ...placing, IMAGE, ...nameServer("web"));
@@ -160,7 +160,7 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
     expect(resolving.trim().split("\n")).to.deep.equal([`search ${DOMAIN}`, "nameserver 198.51.100.1"]);
   });
 
-  it("forgets the names of those that are removed", async () => {
+  it("removes the DNS names of removed containers", async () => {
     await podman("rm", "--force", "--time", "0", "web");
     await eventually(
       SOON_MS,
@@ -169,7 +169,7 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
     );
   });
 
-  it("leaves no link where a container's name can't be written, or taken back", async () => {
+  it("leaks no link if a container's name cannot be registered or unregistered", async () => {
     const onHost = (script: string) =>
       machine.must(["dcos-net", "lab", "exec", "--node", "1", "--", "sh", "-ec", script]);
     const links = () => onHost("ip -o link show type veth | wc -l");

@@ -10,7 +10,7 @@ import { callPlugin, recordingPlugin } from "../support/cni-host.ts";
 import { describePeer, REFERENCE } from "../support/peer-needs.ts";
 import { HANG_MS } from "../support/wait.ts";
 
-/** What a runtime sees of a call; standard output that is no error document is parsed. */
+/** A call's result as a runtime sees it. Standard output is parsed unless it is an error document. */
 interface Seen {
   readonly exit: number;
   readonly code?: number;
@@ -19,16 +19,16 @@ interface Seen {
 }
 
 interface Case {
-  /** Variables that differ from {@link environment}; an empty one is as good as missing. */
+  /** Overrides for {@link environment}. An empty value counts as unset. */
   readonly env?: Readonly<Record<string, string>>;
   readonly stdin?: string;
-  /** Key of {@link DIFFERENCES}, for a case in which both sides are meant to differ. */
+  /** A key of {@link DIFFERENCES}, if the two implementations differ intentionally. */
   readonly differs?: string;
-  /** What ours must say where it differs. */
+  /** The expected dcos-net result, if it differs. */
   readonly ours?: Seen;
 }
 
-/** Every way in which the answers are meant to differ, and why. */
+/** All intended differences and their reasons. */
 const DIFFERENCES: Readonly<Record<string, string>> = {
   "own words": "the decoder's own sentences name Go types; ours name the place and the value, under the same code",
   "null is no object": "Go decodes null into an empty configuration and then misses its name; ours says what is wrong",
@@ -55,7 +55,7 @@ const long = (length: number) => "n".repeat(length);
 const named = (name: unknown, more: object = {}) => JSON.stringify({ name, ...more });
 const V1 = { cniVersion: "1.0.0" };
 
-/** Calls that no plugin should see: the protocol refuses them, or answers by itself. */
+/** Calls that the protocol layer rejects or answers before they reach a plugin. */
 const REFUSED: Readonly<Record<string, Case>> = {
   "no command": { env: { CNI_COMMAND: "" } },
   "ADD without the rest": {
@@ -213,7 +213,7 @@ const OLDEST = {
 const CHAINED = { ips: [{ version: "4", address: "10.1.0.5/16" }], dns: {} };
 const noNamespace = (path: string) => ({ exit: 1, code: 8, msg: `CNI_NETNS "${path}" is not a network namespace` });
 
-/** Calls that a loopback plugin carries out, in this order on one namespace. */
+/** Calls that the loopback plugin handles. They run in this order on one namespace. */
 const LOOPBACK: Readonly<Record<string, Case>> = {
   "CHECK before ADD": {
     env: { CNI_COMMAND: "CHECK" },
@@ -338,7 +338,7 @@ const LOOPBACK: Readonly<Record<string, Case>> = {
   },
 };
 
-describePeer("the protocol beside the reference plugins", { files: [join(REFERENCE, "loopback")] }, () => {
+describePeer("the CNI protocol compared with the reference plugins", { files: [join(REFERENCE, "loopback")] }, () => {
   const undo: (() => void)[] = [];
   let machine: Kernel;
   let host: Kernel;
@@ -393,12 +393,12 @@ describePeer("the protocol beside the reference plugins", { files: [join(REFEREN
       return;
     }
     expect(own).to.deep.equal(one.ours);
-    // The differences are those from Debian's release; later ones have come round on many.
+    // The differences apply to Debian's release. Later releases match dcos-net in many of these cases.
     if (process.env["REFERENCE_DIR"] === undefined) expect(reference).not.to.deep.equal(one.ours);
   }
 
   for (const program of ["bridge", "host-local", "portmap", "loopback"]) {
-    describe(`refuses what ${program} refuses:`, () => {
+    describe(`rejects the same calls as ${program}:`, () => {
       for (const [name, one] of Object.entries(REFUSED)) {
         it(one.differs === undefined ? name : `${name} (differs: ${one.differs})`, () => {
           const { plugin, reached } = recordingPlugin();
@@ -409,7 +409,7 @@ describePeer("the protocol beside the reference plugins", { files: [join(REFEREN
     });
   }
 
-  describe("carries out what loopback carries out:", () => {
+  describe("handles the same calls as loopback:", () => {
     for (const [name, one] of Object.entries(LOOPBACK)) {
       it(one.differs === undefined ? name : `${name} (differs: ${one.differs})`, () => {
         compare("loopback", loopback, one);
@@ -417,13 +417,13 @@ describePeer("the protocol beside the reference plugins", { files: [join(REFEREN
     }
   });
 
-  it("uses every difference that is declared", () => {
+  it("exercises every declared difference", () => {
     const used = [...Object.values(REFUSED), ...Object.values(LOOPBACK)].flatMap(({ differs = [] }) => differs);
     expect(new Set(used)).to.deep.equal(new Set(Object.keys(DIFFERENCES)));
   });
 });
 
-/** Paths of namespaces are different on both sides and are made equal. */
+/** Normalizes namespace paths, which differ between the two sides. */
 function seen(exit: number, stdout: string, netns: string): Seen {
   if (stdout === "") return { exit };
   const output: Record<string, unknown> = JSON.parse(stdout.replaceAll(netns, "NETNS"));

@@ -24,7 +24,7 @@ function finderFor(url: string): LeaderFinder {
   return zooKeeperLeader({ place: parseZooKeeperUrl(url), scheme: "http", clock: systemClock });
 }
 
-/** What a promise was rejected with. */
+/** Returns a promise's rejection reason. */
 async function rejection(promise: Promise<unknown>): Promise<string> {
   return promise.then(
     () => "not rejected",
@@ -74,12 +74,12 @@ describeWithZooKeeper("the leading master in a real ZooKeeper (skipped without D
     await candidate.leave();
   };
 
-  /** After a failure of the server: the sessions of all candidates run out. */
+  /** Lets all candidate sessions expire after a server failure. */
   const abandonAll = (): void => {
     for (const candidate of candidates.splice(0)) candidate.abandon();
   };
 
-  it("is the first candidate, and another one as soon as that has left", async () => {
+  it("is the first candidate, and changes as soon as that candidate leaves", async () => {
     const first = await join(FIRST);
     await join(SECOND);
     await join("http://10.0.0.3:5050", { label: "log_replicas" });
@@ -94,7 +94,7 @@ describeWithZooKeeper("the leading master in a real ZooKeeper (skipped without D
     expect(await find(finder)).to.equal(SECOND);
   });
 
-  it("is waited for when nobody has registered yet", async () => {
+  it("is awaited if no candidate has registered yet", async () => {
     const finder = open(url());
     const found = find(finder);
     await Bun.sleep(300);
@@ -102,20 +102,20 @@ describeWithZooKeeper("the leading master in a real ZooKeeper (skipped without D
     expect(await found).to.equal(FIRST);
   });
 
-  it("is reported as missing with the reason and the place, without the password", async () => {
+  it("is reported as missing with the reason and location, but without the password", async () => {
     await join(FIRST, { label: "info_" });
     const said = await rejection(find(open(url("user:secret@"))));
     expect(said).to.include(`${path} of ZooKeeper 127.0.0.1:${server.port}`).and.include("older than Mesos 0.24");
     expect(said).to.not.include("secret");
   });
 
-  it("is found with user and password where only they may read, and not without", async () => {
+  it("is found only with credentials if read access is restricted", async () => {
     await join(FIRST, { auth: "mesos:secret" });
     expect(await find(open(url("mesos:secret@")))).to.equal(FIRST);
     expect(await rejection(find(open(url())))).to.include("NO_AUTH");
   });
 
-  it("stays known while ZooKeeper is down, and is followed again when it is back", async () => {
+  it("is remembered while ZooKeeper is down and tracked again after it recovers", async () => {
     await join(FIRST);
     const finder = open(url());
     finder.watch(() => {});
@@ -130,7 +130,7 @@ describeWithZooKeeper("the leading master in a real ZooKeeper (skipped without D
     expect(await find(finder)).to.equal(SECOND);
   });
 
-  it("is followed again after ZooKeeper was frozen for longer than the session lives", async () => {
+  it("is tracked again after ZooKeeper freezes for longer than the session timeout", async () => {
     await join(FIRST);
     const finder = open(url());
     finder.watch(() => {});
@@ -144,7 +144,7 @@ describeWithZooKeeper("the leading master in a real ZooKeeper (skipped without D
     expect(await find(finder)).to.equal(SECOND);
   });
 
-  it("is followed by mesos-master through a failover, and no task flaps", async () => {
+  it("is tracked by mesos-master through a failover without task flapping", async () => {
     const first = new FakeMaster();
     first.state.addAgent({ id: "A", hostname: "10.0.0.9" });
     first.state.addFramework({ id: "F", name: "marathon" });
