@@ -1,7 +1,7 @@
 import type { ApiExtension } from "../api/routes.ts";
 import type { ApiState, FeatureState } from "../api/state.ts";
-import type { HolderSeen } from "../diagnosis/observations.ts";
-import type { Row } from "../diagnosis/row.ts";
+import type { BoundProcess } from "../diagnosis/observations.ts";
+import type { DiagnosisRule } from "../diagnosis/row.ts";
 import type { Host } from "../host/cleanup/host.ts";
 import type { ManagedResource } from "../host/cleanup/resource.ts";
 import type { Config } from "../host/config.ts";
@@ -84,7 +84,7 @@ export interface FeatureContext extends AgentEnvironment {
 
 /** A feature's diagnosis rules and their input. The keys of `Seen` must be unique across features. */
 export interface FeatureFindings<Seen extends object = object> {
-  readonly rows: readonly Row<Seen>[];
+  readonly rows: readonly DiagnosisRule<Seen>[];
   /** Runs up to twice per second, so it must read from memory only. */
   observe(state: ApiState, host: HostObservations): Seen;
 }
@@ -93,5 +93,5 @@ export interface FeatureFindings<Seen extends object = object> {
 export interface HostObservations {
   readonly hasDefaultRoute: boolean;
   /** Returns the process bound to `address:port`. The first call schedules the lookup and returns undefined. */
-  portHolder(endpoint: string): HolderSeen | undefined;
+  portHolder(endpoint: string): BoundProcess | undefined;
 }

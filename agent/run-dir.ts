@@ -2,7 +2,7 @@ import { NetError } from "../lib/error.ts";
 import type { FileLock, Files } from "../lib/files.ts";
 
 /** The NetError fields to report if an agent holds the lock. */
-export interface Purpose {
+export interface LockErrorContext {
   readonly tried: string;
   readonly remedy: string;
 }
@@ -11,7 +11,7 @@ export interface Purpose {
  * Creates the run directory if necessary and locks it for process `pid`. The lock ensures that only one process manages
  * the kernel state. Throws a NetError `conflict` that identifies the agent holding the lock.
  */
-export function holdRunDir(files: Files, runDir: string, pid: number, purpose: Purpose): FileLock {
+export function holdRunDir(files: Files, runDir: string, pid: number, purpose: LockErrorContext): FileLock {
   files.makeDirectory(runDir);
   const lock = lockRunDir(files, runDir, purpose);
   const pidFile = pidPath(runDir);
@@ -24,7 +24,7 @@ export function holdRunDir(files: Files, runDir: string, pid: number, purpose: P
   };
 }
 
-function lockRunDir(files: Files, runDir: string, purpose: Purpose): FileLock {
+function lockRunDir(files: Files, runDir: string, purpose: LockErrorContext): FileLock {
   try {
     return files.lock(`${runDir}/agent.lock`, 0);
   } catch (error) {

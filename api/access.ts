@@ -26,13 +26,13 @@ export interface Access {
 const FORWARDED = ["forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-real-ip"];
 
 /** Throws an HttpError 403 unless the client has write access. */
-export function checkChange({ headers }: Request, peer: Peer | undefined, access: Access, tried: string): void {
+export function authorizeWrite({ headers }: Request, peer: Peer | undefined, access: Access, tried: string): void {
   const refuse = (said: string, remedy: string): never => {
     throw new HttpError(403, "permission", { tried, said, remedy });
   };
   const host = headers.get("host") ?? "";
   // Prevent cross-site request forgery.
-  if (!isOwnPage(headers, host)) refuse("cross-origin requests cannot make changes", "run the command on the node");
+  if (!isSameOrigin(headers, host)) refuse("cross-origin requests cannot make changes", "run the command on the node");
   const proxied = FORWARDED.some((name) => headers.has(name)) || access.names.has(hostName(host));
   const remedy = "send the request directly from the node, or set api_remote_changes to yes";
   if (proxied && !access.remoteChanges) refuse("the request came through a proxy", remedy);
@@ -43,7 +43,7 @@ export function checkChange({ headers }: Request, peer: Peer | undefined, access
     refuse(`user ${owner} has read-only access`, "run as root, or add the user to api_users");
 }
 
-function isOwnPage(headers: Headers, host: string): boolean {
+function isSameOrigin(headers: Headers, host: string): boolean {
   const site = headers.get("sec-fetch-site") ?? "none";
   const origin = headers.get("origin");
   if (site !== "none" && site !== "same-origin") return false;

@@ -2,18 +2,18 @@ import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import { withTimeLimit } from "../lib/time-limit.ts";
-import { type Access, checkChange, type Owner, type Peer } from "./access.ts";
+import { type Access, authorizeWrite, type Owner, type Peer } from "./access.ts";
 import { readJson } from "./body.ts";
-import { Bucket } from "./bucket.ts";
+import { TokenBucket } from "./bucket.ts";
 import { ERROR_CAUSES } from "./error-cause.ts";
 import { checkHost } from "./host.ts";
-import { type ErrorAnswer, errorAnswer, HttpError, mistakeAnswer } from "./http-error.ts";
-import { type Answer, isFor, JSON_TYPE, nameIn, type Route, splitTarget } from "./route.ts";
-import type { Traffic } from "./traffic.ts";
+import { type ErrorResponse, HttpError, internalErrorResponse, toErrorResponse } from "./http-error.ts";
+import { JSON_TYPE, matchesPath, type Route, type RouteResponse, readPathParameter, splitTarget } from "./route.ts";
+import type { RequestCounter } from "./traffic.ts";
 
 export interface ApplicationOptions {
   readonly routes: readonly Route[];
-  readonly traffic: Traffic;
+  readonly traffic: RequestCounter;
   readonly access: Access;
   readonly clock: Clock;
   readonly log: Log;
@@ -26,11 +26,11 @@ export type Application = (request: Request, peer: Peer | undefined) => Promise<
 const BURST = 100;
 const PER_SECOND = 50;
 /** Maximum number of concurrent requests. */
-const MAX_AT_ONCE = 64;
+const MAX_CONCURRENT = 64;
 /** Timeout for receiving the request body. */
-const BODY_MS = 15_000;
+const BODY_TIMEOUT_MS = 15_000;
 /** Timeout for producing a response. Allows for slow writes to the store. */
-const ANSWER_MS = 30_000;
+const RESPONSE_TIMEOUT_MS = 30_000;
 
 /** Disables MIME sniffing, caching, framing and cross-origin reads. Closes each connection to avoid idle sockets. */
 const HEADERS: Readonly<Record<string, string>> = {
@@ -57,37 +57,38 @@ export function application({ routes, traffic, access, clock, log }: Application
   const admit = admission(clock);
   let running = 0;
 
-  async function answerTo(exchange: Exchange, peer: Peer | undefined): Promise<Answer> {
+  async function dispatch(exchange: Exchange, peer: Peer | undefined): Promise<RouteResponse> {
     const { request, query, tried } = exchange;
-    const noted = (asker: Peer): Owner => {
-      exchange.owner = access.ownerOf(asker);
+    const noted = (client: Peer): Owner => {
+      exchange.owner = access.ownerOf(client);
       return exchange.owner;
     };
     checkHost(request.headers.get("host") ?? undefined, access.names);
     admit(tried, running);
     const route = routeOf(routes, exchange);
     // Authorize before reading the body, while the client socket still exists.
-    if (route.method === "POST") checkChange(request, peer, { ...access, ownerOf: noted }, tried);
+    if (route.method === "POST") authorizeWrite(request, peer, { ...access, ownerOf: noted }, tried);
     const reading = route.method === "POST" ? readJson(request, tried) : undefined;
     const acceptsGzip = /\bgzip\b/.test(request.headers.get("accept-encoding") ?? "");
-    const body = await (reading && withTimeLimit(BODY_MS, reading, clock, () => Promise.reject(slowAsker(tried))));
+    const body = await (reading &&
+      withTimeLimit(BODY_TIMEOUT_MS, reading, clock, () => Promise.reject(bodyTimeoutError(tried))));
     return withTimeLimit(
-      ANSWER_MS,
-      Promise.resolve(route.answer({ name: nameIn(exchange.path, route), query, body, acceptsGzip })),
+      RESPONSE_TIMEOUT_MS,
+      Promise.resolve(route.answer({ name: readPathParameter(exchange.path, route), query, body, acceptsGzip })),
       clock,
-      () => Promise.reject(slowAnswer(tried)),
+      () => Promise.reject(responseTimeoutError(tried)),
     );
   }
 
   return async (request, peer) => {
     const exchange = exchangeOf(request);
     running += 1;
-    const answer = await answerTo(exchange, peer)
-      .catch((error: unknown) => refusalOf(error, exchange, log))
+    const answer = await dispatch(exchange, peer)
+      .catch((error: unknown) => handleError(error, exchange, log))
       .finally(() => {
         running -= 1;
       });
-    traffic.count(routes.find((route) => isFor(route, exchange.path))?.path ?? "none", answer.status);
+    traffic.count(routes.find((route) => matchesPath(route, exchange.path))?.path ?? "none", answer.status);
     // Log every write request and its outcome for auditing.
     if (request.method === "POST")
       log.info("asked for a change", {
@@ -112,7 +113,7 @@ function exchangeOf(request: Request): Exchange {
 
 /** Returns a function that enforces the rate and concurrency limits. */
 function admission(clock: Clock): (tried: string, running: number) => void {
-  const bucket = new Bucket(BURST, PER_SECOND, clock.monotonic());
+  const bucket = new TokenBucket(BURST, PER_SECOND, clock.monotonic());
   const busy = (tried: string, said: string, waitMs: number) => {
     const headers = { "Retry-After": String(Math.ceil(waitMs / 1000)) };
     return new HttpError(429, "busy", { tried, said, remedy: "reduce the request rate" }, headers);
@@ -120,12 +121,13 @@ function admission(clock: Clock): (tried: string, running: number) => void {
   return (tried, running) => {
     const waitMs = bucket.take(clock.monotonic());
     if (waitMs > 0) throw busy(tried, `the limit of ${PER_SECOND} requests per second was exceeded`, waitMs);
-    if (running > MAX_AT_ONCE) throw busy(tried, `the limit of ${MAX_AT_ONCE} concurrent requests was exceeded`, 1000);
+    if (running > MAX_CONCURRENT)
+      throw busy(tried, `the limit of ${MAX_CONCURRENT} concurrent requests was exceeded`, 1000);
   };
 }
 
 function routeOf(routes: readonly Route[], { request, path, tried }: Exchange): Route {
-  const here = routes.filter((route) => isFor(route, path));
+  const here = routes.filter((route) => matchesPath(route, path));
   if (here.length === 0) {
     throw new HttpError(404, "not-found", {
       tried,
@@ -141,25 +143,25 @@ function routeOf(routes: readonly Route[], { request, path, tried }: Exchange): 
   throw new HttpError(405, "unsupported", refused, { Allow: allow });
 }
 
-function slowAsker(tried: string): NetError {
-  const said = `the request body was not received within ${BODY_MS / 1000} s`;
+function bodyTimeoutError(tried: string): NetError {
+  const said = `the request body was not received within ${BODY_TIMEOUT_MS / 1000} s`;
   return new HttpError(408, "timeout", { tried, said, remedy: "check Content-Length and send the full body" });
 }
 
-function slowAnswer(tried: string): NetError {
-  const said = `the operation timed out after ${ANSWER_MS / 1000} s but may still complete`;
+function responseTimeoutError(tried: string): NetError {
+  const said = `the operation timed out after ${RESPONSE_TIMEOUT_MS / 1000} s but may still complete`;
   return new NetError("timeout", { tried, said, remedy: "check the result before retrying" });
 }
 
-function refusalOf(error: unknown, { tried }: Exchange, log: Log): ErrorAnswer {
-  const expected = errorAnswer(error);
+function handleError(error: unknown, { tried }: Exchange, log: Log): ErrorResponse {
+  const expected = toErrorResponse(error);
   if (expected !== undefined) return expected;
   const problem = error instanceof Error ? (error.stack ?? error.message) : String(error);
   log.error("request failed", { asked: tried, problem });
-  return mistakeAnswer(tried);
+  return internalErrorResponse(tried);
 }
 
-function responseOf({ status, body, contentType, headers }: Answer): Response {
+function responseOf({ status, body, contentType, headers }: RouteResponse): Response {
   const isPlain = typeof body === "string" || body instanceof Blob || body instanceof ReadableStream;
   const type = isPlain ? (contentType ?? "text/plain; charset=utf-8") : JSON_TYPE;
   return new Response(isPlain ? body : JSON.stringify(body), {

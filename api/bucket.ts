@@ -1,5 +1,5 @@
 /** A token bucket rate limiter. */
-export class Bucket {
+export class TokenBucket {
   readonly #burst: number;
   readonly #perSecond: number;
   #tokens: number;

@@ -8,7 +8,7 @@ export interface ApiAddress {
 }
 
 /** A parsed response, with the headers that identify the server. */
-interface Heard {
+interface ParsedResponse {
   readonly tried: string;
   readonly headers: IncomingHttpHeaders;
   readonly answer: unknown;
@@ -16,18 +16,18 @@ interface Heard {
 
 /** Longer than the server's own response timeout. */
 const LIMIT_MS = 60_000;
-const MAX_ANSWER = 64 * 1024 * 1024;
+const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 
 /**
  * Sends a request to the agent, using POST if `body` is given. Rethrows API errors as NetErrors. Throws `unavailable`
  * if the connection fails, or `unsupported` if the server is not an agent.
  * Uses node:http because Bun's `fetch` applies proxy environment variables even to loopback addresses.
  */
-export async function askApi(at: ApiAddress, path: string, body?: object): Promise<unknown> {
-  const { tried, headers, answer } = await askAnybody(at, path, body);
-  if (isFormerDaemon(headers)) throw formerDaemon(tried);
+export async function requestApi(at: ApiAddress, path: string, body?: object): Promise<unknown> {
+  const { tried, headers, answer } = await requestAnyDaemon(at, path, body);
+  if (isLegacyDaemon(headers)) throw legacyDaemonError(tried);
   // All agent releases send this header in every response.
-  if (headers["x-content-type-options"] !== "nosniff") throw foreign(tried, "unexpected response headers");
+  if (headers["x-content-type-options"] !== "nosniff") throw notAnAgentError(tried, "unexpected response headers");
   return answer;
 }
 
@@ -35,21 +35,21 @@ export async function askApi(at: ApiAddress, path: string, body?: object): Promi
  * Like `requestApi`, but also accepts the legacy DC/OS daemon, which shares the port and some paths but returns
  * different responses.
  */
-export async function askAnybody(at: ApiAddress, path: string, body?: object): Promise<Heard> {
+export async function requestAnyDaemon(at: ApiAddress, path: string, body?: object): Promise<ParsedResponse> {
   const where = `${at.address.includes(":") ? `[${at.address}]` : at.address}:${at.port}`;
   const tried = `query the agent at ${where}`;
   const { status, headers, text } = await exchange(at, path, body).catch((cause: unknown) => {
-    throw noAnswer(tried, cause);
+    throw connectionError(tried, cause);
   });
   // The legacy daemon lacks most routes, and its errors are not JSON.
-  if (status !== 200 && isFormerDaemon(headers)) throw formerDaemon(tried);
+  if (status !== 200 && isLegacyDaemon(headers)) throw legacyDaemonError(tried);
   const answer = parse(text, tried);
   if (status === 200) return { tried, headers, answer };
-  throw errorOf(answer) ?? foreign(tried, `status ${status}`);
+  throw errorOf(answer) ?? notAnAgentError(tried, `status ${status}`);
 }
 
 /** Fetches all pages of a list and concatenates their entries. Undefined filters are omitted. */
-export async function askPages<P extends { readonly next?: string }, T>(
+export async function requestAllPages<P extends { readonly next?: string }, T>(
   at: ApiAddress,
   path: string,
   filters: Readonly<Record<string, string | undefined>>,
@@ -59,7 +59,7 @@ export async function askPages<P extends { readonly next?: string }, T>(
   for (const [key, value] of Object.entries(filters)) if (value !== undefined) query.set(key, value);
   const entries: T[] = [];
   for (;;) {
-    const page = (await askApi(at, `${path}?${query}`)) as P;
+    const page = (await requestApi(at, `${path}?${query}`)) as P;
     entries.push(...entriesOf(page));
     if (page.next === undefined) return entries;
     query.set("after", page.next);
@@ -90,7 +90,7 @@ export function exchange(
     response.on("data", (part: Uint8Array) => {
       parts.push(part);
       size += part.length;
-      if (size > MAX_ANSWER) response.destroy(new Error(`the response exceeds ${MAX_ANSWER} bytes`));
+      if (size > MAX_RESPONSE_BYTES) response.destroy(new Error(`the response exceeds ${MAX_RESPONSE_BYTES} bytes`));
     });
     response.once("error", reject);
     response.once("end", () => {
@@ -107,7 +107,7 @@ function parse(text: string, tried: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    throw foreign(tried, "the response is not JSON");
+    throw notAnAgentError(tried, "the response is not JSON");
   }
 }
 
@@ -124,7 +124,7 @@ function errorOf(answer: unknown): NetError | undefined {
   });
 }
 
-function noAnswer(tried: string, cause: unknown): NetError {
+function connectionError(tried: string, cause: unknown): NetError {
   const isRefused = cause instanceof Error && "code" in cause && cause.code === "ECONNREFUSED";
   return new NetError("unavailable", {
     tried,
@@ -135,11 +135,11 @@ function noAnswer(tried: string, cause: unknown): NetError {
   });
 }
 
-function isFormerDaemon({ server }: IncomingHttpHeaders): boolean {
+function isLegacyDaemon({ server }: IncomingHttpHeaders): boolean {
   return server === "Cowboy";
 }
 
-function formerDaemon(tried: string): NetError {
+function legacyDaemonError(tried: string): NetError {
   return new NetError("unsupported", {
     tried,
     said: "the server is the legacy DC/OS dcos-net daemon",
@@ -147,7 +147,7 @@ function formerDaemon(tried: string): NetError {
   });
 }
 
-function foreign(tried: string, said: string): NetError {
+function notAnAgentError(tried: string, said: string): NetError {
   return new NetError("unsupported", {
     tried,
     said: `${said}; the server is not a dcos-net agent`,

@@ -1,6 +1,6 @@
 import type { Alias } from "../dns/answer.ts";
 import { rcodeText, TYPE, typeText } from "../dns/codes.ts";
-import type { Explained } from "../dns/forward/forwarder.ts";
+import type { ForwardExplanation } from "../dns/forward/forwarder.ts";
 import { type Name, parseName } from "../dns/name.ts";
 import type { Subject } from "../dns/naming.ts";
 import { dataText } from "../dns/record.ts";
@@ -113,7 +113,7 @@ export interface QueryBody {
   readonly zone?: string;
   readonly records: readonly TracedEntry[];
   /** For an external name, the upstream resolvers and their response. */
-  readonly forwarded?: Explained;
+  readonly forwarded?: ForwardExplanation;
   /** The extended DNS error text, if the response has one. */
   readonly reason?: string;
 }
@@ -137,7 +137,7 @@ export function queryBody(api: FactsState, state: DnsState, nameText: string, wa
 }
 
 /** Returns the status for a name outside the local zones. */
-function statusOutside(forwarded: Explained | undefined): string {
+function statusOutside(forwarded: ForwardExplanation | undefined): string {
   return forwarded === undefined ? "REFUSED" : "FORWARDED";
 }
 

@@ -1,8 +1,8 @@
 import { KINDS, type TableName } from "../facts/fact.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
-import { errorAnswer, HttpError, mistakeAnswer } from "./http-error.ts";
-import { type Answer, isFor, nameIn, type Route, splitTarget } from "./route.ts";
+import { HttpError, internalErrorResponse, toErrorResponse } from "./http-error.ts";
+import { matchesPath, type Route, type RouteResponse, readPathParameter, splitTarget } from "./route.ts";
 import type { ApiState } from "./state.ts";
 
 /** Limits on open streams and on watched paths per stream. */
@@ -17,15 +17,15 @@ const MAX_GAP_MS = 2000;
 /** Ratio of idle time to work after each refresh. Limits all streams together to 10% of one CPU. */
 const REST_PER_WORK = 9;
 /** Keepalive interval. Both proxies and this server close idle connections. */
-const SIGN_MS = 20_000;
+const KEEPALIVE_MS = 20_000;
 /** A client that reads nothing for this long is disconnected. */
-const LOST_MS = 120_000;
+const READ_TIMEOUT_MS = 120_000;
 
 /** The placeholder path for streams without a `watch` parameter. */
 const CHANGES = "";
 
 /** A watched path. Its response is computed once and shared by all subscribed streams. */
-interface Subject {
+interface WatchedPath {
   readonly path: string;
   /** The serialized status and body, without a timestamp. Undefined until the first refresh. */
   content: string | undefined;
@@ -41,7 +41,7 @@ interface Subject {
 
 /** An open stream. Events are not queued, so a slow client receives only the latest one. */
 interface Stream {
-  readonly subjects: readonly Subject[];
+  readonly subjects: readonly WatchedPath[];
   /** The last version sent for each watched path. */
   readonly sent: number[];
   /** Monotonic time of the client's last read. */
@@ -62,7 +62,7 @@ export class Events {
   readonly #state: EventsOptions["state"];
   readonly #clock: Clock;
   readonly #onIdle: () => void;
-  readonly #subjects = new Map<string, Subject>();
+  readonly #subjects = new Map<string, WatchedPath>();
   readonly #streams = new Set<Stream>();
   readonly #changes: ChangedKinds;
   #routes: readonly Route[] = [];
@@ -85,7 +85,7 @@ export class Events {
    * Opens a stream for up to four `watch` paths. Throws a NetError if a path is not watchable or too many streams are
    * open.
    */
-  answer(query: URLSearchParams, routes: readonly Route[]): Answer {
+  answer(query: URLSearchParams, routes: readonly Route[]): RouteResponse {
     const paths = readWatched(query, routes);
     if (this.#streams.size >= MAX_STREAMS) {
       const said = `the limit of ${MAX_STREAMS} open streams has been reached`;
@@ -122,29 +122,29 @@ export class Events {
       end: () => {},
     };
     this.#streams.add(stream);
-    this.#lookSoon(0);
+    this.#schedulePoll(0);
     return new ReadableStream(
       {
         start: (controller) => {
           stream.end = () => {
-            if (!this.#leave(stream)) return;
+            if (!this.#removeStream(stream)) return;
             controller.close();
             stream.wake?.();
           };
         },
         pull: async (controller) => {
-          const news = await this.#news(stream);
-          if (this.#streams.has(stream)) controller.enqueue(news);
+          const chunk = await this.#nextEvents(stream);
+          if (this.#streams.has(stream)) controller.enqueue(chunk);
         },
         cancel: () => {
-          this.#leave(stream);
+          this.#removeStream(stream);
         },
       },
       { highWaterMark: 0 },
     );
   }
 
-  #subjectOf(path: string): Subject {
+  #subjectOf(path: string): WatchedPath {
     const known = this.#subjects.get(path);
     const event = new Uint8Array();
     const subject = known ?? { path, content: undefined, event, version: 0, generation: -1, askedAt: 0, streams: 0 };
@@ -154,73 +154,74 @@ export class Events {
   }
 
   /** Returns false if the stream was already removed. */
-  #leave(stream: Stream): boolean {
+  #removeStream(stream: Stream): boolean {
     if (!this.#streams.delete(stream)) return false;
     for (const subject of stream.subjects) {
       subject.streams -= 1;
       if (subject.streams === 0) this.#subjects.delete(subject.path);
     }
-    if (this.#streams.size === 0) this.#rest();
+    if (this.#streams.size === 0) this.#releaseState();
     return true;
   }
 
   /** Releases cached state after the last stream closes. */
-  #rest(): void {
+  #releaseState(): void {
     this.#changes.forget();
     this.#onIdle();
   }
 
   /** Waits for unsent events and returns them. Returns a keepalive comment if none arrive in time. */
-  async #news(stream: Stream): Promise<Uint8Array> {
+  async #nextEvents(stream: Stream): Promise<Uint8Array> {
     stream.readAt = this.#clock.monotonic();
-    const unsent = unsentOf(stream);
+    const unsent = takeUnsent(stream);
     if (unsent.length > 0) return Buffer.concat(unsent);
     const { promise, resolve } = Promise.withResolvers<void>();
-    const cancel = this.#clock.schedule(SIGN_MS, resolve);
+    const cancel = this.#clock.schedule(KEEPALIVE_MS, resolve);
     stream.wake = resolve;
     await promise;
     stream.wake = undefined;
     cancel();
     stream.readAt = this.#clock.monotonic();
-    const news = unsentOf(stream);
-    return news.length > 0 ? Buffer.concat(news) : SIGN;
+    const chunk = takeUnsent(stream);
+    return chunk.length > 0 ? Buffer.concat(chunk) : KEEPALIVE;
   }
 
-  #lookSoon(delayMs: number): void {
+  #schedulePoll(delayMs: number): void {
     this.#timer?.();
-    this.#timer = this.#clock.schedule(delayMs, () => void this.#look());
+    this.#timer = this.#clock.schedule(delayMs, () => void this.#poll());
   }
 
   /** Refreshes the most overdue path, if any, and schedules the next poll while streams remain open. */
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     if (this.#isAnswering) return;
     this.#isAnswering = true;
     const start = this.#clock.monotonic();
     for (const stream of this.#streams) if (isLost(stream, start)) stream.end();
-    const subject = this.#mostDue(start);
-    if (subject !== undefined) await this.#renew(subject, start);
+    const subject = this.#findOverdue(start);
+    if (subject !== undefined) await this.#refresh(subject, start);
     this.#isAnswering = false;
     if (this.#streams.size === 0) return;
     const hasNew = this.#subjects.values().some(({ content }) => content === undefined);
     const restMs = (this.#clock.monotonic() - start) * REST_PER_WORK;
-    this.#lookSoon(hasNew ? 0 : Math.max(subject === undefined ? POLL_INTERVAL_MS : 1, restMs));
+    this.#schedulePoll(hasNew ? 0 : Math.max(subject === undefined ? POLL_INTERVAL_MS : 1, restMs));
   }
 
-  #mostDue(now: number): Subject | undefined {
+  #findOverdue(now: number): WatchedPath | undefined {
     const { generation } = this.#state.facts();
-    let most: Subject | undefined;
+    let oldest: WatchedPath | undefined;
     for (const subject of this.#subjects.values()) {
       if (subject.content === undefined) return subject;
       const gap = subject.generation === generation ? MAX_GAP_MS : MIN_GAP_MS;
-      if (now - subject.askedAt >= gap && subject.askedAt < (most?.askedAt ?? Number.POSITIVE_INFINITY)) most = subject;
+      if (now - subject.askedAt >= gap && subject.askedAt < (oldest?.askedAt ?? Number.POSITIVE_INFINITY))
+        oldest = subject;
     }
-    return most;
+    return oldest;
   }
 
-  async #renew(subject: Subject, now: number): Promise<void> {
+  async #refresh(subject: WatchedPath, now: number): Promise<void> {
     subject.askedAt = now;
     subject.generation = this.#state.facts().generation;
-    const content = subject.path === CHANGES ? this.#changes.content() : await answerTo(subject.path, this.#routes);
+    const content = subject.path === CHANGES ? this.#changes.content() : await callRoute(subject.path, this.#routes);
     if (content === subject.content) return;
     subject.content = content;
     subject.version += 1;
@@ -230,14 +231,14 @@ export class Events {
   }
 }
 
-const SIGN: Uint8Array = Buffer.from(": still here\n\n");
+const KEEPALIVE: Uint8Array = Buffer.from(": still here\n\n");
 
 function isLost({ wake, readAt }: Stream, now: number): boolean {
-  return wake === undefined && now - readAt > LOST_MS;
+  return wake === undefined && now - readAt > READ_TIMEOUT_MS;
 }
 
 /** Returns the stream's unsent events and marks them as sent. */
-function unsentOf({ subjects, sent }: Stream): Uint8Array[] {
+function takeUnsent({ subjects, sent }: Stream): Uint8Array[] {
   return subjects.flatMap(({ version, event }, index) => {
     if (version === sent[index]) return [];
     sent[index] = version;
@@ -246,16 +247,16 @@ function unsentOf({ subjects, sent }: Stream): Uint8Array[] {
 }
 
 /** Calls the route and returns its status and body as JSON members, without the enclosing braces. */
-async function answerTo(watched: string, routes: readonly Route[]): Promise<string> {
+async function callRoute(watched: string, routes: readonly Route[]): Promise<string> {
   const { path, query } = splitTarget(watched);
-  const route = routes.find((each) => each.method === "GET" && isFor(each, path));
+  const route = routes.find((each) => each.method === "GET" && matchesPath(each, path));
   try {
     if (route === undefined) throw new Error("the watched path has no route");
-    const { status, body } = await route.answer({ name: nameIn(path, route), query, body: undefined });
+    const { status, body } = await route.answer({ name: readPathParameter(path, route), query, body: undefined });
     const text = body instanceof Blob ? await body.text() : typeof body === "string" ? body : JSON.stringify(body);
     return `"status":${status},"body":${text}`;
   } catch (error) {
-    const { status, body } = errorAnswer(error) ?? mistakeAnswer(`GET ${path}`);
+    const { status, body } = toErrorResponse(error) ?? internalErrorResponse(`GET ${path}`);
     return `"status":${status},"body":${JSON.stringify(body)}`;
   }
 }
@@ -272,7 +273,7 @@ function readWatched(query: URLSearchParams, routes: readonly Route[]): readonly
   if (paths.length > MAX_WATCHED)
     throw new NetError("invalid", { tried, said: `a stream can watch at most ${MAX_WATCHED} paths` });
   for (const path of paths) {
-    const route = routes.find((each) => each.method === "GET" && isFor(each, splitTarget(path).path));
+    const route = routes.find((each) => each.method === "GET" && matchesPath(each, splitTarget(path).path));
     if (path.length <= MAX_WATCHED_PATH_LENGTH && route?.isWatchable === true) continue;
     const remedy = `use one of ${routes.flatMap((each) => (each.isWatchable ? each.path : [])).join(", ")}`;
     throw new NetError("invalid", { tried, said: `${JSON.stringify(path.slice(0, 100))} cannot be watched`, remedy });

@@ -1,6 +1,6 @@
 import { FACT_KINDS, type Fact, factName, KIND_BY_NAME, KINDS } from "../facts/fact.ts";
 import type { Snapshot } from "../facts/view.ts";
-import { once, pageOf, readPage } from "./page.ts";
+import { memoByObject, pageOf, readPage } from "./page.ts";
 import { readChoice, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
 
@@ -12,7 +12,7 @@ export interface FactPage {
 }
 
 /** Indexes facts by kind and view key. A fact's own key is not unique, because two owners may use the same one. */
-const byName = once((snapshot: Snapshot): ReadonlyMap<string, Fact> => {
+const byName = memoByObject((snapshot: Snapshot): ReadonlyMap<string, Fact> => {
   const facts = new Map<string, Fact>();
   for (const { kind, table } of KINDS) {
     for (const [key, entry] of snapshot[table])
@@ -20,7 +20,7 @@ const byName = once((snapshot: Snapshot): ReadonlyMap<string, Fact> => {
   }
   return new Map([...facts].sort(([a], [b]) => (a < b ? -1 : 1)));
 });
-const namesOf = once((facts: ReadonlyMap<string, Fact>): readonly string[] => [...facts.keys()]);
+const namesOf = memoByObject((facts: ReadonlyMap<string, Fact>): readonly string[] => [...facts.keys()]);
 
 /** Returns a page of facts, sorted by kind and key. Supports the filters `kind` and `owner` (a node ID). */
 export function factPage(state: ApiState, query: URLSearchParams): FactPage {
@@ -34,10 +34,15 @@ export function factPage(state: ApiState, query: URLSearchParams): FactPage {
     return matches ? fact : undefined;
   };
   const { entries, total, next } = pageOf(namesOf(facts), find, readPage(limit, after));
-  return { generation: snapshot.generation, total, facts: entries.map(shown), ...(next !== undefined && { next }) };
+  return {
+    generation: snapshot.generation,
+    total,
+    facts: entries.map(redactFact),
+    ...(next !== undefined && { next }),
+  };
 }
 
-function shown(fact: Fact): Fact {
+function redactFact(fact: Fact): Fact {
   const { redact } = KIND_BY_NAME[fact.kind];
   return redact === undefined ? fact : ({ ...fact, body: redact(fact.body) } as Fact);
 }

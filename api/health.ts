@@ -1,4 +1,4 @@
-import { findingText } from "../diagnosis/finding.ts";
+import { formatFinding } from "../diagnosis/finding.ts";
 import type { ApiState } from "./state.ts";
 
 /** The response of `GET /health`. The status is 200 if `healthy` is true, otherwise 503. */
@@ -12,7 +12,7 @@ export interface HealthBody {
 
 export function healthBody({ findings }: Pick<ApiState, "findings">): HealthBody {
   const all = findings();
-  const problems = all.filter(({ severity }) => severity === "failing").map(findingText);
-  const warnings = all.filter(({ severity }) => severity !== "failing").map(findingText);
+  const problems = all.filter(({ severity }) => severity === "failing").map(formatFinding);
+  const warnings = all.filter(({ severity }) => severity !== "failing").map(formatFinding);
   return { healthy: problems.length === 0, problems, warnings };
 }

@@ -27,7 +27,7 @@ interface Minute {
 export class History {
   readonly #now: () => number;
   readonly #minutes: Minute[] = [];
-  #newsAt: number | undefined;
+  #updatedAt: number | undefined;
   #findings: ReadonlyMap<string, Finding> = new Map();
 
   /** `now` returns Unix time in milliseconds. */
@@ -36,34 +36,34 @@ export class History {
   }
 
   /** The time of the last cluster update, or undefined if none has arrived. */
-  get newsAt(): number | undefined {
-    return this.#newsAt;
+  get updatedAt(): number | undefined {
+    return this.#updatedAt;
   }
 
   /** Records the delta that produced `snapshot`. */
-  note(delta: ViewDelta, snapshot: Snapshot): void {
-    this.#newsAt = this.#now();
+  recordDelta(delta: ViewDelta, snapshot: Snapshot): void {
+    this.#updatedAt = this.#now();
     const { nodes, statuses, drains } = delta;
-    for (const { value } of nodes.added) this.#keep("notable", "ok", () => nodeChange(value.fact, "joined"));
-    for (const { value } of nodes.removed) this.#keep("notable", "ok", () => nodeChange(value.fact, "forgotten"));
+    for (const { value } of nodes.added) this.#record("notable", "ok", () => nodeChange(value.fact, "joined"));
+    for (const { value } of nodes.removed) this.#record("notable", "ok", () => nodeChange(value.fact, "forgotten"));
     for (const { before, after } of nodes.changed)
-      for (const [text, condition] of nodeNews(before, after))
-        this.#keep("notable", condition, () => nodeChange(after.fact, text));
+      for (const [text, condition] of describeNodeChanges(before, after))
+        this.#record("notable", condition, () => nodeChange(after.fact, text));
     for (const { after } of [...statuses.changed, ...statuses.added.map(({ value }) => ({ after: value }))])
-      if (after.body.state === "failed") this.#keep("notable", "failing", () => failureChange(after, snapshot));
-    for (const { value } of drains.added) this.#keep("notable", "ok", () => drainChange(value, "drained", snapshot));
+      if (after.body.state === "failed") this.#record("notable", "failing", () => failureChange(after, snapshot));
+    for (const { value } of drains.added) this.#record("notable", "ok", () => drainChange(value, "drained", snapshot));
     for (const { value } of drains.removed)
-      this.#keep("notable", "ok", () => drainChange(value, "no longer drained", snapshot));
-    this.#noteTasks(delta, snapshot);
+      this.#record("notable", "ok", () => drainChange(value, "no longer drained", snapshot));
+    this.#recordTasks(delta, snapshot);
   }
 
   /** Records an event that does not come from a fact. */
   add({ condition, ...change }: Change): void {
-    this.#keep("notable", condition, () => change);
+    this.#record("notable", condition, () => change);
   }
 
   /** Records the findings that appeared or were resolved since the previous call. */
-  noteFindings(findings: readonly Finding[]): void {
+  recordFindings(findings: readonly Finding[]): void {
     const now = new Map(findings.map((finding) => [`${finding.kind} ${finding.object}`, finding]));
     for (const [key, { object, cause, severity }] of now)
       if (!this.#findings.has(key))
@@ -75,7 +75,7 @@ export class History {
 
   /** Returns up to `limit` matching entries, newest first, through the end of the minute that contains `until`. */
   view(until: number | undefined, limit: number, matches: (entry: HistoryEntry) => boolean): HistoryView {
-    this.#forget();
+    this.#prune();
     const minutes = this.#minutes.map(({ at, changes, bad }): HistoryMinute => ({ at, changes, bad }));
     const shown = this.#minutes.filter(({ at }) => until === undefined || at <= until);
     const found = shown.flatMap(({ entries }) => entries).filter(matches);
@@ -83,28 +83,28 @@ export class History {
     return { minutes, entries: found.reverse().slice(0, limit), total: found.length, omitted };
   }
 
-  #noteTasks({ tasks, lostTasks }: ViewDelta, snapshot: Snapshot): void {
+  #recordTasks({ tasks, lostTasks }: ViewDelta, snapshot: Snapshot): void {
     const lost = new Set(lostTasks.added.map(({ key }) => key));
     const found = new Set(lostTasks.removed.map(({ key }) => key));
     for (const { key, value } of tasks.added)
-      this.#keep("routine", "ok", () => taskChange(value, found.has(key) ? "reachable again" : "started", snapshot));
+      this.#record("routine", "ok", () => taskChange(value, found.has(key) ? "reachable again" : "started", snapshot));
     for (const { key, value } of tasks.removed) {
-      if (lost.has(key)) this.#keep("routine", "unknown", () => taskChange(value, "unreachable", snapshot));
-      else this.#keep("routine", "ok", () => taskChange(value, "ended", snapshot));
+      if (lost.has(key)) this.#record("routine", "unknown", () => taskChange(value, "unreachable", snapshot));
+      else this.#record("routine", "ok", () => taskChange(value, "ended", snapshot));
     }
     for (const { before, after } of tasks.changed) {
       const [was, is] = [before.body, after.body];
       if (is.health !== was.health && is.health === "unhealthy")
-        this.#keep("notable", "failing", () => taskChange(after, "unhealthy", snapshot));
+        this.#record("notable", "failing", () => taskChange(after, "unhealthy", snapshot));
       else if (is.health !== was.health && was.health === "unhealthy")
-        this.#keep("notable", "ok", () => taskChange(after, "healthy again", snapshot));
+        this.#record("notable", "ok", () => taskChange(after, "healthy again", snapshot));
       else if (is.state !== was.state)
-        this.#keep("routine", "ok", () => taskChange(after, STATE_TEXT[is.state], snapshot));
+        this.#record("routine", "ok", () => taskChange(after, STATE_TEXT[is.state], snapshot));
     }
   }
 
   /** Counts a change and stores it if the minute's quota allows. Calls `change` only for stored entries. */
-  #keep(kind: "routine" | "notable", condition: Condition, change: () => Omit<Change, "condition">): void {
+  #record(kind: "routine" | "notable", condition: Condition, change: () => Omit<Change, "condition">): void {
     const minute = this.#minute();
     minute.changes += 1;
     if (condition !== "ok") minute.bad += 1;
@@ -120,11 +120,11 @@ export class History {
     if (last !== undefined && last.at >= at) return last;
     const minute: Minute = { at, changes: 0, bad: 0, routine: 0, notable: 0, entries: [] };
     this.#minutes.push(minute);
-    this.#forget();
+    this.#prune();
     return minute;
   }
 
-  #forget(): void {
+  #prune(): void {
     const oldest = this.#now() - (MINUTES + 1) * MINUTE_MS;
     while ((this.#minutes[0]?.at ?? oldest) < oldest || this.#minutes.length > MINUTES + 1) this.#minutes.shift();
   }
@@ -133,7 +133,7 @@ export class History {
 const STATE_TEXT = { preparing: "starting", running: "running", killing: "stopping", terminal: "ended" } as const;
 
 /** Describes the notable changes to a node's fact and liveness. */
-function* nodeNews(before: NodeView, after: NodeView): Generator<readonly [string, Condition]> {
+function* describeNodeChanges(before: NodeView, after: NodeView): Generator<readonly [string, Condition]> {
   if (before.liveness !== after.liveness) {
     if (after.liveness === "alive") yield ["reachable again", "ok"];
     else yield ["unreachable", "failing"];

@@ -24,7 +24,7 @@ export interface ErrorBody {
   };
 }
 
-export interface ErrorAnswer {
+export interface ErrorResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: ErrorBody;
@@ -48,7 +48,7 @@ const STATUS: Readonly<Record<ErrorCode, number>> = {
 };
 
 /** Converts a NetError to a response. Returns undefined for unexpected errors, whose details must not reach clients. */
-export function errorAnswer(error: unknown): ErrorAnswer | undefined {
+export function toErrorResponse(error: unknown): ErrorResponse | undefined {
   if (!(error instanceof NetError)) return undefined;
   const { code, tried, said, remedy } = error;
   const shown = {
@@ -62,7 +62,7 @@ export function errorAnswer(error: unknown): ErrorAnswer | undefined {
 }
 
 /** Returns the generic response for an unexpected error. */
-export function mistakeAnswer(tried: string): ErrorAnswer {
+export function internalErrorResponse(tried: string): ErrorResponse {
   const said = "internal error";
   const remedy = "check the agent log and report the bug";
   return { status: 500, headers: {}, body: { error: { code: "internal", tried, said, remedy } } };

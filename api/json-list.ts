@@ -1,4 +1,4 @@
-import { inTurns } from "../lib/turns.ts";
+import { forEachSliced } from "../lib/turns.ts";
 
 /** Number of characters to buffer before encoding a chunk. */
 const PIECE_CHARACTERS = 1 << 16;
@@ -21,7 +21,7 @@ export async function jsonList(entries: Iterable<object>): Promise<JsonList> {
     pieces.push(piece);
     text = "";
   };
-  await inTurns(entries, (entry) => {
+  await forEachSliced(entries, (entry) => {
     text += `${isFirst ? "" : ","}${JSON.stringify(entry)}`;
     isFirst = false;
     if (text.length > PIECE_CHARACTERS) flush();

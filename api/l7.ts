@@ -27,14 +27,14 @@ export function poolEntries({ l7, now }: ApiState): PoolEntry[] {
       name: report.name,
       ...(failure !== undefined && { failure }),
       ...(newestAt !== undefined && { newestEvent: Math.max(0, Math.round((now() - newestAt) / 1000)) }),
-      counters: balancer?.metrics ?? NOTHING,
+      counters: balancer?.metrics ?? ZERO_METRICS,
       backends: backendEntries(report),
       problems: [...report.problems()],
     };
   });
 }
 
-const NOTHING: BalancerMetrics = {
+const ZERO_METRICS: BalancerMetrics = {
   changes: 0,
   routeChanges: 0,
   reloads: 0,
@@ -44,13 +44,14 @@ const NOTHING: BalancerMetrics = {
   longestDelayMs: 0,
 };
 
-const NOWHERE = { isTls: false, host: "", port: 80, path: "/" };
+const EMPTY_REQUEST = { isTls: false, host: "", port: 80, path: "/" };
 
 /** Handles `GET /v1/l7/trace`, which traces `url` through the local load balancers. */
 export function l7TraceBody({ l7 }: ApiState, query: URLSearchParams): L7Trace {
   const { url: text = "" } = readQuery(query, ["url"]);
   const state = l7();
-  if (state === undefined) return traceUrl(NOWHERE, { pools: [], certificates: new Map(), suggest: () => undefined });
+  if (state === undefined)
+    return traceUrl(EMPTY_REQUEST, { pools: [], certificates: new Map(), suggest: () => undefined });
   const url = URL.parse(/^https?:\/\//.test(text) ? text : `http://${text}`);
   if (url === null || url.hostname === "") {
     throw new NetError("invalid", {

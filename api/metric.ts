@@ -1,6 +1,6 @@
 import type { Histogram } from "../lib/histogram.ts";
 import type { ApiState } from "./state.ts";
-import type { Traffic } from "./traffic.ts";
+import type { RequestCounter } from "./traffic.ts";
 
 /** One measurement of a metric, with a value for each of its labels. */
 export interface Sample {
@@ -12,7 +12,7 @@ export interface Sample {
 
 export interface MetricSources {
   readonly state: ApiState;
-  readonly traffic: Traffic;
+  readonly traffic: RequestCounter;
   readonly loopDelays: Histogram;
 }
 

@@ -1,4 +1,4 @@
-import { inTurns } from "../lib/turns.ts";
+import { forEachSliced } from "../lib/turns.ts";
 import type { Metric, MetricSources, Sample } from "./metric.ts";
 
 /** The content type of the Prometheus text format. */
@@ -14,7 +14,7 @@ export function metricsPage(metrics: readonly Metric[], sources: MetricSources):
   return {
     async render() {
       const sections: string[] = [];
-      await inTurns(metrics, (metric) => sections.push(section(metric, sources)));
+      await forEachSliced(metrics, (metric) => sections.push(section(metric, sources)));
       return sections.join("\n");
     },
   };

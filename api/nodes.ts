@@ -1,4 +1,4 @@
-import type { PathSeen } from "../diagnosis/observations.ts";
+import type { PathObservation } from "../diagnosis/observations.ts";
 import { lossOf } from "../diagnosis/paths/loss.ts";
 import type { AssignmentFact, NodeFact } from "../facts/fact.ts";
 import type { Snapshot } from "../facts/view.ts";
@@ -57,10 +57,10 @@ export function nodeEntries(state: ApiState): NodeEntry[] {
       const fact = nodes.get(id)?.fact;
       const record = records?.get(id);
       return {
-        ...ownWords(fact, members.get(id)?.address ?? (record && formatIp(record.address))),
+        ...factFields(fact, members.get(id)?.address ?? (record && formatIp(record.address))),
         id,
-        ...standing(members.get(id), state.now()),
-        ...part(assignments.get(id)),
+        ...statusFields(members.get(id), state.now()),
+        ...assignmentFields(assignments.get(id)),
         ...paths.get(id),
         ...(id === state.self.id && { self: true }),
         ...(id === leader && { leader: true }),
@@ -102,7 +102,7 @@ function highestClaim({ nodes }: Snapshot): NodeFact | undefined {
 }
 
 /** Returns the fields from the node's fact. Without a fact, uses the address `known`, which may include a port. */
-function ownWords(fact: NodeFact | undefined, known: string | undefined) {
+function factFields(fact: NodeFact | undefined, known: string | undefined) {
   if (fact === undefined) {
     const addresses = known === undefined ? [] : [hostOf(known)];
     return { private_ip: addresses[0] ?? "", public_ips: [], hostname: "", addresses };
@@ -112,18 +112,18 @@ function ownWords(fact: NodeFact | undefined, known: string | undefined) {
   return { private_ip: addresses[0] ?? "", public_ips: [], hostname: name, updated, role, addresses, versions };
 }
 
-function standing(member: MemberState | undefined, now: number) {
+function statusFields(member: MemberState | undefined, now: number) {
   if (member === undefined) return { status: "unknown" } as const;
   const { status, since } = member;
   return { status, since: new Date(since).toISOString(), age: Math.max(0, Math.round((now - since) / 1000)) };
 }
 
-function pathEntry(path: PathSeen): NonNullable<NodeEntry["path"]> {
+function pathEntry(path: PathObservation): NonNullable<NodeEntry["path"]> {
   const { delayMs } = path;
   return { ...(delayMs !== undefined && { delayMs: Math.round(delayMs * 1000) / 1000 }), loss: lossOf(path) };
 }
 
-function part(assignment: AssignmentFact | undefined) {
+function assignmentFields(assignment: AssignmentFact | undefined) {
   if (assignment === undefined) return {};
   const { vtep, overlays, refusal: whole } = assignment.body;
   const subnets: Record<string, readonly string[]> = {};

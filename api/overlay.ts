@@ -77,11 +77,11 @@ export async function forgetNodes(state: ApiState, body: unknown): Promise<{ rea
   const unknown = ids.filter((id) => !isKnown(state, registry, id));
   if (unknown.length > 0) {
     const remedy = "use GET /v1/nodes to list the IDs; no nodes were removed";
-    throw new NetError("not-found", { tried, said: `unknown node ID ${some(unknown)}`, remedy });
+    throw new NetError("not-found", { tried, said: `unknown node ID ${formatNames(unknown)}`, remedy });
   }
   const alive = ids.filter((id) => mayBeAlive(state, id));
   if (alive.length > 0) {
-    const said = `${some(alive)} may be alive and still using the allocated addresses`;
+    const said = `${formatNames(alive)} may be alive and still using the allocated addresses`;
     const remedy = "stop the node's agent and wait until the node is unreachable; no nodes were removed";
     throw new NetError("busy", { tried, said, remedy });
   }
@@ -102,7 +102,7 @@ function masterOf(state: ApiState, tried: string): MasterState {
   throw new NetError("not-found", {
     tried,
     said: "this node is not a master",
-    remedy: names.length === 0 ? "retry on a master (none discovered yet)" : `retry on a master: ${some(names)}`,
+    remedy: names.length === 0 ? "retry on a master (none discovered yet)" : `retry on a master: ${formatNames(names)}`,
   });
 }
 
@@ -123,10 +123,10 @@ function leadingRegistry(state: ApiState, tried: string): Registry {
 /** Names the leader instead of redirecting, because the leader's API listens on its own loopback address. */
 function notLeading(state: ApiState, tried: string, problem: string | undefined): NetError {
   const leader = leaderOf(state);
-  const nobody = problem === undefined ? "the overlay has no leader" : `this master cannot lead: ${problem}`;
+  const noLeader = problem === undefined ? "the overlay has no leader" : `this master cannot lead: ${problem}`;
   return new NetError("unavailable", {
     tried,
-    said: leader === undefined ? nobody : `the overlay leader is ${leader.name}, not this master`,
+    said: leader === undefined ? noLeader : `the overlay leader is ${leader.name}, not this master`,
     remedy: leader === undefined ? "retry after a leader is elected" : `retry on ${leader.name} (${leader.address})`,
   });
 }
@@ -137,7 +137,7 @@ function isKnown(state: ApiState, registry: Registry, id: string): boolean {
   return false;
 }
 
-function some(names: readonly string[]): string {
+function formatNames(names: readonly string[]): string {
   const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : "";
   return `${names.slice(0, NAMES_SHOWN).join(", ")}${more}`;
 }

@@ -57,7 +57,7 @@ export function pageOf<T>(
 }
 
 /** Memoizes a function of an immutable object. */
-export function once<K extends object, V>(compute: (of: K) => V): (of: K) => V {
+export function memoByObject<K extends object, V>(compute: (of: K) => V): (of: K) => V {
   const known = new WeakMap<K, V>();
   return (of) => {
     const before = known.get(of);

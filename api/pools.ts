@@ -1,6 +1,6 @@
 import * as v from "valibot";
 import type { PoolFact } from "../facts/fact.ts";
-import { type DocumentDifference, differenceOf } from "../l7lb/edge-lb/difference.ts";
+import { type DocumentDifference, diffDocuments } from "../l7lb/edge-lb/difference.ts";
 import { MAX_DOCUMENT, type PoolDocument, poolName, readDocument } from "../l7lb/edge-lb/document.ts";
 import { NetError } from "../lib/error.ts";
 import { jsonObject, strictObject } from "../lib/schema.ts";
@@ -58,8 +58,8 @@ export async function writePool(state: Pick<ApiState, "pools" | "writePool">, bo
   if (action !== "create" && old === undefined) {
     throw new NetError("not-found", { tried, said: "the pool does not exist", remedy: REMEDY });
   }
-  const difference = within(tried, () => differenceOf(old, document));
-  const text = request.action === "delete" ? undefined : textOf(request.pool);
+  const difference = wrapShapeErrors(tried, () => diffDocuments(old, document));
+  const text = request.action === "delete" ? undefined : serializePool(request.pool);
   if (!dryRun) state.writePool(name, text);
   const did = dryRun ? "nothing" : ({ create: "created", update: "updated", delete: "deleted" } as const)[action];
   return { name, did, ...difference };
@@ -70,20 +70,21 @@ function documentOf({ body: { document } }: PoolFact): PoolDocument | undefined 
 }
 
 function targetOf(request: v.InferOutput<typeof poolRequest>): { name: string; document?: PoolDocument } {
-  if (request.action === "delete") return { name: within("delete a pool", () => poolName(request.name, "name")) };
-  const document = within("read the pool definition", () => readDocument(request.pool));
+  if (request.action === "delete")
+    return { name: wrapShapeErrors("delete a pool", () => poolName(request.name, "name")) };
+  const document = wrapShapeErrors("read the pool definition", () => readDocument(request.pool));
   return { name: document.name, document };
 }
 
 /** Omits `environmentVariables`: Edge-LB users keep private keys there, and any process on any node can read pools. */
-function textOf(pool: unknown): string {
+function serializePool(pool: unknown): string {
   const text = JSON.stringify(pool, (key, value) => (key === "environmentVariables" ? undefined : value));
   if (text.length <= MAX_DOCUMENT) return text;
   const said = `the definition has ${text.length} characters, but the limit is ${MAX_DOCUMENT}`;
   throw new NetError("invalid", { tried: "store the pool definition", said, remedy: "split it into two pools" });
 }
 
-function within<T>(tried: string, action: () => T): T {
+function wrapShapeErrors<T>(tried: string, action: () => T): T {
   try {
     return action();
   } catch (error) {

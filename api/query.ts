@@ -14,9 +14,9 @@ export function readQuery<Key extends string>(
   const values: Partial<Record<Key, string>> = {};
   for (const [name, value] of query) {
     const key = known.find((each) => each === name);
-    if (key === undefined) throw wrong(name, "is unknown", knownText(known));
-    if (values[key] !== undefined) throw wrong(name, "is repeated");
-    if (value.length > MAX_VALUE) throw wrong(name, `exceeds ${MAX_VALUE} characters`);
+    if (key === undefined) throw parameterError(name, "is unknown", knownText(known));
+    if (values[key] !== undefined) throw parameterError(name, "is repeated");
+    if (value.length > MAX_VALUE) throw parameterError(name, `exceeds ${MAX_VALUE} characters`);
     values[key] = value;
   }
   return values;
@@ -31,7 +31,7 @@ export function readNumber(
   if (value === undefined) return fallback;
   const number = Number(value);
   if (/^\d{1,10}$/.test(value) && number >= least && number <= most) return number;
-  throw wrong(name, `must be an integer from ${least} to ${most}`);
+  throw parameterError(name, `must be an integer from ${least} to ${most}`);
 }
 
 /** Validates an optional parameter against `choices`. */
@@ -42,7 +42,7 @@ export function readChoice<Choice extends string>(
 ): Choice | undefined {
   if (value === undefined) return undefined;
   const choice = choices.find((each) => each === value);
-  if (choice === undefined) throw wrong(name, `must be one of ${choices.join(", ")}`);
+  if (choice === undefined) throw parameterError(name, `must be one of ${choices.join(", ")}`);
   return choice;
 }
 
@@ -50,7 +50,7 @@ function knownText(known: readonly string[]): string {
   return known.length === 0 ? "call this route without parameters" : `use one of ${known.join(", ")}`;
 }
 
-function wrong(name: string, said: string, remedy?: string): NetError {
+function parameterError(name: string, said: string, remedy?: string): NetError {
   return new NetError("invalid", {
     tried: `read the query parameter ${JSON.stringify(name.slice(0, 60))}`,
     said: `the parameter ${said}`,

@@ -1,7 +1,7 @@
 import type { DnsRecord, RecordData } from "../dns/record.ts";
 
 /** The chunk size, which bounds the stream's memory use. */
-const PIECE_BYTES = 32_768;
+const CHUNK_BYTES = 32_768;
 /**
  * Maximum size of a serialized record: two 255-byte names at up to five characters per byte (`\\255`), plus the JSON
  * syntax.
@@ -14,25 +14,25 @@ const MAX_RECORD = 3200;
  */
 export function recordStream(records: Iterator<DnsRecord>): ReadableStream<Uint8Array> {
   // Reuse one buffer. With a million records, garbage would otherwise take up much of the process's memory.
-  const piece = new Piece();
+  const writer = new ChunkWriter();
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
     await Bun.sleep(0);
-    const isEnd = piece.fill(records);
-    controller.enqueue(piece.take());
+    const isEnd = writer.fill(records);
+    controller.enqueue(writer.take());
     if (isEnd) controller.close();
   };
   return new ReadableStream({ pull }, { highWaterMark: 0 });
 }
 
 /** Serializes records directly into a buffer, without intermediate strings. */
-class Piece {
-  readonly #bytes = Buffer.alloc(PIECE_BYTES);
+class ChunkWriter {
+  readonly #bytes = Buffer.alloc(CHUNK_BYTES);
   #length = 0;
   #isFirst = true;
 
   /** Writes as many records as fit. Returns true after writing the end of the array. */
   fill(records: Iterator<DnsRecord>): boolean {
-    while (this.#length < PIECE_BYTES - MAX_RECORD) {
+    while (this.#length < CHUNK_BYTES - MAX_RECORD) {
       const next = records.next();
       if (next.done === true) {
         this.#write(this.#isFirst ? "[]\n" : "]\n");

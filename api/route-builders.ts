@@ -1,5 +1,5 @@
 import { readQuery } from "./query.ts";
-import type { Answer, Route } from "./route.ts";
+import type { Route, RouteResponse } from "./route.ts";
 
 export function get(path: string, answer: Route["answer"]): Route {
   return { method: "GET", path, answer };
@@ -21,8 +21,8 @@ export function post(path: string, answer: (body: unknown) => Promise<object>): 
 }
 
 /** Lets concurrent requests with the same query share one expensive response. */
-export function shared(answer: (query: URLSearchParams) => Promise<Answer>): Route["answer"] {
-  const running = new Map<string, Promise<Answer>>();
+export function shared(answer: (query: URLSearchParams) => Promise<RouteResponse>): Route["answer"] {
+  const running = new Map<string, Promise<RouteResponse>>();
   return ({ query }) => {
     const key = query.toString();
     const found = running.get(key);
@@ -41,6 +41,6 @@ export function plain(body: () => object): Route["answer"] {
   };
 }
 
-export function ok(body: object): Answer {
+export function ok(body: object): RouteResponse {
   return { status: 200, body };
 }

@@ -1,7 +1,7 @@
 export const JSON_TYPE = "application/json; charset=utf-8";
 
 /** The input to a route handler. */
-export interface Question {
+export interface RouteRequest {
   /** The decoded `{name}` path parameter, or "" if the route has none. */
   readonly name: string;
   readonly query: URLSearchParams;
@@ -10,7 +10,7 @@ export interface Question {
   readonly acceptsGzip?: boolean;
 }
 
-export interface Answer {
+export interface RouteResponse {
   readonly status: number;
   /** Objects and arrays are serialized as JSON. Strings, blobs and streams are sent unchanged. */
   readonly body: object | string | Blob | ReadableStream<Uint8Array>;
@@ -27,7 +27,7 @@ export interface Route {
   /** Allows event streams to watch the route. The handler must be fast and return JSON. */
   readonly isWatchable?: true;
   /** Throws or rejects with a NetError on failure. */
-  readonly answer: (question: Question) => Answer | Promise<Answer>;
+  readonly answer: (question: RouteRequest) => RouteResponse | Promise<RouteResponse>;
 }
 
 const NAME = "{name}";
@@ -44,16 +44,16 @@ export function splitTarget(target: string): Target {
   return { path, query: new URLSearchParams(start < 0 ? "" : target.slice(start + 1)) };
 }
 
-export function isFor({ path }: Pick<Route, "path">, asked: string): boolean {
-  if (!path.endsWith(NAME)) return path === asked;
+export function matchesPath({ path }: Pick<Route, "path">, requestPath: string): boolean {
+  if (!path.endsWith(NAME)) return path === requestPath;
   const begin = path.slice(0, -NAME.length);
-  return asked.startsWith(begin) && asked.length > begin.length && !asked.includes("/", begin.length);
+  return requestPath.startsWith(begin) && requestPath.length > begin.length && !requestPath.includes("/", begin.length);
 }
 
 /** Returns the decoded `{name}` path parameter, or "" if the route has none. */
-export function nameIn(asked: string, { path }: Pick<Route, "path">): string {
+export function readPathParameter(requestPath: string, { path }: Pick<Route, "path">): string {
   if (!path.endsWith(NAME)) return "";
-  const text = asked.slice(path.length - NAME.length);
+  const text = requestPath.slice(path.length - NAME.length);
   try {
     return decodeURIComponent(text);
   } catch {

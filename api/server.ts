@@ -41,8 +41,8 @@ export async function startApi({ state, extensions, address, port, access, clock
     { loopDelays, watchLoop },
     { metricsPage },
     { routes },
-    { Traffic },
-    { forgetTaskBoard },
+    { RequestCounter },
+    { releaseTaskIndex: forgetTaskBoard },
   ] = await Promise.all([
     import("./application.ts"),
     import("./events.ts"),
@@ -52,7 +52,7 @@ export async function startApi({ state, extensions, address, port, access, clock
     import("./traffic.ts"),
     import("./ui/task-board.ts"),
   ]);
-  const traffic = new Traffic();
+  const traffic = new RequestCounter();
   const delays = loopDelays();
   const events = new Events({ state, clock, onIdle: () => forgetTaskBoard(state) });
   const metrics = extensions.flatMap((extension) => extension.metrics ?? []);

@@ -1,5 +1,5 @@
 import type { Finding } from "../diagnosis/finding.ts";
-import type { PathSeen } from "../diagnosis/observations.ts";
+import type { PathObservation } from "../diagnosis/observations.ts";
 import type { DnsState } from "../dns/report.ts";
 import type { DrainFact, PoolFact } from "../facts/fact.ts";
 import type { Snapshot } from "../facts/view.ts";
@@ -9,7 +9,7 @@ import type { VipState } from "../l4lb/report.ts";
 import type { L7State } from "../l7lb/report.ts";
 import type { TlsReport } from "../l7lb/tls/report.ts";
 import type { LoopStatus } from "../lib/loop.ts";
-import type { Unfinished } from "../lib/retries.ts";
+import type { PendingRetry } from "../lib/retries.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
 import type { Registry } from "../overlay/leader/registry.ts";
 import type { StatusOf } from "../overlay/leader/state-json.ts";
@@ -42,7 +42,7 @@ export interface ApiState extends FeatureState {
   /** Cancels a drain that this node created. */
   readonly undrain: (target: DrainFact["body"]["target"], id: string) => void;
   /** Failed operations that are being retried. */
-  readonly unfinished: () => readonly Unfinished[];
+  readonly unfinished: () => readonly PendingRetry[];
   /** The task sources that this node runs. */
   readonly sources: () => Iterable<SourceState>;
   /**
@@ -66,7 +66,7 @@ export interface FeatureState {
   /** The layer 7 certificates, if any. */
   readonly tls: () => TlsReport | undefined;
   /** Tunnel probe results for each peer. */
-  readonly paths: () => readonly PathSeen[];
+  readonly paths: () => readonly PathObservation[];
   /** The current findings, most severe first. */
   readonly findings: () => readonly Finding[];
   /** The changes of the last hour. */

@@ -2,7 +2,7 @@ import type { TaskFact } from "../facts/fact.ts";
 import { discoveryName, type Task } from "../facts/task.ts";
 import { redactTask } from "../facts/task-shape.ts";
 import type { Snapshot } from "../facts/view.ts";
-import { once, pageOf, readPage } from "./page.ts";
+import { memoByObject, pageOf, readPage } from "./page.ts";
 import { readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
 
@@ -22,7 +22,7 @@ export interface TaskPage {
   readonly next?: string;
 }
 
-const sortedKeys = once((tasks: Snapshot["tasks"]): readonly string[] => [...tasks.keys()].sort());
+const sortedKeys = memoByObject((tasks: Snapshot["tasks"]): readonly string[] => [...tasks.keys()].sort());
 
 /**
  * Returns a page of tasks, sorted by framework ID and task ID. Supports the filters `framework` (ID or name), `name`

@@ -1,5 +1,5 @@
 import { backendsOf } from "../l4lb/row.ts";
-import type { TraceHop, VipQuestion } from "../l4lb/trace-words.ts";
+import type { TraceHop, VipTraceQuery } from "../l4lb/trace-words.ts";
 import { type Family, formatIp } from "../lib/address.ts";
 import { nearest } from "../lib/nearest.ts";
 import { readChoice, readNumber, readQuery } from "./query.ts";
@@ -59,7 +59,7 @@ export function vipTraceBody(state: ApiState, query: URLSearchParams): VipTraceB
   return { hops, services };
 }
 
-function readQuestion(query: URLSearchParams): VipQuestion {
+function readQuestion(query: URLSearchParams): VipTraceQuery {
   const { name = "", port, protocol } = readQuery(query, ["name", "port", "protocol"]);
   const number = readNumber("port", port, { least: 1, most: 65_535, fallback: 0 });
   return {

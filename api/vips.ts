@@ -5,7 +5,7 @@ import { backendsOf, type Member, type VipBackend, type VipRow } from "../l4lb/r
 import { backendName, serviceName } from "../l4lb/service.ts";
 import { formatIp } from "../lib/address.ts";
 import { VIP_ZONE } from "../lib/dcos-names.ts";
-import { inTurns } from "../lib/turns.ts";
+import { forEachSliced } from "../lib/turns.ts";
 import { ERROR_CAUSES } from "./error-cause.ts";
 import { HttpError } from "./http-error.ts";
 import { readChoice, readQuery } from "./query.ts";
@@ -71,8 +71,8 @@ export async function vipEntries(
   const vips = currentVips(state);
   const carried = counters ? countersOf(vips) : new Map<string, BackendCounters>();
   const rows = new Map<string, VipRow[]>();
-  await inTurns([...vips.rows()], (row) => {
-    if (asked.vip !== undefined && !isMeant(row, asked.vip)) return;
+  await forEachSliced([...vips.rows()], (row) => {
+    if (asked.vip !== undefined && !matchesFilter(row, asked.vip)) return;
     const key = `${vipName(row.vip)} ${row.vip.protocol}`;
     const all = rows.get(key);
     if (all === undefined) rows.set(key, [row]);
@@ -100,7 +100,7 @@ export function vipName({ place, port }: Vip): string {
   return `${place.kind === "name" ? `${place.name}.${VIP_ZONE}` : formatIp(place.ip)}:${port}`;
 }
 
-function isMeant({ vip, service }: VipRow, text: string): boolean {
+function matchesFilter({ vip, service }: VipRow, text: string): boolean {
   const name = vip.place.kind === "name" ? vip.place.name : formatIp(vip.place.ip);
   const names = [name, `${name}.${VIP_ZONE}`, formatIp(service.ip)];
   return names.some((each) => each === text || `${each}:${vip.port}` === text);
@@ -119,7 +119,7 @@ function entryOf(
     vip: vipName(vip),
     protocol: vip.protocol,
     backend: rows.flatMap((row) =>
-      backendsOf(row).map((each) => backendOf(each, now, carried.get(carriedKey(row, each)))),
+      backendsOf(row).map((each) => backendOf(each, now, carried.get(counterKey(row, each)))),
     ),
     addresses: rows.map((row) => addressOf(row, vips)),
     scheduler: service.scheduler,
@@ -170,6 +170,6 @@ function countersOf(vips: VipReport): Map<string, BackendCounters> {
   );
 }
 
-function carriedKey({ service }: VipRow, backend: VipBackend): string {
+function counterKey({ service }: VipRow, backend: VipBackend): string {
   return `${serviceName(service)} ${backendName(backend)}`;
 }

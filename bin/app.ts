@@ -1,4 +1,4 @@
-import { type ConfigSources, DEFAULT_CONFIG_FILE, judgeConfig, readConfig, type Settings } from "../host/config.ts";
+import { type ConfigSources, DEFAULT_CONFIG_FILE, inspectConfig, readConfig, type Settings } from "../host/config.ts";
 import type { Output } from "../host/output.ts";
 import { linuxFiles } from "../kernel/file.ts";
 import type { Kernel } from "../kernel/kernel.ts";
@@ -27,7 +27,7 @@ export interface App {
   /** Loads the settings on first use. Throws a NetError that lists every invalid setting. */
   settings(): Settings;
   /** Returns the settings together with any validation errors. Throws only if the file cannot be read. */
-  judgedSettings(): Settings;
+  inspectSettings(): Settings;
 }
 
 export function createApp(out: Output, env: App["env"]): App {
@@ -44,17 +44,17 @@ export function createApp(out: Output, env: App["env"]): App {
       return kernel;
     },
     settings() {
-      settings ??= readConfig(sourcesOf(this.configFile, env));
+      settings ??= readConfig(readConfigSources(this.configFile, env));
       return settings;
     },
-    judgedSettings() {
-      return judgeConfig(sourcesOf(this.configFile, env));
+    inspectSettings() {
+      return inspectConfig(readConfigSources(this.configFile, env));
     },
   };
 }
 
 /** Uses `--config`, then DCOS_NET_CONFIG, then the default path. Only the default file may be missing. */
-function sourcesOf(option: string | undefined, env: App["env"]): ConfigSources {
+function readConfigSources(option: string | undefined, env: App["env"]): ConfigSources {
   const named = option ?? env[CONFIG_VARIABLE];
   const file = named ?? DEFAULT_CONFIG_FILE;
   const text = readTextFile(file);

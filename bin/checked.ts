@@ -17,15 +17,17 @@ export function checked<T>(parse: (text: string) => T): (text: string) => T {
 }
 
 /** Returns a parser for an integer in an inclusive range. */
-export function numberFrom(least: number, most: number): (text: string) => number {
+export function integerInRange(min: number, max: number): (text: string) => number {
   return (text) => {
     const number = Number(text);
-    if (/^\d{1,9}$/.test(text) && number >= least && number <= most) return number;
-    throw new InvalidArgumentError(`expected an integer from ${least} to ${most}`);
+    if (/^\d{1,9}$/.test(text) && number >= min && number <= max) return number;
+    throw new InvalidArgumentError(`expected an integer from ${min} to ${max}`);
   };
 }
 
 /** Like {@link checked}, for a repeatable option. */
-export function many<T>(parse: (text: string) => T): (text: string, before: readonly T[] | undefined) => readonly T[] {
+export function repeatable<T>(
+  parse: (text: string) => T,
+): (text: string, before: readonly T[] | undefined) => readonly T[] {
   return (text, before) => [...(before ?? []), checked(parse)(text)];
 }

@@ -34,8 +34,8 @@ import { addVersion } from "./commands/version.ts";
 import { addVip } from "./commands/vip.ts";
 import { addExamples } from "./examples.ts";
 import { errorJson, failureText } from "./failure.ts";
-import { wantsJson, withAdvice } from "./usage.ts";
-import { addCommonWords } from "./verbs.ts";
+import { wantsJson, withSuggestion } from "./usage.ts";
+import { addCommonAliases } from "./verbs.ts";
 
 const AFTER_HELP = `
 Exit status: 0 success; 1 failure or unhealthy; 2 usage error.
@@ -75,7 +75,7 @@ export function commandTree(app: App, args: readonly string[] = []): Command {
       writeOut: (text) => app.out.line(text.trimEnd()),
       // In JSON mode, runCommandLine prints the thrown error as a single document instead.
       writeErr: (text) => (isJson ? undefined : app.out.note(text.trimEnd())),
-      outputError: (text, write) => write(withAdvice(text, args)),
+      outputError: (text, write) => write(withSuggestion(text, args)),
     })
     .showHelpAfterError("(add --help for usage information)")
     .addHelpText("after", AFTER_HELP);
@@ -109,7 +109,7 @@ export function commandTree(app: App, args: readonly string[] = []): Command {
   addUi(program, app);
   addVersion(program, app);
   addExamples(program);
-  addCommonWords(program);
+  addCommonAliases(program);
   return program;
 }
 

@@ -9,9 +9,9 @@ import { configuredNetworks } from "./cni-networks.ts";
 const FIRST = parsePrefix("10.91.0.0/24");
 const LIMIT = 256;
 /** Shorter prefixes are aggregate or default routes, which do not show that a particular subnet is in use. */
-const WIDEST_ROUTE = 13;
+const MIN_PREFIX_LENGTH = 13;
 
-export interface Place {
+export interface SubnetContext {
   readonly files: Files;
   readonly kernel: Pick<Kernel, "routes">;
   /** Directory with the CNI configurations of this host. */
@@ -21,9 +21,9 @@ export interface Place {
 }
 
 /** Lists the subnets in use on this host and their users. Excludes network `name`, which may be recreated. */
-function takenBeside(
+function listUsedSubnets(
   name: string,
-  { files, kernel, cniDir, others = [] }: Place,
+  { files, kernel, cniDir, others = [] }: SubnetContext,
 ): readonly (readonly [Prefix, string])[] {
   const { networks } = configuredNetworks(files, cniDir);
   const configured = [...networks.values()].flatMap((network) =>
@@ -31,7 +31,9 @@ function takenBeside(
   );
   const routed = kernel
     .routes()
-    .filter(({ dst, dev }) => dst.length >= WIDEST_ROUTE && dev !== bridgeOf(name) && dev !== bridgeName("p", name))
+    .filter(
+      ({ dst, dev }) => dst.length >= MIN_PREFIX_LENGTH && dev !== bridgeOf(name) && dev !== bridgeName("p", name),
+    )
     .map(({ dst, dev }) => [dst, `a route${dev === undefined ? "" : ` on ${dev}`}`] as const);
   return [...configured, ...routed, ...others.map((subnet) => [subnet, "another Podman network"] as const)];
 }
@@ -45,10 +47,10 @@ export function bridgeOf(name: string): string {
  * Returns a subnet that is unused on this host. If the network is already configured, returns its current subnet.
  * Throws a NetError `exhausted` if none is free.
  */
-export function freeSubnet(name: string, place: Place): Prefix {
-  const before = configuredNetworks(place.files, place.cniDir).networks.get(name)?.sets[0]?.[0].subnet;
+export function findFreeSubnet(name: string, context: SubnetContext): Prefix {
+  const before = configuredNetworks(context.files, context.cniDir).networks.get(name)?.sets[0]?.[0].subnet;
   if (before?.ip.family === 4) return before;
-  const taken = takenBeside(name, place);
+  const taken = listUsedSubnets(name, context);
   for (let number = 0; number < LIMIT; number++) {
     const ip = offsetIp(FIRST.ip, number * 256) ?? FIRST.ip;
     const subnet = { ip, length: FIRST.length };
@@ -62,8 +64,8 @@ export function freeSubnet(name: string, place: Place): Prefix {
 }
 
 /** Returns a message for each subnet that overlaps one already in use. */
-export function sharedSubnets(name: string, subnets: readonly Prefix[], place: Place): string[] {
-  const taken = takenBeside(name, place);
+export function findSubnetConflicts(name: string, subnets: readonly Prefix[], context: SubnetContext): string[] {
+  const taken = listUsedSubnets(name, context);
   return subnets.flatMap((subnet) => {
     const other = taken.find(([prefix]) => overlaps(prefix, subnet));
     return other === undefined

@@ -1,6 +1,6 @@
 import { CommanderError } from "commander";
 import { messageOf, NetError } from "../lib/error.ts";
-import { withAdvice } from "./usage.ts";
+import { withSuggestion } from "./usage.ts";
 
 /** Formats an expected failure as one message, and a bug as a stack trace for the bug report. */
 export function failureText(error: unknown): string {
@@ -13,7 +13,7 @@ export function failureText(error: unknown): string {
 export function errorJson(error: unknown, args: readonly string[]): object {
   if (error instanceof CommanderError) {
     const isIncomplete = error.code === "commander.help";
-    const refusal = isIncomplete ? "a command is missing" : withAdvice(error.message, args);
+    const refusal = isIncomplete ? "a command is missing" : withSuggestion(error.message, args);
     const said = refusal
       .trim()
       .replace(/^error: /, "")

@@ -3,9 +3,9 @@ import { formatIp, formatPrefix } from "../lib/address.ts";
 import type { Cluster, ClusterNode } from "../overlay/cluster.ts";
 import { ISOLATION_TABLE } from "../overlay/isolation.ts";
 import { fdbKey, neighborKey, routeKey } from "../overlay/key.ts";
-import { observe, surroundings } from "../overlay/observe.ts";
+import { observe, readHostNetwork } from "../overlay/observe.ts";
 import { type Plan, planOverlay } from "../overlay/plan.ts";
-import { type DesiredState, tableOf } from "../overlay/table.ts";
+import { computeDesiredState, type DesiredState } from "../overlay/table.ts";
 import { tableInputOf } from "../overlay/table-input.ts";
 
 /** A read-only comparison of a node's desired overlay state with its kernel. */
@@ -19,9 +19,9 @@ export interface OverlayView {
 
 /** Compares the desired state of `node` with the kernel. Throws a NetError if the node is not in the cluster. */
 export function overlayView(kernel: Kernel, cluster: Cluster, node: string): OverlayView {
-  const around = surroundings(kernel);
+  const around = readHostNetwork(kernel);
   const input = tableInputOf(cluster, node, around);
-  const desired = tableOf(input);
+  const desired = computeDesiredState(input);
   const plan = planOverlay(desired, observe(kernel, around, desired, isolationState(kernel, desired)));
   return { cluster, self: input.self, desired, plan };
 }
@@ -90,10 +90,10 @@ interface PeerObject {
 function objectsByPeer({ fdb, neighbors, routes }: DesiredState, { peers, links }: Plan): Map<string, PeerObject[]> {
   const planned = plannedKeys(peers);
   // If the VXLAN device must be created, all its entries are missing, regardless of the plan.
-  const anew = links.some((operation) => operation.do === "link.add" && operation.link.kind === "vxlan");
+  const needsDevice = links.some((operation) => operation.do === "link.add" && operation.link.kind === "vxlan");
   const objects = new Map<string, PeerObject[]>();
   const add = (peer: string, key: string, text: string) => {
-    const object = { text, present: !anew && !planned.has(key) };
+    const object = { text, present: !needsDevice && !planned.has(key) };
     const list = objects.get(peer);
     if (list === undefined) objects.set(peer, [object]);
     else list.push(object);

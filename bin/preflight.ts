@@ -2,8 +2,8 @@ import { release } from "node:os";
 import { additionCommands } from "../firewall/commands.ts";
 import { closedChains, openingCommands } from "../firewall/host/closed.ts";
 import { masqueradeEntries } from "../firewall/masquerade.ts";
-import { type HostPortsRequest, hostPortsEntries, PLAIN_TRANSLATION } from "../firewall/portmap-rules.ts";
-import { CLIENT, GATEWAY, Scratch, SERVER, SERVER_PORT, TrialNetwork } from "../host/trial-network.ts";
+import { DEFAULT_NAT_OPTIONS, type HostPortsRequest, hostPortsEntries } from "../firewall/portmap-rules.ts";
+import { CLIENT, GATEWAY, ScratchNamespaces, SERVER, SERVER_PORT, TrialNetwork } from "../host/trial-network.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { openIpvsDataplane } from "../l4lb/dataplanes/ipvs.ts";
 import { openNftablesDataplane } from "../l4lb/dataplanes/nftables.ts";
@@ -34,7 +34,7 @@ function hostPort(number: number, address: string, more: Partial<HostPortsReques
     owner: { network: "preflight", containerId: `preflight-${number}`, ifname: "eth0" },
     addresses: [parsePrefix(address)],
     mappings: [{ hostPort: number, containerPort: SERVER_PORT, protocol: "tcp" }],
-    ...PLAIN_TRANSLATION,
+    ...DEFAULT_NAT_OPTIONS,
     ...more,
   });
   return entries.flatMap((entry) => additionCommands(entry, undefined));
@@ -175,7 +175,7 @@ const CHECKS: readonly Check[] = [
 /** Wraps a check that needs real traffic, because the kernel may accept a configuration that does not work. */
 function withPackets(attempt: (network: TrialNetwork) => void): Check["attempt"] {
   return (kernel) => {
-    using scratch = new Scratch(kernel);
+    using scratch = new ScratchNamespaces(kernel);
     attempt(new TrialNetwork(scratch));
   };
 }
@@ -214,9 +214,9 @@ function tryHostPort(network: TrialNetwork, more: Partial<HostPortsRequest> = {}
  * created.
  */
 export function preflight(kernel: Kernel): CheckResult[] {
-  using scratch = new Scratch(kernel);
+  using scratch = new ScratchNamespaces(kernel);
   const inside = scratch.namespace().kernel;
-  return CHECKS.map((check) => judge(check, inside));
+  return CHECKS.map((check) => runCheck(check, inside));
 }
 
 /** Checks whether the host firewall blocks container traffic. Does not modify the firewall. */
@@ -238,7 +238,7 @@ export function checkFirewall(kernel: Kernel, isAgentOpening: boolean): CheckRes
   };
 }
 
-function judge({ attempt, ...check }: Check, kernel: Kernel): CheckResult {
+function runCheck({ attempt, ...check }: Check, kernel: Kernel): CheckResult {
   try {
     attempt(kernel);
     return { ...check, works: true, problem: undefined };

@@ -2,7 +2,7 @@
  * Maps other tools' commands and common guesses to dcos-net commands. The first match wins. After a generic verb such
  * as `get`, the next word is looked up instead.
  */
-const MEANT: readonly (readonly [words: readonly string[], meant: string])[] = [
+const SUGGESTIONS: readonly (readonly [words: readonly string[], meant: string])[] = [
   [["node", "nodes", "no", "members", "hosts", "peers"], "`dcos-net node ls`"],
   [["task", "tasks", "ps", "pod", "pods", "po", "containers", "container"], "`dcos-net task ls`"],
   [["vips", "service", "services", "svc"], "`dcos-net vip ls`"],
@@ -19,7 +19,7 @@ const MEANT: readonly (readonly [words: readonly string[], meant: string])[] = [
   [["uninstall", "remove", "purge", "reset", "clean"], "`dcos-net cleanup`"],
   [["up", "down", "demo", "try"], "`dcos-net lab --help`"],
 ];
-const ASKING = new Set(["get", "list", "ls", "show", "describe", "inspect"]);
+const GENERIC_VERBS = new Set(["get", "list", "ls", "show", "describe", "inspect"]);
 
 /** Detects `--json` or `-o json` before parsing, so that usage errors can be printed as JSON too. */
 export function wantsJson(args: readonly string[]): boolean {
@@ -36,15 +36,15 @@ function ownPart(args: readonly string[]): readonly string[] {
 }
 
 /** Adds a suggestion to commander's "unknown command" error if the command is known from other tools. */
-export function withAdvice(refusal: string, args: readonly string[]): string {
+export function withSuggestion(refusal: string, args: readonly string[]): string {
   const word = /^error: unknown command '(.*)'/.exec(refusal)?.[1];
   const own = ownPart(args);
   const position = word === undefined ? -1 : own.indexOf(word);
   if (word === undefined || !isFirstCommand(own, position)) return refusal;
   const rest = own.slice(position).filter((each) => !each.startsWith("-"));
-  const noun = ASKING.has(word) ? (rest[1] ?? "node") : word;
-  const meant = MEANT.find(([words]) => words.includes(noun.toLowerCase()))?.[1];
-  return meant === undefined ? refusal : `error: unknown command '${word}'\n(Did you mean ${meant}?)\n`;
+  const noun = GENERIC_VERBS.has(word) ? (rest[1] ?? "node") : word;
+  const suggestion = SUGGESTIONS.find(([words]) => words.includes(noun.toLowerCase()))?.[1];
+  return suggestion === undefined ? refusal : `error: unknown command '${word}'\n(Did you mean ${suggestion}?)\n`;
 }
 
 /** Returns true if only global options precede `position`. */

@@ -3,12 +3,12 @@ import { type Command, Option } from "commander";
 /** Tools differ in their verb for listing, so every command group accepts all of these. */
 const VERBS = ["ls", "list", "show"];
 /** The subcommands that a missing verb can be an alias for, in order of preference. */
-const SHOWING = [...VERBS, "zones"];
+const ALIAS_TARGETS = [...VERBS, "zones"];
 
 /** Adds the listing aliases to every command group, and `-o json` to every command that has `--json`. */
-export function addCommonWords(program: Command): void {
+export function addCommonAliases(program: Command): void {
   for (const group of program.commands) {
-    const shows = SHOWING.map((verb) => group.commands.find((command) => command.name() === verb)).find(Boolean);
+    const shows = ALIAS_TARGETS.map((verb) => group.commands.find((command) => command.name() === verb)).find(Boolean);
     const taken = new Set(group.commands.flatMap((command) => [command.name(), ...command.aliases()]));
     for (const verb of VERBS) if (!taken.has(verb)) shows?.alias(verb);
   }

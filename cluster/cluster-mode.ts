@@ -1,4 +1,4 @@
-import type { AssignmentFact, NodeTrouble } from "../facts/fact.ts";
+import type { AssignmentFact, NodeProblem } from "../facts/fact.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
 import { type Cancel, type Clock, systemClock } from "../lib/clock.ts";
@@ -12,26 +12,26 @@ import type { Cluster } from "../overlay/cluster.ts";
 import type { LeaderStore } from "../overlay/leader/store.ts";
 import { ContainerCounter } from "./containers.ts";
 import { Drains } from "./drains.ts";
-import { claimedEpoch, clusterFromFacts, concernsOverlay, isWhole } from "./facts-cluster.ts";
+import { affectsOverlay, claimedEpoch, clusterFromFacts, hasCompleteAssignments } from "./facts-cluster.ts";
 import { type HostFacts, HostWatch } from "./host-watch.ts";
-import { clusterDoor } from "./join/welcome.ts";
+import { createJoinServer } from "./join/welcome.ts";
 import { Leadership } from "./leadership.ts";
 import { ClusterMember, type KnownMember } from "./member.ts";
 import type { OwnAddresses } from "./own-address.ts";
 import { OwnFacts } from "./own-facts.ts";
 import { PoolDocuments } from "./pool-documents.ts";
 import {
-  addressWish,
+  addressCriteria,
   clusterKeys,
   endpointOf,
-  holdStateDir,
+  lockStateDir,
   overlayNetwork,
   type Prepared,
   prepare,
 } from "./prepare.ts";
 import type { MemberSettings } from "./settings.ts";
-import { Settling } from "./settling.ts";
-import { formerState, SnapshotKeeper } from "./snapshot-keeper.ts";
+import { InitialSync } from "./settling.ts";
+import { loadPreviousState, SnapshotWriter } from "./snapshot-keeper.ts";
 import type {
   ClusterSource,
   ClusterSummary,
@@ -43,14 +43,14 @@ import type {
 } from "./source.ts";
 import { taskSources } from "./sources.ts";
 import { openStore, storePath } from "./store.ts";
-import type { SourceReport, TaskSources, TaskVoice } from "./task-sources.ts";
-import { Whispers } from "./whisper.ts";
+import type { SourceReport, TaskAuthority, TaskSources } from "./task-sources.ts";
+import { PeerRpc } from "./whisper.ts";
 
 /** Minimum time to batch changes before recomputing the cluster. */
-const GATHER_MS = 20;
+const BATCH_DELAY_MS = 20;
 /** In a large cluster, the delay grows to this multiple of the last computation's duration. */
-const GATHER_PER_WORK = 4;
-const MAX_GATHER_MS = 1000;
+const BATCH_DELAY_FACTOR = 4;
+const MAX_BATCH_DELAY_MS = 1000;
 const SETTLE_POLL_MS = 50;
 const CONTAINERS_POLL_MS = 10_000;
 const LEADERSHIP_POLL_MS = 500;
@@ -71,7 +71,7 @@ export interface ClusterModeOptions {
 interface ClusterModeParts extends ClusterModeOptions {
   readonly prepared: Prepared;
   readonly member: ClusterMember;
-  readonly whispers: Whispers;
+  readonly peerRpc: PeerRpc;
   /** Stores overlay allocations on masters. */
   readonly store: LeaderStore;
   /** Lock on the state directory, released on stop. */
@@ -84,9 +84,9 @@ interface ClusterModeParts extends ClusterModeOptions {
  */
 export async function startClusterMode(options: ClusterModeOptions): Promise<ClusterMode> {
   const { name, config, kernel, files, log } = options;
-  const lock = holdStateDir(config, files);
+  const lock = lockStateDir(config, files);
   try {
-    const state = formerState(files, snapshotPath(config.state_dir), log);
+    const state = loadPreviousState(files, snapshotPath(config.state_dir), log);
     const prepared = await prepare({ name, config, kernel, files, state, clock: systemClock, log });
     const { id, endpoint: address, listen, seeds, keys } = prepared;
     const store = openStore({
@@ -100,10 +100,10 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
     });
     let onChange = () => {};
     let mode: ClusterMode | undefined;
-    const door = clusterDoor({ config, files, log, member: () => member, cluster: () => mode?.current() });
-    const whispers = new Whispers(
+    const joinServer = createJoinServer({ config, files, log, member: () => member, cluster: () => mode?.current() });
+    const peerRpc = new PeerRpc(
       { log, clock: systemClock, keys: () => clusterKeys(config, files), members: () => member.members() },
-      (from, wire) => door.visit(from, wire),
+      (from, wire) => joinServer.accept(from, wire),
     );
     const member = await ClusterMember.start({
       id,
@@ -116,13 +116,13 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       clock: systemClock,
       random: Math.random,
       onChange: () => onChange(),
-      visit: (from, wire) => whispers.visit(from, wire),
+      visit: (from, wire) => peerRpc.accept(from, wire),
     });
     try {
-      const made = new ClusterMode({ ...options, prepared, member, whispers, store, lock });
-      mode = made;
-      onChange = () => made.onChange();
-      return made;
+      const created = new ClusterMode({ ...options, prepared, member, peerRpc, store, lock });
+      mode = created;
+      onChange = () => created.onChange();
+      return created;
     } catch (error) {
       member.stop(false);
       throw error;
@@ -148,30 +148,30 @@ export class ClusterMode implements ClusterSource {
   #restarted: Promise<void> = Promise.resolve();
   readonly #options: ClusterModeParts;
   readonly #clock: Clock = systemClock;
-  readonly #settling: Settling;
-  readonly #snapshots: SnapshotKeeper;
+  readonly #initialSync: InitialSync;
+  readonly #snapshots: SnapshotWriter;
   readonly #ownFacts: OwnFacts;
   readonly #cancels: Cancel[] = [];
   readonly #unsubscribe: () => void;
   #leadership: Leadership | undefined;
   #known: KnownCluster | undefined;
   #isStale = false;
-  #gathering: Cancel | undefined;
-  #gatherMs = GATHER_MS;
+  #cancelRefresh: Cancel | undefined;
+  #batchDelayMs = BATCH_DELAY_MS;
   #attempts = 0;
   /** Last observed epoch and leadership problem, for change detection. */
-  #leads = "";
+  #leadershipState = "";
   #onChange = () => {};
 
   constructor(options: ClusterModeParts) {
     const { config, files, log, retries, prepared, member } = options;
     this.#options = options;
     this.facts = member;
-    this.#settling = new Settling(this.#clock);
+    this.#initialSync = new InitialSync(this.#clock);
     this.drains = new Drains(member, () => this.#clock.now());
     this.pools = new PoolDocuments(member, () => this.#clock.now());
     const { addresses, id, name, wish } = prepared;
-    const underlay = textsOf(addresses);
+    const underlay = formatAddresses(addresses);
     this.#self = { id, name, role: config.role, addresses: underlay, startedAt: this.#clock.now() };
     const former = this.#cluster();
     if (former !== undefined) this.#known = { cluster: former, isComplete: false };
@@ -184,11 +184,11 @@ export class ClusterMode implements ClusterSource {
       kernel: options.kernel,
       files,
       facts: { name, addresses },
-      wish: () => addressWish(config, this.#others()),
+      criteria: () => addressCriteria(config, this.#peerEndpoints()),
       onChange: (facts) => this.#onHost(facts),
     });
     // Nothing below may throw, because it starts background work that only `stop` cancels.
-    this.#snapshots = new SnapshotKeeper({
+    this.#snapshots = new SnapshotWriter({
       path: snapshotPath(config.state_dir),
       state: () => member.gossip.state(),
       files,
@@ -197,20 +197,20 @@ export class ClusterMode implements ClusterSource {
       ...times,
     });
     this.#unsubscribe = member.view.subscribe((delta) => {
-      this.#isStale ||= concernsOverlay(delta);
+      this.#isStale ||= affectsOverlay(delta);
     });
     this.#sources.start();
     this.#cancels.push(
-      every(this.#clock, CONTAINERS_POLL_MS, () => this.#ownFacts.sayStatuses()),
-      every(this.#clock, LEADERSHIP_POLL_MS, () => this.#lookAtLeadership()),
-      every(this.#clock, HOST_POLL_MS, () => void this.#host.look()),
+      every(this.#clock, CONTAINERS_POLL_MS, () => this.#ownFacts.publishStatuses()),
+      every(this.#clock, LEADERSHIP_POLL_MS, () => this.#pollLeadership()),
+      every(this.#clock, HOST_POLL_MS, () => void this.#host.poll()),
     );
-    this.#settle();
+    this.#awaitInitialSync();
     log.info("member of a cluster", { id: member.id, role: config.role, address: prepared.endpoint });
   }
 
-  get whispers(): Whispers {
-    return this.#options.whispers;
+  get peerRpc(): PeerRpc {
+    return this.#options.peerRpc;
   }
 
   get self(): OwnNode {
@@ -223,7 +223,7 @@ export class ClusterMode implements ClusterSource {
 
   /** True once the initial sync is complete. */
   get isSettled(): boolean {
-    return this.#settling.isSettled;
+    return this.#initialSync.isSettled;
   }
 
   /** Number of reconciliation passes for this node's assignment. */
@@ -296,8 +296,8 @@ export class ClusterMode implements ClusterSource {
     for (const id of ids) this.facts.forget(id);
   }
 
-  tell(troubles: readonly NodeTrouble[]): void {
-    this.#ownFacts.sayTroubles(troubles);
+  publishProblems(troubles: readonly NodeProblem[]): void {
+    this.#ownFacts.publishProblems(troubles);
   }
 
   watch(onChange: () => void): void {
@@ -306,13 +306,13 @@ export class ClusterMode implements ClusterSource {
 
   /** Schedules a refresh after members or facts change. Called during a gossip step, so it defers the work. */
   onChange(): void {
-    this.#snapshots.note();
-    this.#gathering ??= this.#clock.schedule(this.#gatherMs, () => {
-      this.#gathering = undefined;
+    this.#snapshots.scheduleSave();
+    this.#cancelRefresh ??= this.#clock.schedule(this.#batchDelayMs, () => {
+      this.#cancelRefresh = undefined;
       const startedAt = this.#clock.monotonic();
-      this.#look();
+      this.#refresh();
       const workMs = this.#clock.monotonic() - startedAt;
-      this.#gatherMs = Math.min(MAX_GATHER_MS, Math.max(GATHER_MS, GATHER_PER_WORK * workMs));
+      this.#batchDelayMs = Math.min(MAX_BATCH_DELAY_MS, Math.max(BATCH_DELAY_MS, BATCH_DELAY_FACTOR * workMs));
     });
   }
 
@@ -331,14 +331,14 @@ export class ClusterMode implements ClusterSource {
     });
   }
 
-  passed(outcome: PassOutcome): void {
+  recordPass(outcome: PassOutcome): void {
     this.#attempts += 1;
-    this.#ownFacts.passed(outcome);
+    this.#ownFacts.recordPass(outcome);
   }
 
   /** Notifies the other nodes only if `leaving` is set, so that a restart does not look like a departure. */
   async stop(leaving: boolean): Promise<void> {
-    this.#gathering?.();
+    this.#cancelRefresh?.();
     for (const cancel of this.#cancels) cancel();
     this.#unsubscribe();
     await this.#restarted;
@@ -346,14 +346,14 @@ export class ClusterMode implements ClusterSource {
     await this.#leadership?.stop();
     await this.#snapshots.stop();
     this.facts.stop(leaving);
-    this.#gathering?.();
+    this.#cancelRefresh?.();
     this.#options.lock.release();
   }
 
   #taskSources(): TaskSources {
     const { config, files, log, member } = this.#options;
     const agent = { id: member.id, addresses: [...this.#self.addresses] };
-    const claim = (voice: TaskVoice) => this.#ownFacts.claimTasks(voice);
+    const claim = (authority: TaskAuthority) => this.#ownFacts.claimTasks(authority);
     const onProblem = (): void => this.onChange();
     return taskSources({
       config,
@@ -369,7 +369,7 @@ export class ClusterMode implements ClusterSource {
   }
 
   /** Returns the endpoints of the seeds, followed by the other live members. */
-  #others(): string[] {
+  #peerEndpoints(): string[] {
     const alive = [...this.facts.members()].filter(({ id, status }) => id !== this.#self.id && status === "alive");
     return [...this.#options.prepared.seeds, ...alive.map(({ address }) => address)];
   }
@@ -379,10 +379,10 @@ export class ClusterMode implements ClusterSource {
     const { config, log } = this.#options;
     this.#self.name = name;
     // Update in place, because other components hold a reference to this array.
-    this.#self.addresses.splice(0, Number.POSITIVE_INFINITY, ...textsOf(addresses));
+    this.#self.addresses.splice(0, Number.POSITIVE_INFINITY, ...formatAddresses(addresses));
     log.warn("this host has changed", { name, addresses: this.#self.addresses });
     this.facts.move(endpointOf(config, addresses));
-    this.#ownFacts.sayHost({ name, addresses: [...this.#self.addresses] });
+    this.#ownFacts.publishHost({ name, addresses: [...this.#self.addresses] });
     // Published tasks include the node's addresses, so restart the task sources.
     this.#restarted = this.#restarted.then(async () => {
       await this.#sources.stop();
@@ -391,26 +391,26 @@ export class ClusterMode implements ClusterSource {
     });
   }
 
-  #settle(): void {
+  #awaitInitialSync(): void {
     const cancel = every(this.#clock, SETTLE_POLL_MS, () => {
       const member = this.facts;
       const signs = { hasHeard: member.hasHeard(), expectsOthers: member.expectsOthers() };
       const { hasCaughtUp, isCatchingUp } = member.gossip;
-      if (!this.#settling.look({ ...signs, hasCaughtUp, isCatchingUp })) return;
+      if (!this.#initialSync.update({ ...signs, hasCaughtUp, isCatchingUp })) return;
       cancel();
       member.flush();
-      this.#settled();
+      this.#onInitialSync();
     });
     this.#cancels.push(cancel);
   }
 
-  #settled(): void {
+  #onInitialSync(): void {
     const { log } = this.#options;
     const { alive, unreachable } = this.summary();
     log.info("membership settled", { alive, unreachable });
     this.#startLeadership();
     this.#isStale = true;
-    this.#look();
+    this.#refresh();
   }
 
   #startLeadership(): void {
@@ -433,9 +433,9 @@ export class ClusterMode implements ClusterSource {
    * Recomputes the cluster if its inputs changed. If this node has lost its assignment, the previous cluster stays in
    * effect so that containers keep their connectivity.
    */
-  #look(): void {
+  #refresh(): void {
     const view = this.facts.view.snapshot();
-    if (this.isSettled && this.#isStale && isWhole(view)) {
+    if (this.isSettled && this.#isStale && hasCompleteAssignments(view)) {
       this.#isStale = false;
       this.#leadership?.yieldTo(claimedEpoch(view));
       const cluster = this.#cluster();
@@ -446,13 +446,13 @@ export class ClusterMode implements ClusterSource {
   }
 
   /** Leadership can change without a member or fact update, so it must be polled. */
-  #lookAtLeadership(): void {
+  #pollLeadership(): void {
     const leads = `${this.#leadership?.leader()?.epoch ?? ""} ${this.#leadership?.problem() ?? ""}`;
-    if (leads === this.#leads) return;
-    this.#leads = leads;
+    if (leads === this.#leadershipState) return;
+    this.#leadershipState = leads;
     // A former leader may now have to yield to an epoch that it has already seen.
     this.#isStale = true;
-    this.#look();
+    this.#refresh();
   }
 
   #cluster(): Cluster | undefined {
@@ -478,7 +478,7 @@ export class ClusterMode implements ClusterSource {
   }
 }
 
-function textsOf({ address, address6 }: OwnAddresses): string[] {
+function formatAddresses({ address, address6 }: OwnAddresses): string[] {
   return [address, address6].flatMap((ip) => (ip === undefined ? [] : formatIp(ip)));
 }
 

@@ -18,12 +18,12 @@ export class ContainerCounter {
 
   count(overlay: string): number {
     // Docker stores IPv4 and IPv6 leases separately, and a container has at most one of each.
-    const docker = ([4, 6] as const).map((family) => this.#holders(leaseNetwork(overlay, family)));
-    return this.#holders(overlay) + Math.max(...docker);
+    const docker = ([4, 6] as const).map((family) => this.#countHolders(leaseNetwork(overlay, family)));
+    return this.#countHolders(overlay) + Math.max(...docker);
   }
 
   /** Counts lease holders. Rescans the directory only if its modification time changed. */
-  #holders(network: string): number {
+  #countHolders(network: string): number {
     const path = `${this.#dataDir}/${network}`;
     const mark = this.#files.stat(path)?.modifiedNs;
     if (mark === undefined) return 0;

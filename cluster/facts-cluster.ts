@@ -1,4 +1,4 @@
-import { isQuiet } from "../facts/delta.ts";
+import { hasNoChanges } from "../facts/delta.ts";
 import type { AssignmentFact } from "../facts/fact.ts";
 import type { NodeView, Snapshot, ViewDelta } from "../facts/view.ts";
 import { type Ip, parseIp } from "../lib/address.ts";
@@ -34,10 +34,10 @@ export function clusterFromFacts(
 }
 
 /** Returns false if the delta cannot affect the result of any function in this file. */
-export function concernsOverlay({ nodes, assignments }: ViewDelta): boolean {
+export function affectsOverlay({ nodes, assignments }: ViewDelta): boolean {
   const read = ({ fact: { body } }: NodeView) => [body.addresses, body.speaks.overlayEpoch];
   const changed = nodes.changed.filter(({ before, after }) => !Bun.deepEquals(read(before), read(after)));
-  return !isQuiet(assignments) || !isQuiet({ ...nodes, changed });
+  return !hasNoChanges(assignments) || !hasNoChanges({ ...nodes, changed });
 }
 
 /** Returns the highest epoch that a leader has declared fully published, or 0 if there is none. */
@@ -51,7 +51,7 @@ export function claimedEpoch({ nodes }: Snapshot): number {
  * Returns false between a new leader's first assignment and its completeness claim. In that interval, a live node may
  * have no assignment, because the previous leader has already withdrawn it.
  */
-export function isWhole(view: Snapshot): boolean {
+export function hasCompleteAssignments(view: Snapshot): boolean {
   const claimed = claimedEpoch(view);
   for (const { body } of view.assignments.values()) if (body.epoch > claimed) return false;
   return true;

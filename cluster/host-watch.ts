@@ -2,7 +2,13 @@ import type { Kernel } from "../kernel/kernel.ts";
 import { equalIp, formatIp, type Ip } from "../lib/address.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
-import { type AddressWish, firstSource, type OwnAddresses, ownAddresses, type SourceLookup } from "./own-address.ts";
+import {
+  type AddressCriteria,
+  firstSource,
+  type OwnAddresses,
+  ownAddresses,
+  type SourceLookup,
+} from "./own-address.ts";
 
 const HOST_NAME = "/proc/sys/kernel/hostname";
 /** Bounds the route lookups of one poll in a large cluster. */
@@ -19,7 +25,7 @@ export interface HostWatchOptions {
   /** The name and addresses at startup. */
   readonly facts: HostFacts;
   /** Returns the current address selection criteria, which change as members join. */
-  readonly wish: () => AddressWish;
+  readonly criteria: () => AddressCriteria;
   /** Defaults to the kernel's routing table. */
   readonly lookup?: SourceLookup;
   readonly onChange: (facts: HostFacts) => void;
@@ -37,7 +43,7 @@ export class HostWatch {
   #isConfirmed = false;
   /** Inputs of the last selection. A selection lists all links, which is too expensive for every poll. */
   #selectedFor: unknown;
-  #isLooking = false;
+  #isPolling = false;
   #problem: string | undefined;
 
   constructor(options: HostWatchOptions) {
@@ -54,9 +60,9 @@ export class HostWatch {
   }
 
   /** Polls once, unless a poll is already running. */
-  async look(): Promise<void> {
-    if (this.#isLooking) return;
-    this.#isLooking = true;
+  async poll(): Promise<void> {
+    if (this.#isPolling) return;
+    this.#isPolling = true;
     try {
       const addresses = await this.#addresses();
       this.#problem = undefined;
@@ -69,12 +75,12 @@ export class HostWatch {
     } catch (error) {
       this.#problem = messageOf(error);
     } finally {
-      this.#isLooking = false;
+      this.#isPolling = false;
     }
   }
 
   async #addresses(): Promise<OwnAddresses> {
-    const { kernel, wish, lookup } = this.#options;
+    const { kernel, criteria, lookup } = this.#options;
     const present = kernel.addresses();
     const has = (ip: Ip): boolean => present.some(({ address }) => equalIp(address.ip, ip));
     const { address, address6 } = this.#preferred;
@@ -83,7 +89,7 @@ export class HostWatch {
       return this.#preferred;
     }
 
-    const { advertise, toward } = wish();
+    const { advertise, toward } = criteria();
     const peers = toward.slice(0, MAX_PEERS);
     const source = await firstSource(peers, present, lookup);
     const inputs = { present, source };

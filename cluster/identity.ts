@@ -1,4 +1,4 @@
-import { NamesakeSearch } from "../gossip/namesake.ts";
+import { DuplicateSearch } from "../gossip/namesake.ts";
 import type { NodeState } from "../gossip/state.ts";
 import { startTransport, type TransportOptions } from "../gossip/transport.ts";
 import { replaceDurably } from "../lib/durable.ts";
@@ -26,13 +26,13 @@ export interface IdentityOptions extends Omit<TransportOptions, "node"> {
  * running node with the same ID, and generates a new ID if it finds one. Rejects with the errors of {@link nodeId} and
  * {@link startTransport}.
  */
-export async function ownId(options: IdentityOptions): Promise<string> {
+export async function resolveNodeId(options: IdentityOptions): Promise<string> {
   const { files, stateDir, log } = options;
   const id = savedId(files, stateDir);
-  const other = id === undefined ? undefined : await namesakeOf(id, options);
-  if (other === undefined) return nodeId(files, pathOf(stateDir), () => freshId(options));
-  const own = freshId(options);
-  await replaceDurably(files, pathOf(stateDir), `${own}\n`, 0o644);
+  const other = id === undefined ? undefined : await findDuplicate(id, options);
+  if (other === undefined) return nodeId(files, nodeIdPath(stateDir), () => generateId(options));
+  const own = generateId(options);
+  await replaceDurably(files, nodeIdPath(stateDir), `${own}\n`, 0o644);
   log.warn("this machine is a copy of another node, and has an id of its own now", {
     id: own,
     copied: id,
@@ -43,17 +43,17 @@ export async function ownId(options: IdentityOptions): Promise<string> {
 
 /** Returns the stored node ID, or undefined if no agent has created one. */
 export function savedId(files: Files, stateDir: string): string | undefined {
-  return storedNodeId(files, pathOf(stateDir));
+  return storedNodeId(files, nodeIdPath(stateDir));
 }
 
-async function namesakeOf(id: string, options: IdentityOptions): Promise<string | undefined> {
+async function findDuplicate(id: string, options: IdentityOptions): Promise<string | undefined> {
   const { endpoint: address, seeds, state, clock } = options;
   const members = state?.members ?? [];
   const former = members.find(({ name }) => name === id)?.address;
   const peers = [...seeds, ...members.flatMap((member) => (member.name === id ? [] : member.address))];
   if (former === address || (former === undefined && peers.length === 0)) return undefined;
   const { promise, resolve: onEnd } = Promise.withResolvers<string | undefined>();
-  const search = new NamesakeSearch({ name: id, address, former, peers: [...new Set(peers)], clock, onEnd });
+  const search = new DuplicateSearch({ name: id, address, former, peers: [...new Set(peers)], clock, onEnd });
   const transport = await startTransport({ ...options, node: search });
   try {
     return await promise;
@@ -62,11 +62,11 @@ async function namesakeOf(id: string, options: IdentityOptions): Promise<string 
   }
 }
 
-function freshId({ name, randomBytes }: Pick<IdentityOptions, "name" | "randomBytes">): string {
+function generateId({ name, randomBytes }: Pick<IdentityOptions, "name" | "randomBytes">): string {
   const plain = name.replace(/[^A-Za-z0-9_.-]+/g, "-").replace(/^[^A-Za-z0-9]+/, "");
   return `${plain.slice(0, MAX_NAME) || "node"}-${randomBytes(6).toHex()}`;
 }
 
-function pathOf(stateDir: string): string {
+function nodeIdPath(stateDir: string): string {
   return `${stateDir}/node-id`;
 }

@@ -1,7 +1,7 @@
 import type { Cancel, Clock } from "../lib/clock.ts";
-import { TURN_MS } from "../lib/turns.ts";
+import { TIME_SLICE_MS } from "../lib/turns.ts";
 
-interface Work {
+interface Job {
   readonly steps: Iterator<unknown>;
   readonly onDone: () => void;
 }
@@ -10,9 +10,9 @@ interface Work {
  * Runs jobs in order, one step at a time. A short job completes synchronously. A long job yields to the event loop
  * between steps, and later jobs wait for it.
  */
-export class InParts {
+export class WorkQueue {
   readonly #clock: Clock;
-  readonly #works: Work[] = [];
+  readonly #jobs: Job[] = [];
   #isWorking = false;
   #next: Cancel | undefined;
 
@@ -21,34 +21,34 @@ export class InParts {
   }
 
   get isBusy(): boolean {
-    return this.#works.length > 0;
+    return this.#jobs.length > 0;
   }
 
   /** Queues a job. `onDone` runs after the job has finished and left the queue. */
   add(steps: Iterator<unknown>, onDone: () => void): void {
-    this.#works.push({ steps, onDone });
-    if (!this.#isWorking && this.#next === undefined) this.#go();
+    this.#jobs.push({ steps, onDone });
+    if (!this.#isWorking && this.#next === undefined) this.#run();
   }
 
   /** Discards unfinished jobs. */
   stop(): void {
     this.#next?.();
     this.#next = undefined;
-    this.#works.length = 0;
+    this.#jobs.length = 0;
   }
 
-  #go(): void {
+  #run(): void {
     const since = this.#clock.monotonic();
     this.#isWorking = true;
     try {
-      for (let work = this.#works[0]; work !== undefined; work = this.#works[0]) {
+      for (let work = this.#jobs[0]; work !== undefined; work = this.#jobs[0]) {
         if (work.steps.next().done === true) {
-          this.#works.shift();
+          this.#jobs.shift();
           work.onDone();
-        } else if (this.#clock.monotonic() - since >= TURN_MS) {
+        } else if (this.#clock.monotonic() - since >= TIME_SLICE_MS) {
           this.#next = this.#clock.schedule(0, () => {
             this.#next = undefined;
-            this.#go();
+            this.#run();
           });
           return;
         }

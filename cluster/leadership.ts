@@ -60,7 +60,7 @@ export class Leadership {
     });
     this.#unsubscribe = member.view.subscribe(({ nodes }) => {
       for (const { value } of nodes.added) this.#observe(value);
-      for (const { before, after } of nodes.changed) if (isNews(before, after)) this.#observe(after);
+      for (const { before, after } of nodes.changed) if (hasRequestChanged(before, after)) this.#observe(after);
       const isOneGone = nodes.changed.some(({ after }) => after.liveness !== "alive") || nodes.removed.length > 0;
       if (isOneGone) this.#observeRefused();
     });
@@ -93,11 +93,11 @@ export class Leadership {
     const { member, claim } = this.#options;
     this.#epoch = 0;
     claim(undefined);
-    for (const id of this.#decided.keys()) member.publisher.take({ kind: "assignment", key: id });
+    for (const id of this.#decided.keys()) member.publisher.remove({ kind: "assignment", key: id });
     this.#decided.clear();
     this.#unpublished.clear();
     member.publisher.flush();
-    member.forgetUnsaid(["assignment"]);
+    member.withdrawStale(["assignment"]);
   }
 
   #observe(node: NodeView): void {
@@ -129,28 +129,28 @@ export class Leadership {
     }
     if (network !== undefined) this.#network = network.network;
     // Every assignment includes the configuration, so a new configuration republishes all of them.
-    for (const each of network === undefined ? assignments : this.#decided.values()) this.#say(each);
-    for (const id of withdrawn) member.publisher.take({ kind: "assignment", key: id });
+    for (const each of network === undefined ? assignments : this.#decided.values()) this.#publishAssignment(each);
+    for (const id of withdrawn) member.publisher.remove({ kind: "assignment", key: id });
     member.publisher.flush();
-    if (isNewTerm) member.forgetUnsaid(["assignment"]);
+    if (isNewTerm) member.withdrawStale(["assignment"]);
     claim(epoch);
   }
 
   /** Withdraws the previous term's assignments, except those that the new term's first publication repeats. */
   #beginTerm(epoch: number): void {
-    for (const id of this.#decided.keys()) this.#options.member.publisher.take({ kind: "assignment", key: id });
+    for (const id of this.#decided.keys()) this.#options.member.publisher.remove({ kind: "assignment", key: id });
     this.#decided.clear();
     this.#unpublished.clear();
     this.#epoch = epoch;
   }
 
-  #say(assignment: Assignment): void {
+  #publishAssignment(assignment: Assignment): void {
     const { member, tunnel, log } = this.#options;
     const body = assignmentBody(assignment, this.#network, tunnel);
     const key = assignment.node;
     this.#unpublished.delete(key);
     try {
-      if (body === undefined) member.publisher.take({ kind: "assignment", key });
+      if (body === undefined) member.publisher.remove({ kind: "assignment", key });
       else member.publisher.put({ kind: "assignment", key, body });
     } catch (error) {
       const problem = messageOf(error);
@@ -162,10 +162,10 @@ export class Leadership {
 
 /** Returns a node's allocation request, or undefined unless the node is alive and has an underlay address. */
 function liveNode(node: NodeView | undefined): NodeRequest | undefined {
-  return node?.liveness === "alive" ? wishOf(node.fact) : undefined;
+  return node?.liveness === "alive" ? toNodeRequest(node.fact) : undefined;
 }
 
-function wishOf({ key: id, body }: NodeFact): NodeRequest | undefined {
+function toNodeRequest({ key: id, body }: NodeFact): NodeRequest | undefined {
   const addresses = underlayAddresses(body.addresses.map(parseIp));
   return addresses && { id, ...addresses, wish: body.wish };
 }
@@ -177,6 +177,6 @@ function* liveNodes({ nodes }: Snapshot): Generator<NodeRequest> {
   }
 }
 
-function isNews(before: NodeView, after: NodeView): boolean {
-  return before.liveness !== after.liveness || !Bun.deepEquals(wishOf(before.fact), wishOf(after.fact));
+function hasRequestChanged(before: NodeView, after: NodeView): boolean {
+  return before.liveness !== after.liveness || !Bun.deepEquals(toNodeRequest(before.fact), toNodeRequest(after.fact));
 }

@@ -39,12 +39,12 @@ export class LocalFacts implements NodeFacts {
     if (own !== undefined) this.#write(own.entries);
   }
 
-  forgetUnsaid(kinds: readonly Fact["kind"][]): void {
+  withdrawStale(kinds: readonly Fact["kind"][]): void {
     const prefixes = kinds.map((kind) => factName({ kind, key: "" }));
-    const unsaid = [...this.#published.keys()].filter((key) => {
-      return prefixes.some((prefix) => key.startsWith(prefix)) && !this.publisher.says(key);
+    const stale = [...this.#published.keys()].filter((key) => {
+      return prefixes.some((prefix) => key.startsWith(prefix)) && !this.publisher.hasStatement(key);
     });
-    if (unsaid.length > 0) this.#write(unsaid.map((key) => ({ key, value: undefined })));
+    if (stale.length > 0) this.#write(stale.map((key) => ({ key, value: undefined })));
   }
 
   /** Returns the published facts in write order. */
@@ -62,7 +62,7 @@ export class LocalFacts implements NodeFacts {
     }
     const { log, onChange } = this.#options;
     const onRefused = (error: Error): void => log.warn("fact refused", { problem: error.message });
-    this.view.apply(changesFromGossip(this.id, values, onRefused, (bytes) => this.publisher.writes(bytes)));
+    this.view.apply(changesFromGossip(this.id, values, onRefused, (bytes) => this.publisher.factForBytes(bytes)));
     onChange?.();
   }
 }

@@ -91,7 +91,7 @@ export class ClusterMember {
       clock,
       random,
       emit: (event) => this.#onEvent(event),
-      decoded: (owner, name) => this.view.said(owner, name),
+      decoded: (owner, name) => this.view.getFact(owner, name),
       ...(state === undefined ? {} : { state }),
     });
     this.#paced.flush();
@@ -157,16 +157,16 @@ export class ClusterMember {
   }
 
   /** Withdraws facts of these kinds that the previous run published and this run has not. */
-  forgetUnsaid(kinds: readonly Fact["kind"][]): void {
+  withdrawStale(kinds: readonly Fact["kind"][]): void {
     // Fast path: this is called repeatedly, and a node can have 100,000 facts.
-    const isAllSaid = this.publisher.waiting === 0 && this.publisher.size === this.gossip.replica.count(this.id);
-    if (isAllSaid) return;
+    const isAllPublished = this.publisher.waiting === 0 && this.publisher.size === this.gossip.replica.count(this.id);
+    if (isAllPublished) return;
     const prefixes = kinds.map((kind) => factName({ kind, key: "" }));
-    const unsaid = this.gossip.replica.facts(this.id).filter(({ key }) => {
-      return prefixes.some((prefix) => key.startsWith(prefix)) && !this.publisher.says(key);
+    const stale = this.gossip.replica.facts(this.id).filter(({ key }) => {
+      return prefixes.some((prefix) => key.startsWith(prefix)) && !this.publisher.hasStatement(key);
     });
-    if (unsaid.length === 0) return;
-    this.#write(unsaid.map(({ key }) => ({ key, value: undefined })));
+    if (stale.length === 0) return;
+    this.#write(stale.map(({ key }) => ({ key, value: undefined })));
   }
 
   /**
@@ -215,8 +215,8 @@ export class ClusterMember {
 
   #onFacts(owner: string, values: readonly GossipedValue[]): void {
     const onRefused = (error: NetError): void => this.#refused(error.message);
-    const known = (bytes: Uint8Array) => this.publisher.writes(bytes);
-    this.#paced.take(changesFromGossip(owner, values, onRefused, known));
+    const known = (bytes: Uint8Array) => this.publisher.factForBytes(bytes);
+    this.#paced.enqueue(changesFromGossip(owner, values, onRefused, known));
     // Publishers expect to read their own writes.
     if (owner === this.id) this.#paced.flush();
   }
@@ -229,7 +229,7 @@ export class ClusterMember {
     else this.#members.set(id, { id, address, status, since });
     this.#listed = undefined;
     if (status !== before) log.info("member", { node: id, address: parseEndpoint(address).host, status });
-    this.#paced.take(judgement(id, status));
+    this.#paced.enqueue(livenessChanges(id, status));
   }
 
   #onConflict(address: string, remedy: string, lastsMs = CONFLICT_MS): void {
@@ -248,7 +248,7 @@ export class ClusterMember {
 /**
  * Converts a member status to a liveness change. A remembered member produces none, so its saved facts stay visible.
  */
-function judgement(owner: string, status: MemberStatus): FactChange[] {
+function livenessChanges(owner: string, status: MemberStatus): FactChange[] {
   switch (status) {
     case "remembered":
       return [];

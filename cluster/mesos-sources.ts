@@ -25,7 +25,7 @@ export function mesosAgentSource(options: SourceOptions): Source | undefined {
   const [nodeAddress] = agent.addresses;
   return new MesosAgentSource({
     caller: mesosCaller(config, files, clock),
-    base: baseOf("mesos_agent", config.mesos_agent),
+    base: parseOrigin("mesos_agent", config.mesos_agent),
     ...(nodeAddress === undefined ? {} : { nodeAddress }),
     resolve,
     random,
@@ -46,13 +46,13 @@ function leaderFinder(config: TaskSettings, caller: Caller): LeaderFinder {
     return zooKeeperLeader({ place: parseZooKeeperUrl(where), scheme, clock: caller.clock });
   const bases = where.split(/[\s,]+/).filter((base) => base !== "");
   return redirectingMasters(
-    bases.map((base) => baseOf("mesos_master", base)),
+    bases.map((base) => parseOrigin("mesos_master", base)),
     caller,
   );
 }
 
 /** Returns a URL's origin. Throws a NetError `invalid` that names the setting. */
-function baseOf(setting: string, text: string): string {
+function parseOrigin(setting: string, text: string): string {
   const url = URL.parse(text);
   if (url !== null && (url.protocol === "http:" || url.protocol === "https:")) return url.origin;
   throw new NetError("invalid", {
@@ -72,7 +72,7 @@ export function mesosCaller(config: TaskSettings, files: Files, clock: Clock): C
       ...(certFile !== "" && { certFile }),
       ...(keyFile !== "" && { keyFile }),
       verify: config.mesos_verify === "yes",
-      namesOf,
+      namesOf: reverseLookup,
     }),
     clock,
     userAgent: `dcos-net/${VERSION}`,
@@ -86,7 +86,7 @@ function readLogin(files: Files, path: string): string | undefined {
   return bytes === undefined ? undefined : authorizationOf(new TextDecoder().decode(bytes));
 }
 
-async function namesOf(address: string): Promise<readonly string[]> {
+async function reverseLookup(address: string): Promise<readonly string[]> {
   try {
     const { hostname } = await lookupService(address, 0);
     return hostname === address ? [] : [hostname];

@@ -50,7 +50,7 @@ export class NodesFile {
   readonly #options: NodesFileOptions;
   #known: KnownCluster;
   /** Signature of the last version read, whether or not it was valid. */
-  #mark: string;
+  #signature: string;
   #problem: string | undefined;
   #onChange = () => {};
   #cancel: Cancel = () => {};
@@ -58,7 +58,7 @@ export class NodesFile {
   constructor(options: NodesFileOptions) {
     const { path, node, files, log } = options;
     this.#options = options;
-    this.#mark = markOf(files.stat(path));
+    this.#signature = fileSignature(files.stat(path));
     this.#known = { cluster: readCluster(path, node, log), isComplete: true };
   }
 
@@ -81,27 +81,27 @@ export class NodesFile {
   watch(onChange: () => void): void {
     const { clock, pollMs } = this.#options;
     this.#onChange = onChange;
-    this.#cancel = every(clock, pollMs, () => this.#look());
+    this.#cancel = every(clock, pollMs, () => this.#poll());
   }
 
   reload(): void {
-    this.#use();
+    this.#load();
   }
 
   stop(): void {
     this.#cancel();
   }
 
-  #look(): void {
+  #poll(): void {
     const { files, path } = this.#options;
-    if (markOf(files.stat(path)) !== this.#mark) this.#use();
+    if (fileSignature(files.stat(path)) !== this.#signature) this.#load();
   }
 
-  #use(): void {
+  #load(): void {
     const { files, path, node, log } = this.#options;
     try {
       // Stat before reading, so that the next poll detects a concurrent change.
-      this.#mark = markOf(files.stat(path));
+      this.#signature = fileSignature(files.stat(path));
       const cluster = readCluster(path, node, log);
       this.#known = { cluster, isComplete: true };
       this.#problem = undefined;
@@ -114,6 +114,6 @@ export class NodesFile {
   }
 }
 
-function markOf(stat: FileStat | undefined): string {
+function fileSignature(stat: FileStat | undefined): string {
   return stat === undefined ? "missing" : `${stat.device}:${stat.inode}:${stat.size}:${stat.modifiedNs}`;
 }

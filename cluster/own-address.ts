@@ -18,7 +18,7 @@ const DCOS_LINKS: ReadonlySet<string> = new Set(["spartan", "minuteman"]);
  * Destinations for looking up the default route's source address. They are in the documentation ranges (RFC 5737, RFC
  * 3849), so no host uses them.
  */
-const NOWHERE = { 4: "192.0.2.1", 6: "2001:db8::1" } as const;
+const DEFAULT_ROUTE_TARGET = { 4: "192.0.2.1", 6: "2001:db8::1" } as const;
 
 /** Link kinds that attach containers and virtual machines to a bridge. */
 const GUEST_LINK_KINDS: ReadonlySet<string | undefined> = new Set(["veth", "tun"]);
@@ -27,7 +27,7 @@ const GUEST_LINK_KINDS: ReadonlySet<string | undefined> = new Set(["veth", "tun"
 export type SourceLookup = (destination: string) => Promise<string | undefined>;
 
 /** Criteria for selecting the node's address. */
-export interface AddressWish {
+export interface AddressCriteria {
   /** The configured address. If empty, the address is detected. */
   readonly advertise: string;
   /** Peer addresses in order of preference. Detection uses the source address of the route to a peer. */
@@ -41,11 +41,11 @@ export interface AddressWish {
  */
 export async function ownAddresses(
   kernel: Kernel,
-  { advertise, toward }: AddressWish,
+  { advertise, toward }: AddressCriteria,
   lookup: SourceLookup = sourceAddress,
 ): Promise<OwnAddresses> {
   const present = usableAddresses(kernel);
-  const own = withAddress(present, advertise === "" ? await foundAddress(kernel, present, toward, lookup) : advertise);
+  const own = withAddress(present, advertise === "" ? await detectAddress(kernel, present, toward, lookup) : advertise);
   if (own === undefined) throw unusable(advertise, present);
   const { dev, address } = own;
   if (address.ip.family === 6) return { address: address.ip, address6: undefined };
@@ -60,7 +60,7 @@ export async function ownAddresses(
  * that briefly lacks IPv4 stays on its peers' tunnel. Without a route, a bridge qualifies only if no other link has an
  * address and the bridge has an uplink port: other hosts cannot reach a bridge such as docker0.
  */
-async function foundAddress(
+async function detectAddress(
   kernel: Kernel,
   present: readonly LinkAddress[],
   toward: readonly string[],
@@ -72,7 +72,7 @@ async function foundAddress(
   const isOverIpv6 =
     toward.length > 0 && toward.every((other) => tryParseIp(other)?.family === 6) && !v4.some(isOutside);
   const [family, candidates] = isOverIpv6 ? ([6, v6] as const) : ([4, v4] as const);
-  const source = await firstSource([...toward, NOWHERE[family]], candidates, lookup);
+  const source = await firstSource([...toward, DEFAULT_ROUTE_TARGET[family]], candidates, lookup);
   if (source !== undefined) return source;
   const outside = candidates.filter(isOutside);
   const [first, ...others] = outside.length > 0 ? outside : candidates.filter(({ dev }) => hasUplinkPort(kernel, dev));

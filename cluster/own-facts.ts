@@ -1,69 +1,69 @@
-import type { NodeBody, NodeTrouble, OverlayWish, StatusBody } from "../facts/fact.ts";
+import type { NodeBody, NodeProblem, OverlayRequest, StatusBody } from "../facts/fact.ts";
 import type { ContainerCounter } from "./containers.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PassOutcome } from "./source.ts";
-import type { TaskVoice } from "./task-sources.ts";
+import type { TaskAuthority } from "./task-sources.ts";
 
 /** The descriptive fields of a node fact. */
-export interface NodeWord {
+export interface NodeInfo {
   readonly name: string;
   readonly role: NodeBody["role"];
   /** Canonical addresses in order of preference. */
   readonly addresses: readonly string[];
-  readonly wish: OverlayWish;
+  readonly wish: OverlayRequest;
   readonly versions: Readonly<Record<string, string>>;
 }
 
 /** Publishes this node's node fact and the local status of each overlay. */
 export class OwnFacts {
   readonly #facts: NodeFacts;
-  #word: NodeWord;
+  #info: NodeInfo;
   readonly #containers: ContainerCounter;
   #overlayEpoch: number | undefined;
-  #tasks: TaskVoice = { agents: [] };
-  #troubles: readonly NodeTrouble[] = [];
+  #tasks: TaskAuthority = { agents: [] };
+  #problems: readonly NodeProblem[] = [];
   #statuses: readonly StatusBody[] = [];
   /** Overlays that have a published status. */
-  #told: readonly string[] = [];
+  #publishedOverlays: readonly string[] = [];
 
-  constructor(facts: NodeFacts, word: NodeWord, containers: ContainerCounter) {
+  constructor(facts: NodeFacts, info: NodeInfo, containers: ContainerCounter) {
     this.#facts = facts;
-    this.#word = word;
+    this.#info = info;
     this.#containers = containers;
     // The previous run's assignments are still published, so its claim remains valid.
     this.#overlayEpoch = facts.view.snapshot().nodes.get(facts.id)?.fact.body.speaks.overlayEpoch;
-    this.#sayNode();
+    this.#publishNode();
   }
 
   /** Publishes a change of the host's name or addresses. */
-  sayHost(host: Pick<NodeWord, "name" | "addresses">): void {
-    this.#word = { ...this.#word, ...host };
-    this.#sayNode();
+  publishHost(host: Pick<NodeInfo, "name" | "addresses">): void {
+    this.#info = { ...this.#info, ...host };
+    this.#publishNode();
   }
 
   /** Declares that all assignments of `epoch` are published. Undefined withdraws the claim. */
   claimOverlay(epoch: number | undefined): void {
     if (this.#overlayEpoch === epoch) return;
     this.#overlayEpoch = epoch;
-    this.#sayNode();
+    this.#publishNode();
   }
 
   /** Declares which task lists are complete. Call after publishing the tasks. */
-  claimTasks(voice: TaskVoice): void {
-    if (Bun.deepEquals(this.#tasks, voice)) return;
-    this.#tasks = voice;
-    this.#sayNode();
+  claimTasks(authority: TaskAuthority): void {
+    if (Bun.deepEquals(this.#tasks, authority)) return;
+    this.#tasks = authority;
+    this.#publishNode();
   }
 
   /** Publishes the local problems that affect other nodes. */
-  sayTroubles(troubles: readonly NodeTrouble[]): void {
-    if (Bun.deepEquals(this.#troubles, troubles)) return;
-    this.#troubles = troubles;
-    this.#sayNode();
+  publishProblems(troubles: readonly NodeProblem[]): void {
+    if (Bun.deepEquals(this.#problems, troubles)) return;
+    this.#problems = troubles;
+    this.#publishNode();
   }
 
   /** Publishes the result of a reconciliation pass. */
-  passed({ cluster, failure }: PassOutcome): void {
+  recordPass({ cluster, failure }: PassOutcome): void {
     const own = cluster.nodes.find(({ name }) => name === this.#facts.id);
     const held = cluster.overlays.map(({ name }) => name).filter((name) => own?.subnets.has(name));
     this.#statuses = held.map((overlay) => {
@@ -71,30 +71,30 @@ export class OwnFacts {
         ? { overlay, state: "ok" }
         : { overlay, state: "failed", error: failure.slice(0, 4000) };
     });
-    this.sayStatuses();
-    this.#facts.forgetUnsaid(["status"]);
+    this.publishStatuses();
+    this.#facts.withdrawStale(["status"]);
   }
 
   /** Publishes each overlay's status with its current container count. */
-  sayStatuses(): void {
+  publishStatuses(): void {
     const { publisher } = this.#facts;
     const present = new Set(this.#statuses.map(({ overlay }) => overlay));
-    for (const key of this.#told) if (!present.has(key)) publisher.take({ kind: "status", key });
+    for (const key of this.#publishedOverlays) if (!present.has(key)) publisher.remove({ kind: "status", key });
     for (const status of this.#statuses) {
       const body = { ...status, containers: this.#containers.count(status.overlay) };
       publisher.put({ kind: "status", key: status.overlay, body });
     }
-    this.#told = [...present];
+    this.#publishedOverlays = [...present];
     publisher.flush();
   }
 
-  #sayNode(): void {
+  #publishNode(): void {
     const speaks = {
       ...this.#tasks,
       ...(this.#overlayEpoch === undefined ? {} : { overlayEpoch: this.#overlayEpoch }),
     };
-    const troubles = this.#troubles.length === 0 ? {} : { troubles: this.#troubles };
-    this.#facts.publisher.put({ kind: "node", key: this.#facts.id, body: { ...this.#word, speaks, ...troubles } });
+    const troubles = this.#problems.length === 0 ? {} : { troubles: this.#problems };
+    this.#facts.publisher.put({ kind: "node", key: this.#facts.id, body: { ...this.#info, speaks, ...troubles } });
     this.#facts.publisher.flush();
   }
 }

@@ -15,18 +15,18 @@ const MAX_STAGED = 500;
 export class PacedView {
   readonly #view: FactView;
   readonly #clock: Clock;
-  readonly #onShown: () => void;
+  readonly #onApplied: () => void;
   #staged = 0;
   #pausedUntil = 0;
   #timer: Cancel | undefined;
 
-  constructor(view: FactView, clock: Clock, onShown: () => void) {
+  constructor(view: FactView, clock: Clock, onApplied: () => void) {
     this.#view = view;
     this.#clock = clock;
-    this.#onShown = onShown;
+    this.#onApplied = onApplied;
   }
 
-  take(changes: readonly FactChange[]): void {
+  enqueue(changes: readonly FactChange[]): void {
     this.#view.stage(changes);
     this.#staged += changes.length;
     const pauseMs = this.#pausedUntil - this.#clock.monotonic();
@@ -45,6 +45,6 @@ export class PacedView {
     const now = this.#clock.monotonic();
     const workMs = now - startedAt;
     this.#pausedUntil = workMs < SLOW_MS ? now : now + Math.min(MAX_PAUSE_MS, PAUSE_PER_WORK * workMs);
-    this.#onShown();
+    this.#onApplied();
   }
 }

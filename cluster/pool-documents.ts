@@ -2,7 +2,7 @@ import type { PoolFact } from "../facts/fact.ts";
 import type { NodeFacts } from "./node-facts.ts";
 
 /** Lifetime of a deleted pool's tombstone, which stops a returning node from restoring the pool. */
-const REMEMBERED_MS = 30 * 86_400_000;
+const TOMBSTONE_TTL_MS = 30 * 86_400_000;
 
 /**
  * Replicates layer 7 pool definitions. Each node publishes its own copy and the latest write wins, so a pool does not
@@ -16,8 +16,8 @@ export class PoolDocuments {
     this.#facts = facts;
     this.#now = now;
     for (const { owner, kind, key, body } of facts.view.snapshot().pools.values()) {
-      const isOver = body.document === undefined && now() - body.at > REMEMBERED_MS;
-      if (owner === facts.id && !isOver) facts.publisher.put({ kind, key, body });
+      const isExpired = body.document === undefined && now() - body.at > TOMBSTONE_TTL_MS;
+      if (owner === facts.id && !isExpired) facts.publisher.put({ kind, key, body });
     }
     facts.publisher.flush();
   }

@@ -1,4 +1,4 @@
-import type { OverlayWish } from "../facts/fact.ts";
+import type { OverlayRequest } from "../facts/fact.ts";
 import { formatEndpoint, parseEndpoint } from "../gossip/endpoint.ts";
 import type { KeyRing } from "../gossip/key.ts";
 import type { NodeState } from "../gossip/state.ts";
@@ -16,15 +16,15 @@ import {
   parseOverlayNetwork,
   parseOverlayNetworkText,
 } from "../overlay/leader/network.ts";
-import { defaultWish } from "../overlay/leader/types.ts";
-import { ownId } from "./identity.ts";
-import { type AddressWish, type OwnAddresses, ownAddresses } from "./own-address.ts";
+import { defaultAllocationRequest } from "../overlay/leader/types.ts";
+import { resolveNodeId } from "./identity.ts";
+import { type AddressCriteria, type OwnAddresses, ownAddresses } from "./own-address.ts";
 import { readKeys } from "./secret.ts";
 import { parseSeeds } from "./seeds.ts";
 import type { MemberSettings } from "./settings.ts";
 
 /** Number of saved members used for address detection. At least one should still be on this node's network. */
-const ASKED_MEMBERS = 8;
+const MAX_SAVED_PEERS = 8;
 
 /** Validated startup parameters for a cluster member. */
 export interface Prepared {
@@ -37,7 +37,7 @@ export interface Prepared {
   readonly listen: string;
   readonly seeds: readonly string[];
   readonly keys: KeyRing;
-  readonly wish: OverlayWish;
+  readonly wish: OverlayRequest;
   /** Set on masters only. */
   readonly network: OverlayNetwork | undefined;
 }
@@ -62,15 +62,15 @@ export async function prepare({ name, config, kernel, files, state, clock, log }
   const seeds = parseSeeds(config.join, config.gossip_port);
   const network = config.role === "master" ? overlayNetwork(config, log) : undefined;
   if (tryParseIp(config.gossip_address) === undefined) throw notAnAddress(config.gossip_address);
-  const others = [...seeds, ...(state?.members ?? []).slice(0, ASKED_MEMBERS).map(({ address }) => address)];
-  const { advertise, toward } = addressWish(config, others);
+  const others = [...seeds, ...(state?.members ?? []).slice(0, MAX_SAVED_PEERS).map(({ address }) => address)];
+  const { advertise, toward } = addressCriteria(config, others);
   const addresses = await ownAddresses(kernel, { advertise, toward });
   const endpoint = endpointOf(config, addresses);
   // On an IPv6-only host, the wildcard address means all IPv6 addresses.
-  const isIpv6 = isForAll(config.gossip_address) && addresses.address.family === 6;
+  const isIpv6 = isWildcard(config.gossip_address) && addresses.address.family === 6;
   const listen = formatEndpoint(isIpv6 ? "::" : config.gossip_address, config.gossip_port);
   const randomBytes = (count: number) => crypto.getRandomValues(new Uint8Array(count));
-  const id = await ownId({
+  const id = await resolveNodeId({
     files,
     stateDir: config.state_dir,
     name,
@@ -83,22 +83,22 @@ export async function prepare({ name, config, kernel, files, state, clock, log }
     log,
     randomBytes,
   });
-  return { id, name, addresses, endpoint, listen, seeds, keys, wish: wishOf(config), network };
+  return { id, name, addresses, endpoint, listen, seeds, keys, wish: allocationRequestFor(config), network };
 }
 
 /** Returns the address selection criteria. `others` lists peer endpoints in order of preference. */
-export function addressWish(config: MemberSettings, others: readonly string[]): AddressWish {
+export function addressCriteria(config: MemberSettings, others: readonly string[]): AddressCriteria {
   const { advertise_address: advertise, gossip_address: listen } = config;
-  const isSet = advertise !== "" || isForAll(listen) || tryParseIp(listen)?.family !== 4;
+  const isSet = advertise !== "" || isWildcard(listen) || tryParseIp(listen)?.family !== 4;
   return { advertise: isSet ? advertise : listen, toward: others.map((other) => parseEndpoint(other).host) };
 }
 
 /** Returns the advertised gossip endpoint. A specific listen address takes precedence over the tunnel's address. */
 export function endpointOf({ gossip_address, gossip_port }: MemberSettings, { address }: OwnAddresses): string {
-  return formatEndpoint(isForAll(gossip_address) ? formatIp(address) : gossip_address, gossip_port);
+  return formatEndpoint(isWildcard(gossip_address) ? formatIp(address) : gossip_address, gossip_port);
 }
 
-function isForAll(address: string): boolean {
+function isWildcard(address: string): boolean {
   return tryParseIp(address)?.value === 0n;
 }
 
@@ -125,7 +125,7 @@ export function overlayNetwork({ overlay_network_file: path }: MemberSettings, l
 }
 
 /** Creates and locks the state directory. Throws a NetError `conflict` if another process holds the lock. */
-export function holdStateDir({ state_dir: dir }: MemberSettings, files: Files): FileLock {
+export function lockStateDir({ state_dir: dir }: MemberSettings, files: Files): FileLock {
   files.makeDirectory(dir, 0o700);
   try {
     return files.lock(`${dir}/lock`, 0);
@@ -142,11 +142,11 @@ export function holdStateDir({ state_dir: dir }: MemberSettings, files: Files): 
 }
 
 /** Returns this node's allocation request, which depends on its role unless `overlay_subnets` overrides it. */
-export function wishOf({
+export function allocationRequestFor({
   role,
   overlay_subnets: subnets,
-}: Pick<MemberSettings, "role" | "overlay_subnets">): OverlayWish {
-  return defaultWish(subnets === "by-role" ? role : subnets === "yes" ? "agent" : "master");
+}: Pick<MemberSettings, "role" | "overlay_subnets">): OverlayRequest {
+  return defaultAllocationRequest(subnets === "by-role" ? role : subnets === "yes" ? "agent" : "master");
 }
 
 function notAnAddress(text: string): NetError {

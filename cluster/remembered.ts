@@ -12,7 +12,7 @@ const UNKNOWN = parseIp("0.0.0.0");
  * Reconstructs the allocations from the assignments and node addresses in the view. Returns undefined if the view has
  * no assignments.
  */
-export function rememberedAllocations({ assignments, nodes }: Snapshot): Allocations | undefined {
+export function allocationsFromView({ assignments, nodes }: Snapshot): Allocations | undefined {
   const bodies = [...assignments.values()].map(({ body }) => body).toSorted((a, b) => b.epoch - a.epoch);
   const newest = bodies.map(networkOfBody).find((network) => network !== undefined);
   if (newest === undefined) return undefined;

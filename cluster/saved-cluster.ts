@@ -9,7 +9,7 @@ import type { Allocations } from "../overlay/leader/backup.ts";
 import { snapshotPath } from "./cluster-mode.ts";
 import { clusterFromFacts } from "./facts-cluster.ts";
 import { savedId } from "./identity.ts";
-import { rememberedAllocations } from "./remembered.ts";
+import { allocationsFromView } from "./remembered.ts";
 import type { MemberSettings } from "./settings.ts";
 
 type SavedSettings = Pick<MemberSettings, "state_dir" | "overlay_mtu">;
@@ -29,7 +29,11 @@ export function savedCluster(files: Files, config: SavedSettings): OwnCluster {
 }
 
 /** Builds the cluster from a running agent's facts. Returns undefined if they include no assignment for this node. */
-export function toldCluster(files: Files, config: SavedSettings, facts: readonly Fact[]): OwnCluster | undefined {
+export function clusterFromAgentFacts(
+  files: Files,
+  config: SavedSettings,
+  facts: readonly Fact[],
+): OwnCluster | undefined {
   const own = savedId(files, config.state_dir);
   if (!facts.some(({ kind, key }) => kind === "assignment" && key === own)) return undefined;
   const view = new FactView();
@@ -47,7 +51,7 @@ function ownCluster(files: Files, { state_dir: dir, overlay_mtu: mtu }: SavedSet
 
 /** Loads the allocations from the snapshot. Throws a NetError `not-found` if it has none. */
 export function savedAllocations(files: Files, { state_dir: dir }: Pick<MemberSettings, "state_dir">): Allocations {
-  const allocations = rememberedAllocations(savedView(files, dir));
+  const allocations = allocationsFromView(savedView(files, dir));
   if (allocations === undefined) throw missing(snapshotPath(dir), "the snapshot has no assignments");
   return allocations;
 }

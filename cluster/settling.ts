@@ -1,7 +1,7 @@
 import type { Clock } from "../lib/clock.ts";
 
 /** Current progress of the initial sync. */
-export interface MembershipSigns {
+export interface SyncProgress {
   /** A peer has matched this node's content. See GossipNode.hasCaughtUp. */
   readonly hasCaughtUp: boolean;
   /** A large backlog is being received. See GossipNode.isCatchingUp. */
@@ -23,7 +23,7 @@ const BUSY_MS = 30_000;
  * Decides when the initial sync is complete. Until then, missing data may still be in transit, so the agent removes
  * nothing, treats no node as departed and does not run for leader.
  */
-export class Settling {
+export class InitialSync {
   readonly #clock: Pick<Clock, "monotonic">;
   readonly #startedAt: number;
   #isSettled = false;
@@ -38,9 +38,9 @@ export class Settling {
   }
 
   /** Returns true if the initial sync is complete. The result never reverts to false. */
-  look({ hasCaughtUp, isCatchingUp, hasHeard, expectsOthers }: MembershipSigns): boolean {
-    const patience = hasHeard ? BUSY_MS : expectsOthers ? CUT_OFF_MS : FIRST_MS;
-    this.#isSettled ||= hasCaughtUp || (!isCatchingUp && this.#clock.monotonic() - this.#startedAt >= patience);
+  update({ hasCaughtUp, isCatchingUp, hasHeard, expectsOthers }: SyncProgress): boolean {
+    const timeoutMs = hasHeard ? BUSY_MS : expectsOthers ? CUT_OFF_MS : FIRST_MS;
+    this.#isSettled ||= hasCaughtUp || (!isCatchingUp && this.#clock.monotonic() - this.#startedAt >= timeoutMs);
     return this.#isSettled;
   }
 }

@@ -1,4 +1,4 @@
-import { loadSnapshot, saveSnapshot, savingSnapshot } from "../gossip/snapshot.ts";
+import { loadSnapshot, saveSnapshot, saveSnapshotInSteps } from "../gossip/snapshot.ts";
 import type { NodeState } from "../gossip/state.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
@@ -17,7 +17,7 @@ const MAX_GAP_MS = 300_000;
 const FIRST_RETRY_MS = 5000;
 const MAX_RETRY_MS = 60_000;
 
-export interface SnapshotKeeperOptions {
+export interface SnapshotWriterOptions {
   readonly path: string;
   readonly state: () => NodeState;
   readonly files: Files;
@@ -34,7 +34,7 @@ const SAVING = "save the cluster snapshot";
  * Loads the previous run's state. Returns undefined if the snapshot is missing or corrupt; corruption is logged, and
  * the node resyncs from its peers. Throws a NetError `unsupported` for a newer format, to avoid overwriting it.
  */
-export function formerState(files: Files, path: string, log: Log): NodeState | undefined {
+export function loadPreviousState(files: Files, path: string, log: Log): NodeState | undefined {
   try {
     return loadSnapshot(files, path);
   } catch (error) {
@@ -45,16 +45,16 @@ export function formerState(files: Files, path: string, log: Log): NodeState | u
 }
 
 /** Saves the cluster state to disk for the next run. */
-export class SnapshotKeeper {
-  readonly #options: SnapshotKeeperOptions;
+export class SnapshotWriter {
+  readonly #options: SnapshotWriterOptions;
   readonly #loop: Loop;
-  #asked: Cancel | undefined;
+  #cancelSave: Cancel | undefined;
   /** Duration of the last save, excluding pauses. */
   #workedMs = 0;
   #resume: (() => void) | undefined;
   #isStopping = false;
 
-  constructor(options: SnapshotKeeperOptions) {
+  constructor(options: SnapshotWriterOptions) {
     const { clock, random, retries } = options;
     this.#options = options;
     const save = () => this.#save();
@@ -74,11 +74,11 @@ export class SnapshotKeeper {
   }
 
   /** Schedules a save after a change. */
-  note(): void {
+  scheduleSave(): void {
     const { clock } = this.#options;
     const pauseMs = Math.min(MAX_PAUSE_MS, GAP_PER_SAVE * this.#workedMs);
-    this.#asked ??= clock.schedule(pauseMs, () => {
-      this.#asked = undefined;
+    this.#cancelSave ??= clock.schedule(pauseMs, () => {
+      this.#cancelSave = undefined;
       this.#loop.request();
     });
   }
@@ -86,7 +86,7 @@ export class SnapshotKeeper {
   /** Stops the loop and writes a final snapshot. */
   async stop(): Promise<void> {
     const { files, path, state, log } = this.#options;
-    this.#asked?.();
+    this.#cancelSave?.();
     this.#isStopping = true;
     this.#resume?.();
     await this.#loop.stop();
@@ -102,7 +102,7 @@ export class SnapshotKeeper {
     const { files, path, state, clock } = this.#options;
     let startedAt = clock.monotonic();
     let workedMs = 0;
-    const steps = savingSnapshot(files, path, state());
+    const steps = saveSnapshotInSteps(files, path, state());
     for (let step = steps.next(); step.done !== true; step = steps.next()) {
       workedMs += clock.monotonic() - startedAt;
       await (step.value ?? this.#pause());

@@ -1,4 +1,4 @@
-import type { NodeTrouble } from "../facts/fact.ts";
+import type { NodeProblem } from "../facts/fact.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
@@ -8,7 +8,7 @@ import type { KnownMember, MemberCounts } from "./member.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PoolDocuments } from "./pool-documents.ts";
 import type { SourceReport } from "./task-sources.ts";
-import type { Whispers } from "./whisper.ts";
+import type { PeerRpc } from "./whisper.ts";
 
 /** The desired cluster state for the kernel. Immutable, so callers can detect changes by object identity. */
 export interface KnownCluster {
@@ -79,7 +79,7 @@ export interface ClusterSource {
   /** Layer 7 pool definitions. */
   readonly pools: PoolDocuments;
   /** Private node-to-node requests. Unavailable in a static cluster. */
-  readonly whispers: Pick<Whispers, "ask" | "listen">;
+  readonly peerRpc: Pick<PeerRpc, "ask" | "listen">;
   /** True once the initial sync is complete. Never reverts to false. */
   readonly isSettled: boolean;
   /** Number of reconciliation passes for this node's assignment. */
@@ -109,11 +109,11 @@ export interface ClusterSource {
   /** Registers a callback that runs asynchronously whenever the state above changes. */
   watch(onChange: () => void): void;
   /** Publishes the local problems that affect other nodes, most severe first. */
-  tell(troubles: readonly NodeTrouble[]): void;
+  publishProblems(troubles: readonly NodeProblem[]): void;
   /** Reloads the source's configuration files. */
   reload(): void;
   /** Called after each reconciliation pass. */
-  passed(outcome: PassOutcome): void;
+  recordPass(outcome: PassOutcome): void;
   /** Set `leaving` for a permanent or long shutdown, to notify the other nodes immediately. */
   stop(leaving: boolean): Promise<void>;
 }

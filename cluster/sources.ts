@@ -27,6 +27,6 @@ const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
 export function taskSources(
   options: Omit<SourceOptions, "hearsMaster"> & Omit<TaskSourcesOptions, "sources">,
 ): TaskSources {
-  const hearsMaster = (): boolean => options.member.view.hearsMaster();
+  const hearsMaster = (): boolean => options.member.view.hasLiveMaster();
   return new TaskSources({ ...options, sources: SOURCES.flatMap((make) => make({ ...options, hearsMaster }) ?? []) });
 }

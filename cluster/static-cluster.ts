@@ -15,10 +15,10 @@ import { NodesFile } from "./nodes.ts";
 import { OwnFacts } from "./own-facts.ts";
 import { PoolDocuments } from "./pool-documents.ts";
 import type { StaticSettings } from "./settings.ts";
-import { formerState, SnapshotKeeper } from "./snapshot-keeper.ts";
+import { loadPreviousState, SnapshotWriter } from "./snapshot-keeper.ts";
 import type { ClusterSource, KnownCluster, OwnNode, PassOutcome } from "./source.ts";
 import { taskSources } from "./sources.ts";
-import { addressesOf, STATIC_WISH, staticChanges, staticFacts } from "./static-facts.ts";
+import { addressesOf, STATIC_REQUEST, staticChanges, staticFacts } from "./static-facts.ts";
 import type { SourceReport, TaskSources } from "./task-sources.ts";
 
 const CONTAINERS_POLL_MS = 10_000;
@@ -46,7 +46,7 @@ export class StaticCluster implements ClusterSource {
   readonly facts: LocalFacts;
   readonly drains: Drains;
   readonly pools: PoolDocuments;
-  readonly whispers = {
+  readonly peerRpc = {
     async ask(node: string): Promise<never> {
       throw new NetError("unsupported", {
         tried: `query node ${node}`,
@@ -58,7 +58,7 @@ export class StaticCluster implements ClusterSource {
   readonly isSettled = true;
   readonly #options: StaticClusterOptions;
   readonly #file: NodesFile;
-  readonly #snapshots: SnapshotKeeper | undefined;
+  readonly #snapshots: SnapshotWriter | undefined;
   readonly #ownFacts: OwnFacts;
   readonly #sources: TaskSources;
   /** The facts from the nodes file that are currently in the view. */
@@ -78,17 +78,17 @@ export class StaticCluster implements ClusterSource {
     files.makeDirectory(stateDir, 0o700);
     // A separate file preserves the gossip snapshot in case the node switches back.
     const saved = `${stateDir}/own-facts.snapshot`;
-    const former = formerState(files, saved, log);
-    this.facts = new LocalFacts({ id: name, former, clock, log, onChange: () => this.#snapshots?.note() });
-    this.#show();
-    const word = {
+    const former = loadPreviousState(files, saved, log);
+    this.facts = new LocalFacts({ id: name, former, clock, log, onChange: () => this.#snapshots?.scheduleSave() });
+    this.#updateView();
+    const info = {
       name,
       role: "agent",
       addresses,
-      wish: STATIC_WISH,
+      wish: STATIC_REQUEST,
       versions: { "dcos-net": VERSION, linux },
     } as const;
-    this.#ownFacts = new OwnFacts(this.facts, word, new ContainerCounter(files, config.data_dir));
+    this.#ownFacts = new OwnFacts(this.facts, info, new ContainerCounter(files, config.data_dir));
     this.drains = new Drains(this.facts, () => clock.now());
     this.pools = new PoolDocuments(this.facts, () => clock.now());
     this.#sources = taskSources({
@@ -99,10 +99,10 @@ export class StaticCluster implements ClusterSource {
       random,
       member: this.facts,
       log,
-      claim: (voice) => this.#ownFacts.claimTasks(voice),
+      claim: (authority) => this.#ownFacts.claimTasks(authority),
     });
     // Nothing below may throw, because it starts background work that only `stop` cancels.
-    this.#snapshots = new SnapshotKeeper({
+    this.#snapshots = new SnapshotWriter({
       path: saved,
       state: () => this.facts.state(),
       files,
@@ -112,7 +112,7 @@ export class StaticCluster implements ClusterSource {
       random,
     });
     this.#sources.start();
-    this.#countContainers = every(clock, CONTAINERS_POLL_MS, () => this.#ownFacts.sayStatuses());
+    this.#countContainers = every(clock, CONTAINERS_POLL_MS, () => this.#ownFacts.publishStatuses());
     log.info("static cluster", { nodes: this.#file.current().cluster.nodes.length, file: path });
   }
 
@@ -155,11 +155,11 @@ export class StaticCluster implements ClusterSource {
   }
 
   /** A static cluster has no peers to notify. */
-  tell(): void {}
+  publishProblems(): void {}
 
   watch(onChange: () => void): void {
     this.#file.watch(() => {
-      this.#show();
+      this.#updateView();
       onChange();
     });
   }
@@ -168,9 +168,9 @@ export class StaticCluster implements ClusterSource {
     this.#file.reload();
   }
 
-  passed(outcome: PassOutcome): void {
+  recordPass(outcome: PassOutcome): void {
     this.#attempts += 1;
-    this.#ownFacts.passed(outcome);
+    this.#ownFacts.recordPass(outcome);
   }
 
   async stop(): Promise<void> {
@@ -181,7 +181,7 @@ export class StaticCluster implements ClusterSource {
   }
 
   /** Updates the view from the nodes file. */
-  #show(): void {
+  #updateView(): void {
     const { name, clock } = this.#options;
     const { cluster } = this.#file.current();
     if (cluster === this.#shownCluster) return;

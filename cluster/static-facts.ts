@@ -4,7 +4,7 @@ import { formatIp, networkOf } from "../lib/address.ts";
 import type { Cluster, ClusterNode } from "../overlay/cluster.ts";
 import { assignmentBody } from "../overlay/leader/fact-body.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
-import { defaultWish } from "../overlay/leader/types.ts";
+import { defaultAllocationRequest } from "../overlay/leader/types.ts";
 
 /** Returns a node's addresses in canonical form, IPv4 first. */
 export function addressesOf({ address, address6 }: ClusterNode): string[] {
@@ -12,7 +12,7 @@ export function addressesOf({ address, address6 }: ClusterNode): string[] {
 }
 
 /** Every node in a static cluster runs containers and has a subnet in each overlay. */
-export const STATIC_WISH = defaultWish("agent");
+export const STATIC_REQUEST = defaultAllocationRequest("agent");
 /** A static cluster has no leader, so the epoch never changes. */
 const EPOCH = 1;
 
@@ -43,8 +43,8 @@ export function staticChanges(before: readonly Fact[], after: readonly Fact[]): 
 }
 
 function nodeBody(node: ClusterNode) {
-  const said = { versions: {}, speaks: { agents: [] } };
-  return { name: node.name, role: "agent" as const, addresses: addressesOf(node), wish: STATIC_WISH, ...said };
+  const defaults = { versions: {}, speaks: { agents: [] } };
+  return { name: node.name, role: "agent" as const, addresses: addressesOf(node), wish: STATIC_REQUEST, ...defaults };
 }
 
 function assignmentOf(node: ClusterNode, cluster: Cluster) {
@@ -56,6 +56,6 @@ function assignmentOf(node: ClusterNode, cluster: Cluster) {
     vtepMtu: cluster.vtepMtu,
     overlays: cluster.overlays,
   };
-  const assignment = { node: name, epoch: EPOCH, address, address6, vtep, subnets, wish: STATIC_WISH, refused: [] };
+  const assignment = { node: name, epoch: EPOCH, address, address6, vtep, subnets, wish: STATIC_REQUEST, refused: [] };
   return assignmentBody(assignment, network, cluster);
 }

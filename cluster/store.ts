@@ -10,7 +10,7 @@ import type { LeaderStore, Term } from "../overlay/leader/store.ts";
 import { zooKeeperStore } from "../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../overlay/leader/zookeeper-url.ts";
 import { claimedEpoch } from "./facts-cluster.ts";
-import { rememberedAllocations } from "./remembered.ts";
+import { allocationsFromView } from "./remembered.ts";
 
 /** ZooKeeper session timeout, after which another master can become the leader. */
 const SESSION_MS = 6000;
@@ -73,7 +73,7 @@ export function openStore(options: StoreOptions): LeaderStore {
         return term;
       }
       await term.resign();
-      const remembered = rememberedAllocations(view());
+      const remembered = allocationsFromView(view());
       if (!isFile || remembered === undefined) throw emptyStore(view());
       // This host lost its disk. It was the store's only writer, so restoring from the view is safe.
       await restoreAllocations(store, remembered, signal);

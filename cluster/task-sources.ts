@@ -1,4 +1,4 @@
-import type { NodeVoice } from "../facts/fact.ts";
+import type { NodeAuthority } from "../facts/fact.ts";
 import { type PublishingSink, publishingSink } from "../facts/publish-source.ts";
 import type { Publisher } from "../facts/publisher.ts";
 import type { LocalAgent } from "../facts/sources/agent.ts";
@@ -11,7 +11,7 @@ import type { NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
-import { InParts } from "./in-parts.ts";
+import { WorkQueue } from "./in-parts.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { TaskSettings } from "./settings.ts";
 
@@ -33,13 +33,13 @@ export interface TaskSourcesOptions {
   readonly clock: Clock;
   readonly log: Log;
   /** Publishes this node's authority. Called after the corresponding tasks are published. */
-  readonly claim: (voice: TaskVoice) => void;
+  readonly claim: (authority: TaskAuthority) => void;
   /** Called when a source fails or recovers. */
   readonly onProblem?: (() => void) | undefined;
 }
 
 /** Identifies the Mesos agents and master for which this node has a complete task list. */
-export type TaskVoice = Pick<NodeVoice, "agents" | "masterSince" | "leading">;
+export type TaskAuthority = Pick<NodeAuthority, "agents" | "masterSince" | "leading">;
 
 /** The status of a task source. */
 export interface SourceReport {
@@ -49,21 +49,21 @@ export interface SourceReport {
 }
 
 /** Minimum interval between scans for stale local facts after incremental updates. A scan visits every task. */
-const FORGET_GAP_MS = 5000;
+const STALE_SCAN_INTERVAL_MS = 5000;
 /** Interval between audits of the tasks that other nodes report. Must exceed the delay of any Mesos update. */
 const AUDIT_MS = 30_000;
 /** Tasks per batch. One batch takes a few milliseconds, including the DNS and virtual IP updates. */
-const PART = 32;
+const BATCH_SIZE = 32;
 /** Retry interval for writes that gossip rejected. */
 const RETRY_MS = 2000;
 
 /** Runs this node's task sources and publishes their tasks. */
 export class TaskSources {
   readonly #options: TaskSourcesOptions;
-  readonly #running: readonly Running[];
+  readonly #running: readonly RunningSource[];
   readonly #ends: TaskEnds;
   readonly #cancels: Cancel[] = [];
-  #forgotAt = Number.NEGATIVE_INFINITY;
+  #scannedAt = Number.NEGATIVE_INFINITY;
   /** True if a source has delivered a full task list since the last scan for stale facts. */
   #hasWhole = false;
   #refused: string | undefined;
@@ -74,8 +74,8 @@ export class TaskSources {
     this.#ends = new TaskEnds({ owner: member.id, publisher: member.publisher, view: member.view, clock });
     const { onProblem = () => {} } = options;
     const parts = { publisher: member.publisher, ends: this.#ends, clock, log, onProblem };
-    const onTold = (isWhole: boolean): void => this.#onTold(isWhole);
-    this.#running = options.sources.map((source) => new Running({ ...parts, source, onTold }));
+    const onUpdate = (isWhole: boolean): void => this.#onUpdate(isWhole);
+    this.#running = options.sources.map((source) => new RunningSource({ ...parts, source, onUpdate }));
   }
 
   start(): void {
@@ -88,7 +88,7 @@ export class TaskSources {
       }),
     );
     for (const running of this.#running) running.start();
-    this.#onTold(true);
+    this.#onUpdate(true);
   }
 
   reports(): SourceReport[] {
@@ -112,19 +112,19 @@ export class TaskSources {
    * tasks left over from the previous run. The scan repeats because peers can reintroduce such tasks. The authority
    * claim stays unchanged while an update is being published.
    */
-  #onTold(isWhole: boolean): void {
+  #onUpdate(isWhole: boolean): void {
     this.#hasWhole ||= isWhole;
     if (this.#running.some(({ isPublishing }) => isPublishing)) return;
     const { claim, clock, member } = this.#options;
-    claim(this.#voice());
+    claim(this.#authority());
     const now = clock.monotonic();
     if (!this.#running.every(({ hasBegun }) => hasBegun)) return;
-    if (!this.#hasWhole && now - this.#forgotAt < FORGET_GAP_MS) return;
-    this.#forgotAt = now;
+    if (!this.#hasWhole && now - this.#scannedAt < STALE_SCAN_INTERVAL_MS) return;
+    this.#scannedAt = now;
     this.#hasWhole = false;
-    member.publisher.tasks.succeed();
+    member.publisher.tasks.dropRetired();
     member.publisher.flush();
-    member.forgetUnsaid(["task"]);
+    member.withdrawStale(["task"]);
   }
 
   /** Polls the local Mesos agent immediately if a master reports a newer state for one of its tasks. */
@@ -133,7 +133,7 @@ export class TaskSources {
     const agents = new Set(later.flatMap(({ body }) => (body.observer === "master" ? body.agent.id : [])));
     if (agents.size === 0) return;
     for (const { source } of this.#running) {
-      if (source.voice?.().agents?.some((agent) => agents.has(agent))) source.look?.();
+      if (source.authority?.().agents?.some((agent) => agents.has(agent))) source.pollNow?.();
     }
   }
 
@@ -141,7 +141,7 @@ export class TaskSources {
   #retry(): void {
     const { publisher } = this.#options.member;
     if (publisher.waiting > 0) publisher.flush();
-    this.#onTold(false);
+    this.#onUpdate(false);
     const problem = publisher.problem?.message;
     if (problem !== undefined && problem !== this.#refused) {
       this.#options.log.error("facts not published", { waiting: publisher.waiting, problem });
@@ -150,20 +150,20 @@ export class TaskSources {
   }
 
   /** Returns this node's authority. No task list is declared complete while writes are pending. */
-  #voice(): TaskVoice {
-    const voices = this.#running.flatMap(({ source }) => source.voice?.() ?? []);
-    const leading = voices.flatMap((voice) => voice.leading ?? []).at(-1);
+  #authority(): TaskAuthority {
+    const authorities = this.#running.flatMap(({ source }) => source.authority?.() ?? []);
+    const leading = authorities.flatMap((authority) => authority.leading ?? []).at(-1);
     if (this.#options.member.publisher.waiting > 0) return { agents: [], ...(leading && { leading }) };
-    const since = voices.flatMap(({ masterSince }) => masterSince ?? []);
+    const since = authorities.flatMap(({ masterSince }) => masterSince ?? []);
     return {
-      agents: voices.flatMap(({ agents = [] }) => agents),
+      agents: authorities.flatMap(({ agents = [] }) => agents),
       ...(since.length === 0 ? {} : { masterSince: Math.max(...since) }),
       ...(leading && { leading }),
     };
   }
 }
 
-interface RunningParts {
+interface RunningSourceOptions {
   readonly source: Source;
   readonly publisher: Publisher;
   readonly ends: TaskEnds;
@@ -171,25 +171,25 @@ interface RunningParts {
   readonly log: Log;
   readonly onProblem: () => void;
   /** Called after an update is published. `isWhole` is true for a full task list. */
-  readonly onTold: (isWhole: boolean) => void;
+  readonly onUpdate: (isWhole: boolean) => void;
 }
 
 /** A running source and its latest state. */
-class Running implements SourceSink {
+class RunningSource implements SourceSink {
   readonly source: Source;
-  readonly #parts: RunningParts;
+  readonly #parts: RunningSourceOptions;
   readonly #sink: PublishingSink;
-  readonly #work: InParts;
+  readonly #work: WorkQueue;
   #problem: string | undefined;
   /** The reason why a task could not be published, if any. */
   #refusal: string | undefined;
   #hasBegun = false;
   #suspects: Suspects = new Map();
 
-  constructor(parts: RunningParts) {
+  constructor(parts: RunningSourceOptions) {
     this.#parts = parts;
     this.source = parts.source;
-    this.#work = new InParts(parts.clock);
+    this.#work = new WorkQueue(parts.clock);
     this.#sink = publishingSink(
       parts.publisher,
       (error) => this.#unpublishable(error),
@@ -223,19 +223,19 @@ class Running implements SourceSink {
   }
 
   replace(tasks: readonly Task[]): void {
-    this.#work.add(this.#replacing(tasks), () => this.#parts.onTold(true));
+    this.#work.add(this.#replacing(tasks), () => this.#parts.onUpdate(true));
   }
 
   change(delta: TaskDelta): void {
-    this.#work.add(this.#changing(delta), () => this.#parts.onTold(false));
+    this.#work.add(this.#changing(delta), () => this.#parts.onUpdate(false));
   }
 
-  whole(moment: number): void {
-    this.#work.add(this.#comparing(moment), () => this.#parts.onTold(false));
+  confirmComplete(moment: number): void {
+    this.#work.add(this.#comparing(moment), () => this.#parts.onUpdate(false));
   }
 
   *#replacing(tasks: readonly Task[]): Generator<void> {
-    if (tasks.length > PART) yield* this.#putting(tasks);
+    if (tasks.length > BATCH_SIZE) yield* this.#putting(tasks);
     this.#sink.replace(tasks);
     this.#hasBegun = true;
   }
@@ -245,7 +245,7 @@ class Running implements SourceSink {
    */
   *#changing(delta: TaskDelta): Generator<void> {
     const { put, removed } = delta;
-    if (put.length + removed.length <= PART) {
+    if (put.length + removed.length <= BATCH_SIZE) {
       this.#sink.change(delta);
       this.#ended(removed);
       return;
@@ -253,8 +253,8 @@ class Running implements SourceSink {
     yield* this.#putting(put);
     const stays = new Set(put.map(keyOfTask));
     const gone = removed.filter((end) => !stays.has(taskKey(end)));
-    for (let at = 0; at < gone.length; at += PART) {
-      const part = gone.slice(at, at + PART);
+    for (let at = 0; at < gone.length; at += BATCH_SIZE) {
+      const part = gone.slice(at, at + BATCH_SIZE);
       this.#sink.change({ put: [], removed: part });
       this.#ended(part);
       yield;
@@ -262,21 +262,21 @@ class Running implements SourceSink {
   }
 
   *#putting(tasks: readonly Task[]): Generator<void> {
-    for (let at = 0; at < tasks.length; at += PART) {
-      this.#sink.change({ put: tasks.slice(at, at + PART), removed: [] });
+    for (let at = 0; at < tasks.length; at += BATCH_SIZE) {
+      this.#sink.change({ put: tasks.slice(at, at + BATCH_SIZE), removed: [] });
       yield;
     }
   }
 
   *#comparing(moment: number): Generator<void> {
-    const { agents = [] } = this.source.voice?.() ?? {};
-    for (const agent of agents) this.#parts.ends.whole(agent, moment, (key) => this.#sink.has(key));
+    const { agents = [] } = this.source.authority?.() ?? {};
+    for (const agent of agents) this.#parts.ends.endMissing(agent, moment, (key) => this.#sink.has(key));
   }
 
   /** Records task ends for Mesos sources only. No other node reports tasks that the Mesos master cannot see. */
   #ended(ends: TaskDelta["removed"]): void {
-    const voice = this.source.voice?.();
-    if (voice !== undefined) this.#parts.ends.ended(ends, voice.agents === undefined ? "master" : "node");
+    const authority = this.source.authority?.();
+    if (authority !== undefined) this.#parts.ends.ended(ends, authority.agents === undefined ? "master" : "node");
   }
 
   audit(): void {
@@ -294,7 +294,7 @@ class Running implements SourceSink {
     this.#warn(error);
   }
 
-  over(rest: NetError | undefined): void {
+  problemResolved(rest: NetError | undefined): void {
     this.#problem = rest?.message;
     this.#parts.onProblem();
   }

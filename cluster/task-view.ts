@@ -5,7 +5,7 @@ import type { FactView } from "../facts/view.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
-import { defaultWish } from "../overlay/leader/types.ts";
+import { defaultAllocationRequest } from "../overlay/leader/types.ts";
 import { LocalFacts } from "./local-facts.ts";
 
 export interface TaskViewOptions {
@@ -27,7 +27,7 @@ export interface TaskView {
 /** Creates a standalone view that contains only this node and the tasks from a directory of task files. */
 export function taskView({ directory, node, addresses, files, log, clock }: TaskViewOptions): TaskView {
   const { view, publisher } = new LocalFacts({ id: node, clock, log });
-  const wish = defaultWish("master");
+  const wish = defaultAllocationRequest("master");
   const speaks = { agents: [node] };
   publisher.put({
     kind: "node",

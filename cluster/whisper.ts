@@ -1,9 +1,9 @@
 import * as v from "valibot";
 import { Connection, type Wire } from "../gossip/connection.ts";
 import { parseEndpoint } from "../gossip/endpoint.ts";
-import { FINGERPRINT_BYTES, type KeyRing, keyOf } from "../gossip/key.ts";
+import { FINGERPRINT_BYTES, findKey, type KeyRing } from "../gossip/key.ts";
 import { STREAM_NONCE_BYTES, StreamSeal } from "../gossip/stream-seal.ts";
-import { VISIT, type Visitor } from "../gossip/transport.ts";
+import { RPC_MAGIC, type RpcHandler } from "../gossip/transport.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
@@ -16,19 +16,19 @@ import type { KnownMember } from "./member.ts";
 // and one response over an encrypted gossip stream. The response is encrypted again with ephemeral keys, so a cluster
 // secret that leaks later cannot decrypt recorded responses.
 
-const LIMIT_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 const MAX_BYTES = 64 * 1024;
-const MAX_VISITS = 16;
+const MAX_CONNECTIONS = 16;
 
 const request = v.object({ key: v.string(), question: v.string() });
 const response = v.object({ key: v.string(), sealed: v.string() });
 
 /** Returns the response to a peer's request, or undefined to decline it. */
-export type Answer = (question: string) => string | undefined;
+export type RequestHandler = (question: string) => string | undefined;
 
 const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
 
-async function askMember(endpoint: string, keys: KeyRing, question: string, clock: Clock): Promise<string> {
+async function queryMember(endpoint: string, keys: KeyRing, question: string, clock: Clock): Promise<string> {
   const agreement = new KeyAgreement();
   const seal = new StreamSeal(
     "initiator",
@@ -41,14 +41,14 @@ async function askMember(endpoint: string, keys: KeyRing, question: string, cloc
   const failed = (said: string): void => {
     reject(new NetError("unavailable", { tried: `fetch the certificate from the node at ${endpoint}`, said }));
   };
-  const cancel = clock.schedule(LIMIT_MS, () => failed("the request timed out"));
+  const cancel = clock.schedule(TIMEOUT_MS, () => failed("the request timed out"));
   const { host: hostname, port } = parseEndpoint(endpoint);
   const connecting = Bun.connect({
     hostname,
     port,
     socket: {
       open(socket) {
-        socket.write(Buffer.concat([VISIT, keys.primary.fingerprint]));
+        socket.write(Buffer.concat([RPC_MAGIC, keys.primary.fingerprint]));
         connection.open(socket);
       },
       data(_, bytes) {
@@ -75,7 +75,7 @@ async function askMember(endpoint: string, keys: KeyRing, question: string, cloc
   }
 }
 
-export interface WhisperOptions {
+export interface PeerRpcOptions {
   /** Returns the current cluster keys. */
   readonly keys: () => KeyRing;
   readonly members: () => Iterable<KnownMember>;
@@ -84,64 +84,64 @@ export interface WhisperOptions {
 }
 
 /** Client and server for private requests between members. */
-export class Whispers {
-  readonly #options: WhisperOptions;
-  readonly #strangers: (from: string, wire: Wire) => Visitor;
-  #answer: Answer = () => undefined;
-  #visits = 0;
+export class PeerRpc {
+  readonly #options: PeerRpcOptions;
+  readonly #fallback: (from: string, wire: Wire) => RpcHandler;
+  #answer: RequestHandler = () => undefined;
+  #connections = 0;
 
   /** `fallback` handles connections that do not present a cluster key fingerprint. */
-  constructor(options: WhisperOptions, strangers: (from: string, wire: Wire) => Visitor) {
+  constructor(options: PeerRpcOptions, fallback: (from: string, wire: Wire) => RpcHandler) {
     this.#options = options;
-    this.#strangers = strangers;
+    this.#fallback = fallback;
   }
 
   /** Sends a request to a node. Rejects with a NetError `unavailable` if the node does not respond or declines. */
   async ask(node: string, question: string): Promise<string> {
     const { keys, members, clock } = this.#options;
     const member = [...members()].find(({ id, status }) => id === node && status === "alive");
-    if (member !== undefined) return askMember(member.address, keys(), question, clock);
+    if (member !== undefined) return queryMember(member.address, keys(), question, clock);
     throw new NetError("unavailable", { tried: `query node ${node}`, said: "the node is unreachable" });
   }
 
   /** Sets the handler for incoming requests. */
-  listen(answer: Answer): void {
+  listen(answer: RequestHandler): void {
     this.#answer = answer;
   }
 
   /** Handles a connection that started with {@link RPC_MAGIC}. */
-  visit(from: string, wire: Wire): Visitor {
+  accept(from: string, wire: Wire): RpcHandler {
     let begun = new Uint8Array(0);
-    let visitor: Visitor | undefined;
+    let handler: RpcHandler | undefined;
     return {
       receive: (bytes) => {
-        if (visitor !== undefined) return visitor.receive(bytes);
+        if (handler !== undefined) return handler.receive(bytes);
         begun = Uint8Array.from([...begun, ...bytes.subarray(0, MAX_BYTES)]);
         if (begun.length < FINGERPRINT_BYTES) return;
         const keys = this.#options.keys();
-        const isMember = keyOf(keys, begun.subarray(0, FINGERPRINT_BYTES)) !== undefined;
-        visitor = isMember ? this.#listen(from, wire, keys) : this.#strangers(from, wire);
-        visitor.receive(isMember ? begun.subarray(FINGERPRINT_BYTES) : begun);
+        const isMember = findKey(keys, begun.subarray(0, FINGERPRINT_BYTES)) !== undefined;
+        handler = isMember ? this.#listen(from, wire, keys) : this.#fallback(from, wire);
+        handler.receive(isMember ? begun.subarray(FINGERPRINT_BYTES) : begun);
       },
-      drain: () => visitor?.drain(),
-      closed: () => visitor?.closed(),
+      drain: () => handler?.drain(),
+      closed: () => handler?.closed(),
     };
   }
 
-  #listen(from: string, wire: Wire, keys: KeyRing): Visitor {
+  #listen(from: string, wire: Wire, keys: KeyRing): RpcHandler {
     const { clock, log } = this.#options;
     const { host } = parseEndpoint(from);
     const seal = new StreamSeal("acceptor", keys, randomBytes(STREAM_NONCE_BYTES));
     const connection = new Connection(from, "acceptor", seal, clock.monotonic());
-    let cancel: Cancel | undefined = clock.schedule(LIMIT_MS, () => wire.end());
-    this.#visits += 1;
+    let cancel: Cancel | undefined = clock.schedule(TIMEOUT_MS, () => wire.end());
+    this.#connections += 1;
     let received = 0;
     connection.open(wire);
     return {
       receive: (bytes) => {
         received += bytes.length;
         try {
-          if (received > MAX_BYTES || this.#visits > MAX_VISITS) return wire.end();
+          if (received > MAX_BYTES || this.#connections > MAX_CONNECTIONS) return wire.end();
           const [content] = connection.receive(bytes);
           if (content === undefined) return;
           const { question, key } = validateJson(request, content, malformed);
@@ -160,7 +160,7 @@ export class Whispers {
         if (cancel === undefined) return;
         cancel();
         cancel = undefined;
-        this.#visits -= 1;
+        this.#connections -= 1;
       },
     };
   }

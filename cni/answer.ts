@@ -16,11 +16,11 @@ import { negotiateVersion, requireVerb, type Verb } from "./version.ts";
 export const STDIN_LIMIT = 1 << 20;
 
 /** Executes any verb except VERSION and returns the text for stdout. */
-export function answer(plugin: Plugin, environment: Environment, host: Host, record: CallRecord): string {
+export function executeCall(plugin: Plugin, environment: Environment, host: Host, record: CallRecord): string {
   const call = readCall(environment, host, record);
   const netns = call.netnsPath === "" || !usesNetns(call.verb) ? undefined : host.kernel().openNetns(call.netnsPath);
   try {
-    refuseOwnNetns(call, netns, host);
+    rejectOwnNetns(call, netns, host);
     return dispatch(plugin, { ...call, netns }, host);
   } finally {
     netns?.close();
@@ -76,7 +76,7 @@ const asAbsolutePath: Parser<string> = (value, at) => {
  * Throws code 8 if CNI_NETNS is the runtime's namespace, where ADD and DEL would modify host interfaces. The Go library
  * checks this only after the plugin has run.
  */
-function refuseOwnNetns(call: Omit<Call, "netns">, netns: Netns | undefined, host: Host): void {
+function rejectOwnNetns(call: Omit<Call, "netns">, netns: Netns | undefined, host: Host): void {
   if (netns === undefined || call.netnsOverride || call.verb === "CHECK") return;
   const own = host.kernel().netns();
   own.close();

@@ -12,21 +12,21 @@ export function parseArguments(text: string, known: readonly string[]): Readonly
   let ignoreUnknown = false;
   for (const pair of text === "" ? [] : text.split(";")) {
     const [key = "", value, ...excess] = pair.split("=");
-    if (value === undefined || excess.length > 0) throw refused(`invalid pair ${JSON.stringify(pair)}`);
+    if (value === undefined || excess.length > 0) throw argumentError(`invalid pair ${JSON.stringify(pair)}`);
     if (key === "IgnoreUnknown") ignoreUnknown = parseFlag(pair, value);
     else if (known.includes(key)) values.set(key, value);
     else unknown.push(pair);
   }
   if (unknown.length === 0 || ignoreUnknown) return values;
-  throw refused(`unknown args [${unknown.map((pair) => JSON.stringify(pair)).join(" ")}]`);
+  throw argumentError(`unknown args [${unknown.map((pair) => JSON.stringify(pair)).join(" ")}]`);
 }
 
 function parseFlag(pair: string, value: string): boolean {
   if (/^(1|true)$/i.test(value)) return true;
   if (/^(0|false)$/i.test(value)) return false;
-  throw refused(`error parsing value of pair ${JSON.stringify(pair)}`, "IgnoreUnknown takes 1, true, 0 or false");
+  throw argumentError(`error parsing value of pair ${JSON.stringify(pair)}`, "IgnoreUnknown takes 1, true, 0 or false");
 }
 
-function refused(message: string, details?: string): CniError {
+function argumentError(message: string, details?: string): CniError {
   return new CniError(CNI_ERROR.invalidEnvironment, `CNI_ARGS: ${message}`, details);
 }

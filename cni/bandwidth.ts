@@ -14,15 +14,15 @@ const BURST_S = 0.1;
  * limited at the sending end of the veth pair, so deleting the pair removes the limits. Throws `invalid`.
  */
 export function readBandwidth(section: ConfigObject): (host: Kernel, container: Kernel, result: Result) => void {
-  const [ingress, egress] = [limiterOf(section, "ingress"), limiterOf(section, "egress")];
+  const [ingress, egress] = [createLimiter(section, "ingress"), createLimiter(section, "egress")];
   return (host, container, { interfaces: [, outside, inside] }) => {
     if (outside !== undefined) ingress(host, outside);
     if (inside !== undefined) egress(container, inside);
   };
 }
 
-function limiterOf(section: ConfigObject, way: "ingress" | "egress") {
-  const bytes = (key: string) => Math.ceil((optional(section, `${way}${key}`, asBits) ?? 0) / 8);
+function createLimiter(section: ConfigObject, direction: "ingress" | "egress") {
+  const bytes = (key: string) => Math.ceil((optional(section, `${direction}${key}`, asBits) ?? 0) / 8);
   const rate = bytes("Rate");
   const burst = bytes("Burst") || Math.ceil(rate * BURST_S);
   return (kernel: Kernel, { name, mtu = 0 }: Result["interfaces"][number]): void => {

@@ -4,7 +4,7 @@ import { contains, equalIp, equalPrefix, formatPrefix } from "../lib/address.ts"
 import { NetError } from "../lib/error.ts";
 import { type BridgeConfig, readBridgeConfig } from "./bridge-config.ts";
 import { missingGateways } from "./bridge-device.ts";
-import { type FirewallRequest, verify } from "./bridge-firewall.ts";
+import { checkAttachmentFirewall, type FirewallRequest } from "./bridge-firewall.ts";
 import { gatewayLinkOf } from "./bridge-vlan.ts";
 import { gatewayPrefixes } from "./container-link.ts";
 import { CNI_ERROR, CniError } from "./error.ts";
@@ -28,34 +28,34 @@ export function checkBridge(call: Call, host: Host, ports: FirewallRequest["port
   const inside = inSandbox(host, requireNetns(call), (container) => checkInside(container, call, result));
   if (inside.kind === "veth") checkHostEnd(host.kernel(), inside, bridge, config);
   if (config.isGateway) checkGateways(host.kernel(), config, result);
-  verify(host, { attachment: call, config, ports, result });
+  checkAttachmentFirewall(host, { attachment: call, config, ports, result });
 }
 
 function checkBridgeLink(kernel: Kernel, config: BridgeConfig, result: Result): Link {
   const bridge = kernel.link(config.bridge);
-  if (bridge === undefined) throw missing(`bridge ${config.bridge}`);
+  if (bridge === undefined) throw missingError(`bridge ${config.bridge}`);
   const recorded = result.interfaces.find(({ name, sandbox }) => name === config.bridge && sandbox === undefined);
-  if (bridge.kind !== "bridge") throw wrong(`link ${config.bridge}`, "the link is not a bridge");
+  if (bridge.kind !== "bridge") throw mismatchError(`link ${config.bridge}`, "the link is not a bridge");
   if (recorded?.mac !== undefined && recorded.mac.toLowerCase() !== bridge.mac) {
-    throw wrong(`bridge ${config.bridge}`, `the MAC address is ${bridge.mac}, expected ${recorded.mac}`);
+    throw mismatchError(`bridge ${config.bridge}`, `the MAC address is ${bridge.mac}, expected ${recorded.mac}`);
   }
   if (config.promiscMode && !bridge.promiscuous)
-    throw wrong(`bridge ${config.bridge}`, "the bridge is not promiscuous");
+    throw mismatchError(`bridge ${config.bridge}`, "the bridge is not promiscuous");
   return bridge;
 }
 
 function checkInside(container: Kernel, call: Call, result: Result): Link {
   const link = container.link(call.ifname);
-  if (link === undefined) throw missing(`interface ${call.ifname} in ${call.netnsPath}`);
+  if (link === undefined) throw missingError(`interface ${call.ifname} in ${call.netnsPath}`);
   const recorded = result.interfaces.find(({ name, sandbox }) => name === call.ifname && sandbox !== undefined);
   if (recorded?.sandbox !== undefined && recorded.sandbox !== call.netnsPath) {
-    throw wrong(
+    throw mismatchError(
       `interface ${call.ifname}`,
       `the interface was created in ${recorded.sandbox}, but CNI_NETNS is ${call.netnsPath}`,
     );
   }
   if (recorded?.mac !== undefined && recorded.mac.toLowerCase() !== link.mac) {
-    throw wrong(`interface ${call.ifname}`, `the MAC address is ${link.mac}, expected ${recorded.mac}`);
+    throw mismatchError(`interface ${call.ifname}`, `the MAC address is ${link.mac}, expected ${recorded.mac}`);
   }
   const own = result.ips.filter(({ interface: at }) => at === undefined || result.interfaces[at]?.name === call.ifname);
   checkAddressing(container, call, { ...result, ips: own });
@@ -66,7 +66,7 @@ function checkAddressing(container: Kernel, call: Call, result: Result): void {
   const addresses = container.addresses(call.ifname);
   for (const { address } of result.ips) {
     if (!addresses.some((present) => equalPrefix(present.address, address))) {
-      throw missing(`address ${formatPrefix(address)} of ${call.ifname} in ${call.netnsPath}`);
+      throw missingError(`address ${formatPrefix(address)} of ${call.ifname} in ${call.netnsPath}`);
     }
   }
   const tables = new Set(result.routes.map(({ table }) => table));
@@ -81,28 +81,29 @@ function checkAddressing(container: Kernel, call: Call, result: Result): void {
           route.gw === undefined ||
           (present.gateway !== undefined && equalIp(present.gateway, route.gw))),
     );
-    if (!found) throw missing(`route ${describeRoute({ dst: route.dst })} in ${call.netnsPath}`);
+    if (!found) throw missingError(`route ${describeRoute({ dst: route.dst })} in ${call.netnsPath}`);
   }
 }
 
 function checkHostEnd(kernel: Kernel, inside: Link, bridge: Link, config: BridgeConfig): void {
   const end = inside.peer === undefined ? undefined : kernel.linkAt(inside.peer);
-  if (end === undefined) throw missing(`the host-side veth of ${inside.name}`);
-  if (end.master !== bridge.index) throw wrong(`link ${end.name}`, `the link is not a port of ${config.bridge}`);
+  if (end === undefined) throw missingError(`the host-side veth of ${inside.name}`);
+  if (end.master !== bridge.index)
+    throw mismatchError(`link ${end.name}`, `the link is not a port of ${config.bridge}`);
   if (config.hairpinMode && end.bridgePort?.hairpin !== true)
-    throw wrong(`bridge port ${end.name}`, "hairpin mode is off");
+    throw mismatchError(`bridge port ${end.name}`, "hairpin mode is off");
   if (config.portIsolation && end.bridgePort?.isolated !== true)
-    throw wrong(`bridge port ${end.name}`, "the port is not isolated");
+    throw mismatchError(`bridge port ${end.name}`, "the port is not isolated");
 }
 
 function checkGateways(kernel: Kernel, config: BridgeConfig, result: Result): void {
   const own = gatewayPrefixes(result.ips).filter(({ ip }) => result.ips.some(({ address }) => contains(address, ip)));
   const dev = gatewayLinkOf(config);
   const [gateway] = missingGateways(kernel, dev, own);
-  if (gateway !== undefined) throw missing(`gateway address ${formatPrefix(gateway)} on ${dev}`);
+  if (gateway !== undefined) throw missingError(`gateway address ${formatPrefix(gateway)} on ${dev}`);
 }
 
-function missing(what: string): NetError {
+function missingError(what: string): NetError {
   return new NetError("not-found", {
     tried: `find ${what}`,
     said: "the resource is missing",
@@ -110,7 +111,7 @@ function missing(what: string): NetError {
   });
 }
 
-function wrong(what: string, said: string): NetError {
+function mismatchError(what: string, said: string): NetError {
   return new NetError("conflict", {
     tried: `check ${what}`,
     said,

@@ -4,11 +4,11 @@ import { parseArguments } from "./arguments.ts";
 import {
   asFlag,
   asInteger,
+  asKeyword,
   asMac,
   asObject,
   asPrefix,
   asText,
-  asWord,
   type ConfigObject,
   field,
   listOf,
@@ -64,7 +64,7 @@ export function readBridgeConfig(config: ConfigObject, request: RuntimeRequest, 
   const bridge = optional(config, "bridge", asText) ?? "cni0";
   checkBridgeName(bridge);
   // Accept both of the reference plugin's backends, although masquerading always uses nftables.
-  optional(config, "ipMasqBackend", asWord(["iptables", "nftables"]));
+  optional(config, "ipMasqBackend", asKeyword(["iptables", "nftables"]));
   const isDefaultGateway = flag("isDefaultGateway");
   const mac = request.mac ?? parseMac(parseArguments(args, ["MAC", "IP", "GATEWAY"]).get("MAC"));
   const read: BridgeConfig = {
@@ -88,11 +88,11 @@ export function readBridgeConfig(config: ConfigObject, request: RuntimeRequest, 
     ipam: readIpam(config),
     dns: readDns(config),
   };
-  refuseContradictions(read);
+  rejectConflictingOptions(read);
   return read;
 }
 
-function refuseContradictions(config: BridgeConfig): void {
+function rejectConflictingOptions(config: BridgeConfig): void {
   if (config.hairpinMode && config.promiscMode) {
     throw new CniError(CNI_ERROR.invalidConfig, "cannot set hairpin mode and promiscuous mode at the same time.");
   }
@@ -123,9 +123,9 @@ const asTrunk: Parser<readonly number[]> = (value, at) => {
   const id = optional(trunk, "id", asTrunkVlan);
   const single = id === undefined ? [] : [id];
   if (id !== undefined && ["minID", "maxID"].every((key) => field(trunk, key) === undefined)) return single;
-  const least = required(trunk, "minID", asTrunkVlan);
-  const most = required(trunk, "maxID", asInteger(least, 4094));
-  const range = Array.from({ length: most - least + 1 }, (_, index) => least + index);
+  const minId = required(trunk, "minID", asTrunkVlan);
+  const maxId = required(trunk, "maxID", asInteger(minId, 4094));
+  const range = Array.from({ length: maxId - minId + 1 }, (_, index) => minId + index);
   return [...single, ...range.filter((vlan) => vlan !== id)];
 };
 

@@ -111,24 +111,24 @@ function forwardIpv6(host: Kernel): void {
 
 function gatewayOperations(dev: string, gateway: Prefix, present: readonly LinkAddress[], force: boolean): Operation[] {
   if (present.some(({ address }) => equalIp(address.ip, gateway.ip) && address.length === gateway.length)) return [];
-  const rivals = present.filter(({ address, scope }) => isRival(address, scope, gateway));
-  const [rival] = rivals;
-  if (rival !== undefined && !force) {
+  const conflicts = present.filter(({ address, scope }) => isConflicting(address, scope, gateway));
+  const [firstConflict] = conflicts;
+  if (firstConflict !== undefined && !force) {
     const wanted = formatPrefix(gateway);
     throw new NetError("conflict", {
       tried: `assign gateway address ${wanted} to ${dev}`,
-      said: `${JSON.stringify(dev)} already has an IP address different from ${wanted}: ${formatPrefix(rival.address)}`,
+      said: `${JSON.stringify(dev)} already has an IP address different from ${wanted}: ${formatPrefix(firstConflict.address)}`,
       remedy: "set forceAddress to replace it, or use another bridge for this network",
     });
   }
-  const removals = rivals.map(({ address }) => ({ do: "address.delete", address: { dev, address } }) as const);
+  const removals = conflicts.map(({ address }) => ({ do: "address.delete", address: { dev, address } }) as const);
   const broadcast = broadcastOf(gateway);
   const address = { dev, address: gateway, noDad: gateway.ip.family === 6, ...(broadcast && { broadcast }) };
   return [...removals, { do: "address.add", address }];
 }
 
 /** Several IPv6 prefixes may share a bridge. Link-local addresses belong to the kernel and never conflict. */
-function isRival(address: Prefix, scope: LinkAddress["scope"], gateway: Prefix): boolean {
+function isConflicting(address: Prefix, scope: LinkAddress["scope"], gateway: Prefix): boolean {
   if (address.ip.family !== gateway.ip.family) return false;
   return gateway.ip.family === 4 || (scope === "global" && overlaps(address, gateway));
 }

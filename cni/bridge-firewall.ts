@@ -1,10 +1,10 @@
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { addFirewall, checkFirewall, gcFirewall, removeFirewall } from "../firewall/firewall.ts";
-import { allowLoopback, forgetUdpFlows } from "../firewall/host-ports.ts";
+import { allowLoopback, flushUdpFlows } from "../firewall/host-ports.ts";
 import { MAC_SPOOF, macSpoofEntry } from "../firewall/macspoof.ts";
 import { MASQUERADE, masqueradeEntries } from "../firewall/masquerade.ts";
 import type { PortMapping } from "../firewall/portmap-rules.ts";
-import { HOST_PORTS, hostPortsEntries, PLAIN_TRANSLATION } from "../firewall/portmap-rules.ts";
+import { DEFAULT_NAT_OPTIONS, HOST_PORTS, hostPortsEntries } from "../firewall/portmap-rules.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
 import type { NetworkAttachment } from "./container-link.ts";
 import type { Call, Host } from "./protocol.ts";
@@ -22,12 +22,12 @@ export interface FirewallRequest {
 const TABLES = [MASQUERADE[4], MASQUERADE[6], HOST_PORTS[4], HOST_PORTS[6], MAC_SPOOF];
 
 /** Installs the requested masquerading, host ports and MAC spoofing protection in one transaction. */
-export function protect(host: Host, request: FirewallRequest): void {
+export function addAttachmentFirewall(host: Host, request: FirewallRequest): void {
   const entries = entriesOf(request);
   if (entries.length === 0) return;
   const kernel = host.kernel();
   addFirewall(kernel, host.files, entries);
-  forgetUdpFlows(
+  flushUdpFlows(
     kernel,
     entries.flatMap(({ elements }) => elements),
   );
@@ -35,28 +35,28 @@ export function protect(host: Host, request: FirewallRequest): void {
 }
 
 /** Removes the attachment's entries. They record their owner, so no configuration or namespace is needed. */
-export function unprotect(host: Host, { network, containerId, ifname }: NetworkAttachment): void {
+export function removeAttachmentFirewall(host: Host, { network, containerId, ifname }: NetworkAttachment): void {
   const kernel = host.kernel();
-  forgetUdpFlows(kernel, removeFirewall(kernel, host.files, TABLES, { network, containerId, ifname }));
+  flushUdpFlows(kernel, removeFirewall(kernel, host.files, TABLES, { network, containerId, ifname }));
 }
 
 /** Throws an error that identifies the first missing entry. */
-export function verify(host: Host, request: FirewallRequest): void {
+export function checkAttachmentFirewall(host: Host, request: FirewallRequest): void {
   checkFirewall(host.kernel(), entriesOf(request));
 }
 
 /** Removes the network's entries that have no valid attachment. */
-export function collect(host: Host, { network, attachments }: Call): void {
+export function gcAttachmentFirewall(host: Host, { network, attachments }: Call): void {
   if (attachments === undefined) return;
   const kernel = host.kernel();
-  forgetUdpFlows(kernel, gcFirewall(kernel, host.files, TABLES, network, attachments));
+  flushUdpFlows(kernel, gcFirewall(kernel, host.files, TABLES, network, attachments));
 }
 
 function entriesOf({ attachment, config, ports, result }: FirewallRequest): FirewallEntry[] {
   const { network, containerId, ifname } = attachment;
   const owner = { network, containerId, ifname };
   const addresses = result.ips.map(({ address }) => address);
-  const entries = hostPortsEntries({ owner, addresses, mappings: ports, ...PLAIN_TRANSLATION });
+  const entries = hostPortsEntries({ owner, addresses, mappings: ports, ...DEFAULT_NAT_OPTIONS });
   if (config.ipMasq) entries.push(...masqueradeEntries({ owner, addresses, excludes: config.ipMasqExclude }));
   const [, port, inside] = result.interfaces;
   if (config.macspoofchk && port !== undefined && inside?.mac !== undefined) {

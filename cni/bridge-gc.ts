@@ -3,9 +3,9 @@ import { hasErrno } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { isAttachmentIdle } from "./attachment-lock.ts";
 import { readBridgeConfig } from "./bridge-config.ts";
-import { collect } from "./bridge-firewall.ts";
+import { gcAttachmentFirewall } from "./bridge-firewall.ts";
 import { aliasOf, networkAlias, unlabelledNumber } from "./container-link.ts";
-import { inTurn } from "./in-turn.ts";
+import { runAllSteps } from "./in-turn.ts";
 import { ipamGc } from "./ipam.ts";
 import type { Call, Host } from "./protocol.ts";
 import { readRuntimeRequest } from "./request.ts";
@@ -16,9 +16,9 @@ import { readRuntimeRequest } from "./request.ts";
  */
 export function collectBridge(call: Call, host: Host): void {
   const { ipam } = readBridgeConfig(call.config, readRuntimeRequest(call.config), call.args);
-  inTurn([
+  runAllSteps([
     () => collectLinks(call, host),
-    () => collect(host, call),
+    () => gcAttachmentFirewall(host, call),
     () => (ipam === undefined ? undefined : ipamGc(call, host, ipam.type)),
   ]);
 }

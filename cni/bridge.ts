@@ -17,8 +17,8 @@ import {
   gatewayPrefixes,
   joinBridge,
 } from "./container-link.ts";
-import { inTurn } from "./in-turn.ts";
-import { ipamAdd, ipamDel, ipamStatus, isForeignIpam } from "./ipam.ts";
+import { runAllSteps } from "./in-turn.ts";
+import { ipamAdd, ipamDel, ipamStatus, isExternalIpam } from "./ipam.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
 import { readMesosNetworkInfo, readRuntimeRequest } from "./request.ts";
 import { checkConvertible, EMPTY_RESULT, type Result } from "./result.ts";
@@ -30,13 +30,13 @@ const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
  * Creates a bridge plugin. With `isAllInOne`, it also handles port mappings and the `bandwidth` capability. Otherwise
  * it leaves both to chained plugins, like the reference plugin, so that no port is mapped twice.
  */
-export function bridgePlugin(name: string, about: string, isWhole: boolean): Plugin {
+export function bridgePlugin(name: string, about: string, isAllInOne: boolean): Plugin {
   return {
     name,
     about,
-    add: (call, host) => add(call, host, isWhole),
+    add: (call, host) => add(call, host, isAllInOne),
     del: (call, host) => del(call, host),
-    check: (call, host) => loadRare().checkBridge(call, host, isWhole ? wantedPorts(call) : []),
+    check: (call, host) => loadRare().checkBridge(call, host, isAllInOne ? wantedPorts(call) : []),
     gc: (call, host) => loadRare().collectBridge(call, host),
     status,
   };
@@ -45,11 +45,11 @@ export function bridgePlugin(name: string, about: string, isWhole: boolean): Plu
 /** Rollback steps for an ADD in progress, oldest first. */
 type Undo = (() => void)[];
 
-function add(call: Call, host: Host, isWhole: boolean): Result {
+function add(call: Call, host: Host, isAllInOne: boolean): Result {
   const config = readConfig(call);
   const netns = requireNetns(call);
-  const ports = isWhole ? wantedPorts(call) : [];
-  const bandwidth = isWhole ? optional(child(call.config, "runtimeConfig"), "bandwidth", asObject) : undefined;
+  const ports = isAllInOne ? wantedPorts(call) : [];
+  const bandwidth = isAllInOne ? optional(child(call.config, "runtimeConfig"), "bandwidth", asObject) : undefined;
   const limit = bandwidth && loadRare().readBandwidth(bandwidth);
   const undo: Undo = [];
   const lock = lockAttachment(host.files, call);
@@ -59,12 +59,12 @@ function add(call: Call, host: Host, isWhole: boolean): Result {
     limit?.(host.kernel(), container, result);
     const request: FirewallRequest = { attachment: call, config, ports, result };
     if (ports.length > 0 || config.ipMasq || config.macspoofchk) {
-      undo.push(() => loadRare().unprotect(host, call));
-      loadRare().protect(host, request);
+      undo.push(() => loadRare().removeAttachmentFirewall(host, call));
+      loadRare().addAttachmentFirewall(host, request);
     }
     return result;
   } catch (error) {
-    takeBack(undo, call);
+    rollBack(undo, call);
     throw error;
   } finally {
     container.close();
@@ -79,16 +79,16 @@ function add(call: Call, host: Host, isWhole: boolean): Result {
 function attach(call: Call, host: Host, container: Kernel, config: BridgeConfig, undo: Undo): Result {
   const kernel = host.kernel();
   const address = () => withGateways(lease(call, host, config, undo), config);
-  const isLate = config.ipam !== undefined && isForeignIpam(config.ipam.type);
+  const isLate = config.ipam !== undefined && isExternalIpam(config.ipam.type);
   const early = isLate ? undefined : address();
   const bridge = ensureBridge(kernel, config);
-  if (early !== undefined) beGateway(kernel, config, early);
+  if (early !== undefined) configureGateway(kernel, config, early);
   const mtu = config.mtu ?? bridge.mtu;
   const pair = connect(kernel, container, requireNetns(call), call, mtu, config.mac, host.clock.now());
   undo.push(() => disconnect(host, container, call));
   joinBridge(kernel, pair.name, call, bridge, config);
   const plan = early ?? address();
-  if (isLate) beGateway(kernel, config, plan);
+  if (isLate) configureGateway(kernel, config, plan);
   if (!config.disableContainerInterface) {
     configure(container, call.ifname, plan, config);
     awaitForwarding(kernel, pair.name);
@@ -118,7 +118,7 @@ function lease(call: Call, host: Host, { ipam }: BridgeConfig, undo: Undo): Resu
   return leased;
 }
 
-function beGateway(kernel: Kernel, config: BridgeConfig, { ips }: Result): void {
+function configureGateway(kernel: Kernel, config: BridgeConfig, { ips }: Result): void {
   const gateways = gatewayPrefixes(ips);
   if (!config.isGateway || gateways.length === 0) return;
   const dev = config.vlan === 0 ? config.bridge : loadRare().ensureVlanGateway(kernel, config);
@@ -160,7 +160,7 @@ function hasDefaultRoute({ routes }: Result, family: Family): boolean {
   return routes.some(({ dst }) => dst.length === 0 && dst.ip.family === family);
 }
 
-function takeBack(undo: Undo, call: Call): void {
+function rollBack(undo: Undo, call: Call): void {
   for (const step of undo.toReversed()) {
     try {
       step();
@@ -180,14 +180,14 @@ function del(call: Call, host: Host): void {
   const container = call.netns && host.kernel().within(call.netns);
   const { ipam } = config;
   const release = () => (ipam === undefined ? undefined : ipamDel(call, host, ipam.type));
-  const isEarly = ipam !== undefined && isForeignIpam(ipam.type);
+  const isEarly = ipam !== undefined && isExternalIpam(ipam.type);
   try {
-    inTurn([
+    runAllSteps([
       ...(isEarly ? [release] : []),
       () => disconnect(host, container, call),
-      () => (wasFirewallUsed(host.files) ? loadRare().unprotect(host, call) : undefined),
+      () => (wasFirewallUsed(host.files) ? loadRare().removeAttachmentFirewall(host, call) : undefined),
       // The reference plugin may have connected this container.
-      () => (config.ipMasq ? loadRare().removeFormerMasquerade(host.kernel(), call) : undefined),
+      () => (config.ipMasq ? loadRare().removeLegacyMasquerade(host.kernel(), call) : undefined),
       ...(isEarly ? [] : [release]),
     ]);
   } finally {

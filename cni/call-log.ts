@@ -40,17 +40,29 @@ export function logCall(
     () => new Date(clock.now()),
     (text) => appendLine(files, path, text),
   );
-  const known = { ...line, verb: cut(line.verb), container: cut(line.container), ifname: cut(line.ifname) };
+  const known = {
+    ...line,
+    verb: truncate(line.verb),
+    container: truncate(line.container),
+    ifname: truncate(line.ifname),
+  };
   const noted = notes.length === 0 ? undefined : notes.map((note) => note.slice(0, TEXT_LIMIT));
   if (failure === undefined) {
     log.info("call", { ...known, outcome: "ok", notes: noted });
     return;
   }
   const { code, message, details } = failure;
-  log.error("call", { ...known, outcome: "error", code, message: cut(message), details: cut(details), notes: noted });
+  log.error("call", {
+    ...known,
+    outcome: "error",
+    code,
+    message: truncate(message),
+    details: truncate(details),
+    notes: noted,
+  });
 }
 
-function cut(text: string | undefined): string | undefined {
+function truncate(text: string | undefined): string | undefined {
   return text?.slice(0, TEXT_LIMIT);
 }
 

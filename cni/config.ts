@@ -48,7 +48,7 @@ export function parseObject(text: string, what: string): Readonly<Record<string,
 }
 
 /** Returns the full path of a key for error messages. */
-export function placeOf(section: ConfigObject, key: string): string {
+export function keyPath(section: ConfigObject, key: string): string {
   return section.at === "" ? key : `${section.at}.${key}`;
 }
 
@@ -68,7 +68,7 @@ function foldedKey(fields: ConfigObject["fields"], key: string): string | undefi
 /** The decoded value of a key, or undefined when it is absent. */
 export function optional<T>(section: ConfigObject, key: string, decode: Parser<T>): T | undefined {
   const value = field(section, key);
-  return value === undefined ? undefined : decode(value, placeOf(section, key));
+  return value === undefined ? undefined : decode(value, keyPath(section, key));
 }
 
 /** The decoded value of a key; throws `invalid` when it is absent. */
@@ -76,14 +76,14 @@ export function required<T>(section: ConfigObject, key: string, decode: Parser<T
   const value = optional(section, key, decode);
   if (value !== undefined) return value;
   throw new NetError("invalid", {
-    tried: `read ${placeOf(section, key)}`,
+    tried: `read ${keyPath(section, key)}`,
     said: "the key is missing",
   });
 }
 
 /** Returns a nested object, or an empty one if the key is absent. */
 export function child(section: ConfigObject, key: string): ConfigObject {
-  return optional(section, key, asObject) ?? { at: placeOf(section, key), fields: {} };
+  return optional(section, key, asObject) ?? { at: keyPath(section, key), fields: {} };
 }
 
 /** The decoded elements of a list, which is empty when the key is absent. */
@@ -118,15 +118,15 @@ export const asFlag: Parser<boolean> = (value, at) => {
 };
 
 /** Decodes an integer from `min` to `max`, inclusive. */
-export function asInteger(least: number, most: number): Parser<number> {
+export function asInteger(min: number, max: number): Parser<number> {
   return (value, at) => {
-    if (typeof value === "number" && Number.isInteger(value) && value >= least && value <= most) return value;
-    throw unexpected(value, at, `a whole number from ${least} to ${most}`);
+    if (typeof value === "number" && Number.isInteger(value) && value >= min && value <= max) return value;
+    throw unexpected(value, at, `a whole number from ${min} to ${max}`);
   };
 }
 
 /** Decodes a case-insensitive keyword and returns its spelling from `words`. */
-export function asWord<const W extends string>(words: readonly W[]): Parser<W> {
+export function asKeyword<const W extends string>(words: readonly W[]): Parser<W> {
   return (value, at) => {
     const folded = asText(value, at).toLowerCase();
     const word = words.find((candidate) => candidate.toLowerCase() === folded);

@@ -83,12 +83,12 @@ export function connect(
     const [error] = host.attempt([{ do: "link.add", link: { kind: "veth", name, mac, mtu, peer } }]);
     if (error === undefined) return { name, mac, containerMac: peer.mac };
     if (!hasErrno(error, "EEXIST") || attempt + 1 === NAME_TRIES) throw error;
-    refuseTakenName(container, netns, ifname);
+    rejectDuplicateInterface(container, netns, ifname);
   }
 }
 
 /** EEXIST does not indicate which end's name is taken. */
-function refuseTakenName(container: Kernel, netns: Netns, ifname: string): void {
+function rejectDuplicateInterface(container: Kernel, netns: Netns, ifname: string): void {
   if (container.link(ifname) === undefined) return;
   throw new NetError("already-exists", {
     tried: `add interface ${ifname} to ${netns.path}`,

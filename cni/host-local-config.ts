@@ -45,7 +45,7 @@ export function readHostLocalConfig(config: ConfigObject, version: CniVersion, a
     ...(inline === undefined ? [] : [[inline]]),
     ...listOf(ipam, "ranges", asRangeSet),
   ]);
-  refuseSecondOfFamily(sets, version);
+  checkOneAddressPerFamily(sets, version);
   return {
     dataDir: readDataDir(ipam),
     sets,
@@ -73,7 +73,7 @@ function inlineRange(ipam: ConfigObject): RangeConfig | undefined {
 }
 
 /** Results before 0.3.0 have room for one address of each family. */
-function refuseSecondOfFamily(sets: readonly RangeSet[], version: CniVersion): void {
+function checkOneAddressPerFamily(sets: readonly RangeSet[], version: CniVersion): void {
   if (isAtLeast(version, "0.3.0")) return;
   for (const family of [4, 6]) {
     if (sets.filter(([range]) => range.subnet.ip.family === family).length < 2) continue;

@@ -1,4 +1,4 @@
-import { allocate, held, release } from "../ipam/allocate.ts";
+import { allocate, heldAddresses, release } from "../ipam/allocate.ts";
 import type { Owner } from "../ipam/lease.ts";
 import { type LeaseStore, openStore } from "../ipam/store.ts";
 import { fromCString } from "../lib/bytes.ts";
@@ -41,7 +41,7 @@ export function releaseAddresses(call: Call, host: Host): void {
 
 export function checkAddresses(call: Call, host: Host): void {
   const owner = ownerOf(call);
-  if (held(storeOf(call, host.files, readDataDir(ipamOf(call.config))), owner).length > 0) return;
+  if (heldAddresses(storeOf(call, host.files, readDataDir(ipamOf(call.config))), owner).length > 0) return;
   throw new NetError("not-found", {
     tried: `find an address of container ${owner.id} interface ${owner.ifname} on network ${call.network}`,
     said: `host-local: Failed to find address added by container ${owner.id}`,

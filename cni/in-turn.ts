@@ -1,7 +1,7 @@
 import { messageOf } from "../lib/error.ts";
 
 /** Runs every step even if some fail, then throws an AggregateError with all failures. */
-export function inTurn(steps: readonly (() => unknown)[]): void {
+export function runAllSteps(steps: readonly (() => unknown)[]): void {
   const failures: unknown[] = [];
   for (const step of steps) {
     try {

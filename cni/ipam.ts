@@ -8,7 +8,7 @@ import type { Result } from "./result.ts";
 const IN_PROCESS = ["host-local", "dcos-ipam"];
 
 /** Returns true for external IPAM plugins. Some of them, such as DHCP, need the container interface to exist. */
-export function isForeignIpam(type: string): boolean {
+export function isExternalIpam(type: string): boolean {
   return !IN_PROCESS.includes(type);
 }
 

@@ -4,7 +4,7 @@ import { hasErrno, messageOf } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { asFlag, asObject, asText, type ConfigObject, field, optional, unexpected } from "./config.ts";
 import { CNI_ERROR, CniError, OWN_ERROR } from "./error.ts";
-import { inTurn } from "./in-turn.ts";
+import { runAllSteps } from "./in-turn.ts";
 import { type MapperDelegate, readDelegate } from "./port-mapper-delegate.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
 import type { Result } from "./result.ts";
@@ -44,14 +44,14 @@ export function l4lbPlugin(inProcess: (type: string) => Plugin | undefined): Plu
       try {
         register(call, host, settings);
       } catch (error) {
-        takeBack(call, host, settings, inner);
+        rollBack(call, host, settings, inner);
         throw error;
       }
       return result;
     },
 
     del(call, host) {
-      inTurn([() => unregister(call, host, readSettings(call.config)), () => readInner(call)?.run("DEL", host)]);
+      runAllSteps([() => unregister(call, host, readSettings(call.config)), () => readInner(call)?.run("DEL", host)]);
     },
 
     check(call, host) {
@@ -61,7 +61,7 @@ export function l4lbPlugin(inProcess: (type: string) => Plugin | undefined): Plu
     },
 
     gc(call, host) {
-      inTurn([() => collect(host, readSettings(call.config)), () => readInner(call)?.run("GC", host)]);
+      runAllSteps([() => collect(host, readSettings(call.config)), () => readInner(call)?.run("GC", host)]);
     },
 
     status(call, host) {
@@ -108,7 +108,7 @@ function asDirectory(value: unknown, at: string): string {
   return path.replace(/\/+$/, "");
 }
 
-function fileOf({ containerId }: Call, { directory }: Settings): string {
+function registrationPath({ containerId }: Call, { directory }: Settings): string {
   return `${directory}/${containerId}`;
 }
 
@@ -116,7 +116,7 @@ function register(call: Call, host: Host, settings: Settings): void {
   const netns = requireNetns(call);
   inSandbox(host, netns, addDevice);
   host.files.makeDirectory(settings.directory);
-  host.files.replace(fileOf(call, settings), call.netnsPath, 0o644);
+  host.files.replace(registrationPath(call, settings), call.netnsPath, 0o644);
 }
 
 /** Falls back to an empty bridge if the kernel lacks the dummy driver. */
@@ -137,24 +137,24 @@ function addDevice(kernel: Kernel): void {
 }
 
 function unregister(call: Call, host: Host, settings: Settings): void {
-  host.files.remove(fileOf(call, settings));
+  host.files.remove(registrationPath(call, settings));
   if (call.netns === undefined) return;
   inSandbox(host, call.netns, (kernel) => {
     if (kernel.link(VIP_DEVICE)?.alias === VIP_DEVICE_ALIAS) kernel.apply([{ do: "link.delete", dev: VIP_DEVICE }]);
   });
 }
 
-function takeBack(call: Call, host: Host, settings: Settings, inner: MapperDelegate | undefined): void {
+function rollBack(call: Call, host: Host, settings: Settings, inner: MapperDelegate | undefined): void {
   try {
-    inTurn([() => unregister(call, host, settings), () => inner?.run("DEL", host)]);
+    runAllSteps([() => unregister(call, host, settings), () => inner?.run("DEL", host)]);
   } catch (error) {
     call.note(`rollback failed: ${messageOf(error)}`);
   }
 }
 
 function checkRegistration(call: Call, host: Host, settings: Settings): void {
-  const path = fileOf(call, settings);
-  if (textOf(host.files, path) !== call.netnsPath) {
+  const path = registrationPath(call, settings);
+  if (readRegistration(host.files, path) !== call.netnsPath) {
     throw new CniError(OWN_ERROR.notFound, `${path} does not contain the path of the container's namespace`);
   }
   const up = inSandbox(host, requireNetns(call), (kernel) => kernel.link(VIP_DEVICE)?.up);
@@ -166,13 +166,13 @@ function collect(host: Host, { directory }: Settings): void {
   for (const name of host.files.list(directory)) {
     if (name.startsWith(".") || TEMPORARY.test(name)) continue;
     const path = `${directory}/${name}`;
-    const netns = host.kernel().openNetns(textOf(host.files, path) ?? "");
+    const netns = host.kernel().openNetns(readRegistration(host.files, path) ?? "");
     if (netns === undefined) host.files.remove(path);
     netns?.close();
   }
 }
 
-function textOf(files: Files, path: string): string | undefined {
+function readRegistration(files: Files, path: string): string | undefined {
   const content = files.read(path);
   return content === undefined ? undefined : utf8.decode(content).trim();
 }

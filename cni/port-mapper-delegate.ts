@@ -14,7 +14,7 @@ export interface MapperDelegate {
  * Keys that a delegate inherits from the outer configuration unless it overrides them. The Mesos port mapper passes
  * only `args`. The other keys serve verbs that it does not implement.
  */
-const PASSED_ON = [
+const INHERITED_KEYS = [
   "args",
   "cniVersion",
   "runtimeConfig",
@@ -27,7 +27,7 @@ const PASSED_ON = [
 export function readDelegate(call: Call, inProcess: (type: string) => Plugin | undefined): MapperDelegate {
   const section = required(call.config, "delegate", asObject);
   const type = required(section, "type", asText);
-  const passed = PASSED_ON.flatMap((key) => {
+  const passed = INHERITED_KEYS.flatMap((key) => {
     const value = field(call.config, key);
     return value === undefined || field(section, key) !== undefined ? [] : [[key, value]];
   });

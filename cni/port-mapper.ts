@@ -1,15 +1,15 @@
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { checkFirewall } from "../firewall/firewall.ts";
-import { removeFormerMappings } from "../firewall/former.ts";
+import { removeLegacyMappings } from "../firewall/former.ts";
 import { closeHostPorts, collectHostPorts, openHostPorts } from "../firewall/host-ports.ts";
 import type { Owner } from "../firewall/owner.ts";
-import { type HostPortsRequest, hostPortsEntries, PLAIN_TRANSLATION } from "../firewall/portmap-rules.ts";
+import { DEFAULT_NAT_OPTIONS, type HostPortsRequest, hostPortsEntries } from "../firewall/portmap-rules.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Parser } from "../lib/shape.ts";
 import { asText, field, listOf, required, unexpected } from "./config.ts";
 import { checkInterfaceName } from "./environment.ts";
 import { CniError, toCniError } from "./error.ts";
-import { inTurn } from "./in-turn.ts";
+import { runAllSteps } from "./in-turn.ts";
 import { type MapperDelegate, readDelegate } from "./port-mapper-delegate.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
 import { readMesosNetworkInfo } from "./request.ts";
@@ -22,7 +22,7 @@ import { readPrevResult } from "./result-reader.ts";
  */
 const MAPPER_ERROR = { config: 101, delegate: 102, firewall: 103 } as const;
 
-type Wish = Pick<HostPortsRequest, "mappings" | "excludeDevices">;
+type MapperOptions = Pick<HostPortsRequest, "mappings" | "excludeDevices">;
 
 /**
  * Replaces the Mesos port mapper: connects the container through a delegate, then forwards host ports to it.
@@ -31,32 +31,32 @@ type Wish = Pick<HostPortsRequest, "mappings" | "excludeDevices">;
  * ports. `inProcess` looks up built-in delegates, which must not map host ports themselves.
  */
 export function portMapperPlugin(inProcess: (type: string) => Plugin | undefined): Plugin {
-  const readInner = (call: Call) => numbered(MAPPER_ERROR.config, () => readDelegate(call, inProcess));
+  const readInner = (call: Call) => withErrorCode(MAPPER_ERROR.config, () => readDelegate(call, inProcess));
   return {
     name: "mesos-cni-port-mapper",
     about: "dcos-net port mapper for Mesos: connects the container through a delegate and maps host ports to it",
 
     add(call, host) {
       const inner = readInner(call);
-      const wish = readWish(call);
-      const result = numbered(MAPPER_ERROR.delegate, () => inner.add(host));
+      const options = readOptions(call);
+      const result = withErrorCode(MAPPER_ERROR.delegate, () => inner.add(host));
       try {
-        const entries = numbered(MAPPER_ERROR.config, () => entriesOf(call, wish, result));
-        numbered(MAPPER_ERROR.firewall, () => openHostPorts(host.kernel(), host.files, entries));
+        const entries = withErrorCode(MAPPER_ERROR.config, () => entriesOf(call, options, result));
+        withErrorCode(MAPPER_ERROR.firewall, () => openHostPorts(host.kernel(), host.files, entries));
       } catch (error) {
-        takeBack(call, host, inner);
+        rollBack(call, host, inner);
         throw error;
       }
       return result;
     },
 
     del(call, host) {
-      inTurn([
-        () => numbered(MAPPER_ERROR.firewall, () => closeHostPorts(host.kernel(), host.files, ownerOf(call))),
-        () => numbered(MAPPER_ERROR.firewall, () => removeFormer(call, host)),
+      runAllSteps([
+        () => withErrorCode(MAPPER_ERROR.firewall, () => closeHostPorts(host.kernel(), host.files, ownerOf(call))),
+        () => withErrorCode(MAPPER_ERROR.firewall, () => removeLegacyRules(call, host)),
         () => {
           const inner = readInner(call);
-          numbered(MAPPER_ERROR.delegate, () => inner.run("DEL", host));
+          withErrorCode(MAPPER_ERROR.delegate, () => inner.run("DEL", host));
         },
       ]);
     },
@@ -64,19 +64,19 @@ export function portMapperPlugin(inProcess: (type: string) => Plugin | undefined
     check(call, host) {
       readInner(call).run("CHECK", host);
       const previous = readPrevResult(call.config, call.version);
-      if (previous !== undefined) checkFirewall(host.kernel(), entriesOf(call, readWish(call), previous));
+      if (previous !== undefined) checkFirewall(host.kernel(), entriesOf(call, readOptions(call), previous));
     },
 
     gc(call, host) {
-      inTurn([() => collect(call, host), () => readInner(call).run("GC", host)]);
+      runAllSteps([() => collect(call, host), () => readInner(call).run("GC", host)]);
     },
 
     status: (call, host) => readInner(call).run("STATUS", host),
   };
 }
 
-function readWish(call: Call): Wish {
-  return numbered(MAPPER_ERROR.config, () => {
+function readOptions(call: Call): MapperOptions {
+  return withErrorCode(MAPPER_ERROR.config, () => {
     const { config } = call;
     required(config, "chain", asText);
     const excludeDevices = listOf(config, "excludeDevices", asDevice);
@@ -89,10 +89,10 @@ function readWish(call: Call): Wish {
 }
 
 /** Removes the iptables rules that the original Mesos port mapper created for this container. */
-function removeFormer({ config, containerId }: Call, host: Host): void {
+function removeLegacyRules({ config, containerId }: Call, host: Host): void {
   const chain = field(config, "chain");
   if (typeof chain === "string" && /^[\w.-]{1,28}$/.test(chain)) {
-    removeFormerMappings(host.kernel(), chain, containerId);
+    removeLegacyMappings(host.kernel(), chain, containerId);
   }
 }
 
@@ -108,12 +108,12 @@ function ownerOf({ network, containerId, ifname }: Call): Owner {
   return { network, containerId, ifname };
 }
 
-function entriesOf(call: Call, wish: Wish, { ips }: Result): FirewallEntry[] {
+function entriesOf(call: Call, options: MapperOptions, { ips }: Result): FirewallEntry[] {
   return hostPortsEntries({
     owner: ownerOf(call),
     addresses: ips.map(({ address }) => address),
-    ...PLAIN_TRANSLATION,
-    ...wish,
+    ...DEFAULT_NAT_OPTIONS,
+    ...options,
   });
 }
 
@@ -121,16 +121,16 @@ function collect({ network, attachments }: Call, host: Host): void {
   if (attachments !== undefined) collectHostPorts(host.kernel(), host.files, network, attachments);
 }
 
-function takeBack(call: Call, host: Host, inner: MapperDelegate): void {
+function rollBack(call: Call, host: Host, inner: MapperDelegate): void {
   try {
-    inTurn([() => closeHostPorts(host.kernel(), host.files, ownerOf(call)), () => inner.run("DEL", host)]);
+    runAllSteps([() => closeHostPorts(host.kernel(), host.files, ownerOf(call)), () => inner.run("DEL", host)]);
   } catch (error) {
     call.note(`rollback failed: ${messageOf(error)}`);
   }
 }
 
 /** Rethrows errors from `action` with a port mapper code and the original message. */
-function numbered<T>(code: number, action: () => T): T {
+function withErrorCode<T>(code: number, action: () => T): T {
   try {
     return action();
   } catch (error) {

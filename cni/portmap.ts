@@ -1,6 +1,6 @@
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { checkFirewall } from "../firewall/firewall.ts";
-import { removeFormerHostPorts } from "../firewall/former.ts";
+import { removeLegacyHostPorts } from "../firewall/former.ts";
 import { closeHostPorts, collectHostPorts, openHostPorts } from "../firewall/host-ports.ts";
 import { HOST_PORTS, type HostPortsRequest, hostPortsEntries } from "../firewall/portmap-rules.ts";
 import type { Prefix } from "../lib/address.ts";
@@ -9,15 +9,15 @@ import {
   arrayOf,
   asFlag,
   asInteger,
+  asKeyword,
   asText,
-  asWord,
   type ConfigObject,
   field,
   optional,
   unexpected,
 } from "./config.ts";
 import { CNI_ERROR, CniError } from "./error.ts";
-import { inTurn } from "./in-turn.ts";
+import { runAllSteps } from "./in-turn.ts";
 import type { Call, Plugin } from "./protocol.ts";
 import { readRuntimeRequest } from "./request.ts";
 import { checkConvertible, type Result } from "./result.ts";
@@ -44,9 +44,9 @@ export function portmapPlugin(name: string): Plugin {
     },
 
     del({ network, containerId, ifname }, host) {
-      inTurn([
+      runAllSteps([
         () => closeHostPorts(host.kernel(), host.files, { network, containerId, ifname }),
-        () => removeFormerHostPorts(host.kernel(), { network, containerId }),
+        () => removeLegacyHostPorts(host.kernel(), { network, containerId }),
       ]);
     },
 
@@ -97,7 +97,7 @@ function containerAddresses({ ips, interfaces }: Result, ifname: string): readon
  * selects the packets to masquerade instead of a mark.
  */
 function readSettings(config: ConfigObject): Settings {
-  optional(config, "backend", asWord(["iptables", "nftables"]));
+  optional(config, "backend", asKeyword(["iptables", "nftables"]));
   optional(config, "markMasqBit", asInteger(0, 31));
   refuseMarkChain(config);
   return {

@@ -2,12 +2,12 @@
  * Code that a basic bridge ADD or DEL does not need, bundled as one lazily loaded chunk. Loading costs about 1 µs per
  * function and 50 µs per chunk.
  */
-export { removeFormerMasquerade } from "../firewall/former.ts";
+export { removeLegacyMasquerade } from "../firewall/former.ts";
 export { collectGarbage } from "../ipam/gc.ts";
 export { usage } from "../ipam/usage.ts";
 export { readBandwidth } from "./bandwidth.ts";
 export { checkBridge } from "./bridge-check.ts";
-export { protect, unprotect } from "./bridge-firewall.ts";
+export { addAttachmentFirewall, removeAttachmentFirewall } from "./bridge-firewall.ts";
 export { collectBridge } from "./bridge-gc.ts";
 export { ensureVlanGateway } from "./bridge-vlan.ts";
 export { delegate, delegateAdd } from "./delegate.ts";

@@ -7,11 +7,11 @@ import {
   asInteger,
   asIp,
   asIpOrPrefix,
+  asKeyword,
   asMac,
   asObject,
   asPrefix,
   asText,
-  asWord,
   type ConfigObject,
   child,
   field,
@@ -43,7 +43,7 @@ export interface MesosNetworkInfo {
 
 const NO_REQUEST: RuntimeRequest = { portMappings: [], ips: [], ipRanges: [], mac: undefined };
 const asPort = asInteger(1, 65535);
-const asProtocol = asWord(["tcp", "udp", "sctp"]);
+const asProtocol = asKeyword(["tcp", "udp", "sctp"]);
 
 /** Parses `runtimeConfig` and `args.cni`, both of which are optional. Throws `invalid`. */
 export function readRuntimeRequest(config: ConfigObject): RuntimeRequest {

@@ -85,9 +85,9 @@ function listForm(result: Result, version: CniVersion): object {
   const legacy = !isAtLeast(version, "1.0.0");
   return {
     cniVersion: version,
-    interfaces: filled(result.interfaces.map((link) => formatInterface(link, extended))),
-    ips: filled(result.ips.map((ip) => formatAddress(ip, legacy))),
-    routes: filled(result.routes.map(formatRoute)),
+    interfaces: nonEmpty(result.interfaces.map((link) => formatInterface(link, extended))),
+    ips: nonEmpty(result.ips.map((ip) => formatAddress(ip, legacy))),
+    routes: nonEmpty(result.routes.map(formatRoute)),
     dns: formatDns(result.dns, legacy),
   };
 }
@@ -123,7 +123,7 @@ function formatFamily(result: Result, family: 4 | 6): object | undefined {
   return {
     ip: formatPrefix(ip.address),
     gateway: ip.gateway && formatIp(ip.gateway),
-    routes: filled(routes.map(({ dst, gw }) => formatRoute({ dst, gw }))),
+    routes: nonEmpty(routes.map(({ dst, gw }) => formatRoute({ dst, gw }))),
   };
 }
 
@@ -134,9 +134,9 @@ function formatDns(
 ): object | undefined {
   const lists = [nameservers, search, options];
   if (!always && domain === undefined && lists.every((list) => list.length === 0)) return undefined;
-  return { nameservers: filled(nameservers), domain, search: filled(search), options: filled(options) };
+  return { nameservers: nonEmpty(nameservers), domain, search: nonEmpty(search), options: nonEmpty(options) };
 }
 
-function filled<T>(list: readonly T[]): readonly T[] | undefined {
+function nonEmpty<T>(list: readonly T[]): readonly T[] | undefined {
   return list.length === 0 ? undefined : list;
 }

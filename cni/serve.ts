@@ -1,10 +1,10 @@
 import { messageOf } from "../lib/error.ts";
-import type { answer } from "./answer.ts";
+import type { executeCall } from "./answer.ts";
 import { DEFAULT_LOG_FILE, logCall } from "./call-log.ts";
 import { type Environment, readEnvironment } from "./environment.ts";
 import { type CniError, formatError, OWN_ERROR, toCniError } from "./error.ts";
 import type { CallRecord, Host, Plugin } from "./protocol.ts";
-import { CNI_VERSIONS, NEWEST_VERSION, versionAnswer } from "./version.ts";
+import { CNI_VERSIONS, formatVersionResponse, NEWEST_VERSION } from "./version.ts";
 
 /** A lazily loaded plugin. VERSION needs neither the plugin's code nor the configuration parser. */
 export interface Program {
@@ -12,7 +12,7 @@ export interface Program {
   readonly name: string;
   /** Marks relayed calls in the log. */
   readonly via?: "server";
-  load(): { readonly plugin: Plugin; readonly answer: typeof answer };
+  load(): { readonly plugin: Plugin; readonly answer: typeof executeCall };
 }
 
 /** Serves one call of `program` and returns the exit code: 0, or 1 with one error document on standard output. Never
@@ -22,26 +22,27 @@ export function serve(program: Program, host: Host): number {
   let failure: CniError | undefined;
   try {
     const environment = readEnvironment(host.env);
-    if (environment === undefined) return introduce(program, host);
+    if (environment === undefined) return printAbout(program, host);
     record.environment = environment;
-    const output = environment.verb === "VERSION" ? versionAnswer() : carryOut(program, environment, host, record);
+    const output =
+      environment.verb === "VERSION" ? formatVersionResponse() : runPlugin(program, environment, host, record);
     if (output !== "") host.writeStdout(output);
   } catch (error) {
     failure = toCniError(error, record.environment?.verb ?? "");
     reportFailure(host, record, failure, error);
   }
-  leaveLine(program, host, record, failure);
+  writeLogLine(program, host, record, failure);
   return failure === undefined ? 0 : 1;
 }
 
-function carryOut(program: Program, environment: Environment, host: Host, record: CallRecord): string {
+function runPlugin(program: Program, environment: Environment, host: Host, record: CallRecord): string {
   const { plugin, answer } = program.load();
   return answer(plugin, environment, host, record);
 }
 
 /** A missing CNI_COMMAND means that the plugin was run manually. Like the Go skeleton, describe it and succeed. */
-function introduce(program: Program, host: Host): number {
-  tell(host, `${program.load().plugin.about}\nCNI protocol versions supported: ${CNI_VERSIONS.join(", ")}`);
+function printAbout(program: Program, host: Host): number {
+  printStderr(host, `${program.load().plugin.about}\nCNI protocol versions supported: ${CNI_VERSIONS.join(", ")}`);
   return 0;
 }
 
@@ -52,12 +53,12 @@ function reportFailure(host: Host, record: CallRecord, failure: CniError, error:
   } catch (unwritable) {
     record.notes.push(`the error could not be printed: ${messageOf(unwritable)}`);
   }
-  const mistake = failure !== error && failure.code === OWN_ERROR.internal;
-  if (mistake && error instanceof Error) tell(host, error.stack ?? error.message);
+  const isBug = failure !== error && failure.code === OWN_ERROR.internal;
+  if (isBug && error instanceof Error) printStderr(host, error.stack ?? error.message);
 }
 
 /** Logging errors never fail the call. */
-function leaveLine({ name, via }: Program, host: Host, record: CallRecord, failure: CniError | undefined): void {
+function writeLogLine({ name, via }: Program, host: Host, record: CallRecord, failure: CniError | undefined): void {
   const line = {
     plugin: name,
     via,
@@ -71,12 +72,12 @@ function leaveLine({ name, via }: Program, host: Host, record: CallRecord, failu
   try {
     logCall(host.files, host.clock, record.logFile ?? DEFAULT_LOG_FILE, line, failure);
   } catch (error) {
-    tell(host, messageOf(error));
+    printStderr(host, messageOf(error));
   }
 }
 
 /** Runtimes treat stderr as free text. Write errors are ignored because they cannot be reported anywhere. */
-function tell(host: Host, text: string): void {
+function printStderr(host: Host, text: string): void {
   try {
     host.writeStderr(`${text}\n`);
   } catch {

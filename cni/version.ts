@@ -44,8 +44,8 @@ export function negotiateVersion(configured: string | undefined): CniVersion {
 }
 
 /** Returns true if `version` is `min` or newer. */
-export function isAtLeast(version: CniVersion, least: CniVersion): boolean {
-  return CNI_VERSIONS.indexOf(version) >= CNI_VERSIONS.indexOf(least);
+export function isAtLeast(version: CniVersion, min: CniVersion): boolean {
+  return CNI_VERSIONS.indexOf(version) >= CNI_VERSIONS.indexOf(min);
 }
 
 /** Throws code 1 when the configuration's version is older than the verb. */
@@ -59,6 +59,6 @@ export function requireVerb(verb: Verb, version: CniVersion): void {
 }
 
 /** Returns the VERSION response. Like the Go library, reports the newest version, so stdin need not be read. */
-export function versionAnswer(): string {
+export function formatVersionResponse(): string {
   return `${JSON.stringify({ cniVersion: NEWEST_VERSION, supportedVersions: CNI_VERSIONS })}\n`;
 }

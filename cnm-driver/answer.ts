@@ -5,7 +5,7 @@ import type { Method } from "./method.ts";
 import type { DockerOverlay } from "./overlay.ts";
 import type { Ready } from "./ready.ts";
 
-export interface Answer {
+export interface PluginResponse {
   /** HTTP status. */
   readonly status: number;
   /** Serialized as JSON. */
@@ -16,14 +16,15 @@ export interface Answer {
  * Dispatches a plugin call. Never throws. Returns 200 on success, 400 for an invalid request, 404 for an unknown method
  * and 500 otherwise. Errors set both `Err` (read for network drivers) and `Error` (read for IPAM drivers).
  */
-export async function answerCall(
+export async function dispatchCall(
   methods: ReadonlyMap<string, Method>,
   overlays: Ready<readonly DockerOverlay[]>,
   name: string,
   text: string,
-): Promise<Answer> {
+): Promise<PluginResponse> {
   const method = methods.get(name);
-  if (method === undefined) return failed(404, `this plugin has no method ${JSON.stringify(name.slice(0, 100))}`);
+  if (method === undefined)
+    return errorResponse(404, `this plugin has no method ${JSON.stringify(name.slice(0, 100))}`);
   try {
     if (method.needs === "nothing") return { status: 200, body: method.run() };
     if (text === "") return withoutBody(method, name);
@@ -31,12 +32,12 @@ export async function answerCall(
     if (method.needs === "body") return { status: 200, body: await method.run(body) };
     return { status: 200, body: await method.run(body, await overlays.wait()) };
   } catch (error) {
-    return failed(statusOf(error), messageOf(error));
+    return errorResponse(statusOf(error), messageOf(error));
   }
 }
 
 /** After a connection failure, Docker retries with the already consumed request stream, so the body is empty. */
-function withoutBody(method: Method, name: string): Answer {
+function withoutBody(method: Method, name: string): PluginResponse {
   if (method.needs === "body" && method.withoutBody !== undefined) return { status: 200, body: method.withoutBody };
   throw new NetError("invalid", {
     tried: `handle ${name}`,
@@ -46,7 +47,7 @@ function withoutBody(method: Method, name: string): Answer {
 }
 
 /** Builds an error response in Docker's format. */
-export function failed(status: number, message: string): Answer {
+export function errorResponse(status: number, message: string): PluginResponse {
   return { status, body: { Err: message, Error: message } };
 }
 

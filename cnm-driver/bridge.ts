@@ -4,7 +4,7 @@ import { bridgeMac } from "../lib/bridge-mac.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 
 /** The desired state of an overlay's Docker bridge on this node. */
-export interface BridgeWish {
+export interface BridgeSpec {
   readonly name: string;
   readonly overlay: string;
   /** Bytes. */
@@ -17,27 +17,27 @@ export interface BridgeWish {
  * Creates or repairs the bridge and returns true if anything changed. Rejects an unmanaged link with the same name,
  * which on a migrated DC/OS node may be an active Docker bridge.
  */
-export function ensureBridge(kernel: Kernel, wish: BridgeWish): boolean {
-  const { name, mtu } = wish;
+export function ensureBridge(kernel: Kernel, spec: BridgeSpec): boolean {
+  const { name, mtu } = spec;
   const link = kernel.link(name);
-  if (link !== undefined && !isOurs(link, wish)) throw foreign(wish, link.kind);
-  const operations: Operation[] = link === undefined ? [creation(wish)] : [];
-  if (link?.alias === undefined) operations.push({ do: "link.set", dev: name, set: { alias: aliasOf(wish.overlay) } });
+  if (link !== undefined && !isManaged(link, spec)) throw unmanagedLinkError(spec, link.kind);
+  const operations: Operation[] = link === undefined ? [creation(spec)] : [];
+  if (link?.alias === undefined) operations.push({ do: "link.set", dev: name, set: { alias: aliasOf(spec.overlay) } });
   const set = { ...(link?.mtu === mtu ? {} : { mtu }), ...(link?.up === false ? { up: true } : {}) };
   // A bridge tracks the lowest MTU of its ports unless an MTU is set after creation.
   if (Object.keys(set).length > 0) operations.push({ do: "link.set", dev: name, set });
   if (operations.length > 0) kernel.apply(operations);
-  const settings = setSysctls(kernel, wish);
-  const missing = missingAddresses(kernel, wish);
+  const settings = setSysctls(kernel, spec);
+  const missing = missingAddresses(kernel, spec);
   if (missing.length > 0) addAddresses(kernel, missing);
   return operations.length + missing.length > 0 || settings;
 }
 
 /** Removes the bridge if it exists and this driver created it. */
-export function removeBridge(kernel: Kernel, wish: BridgeWish): void {
-  const link = kernel.link(wish.name);
-  if (link === undefined || !isOurs(link, wish)) return;
-  const [error] = kernel.attempt([{ do: "link.delete", dev: wish.name }]);
+export function removeBridge(kernel: Kernel, spec: BridgeSpec): void {
+  const link = kernel.link(spec.name);
+  if (link === undefined || !isManaged(link, spec)) return;
+  const [error] = kernel.attempt([{ do: "link.delete", dev: spec.name }]);
   if (error !== undefined && !hasErrno(error, "ENODEV")) throw error;
 }
 
@@ -47,12 +47,12 @@ function aliasOf(overlay: string): string {
 }
 
 /** Falls back to the derived MAC address, because the agent may have been killed before it set the alias. */
-function isOurs({ kind, alias, mac }: Link, { overlay, gateways: [first] }: BridgeWish): boolean {
+function isManaged({ kind, alias, mac }: Link, { overlay, gateways: [first] }: BridgeSpec): boolean {
   if (alias !== undefined) return alias === aliasOf(overlay);
   return kind === "bridge" && first !== undefined && mac === bridgeMac(first.ip);
 }
 
-function creation({ name, gateways: [first] }: BridgeWish): Operation {
+function creation({ name, gateways: [first] }: BridgeSpec): Operation {
   const mac = first === undefined ? {} : { mac: bridgeMac(first.ip) };
   return { do: "link.add", link: { kind: "bridge", name, ...mac, up: true } };
 }
@@ -61,7 +61,7 @@ function creation({ name, gateways: [first] }: BridgeWish): Operation {
  * Prevents containers from advertising a default route to the host. Also disables duplicate address detection, which
  * would only delay the first container: the bridge's link-local address cannot be a duplicate.
  */
-function setSysctls(kernel: Kernel, { name, gateways }: BridgeWish): boolean {
+function setSysctls(kernel: Kernel, { name, gateways }: BridgeSpec): boolean {
   const settings = { accept_ra: "0", accept_dad: "0", disable_ipv6: "0" };
   if (!gateways.some(({ ip }) => ip.family === 6)) return false;
   const wrong = Object.entries(settings)
@@ -71,7 +71,7 @@ function setSysctls(kernel: Kernel, { name, gateways }: BridgeWish): boolean {
   return wrong.length > 0;
 }
 
-function missingAddresses(kernel: Kernel, { name, gateways }: BridgeWish): AddressSpec[] {
+function missingAddresses(kernel: Kernel, { name, gateways }: BridgeSpec): AddressSpec[] {
   const present = kernel.addresses(name);
   return gateways
     .filter((gateway) => !present.some(({ address }) => equalPrefix(address, gateway)))
@@ -86,7 +86,7 @@ function addAddresses(kernel: Kernel, addresses: readonly AddressSpec[]): void {
   for (const error of outcome) if (error !== undefined && !hasErrno(error, "EEXIST")) throw error;
 }
 
-function foreign({ name, overlay }: BridgeWish, kind: string | undefined): NetError {
+function unmanagedLinkError({ name, overlay }: BridgeSpec, kind: string | undefined): NetError {
   return new NetError("conflict", {
     tried: `create bridge ${name} for the Docker containers of overlay ${overlay}`,
     said: `a link (${kind ?? "hardware"}) with this name exists and was not created by this driver`,

@@ -2,8 +2,8 @@ import { equalIp, type Ip, parseIp, parsePrefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
-import { type Answer, answerCall } from "./answer.ts";
-import type { PortPlace } from "./host-port-choice.ts";
+import { dispatchCall, type PluginResponse } from "./answer.ts";
+import type { HostPortContext } from "./host-port-choice.ts";
 import { IpamDriver } from "./ipam.ts";
 import { type Method, pluginMethods } from "./method.ts";
 import { NetworkDriver } from "./network.ts";
@@ -14,7 +14,7 @@ import { DockerStore } from "./store.ts";
 /** How long a call waits for the node's overlays. */
 const WAIT_MS = 5000;
 
-export interface DriverParts extends PortPlace {
+export interface DriverDependencies extends HostPortContext {
   readonly files: Files;
   readonly clock: Clock;
   readonly log: Log;
@@ -33,7 +33,7 @@ export class DockerDriver {
   readonly overlays: Ready<readonly DockerOverlay[]>;
   readonly #methods: ReadonlyMap<string, Method>;
 
-  constructor({ kernel, files, clock, log, stateDir, dataDir, bootId, listeners, portHolder }: DriverParts) {
+  constructor({ kernel, files, clock, log, stateDir, dataDir, bootId, listeners, portHolder }: DriverDependencies) {
     this.store = new DockerStore(files, stateDir, log);
     this.overlays = readyLater(clock, "the overlays of this node", WAIT_MS);
     this.ipam = new IpamDriver({
@@ -55,8 +55,8 @@ export class DockerDriver {
   }
 
   /** Handles one call from Docker. Never rejects. */
-  answer(method: string, text: string): Promise<Answer> {
-    return answerCall(this.#methods, this.overlays, method, text);
+  answer(method: string, text: string): Promise<PluginResponse> {
+    return dispatchCall(this.#methods, this.overlays, method, text);
   }
 
   #isKept(overlay: string, ip: Ip): boolean {
@@ -75,7 +75,7 @@ export class DockerDriver {
     for (const network of this.store.networks()) {
       if (network.overlay !== overlay) continue;
       const gone = this.store.endpoints(network.id).find(({ addresses }) => hasAddress(addresses, ip));
-      if (gone !== undefined) this.network.forget(gone);
+      if (gone !== undefined) this.network.destroyEndpoint(gone);
     }
   }
 }

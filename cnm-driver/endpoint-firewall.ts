@@ -1,9 +1,9 @@
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { addFirewall, checkFirewall, removeFirewall } from "../firewall/firewall.ts";
-import { allowLoopback, closeHostPorts, forgetUdpFlows } from "../firewall/host-ports.ts";
+import { allowLoopback, closeHostPorts, flushUdpFlows } from "../firewall/host-ports.ts";
 import { MASQUERADE, masqueradeEntries } from "../firewall/masquerade.ts";
 import type { Owner } from "../firewall/owner.ts";
-import { HOST_PORTS, hostPortsEntries, PLAIN_TRANSLATION } from "../firewall/portmap-rules.ts";
+import { DEFAULT_NAT_OPTIONS, HOST_PORTS, hostPortsEntries } from "../firewall/portmap-rules.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
@@ -12,7 +12,7 @@ import { leaseNetwork } from "./lease.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 
 /** The inputs for an endpoint's firewall entries. `inside` lists overlay ranges, which are exempt from masquerading. */
-export interface Protected {
+export interface EndpointFirewallSpec {
   readonly network: NetworkRecord;
   readonly endpoint: EndpointRecord;
   readonly inside: readonly Prefix[];
@@ -21,20 +21,20 @@ export interface Protected {
 const TABLES = [MASQUERADE[4], MASQUERADE[6], HOST_PORTS[4], HOST_PORTS[6]];
 
 /** Replaces a joined endpoint's masquerading and host ports. Throws `conflict` if another container holds a port. */
-export function protect(kernel: Kernel, files: Files, wish: Protected): void {
-  const entries = entriesOf(wish);
+export function addEndpointFirewall(kernel: Kernel, files: Files, spec: EndpointFirewallSpec): void {
+  const entries = entriesOf(spec);
   addFirewall(kernel, files, entries);
-  forgetUdpFlows(
+  flushUdpFlows(
     kernel,
     entries.flatMap(({ elements }) => elements),
   );
-  if (entries.some(({ table }) => table === HOST_PORTS[4])) allowLoopback(kernel, wish.network.bridge);
+  if (entries.some(({ table }) => table === HOST_PORTS[4])) allowLoopback(kernel, spec.network.bridge);
 }
 
 /** Returns true if all of the endpoint's firewall entries exist. */
-export function isProtected(kernel: Kernel, wish: Protected): boolean {
+export function hasEndpointFirewall(kernel: Kernel, spec: EndpointFirewallSpec): boolean {
   try {
-    checkFirewall(kernel, entriesOf(wish));
+    checkFirewall(kernel, entriesOf(spec));
     return true;
   } catch (error) {
     if (error instanceof NetError && error.code === "not-found") return false;
@@ -43,8 +43,8 @@ export function isProtected(kernel: Kernel, wish: Protected): boolean {
 }
 
 /** Removes the endpoint's masquerading and host ports. */
-export function unprotect(kernel: Kernel, files: Files, overlay: string, endpoint: string): void {
-  forgetUdpFlows(kernel, removeFirewall(kernel, files, TABLES, ownerOf(overlay, endpoint)));
+export function removeEndpointFirewall(kernel: Kernel, files: Files, overlay: string, endpoint: string): void {
+  flushUdpFlows(kernel, removeFirewall(kernel, files, TABLES, ownerOf(overlay, endpoint)));
 }
 
 /** Removes the host ports only. */
@@ -57,7 +57,7 @@ function ownerOf(overlay: string, endpoint: string): Owner {
   return { network: leaseNetwork(overlay, 4), containerId: endpoint, ifname: "docker" };
 }
 
-function entriesOf({ network, endpoint, inside }: Protected): FirewallEntry[] {
+function entriesOf({ network, endpoint, inside }: EndpointFirewallSpec): FirewallEntry[] {
   if (!endpoint.joined || network.internal) return [];
   const owner = ownerOf(network.overlay, endpoint.id);
   const addresses = endpoint.addresses.map(parsePrefix);
@@ -68,7 +68,7 @@ function entriesOf({ network, endpoint, inside }: Protected): FirewallEntry[] {
     ...(hostIp === undefined ? {} : { hostIp: parseIp(hostIp) }),
   }));
   return [
-    ...hostPortsEntries({ owner, addresses, mappings, ...PLAIN_TRANSLATION }),
+    ...hostPortsEntries({ owner, addresses, mappings, ...DEFAULT_NAT_OPTIONS }),
     ...(network.masquerade ? masqueradeEntries({ owner, addresses, excludes: inside }) : []),
   ];
 }

@@ -7,7 +7,7 @@ import { hasErrno, NetError } from "../lib/error.ts";
 const ID_DIGITS = 11;
 
 /** The desired state of an endpoint's veth pair. */
-export interface PairWish {
+export interface VethSpec {
   readonly endpoint: string;
   readonly bridge: string;
   readonly mac: Mac;
@@ -31,18 +31,18 @@ export function containerEnd(endpoint: string): string {
  * Creates the veth pair and attaches it to the bridge. Replaces a partially created pair, but keeps a complete one even
  * if its peer is already in a container. Returns true if anything changed.
  */
-export function ensurePair(kernel: Kernel, wish: PairWish): boolean {
-  const name = hostEnd(wish.endpoint);
-  const [error] = kernel.attempt([creation(wish)]);
+export function ensurePair(kernel: Kernel, spec: VethSpec): boolean {
+  const name = hostEnd(spec.endpoint);
+  const [error] = kernel.attempt([creation(spec)]);
   if (error !== undefined && !hasErrno(error, "EEXIST")) throw error;
   const link = error === undefined ? undefined : kernel.link(name);
-  if (link?.alias === aliasOf(wish.endpoint)) {
-    if (link.up && link.master !== undefined && link.master === kernel.link(wish.bridge)?.index) return false;
+  if (link?.alias === aliasOf(spec.endpoint)) {
+    if (link.up && link.master !== undefined && link.master === kernel.link(spec.bridge)?.index) return false;
   } else if (error !== undefined) {
     if (link !== undefined) removeUnlabelled(kernel, name, link.mac, link.alias);
-    kernel.apply([creation(wish)]);
+    kernel.apply([creation(spec)]);
   }
-  plug(kernel, name, wish);
+  attachToBridge(kernel, name, spec);
   return true;
 }
 
@@ -74,13 +74,13 @@ function aliasOf(endpoint: string): string {
   return `dcos-net-docker ${endpoint}`;
 }
 
-function creation({ endpoint, mac, mtu }: PairWish): Operation {
+function creation({ endpoint, mac, mtu }: VethSpec): Operation {
   const name = hostEnd(endpoint);
   const peer = { name: containerEnd(endpoint), mac, mtu };
   return { do: "link.add", link: { kind: "veth", name, mac: hostMac(name), mtu, peer } };
 }
 
-function plug(kernel: Kernel, dev: string, { endpoint, bridge, isolated }: PairWish): void {
+function attachToBridge(kernel: Kernel, dev: string, { endpoint, bridge, isolated }: VethSpec): void {
   kernel.apply([
     { do: "link.set", dev, set: { alias: aliasOf(endpoint), master: bridge, up: true } },
     // Hairpin mode lets a container reach its own host ports.

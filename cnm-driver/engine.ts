@@ -64,26 +64,26 @@ export const DRIVER = "dcos";
 export const MANAGED = "dcos-net.managed";
 
 /** Request timeout. Docker may hold locks that block its API while it waits for this driver. */
-const ANSWER_LIMIT_MS = 10_000;
+const REQUEST_TIMEOUT_MS = 10_000;
 
 /** Connects to Docker on a Unix socket. The client library is loaded on first use. */
-export function dockerEngine(socketPath: string, timeoutMs = ANSWER_LIMIT_MS): Engine {
+export function dockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEOUT_MS): Engine {
   let client: Promise<Docker> | undefined;
-  const ask = async <T>(tried: string, question: (docker: Docker, abortSignal: AbortSignal) => Promise<T>) => {
+  const callApi = async <T>(tried: string, request: (docker: Docker, abortSignal: AbortSignal) => Promise<T>) => {
     client ??= openDockerClient(socketPath);
     const abortSignal = AbortSignal.timeout(timeoutMs);
     try {
       const late = new Promise<never>((_resolve, reject) => {
         abortSignal.addEventListener("abort", () => reject(abortSignal.reason));
       });
-      return await Promise.race([question(await client, abortSignal), late]);
+      return await Promise.race([request(await client, abortSignal), late]);
     } catch (error) {
       throw failure(`${tried} at ${socketPath}`, error, abortSignal.aborted);
     }
   };
   return {
     networks: () =>
-      ask("list Docker networks", async (docker, abortSignal) => {
+      callApi("list Docker networks", async (docker, abortSignal) => {
         const listed = await docker.listNetworks({ abortSignal });
         // The list omits containers, so inspect each network. It may have been deleted since.
         const full = listed.map((network) =>
@@ -91,23 +91,23 @@ export function dockerEngine(socketPath: string, timeoutMs = ANSWER_LIMIT_MS): E
         );
         return (await Promise.all(full)).flatMap((network) => (network === undefined ? [] : decode(network)));
       }),
-    apiVersion: () => ask("query the Docker version", async (docker) => (await docker.version()).ApiVersion),
+    apiVersion: () => callApi("query the Docker version", async (docker) => (await docker.version()).ApiVersion),
     create: (spec) =>
-      ask(`create Docker network ${spec.name}`, async (docker, abortSignal) => {
+      callApi(`create Docker network ${spec.name}`, async (docker, abortSignal) => {
         await docker.createNetwork({ ...encode(spec), abortSignal });
       }),
     remove: (id) =>
-      ask(`remove Docker network ${id.slice(0, 12)}`, async (docker, abortSignal) => {
+      callApi(`remove Docker network ${id.slice(0, 12)}`, async (docker, abortSignal) => {
         await docker.getNetwork(id).remove({ abortSignal });
       }),
     removeEndpoint: (network, { name }) =>
-      ask(`remove the endpoint of ${name} from Docker network ${network.slice(0, 12)}`, async (docker) => {
+      callApi(`remove the endpoint of ${name} from Docker network ${network.slice(0, 12)}`, async (docker) => {
         if ((await unlessMissing(docker.getContainer(name).inspect())) !== undefined) return false;
         await docker.getNetwork(network).disconnect({ Container: name, Force: true });
         return true;
       }),
     reconnect: ({ id, name }) =>
-      ask(`reconnect containers to Docker network ${name}`, async (docker) => {
+      callApi(`reconnect containers to Docker network ${name}`, async (docker) => {
         const filters = { network: [name], status: ["created", "exited", "dead"] };
         const names: string[] = [];
         for (const { Id, Names, NetworkSettings } of await docker.listContainers({ all: true, filters })) {

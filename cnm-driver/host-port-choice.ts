@@ -1,20 +1,20 @@
 import { HOST_PORTS } from "../firewall/portmap-rules.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import type { WaitingSocket } from "../kernel/socket-diag.ts";
+import type { ListeningSocket } from "../kernel/socket-diag.ts";
 import { equalIp, formatIp, type Ip, parseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { RecordedPort } from "./record.ts";
-import type { WantedPort } from "./request.ts";
+import type { PortRequest } from "./request.ts";
 
 /** The kernel's default ephemeral port range. */
 const DEFAULT_RANGE = [32768, 60999] as const;
 const RANGE_SYSCTL = "net/ipv4/ip_local_port_range";
 
 /** Sources of information about host port usage. */
-export interface PortPlace {
+export interface HostPortContext {
   readonly kernel: Kernel;
   /** Lists the host's listening sockets. If undefined, listeners are not checked. */
-  readonly listeners?: (() => readonly WaitingSocket[]) | undefined;
+  readonly listeners?: (() => readonly ListeningSocket[]) | undefined;
   /** Describes the process that listens on an address and port. */
   readonly portHolder?: ((address: string, port: number) => string | undefined) | undefined;
 }
@@ -26,33 +26,33 @@ export interface PortPlace {
  * none is free. `binding` is the default host address.
  */
 export function chooseHostPorts(
-  place: PortPlace,
-  wanted: readonly WantedPort[],
+  context: HostPortContext,
+  wanted: readonly PortRequest[],
   binding: string | undefined,
 ): readonly RecordedPort[] {
-  const { kernel, listeners } = place;
+  const { kernel, listeners } = context;
   const bound = binding === undefined ? undefined : parseIp(binding);
-  const wishes = wanted.map((wish) => (wish.hostIp || !bound ? wish : { ...wish, hostIp: bound }));
-  const isFixed = ({ hostPort, hostPortEnd }: WantedPort): boolean => hostPort !== 0 && hostPort === hostPortEnd;
+  const requests = wanted.map((request) => (request.hostIp || !bound ? request : { ...request, hostIp: bound }));
+  const isFixed = ({ hostPort, hostPortEnd }: PortRequest): boolean => hostPort !== 0 && hostPort === hostPortEnd;
   const sockets = listeners?.() ?? [];
-  for (const wish of wishes.filter(isFixed)) refuseListener(place, wish, sockets);
-  if (wishes.every(isFixed)) return wishes.map((wish) => recorded(wish, wish.hostPort));
+  for (const request of requests.filter(isFixed)) refuseListener(context, request, sockets);
+  if (requests.every(isFixed)) return requests.map((request) => recorded(request, request.hostPort));
   const used = usedPorts(kernel, sockets);
-  return wishes.map((wish) => {
-    const hostPort = firstFree(kernel, wish, used);
-    used.add(`${wish.protocol} ${hostPort}`);
-    return recorded(wish, hostPort);
+  return requests.map((request) => {
+    const hostPort = firstFree(kernel, request, used);
+    used.add(`${request.protocol} ${hostPort}`);
+    return recorded(request, hostPort);
   });
 }
 
-function refuseListener(place: PortPlace, wish: WantedPort, sockets: readonly WaitingSocket[]): void {
-  const { protocol, hostPort, hostIp } = wish;
+function refuseListener(context: HostPortContext, request: PortRequest, sockets: readonly ListeningSocket[]): void {
+  const { protocol, hostPort, hostIp } = request;
   const other = sockets.find(({ protocol: of, port, ip }) => {
     const isMeant = hostIp === undefined || isAny(hostIp) || isAny(ip) || equalIp(hostIp, ip);
     return of === protocol && port === hostPort && isMeant;
   });
   if (other === undefined) return;
-  const holder = place.portHolder?.(formatIp(other.ip), hostPort) ?? "a process on this host";
+  const holder = context.portHolder?.(formatIp(other.ip), hostPort) ?? "a process on this host";
   throw new NetError("conflict", {
     tried: `publish ${protocol} port ${hostPort} on this host`,
     said: `address already in use: ${holder} listens on ${isAny(other.ip) ? "this port" : formatIp(other.ip)}`,
@@ -64,11 +64,15 @@ function isAny({ value }: Ip): boolean {
   return value === 0n;
 }
 
-function recorded({ protocol, containerPort, hostIp }: WantedPort, hostPort: number): RecordedPort {
+function recorded({ protocol, containerPort, hostIp }: PortRequest, hostPort: number): RecordedPort {
   return { protocol, hostPort, containerPort, ...(hostIp === undefined ? {} : { hostIp: formatIp(hostIp) }) };
 }
 
-function firstFree(kernel: Kernel, { protocol, hostPort, hostPortEnd }: WantedPort, used: ReadonlySet<string>): number {
+function firstFree(
+  kernel: Kernel,
+  { protocol, hostPort, hostPortEnd }: PortRequest,
+  used: ReadonlySet<string>,
+): number {
   if (hostPort !== 0 && hostPort === hostPortEnd) return hostPort;
   const [from, to] = hostPort === 0 ? localRange(kernel) : [hostPort, hostPortEnd];
   for (let port = from; port <= to; port++) if (!used.has(`${protocol} ${port}`)) return port;
@@ -85,7 +89,7 @@ function localRange(kernel: Kernel): readonly [number, number] {
 }
 
 /** Returns all published and listening ports in the form `tcp 8080`. */
-function usedPorts(kernel: Kernel, sockets: readonly WaitingSocket[]): Set<string> {
+function usedPorts(kernel: Kernel, sockets: readonly ListeningSocket[]): Set<string> {
   const used = new Set(sockets.map(({ protocol, port }) => `${protocol} ${port}`));
   for (const { family, name } of [HOST_PORTS[4], HOST_PORTS[6]]) {
     for (const set of ["ports", "bound"]) {

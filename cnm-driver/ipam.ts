@@ -3,7 +3,7 @@ import { allocate } from "../ipam/allocate.ts";
 import { equalIp, equalPrefix, type Family, formatIp, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
-import { type LeasePlace, leasesOf, rangeSetOf } from "./lease.ts";
+import { type LeaseLocation, openLeaseStore, rangeSetOf } from "./lease.ts";
 import { type DockerOverlay, type DockerPool, describePools, overlayNamed } from "./overlay.ts";
 import { formatPoolId, type PoolName, parsePoolId } from "./pool-id.ts";
 import {
@@ -16,14 +16,14 @@ import {
 } from "./request.ts";
 
 /** Placeholder pools that bypass Docker's route overlap check. The gateway address identifies the real pool. */
-const EVERYTHING = { 4: "0.0.0.0/0", 6: "::/0" } as const;
+const PLACEHOLDER_POOL = { 4: "0.0.0.0/0", 6: "::/0" } as const;
 /** A repeated request within this window means that Docker rejected the pool and would retry forever. */
-const ASKED_AGAIN_MS = 5000;
+const RETRY_WINDOW_MS = 5000;
 /** Age at which a lease without an endpoint is abandoned. Docker normally creates the endpoint within a second. */
 const ABANDONED_MS = 15_000;
 
-export interface IpamParts {
-  readonly place: LeasePlace;
+export interface IpamDependencies {
+  readonly place: LeaseLocation;
   readonly clock: Clock;
   /** Returns true if a running container uses the address or a network reserves it. */
   readonly isKept: (overlay: string, ip: Ip) => boolean;
@@ -36,11 +36,11 @@ export interface IpamParts {
  * subnet. No other pool is allowed, because other nodes would not route it here.
  */
 export class IpamDriver {
-  readonly #parts: IpamParts;
+  readonly #parts: IpamDependencies;
   /** When each pool ID was last selected automatically, in monotonic milliseconds. */
   readonly #given = new Map<string, number>();
 
-  constructor(parts: IpamParts) {
+  constructor(parts: IpamDependencies) {
     this.#parts = parts;
   }
 
@@ -54,7 +54,7 @@ export class IpamDriver {
     rangeSetOf(found, request.subPool);
     const name = { overlay: overlay.name, pool: found.pool, sub: request.subPool };
     const isHidden = isEverything || (request.pool === undefined && this.#isRefused(name));
-    const pool = isHidden ? EVERYTHING[found.pool.ip.family] : formatPrefix(found.pool);
+    const pool = isHidden ? PLACEHOLDER_POOL[found.pool.ip.family] : formatPrefix(found.pool);
     return { PoolID: formatPoolId(name), Pool: pool, Data: {} };
   }
 
@@ -68,8 +68,8 @@ export class IpamDriver {
     const request = readRequestAddress(body);
     const name = parsePoolId(request.poolId);
     const pool = presentPool(overlays, name);
-    if (request.forGateway) return answer(gatewayOf(pool, request.address), pool.pool);
-    return answer(this.#lease(name, pool, request), pool.pool);
+    if (request.forGateway) return addressResponse(gatewayOf(pool, request.address), pool.pool);
+    return addressResponse(this.#lease(name, pool, request), pool.pool);
   }
 
   releaseAddress(body: ConfigObject): object {
@@ -82,7 +82,7 @@ export class IpamDriver {
 
   /** Restores the lease of a reserved address if it was lost, for example in a reboot. */
   keep(overlay: string, pool: DockerPool, address: Ip): void {
-    const store = leasesOf(this.#parts.place, overlay, address.family);
+    const store = openLeaseStore(this.#parts.place, overlay, address.family);
     if (store.writtenAt(address) !== undefined) return;
     allocate(store, rangeSetOf(pool, undefined), { id: `docker-reserved-${formatIp(address)}`, ifname: "docker" }, [
       address,
@@ -92,7 +92,7 @@ export class IpamDriver {
   /** Records a lease for an address allocated by another IPAM driver. Throws `conflict` if the address is in use. */
   hold(overlay: string, address: Ip, holder: string): void {
     const { place, isKept } = this.#parts;
-    const taken = leasesOf(place, overlay, address.family).locked((leases) => {
+    const taken = openLeaseStore(place, overlay, address.family).locked((leases) => {
       const owner = { id: heldBy(holder), ifname: "docker" };
       if (leases.of(owner.id).some(({ ip }) => equalIp(ip, address)) || leases.reserve(address, owner)) return false;
       if (isKept(overlay, address)) return true;
@@ -110,7 +110,7 @@ export class IpamDriver {
 
   /** Releases the lease recorded by {@link hold}, if any. */
   drop(overlay: string, address: Ip, holder: string): void {
-    leasesOf(this.#parts.place, overlay, address.family).lockedIfPresent((leases) => {
+    openLeaseStore(this.#parts.place, overlay, address.family).lockedIfPresent((leases) => {
       const own = leases.of(heldBy(holder)).filter(({ ip }) => equalIp(ip, address));
       for (const lease of own) leases.release(lease);
     });
@@ -120,7 +120,7 @@ export class IpamDriver {
   collect(overlay: string): Ip[] {
     const { place, clock, isKept } = this.#parts;
     return ([4, 6] as const).flatMap((family) => {
-      const store = leasesOf(place, overlay, family);
+      const store = openLeaseStore(place, overlay, family);
       const freed = store.lockedIfPresent((leases) => {
         const stale = leases
           .all()
@@ -134,8 +134,8 @@ export class IpamDriver {
 
   #lease(name: PoolName, pool: DockerPool, { address, name: container }: RequestAddressRequest): Ip {
     const family = pool.pool.ip.family;
-    const store = leasesOf(this.#parts.place, name.overlay, family);
-    if (address !== undefined) this.#takeBack(name.overlay, address);
+    const store = openLeaseStore(this.#parts.place, name.overlay, family);
+    if (address !== undefined) this.#reclaimAbandoned(name.overlay, address);
     const owner = { id: ownerId(container), ifname: "docker" };
     const sets = rangeSetOf(pool, address === undefined ? name.sub : undefined);
     const [lease] = allocate(store, sets, owner, address === undefined ? [] : [address]);
@@ -144,15 +144,15 @@ export class IpamDriver {
   }
 
   /** Frees a requested address if an interrupted call left it leased. */
-  #takeBack(overlay: string, address: Ip): void {
+  #reclaimAbandoned(overlay: string, address: Ip): void {
     const { place, clock, isKept } = this.#parts;
-    const written = leasesOf(place, overlay, address.family).writtenAt(address);
+    const written = openLeaseStore(place, overlay, address.family).writtenAt(address);
     if (written === undefined || isKept(overlay, address) || !isOld(written, clock.now(), ABANDONED_MS)) return;
     this.#release(overlay, address);
   }
 
   #release(overlay: string, address: Ip): void {
-    leasesOf(this.#parts.place, overlay, address.family).lockedIfPresent((leases) => {
+    openLeaseStore(this.#parts.place, overlay, address.family).lockedIfPresent((leases) => {
       for (const lease of leases.all()) if (equalIp(lease.ip, address)) leases.release(lease);
     });
   }
@@ -166,7 +166,7 @@ export class IpamDriver {
     const now = this.#parts.clock.monotonic();
     const before = this.#given.get(id);
     this.#given.set(id, now);
-    return before !== undefined && now - before <= ASKED_AGAIN_MS;
+    return before !== undefined && now - before <= RETRY_WINDOW_MS;
   }
 }
 
@@ -208,16 +208,16 @@ function presentPool(overlays: readonly DockerOverlay[], { overlay, pool }: Pool
   });
 }
 
-function gatewayOf({ pool, gateway }: DockerPool, wish: Ip | undefined): Ip {
-  if (wish === undefined || equalIp(wish, gateway)) return gateway;
+function gatewayOf({ pool, gateway }: DockerPool, requested: Ip | undefined): Ip {
+  if (requested === undefined || equalIp(requested, gateway)) return gateway;
   throw new NetError("invalid", {
-    tried: `make ${formatIp(wish)} the gateway of ${formatPrefix(pool)}`,
+    tried: `make ${formatIp(requested)} the gateway of ${formatPrefix(pool)}`,
     said: `all networks in this pool share the gateway ${formatIp(gateway)}`,
     remedy: "omit --gateway",
   });
 }
 
-function answer(ip: Ip, pool: Prefix): object {
+function addressResponse(ip: Ip, pool: Prefix): object {
   return { Address: formatPrefix({ ip, length: pool.length }), Data: {} };
 }
 
@@ -233,6 +233,6 @@ function ownerId(container: string | undefined): string {
   return name === "" ? `docker-${unique}` : `docker-${name}-${unique}`;
 }
 
-function isOld(writtenNs: bigint | undefined, nowMs: number, leastMs: number): boolean {
-  return writtenNs !== undefined && nowMs - Number(writtenNs / 1_000_000n) > leastMs;
+function isOld(writtenNs: bigint | undefined, nowMs: number, minAgeMs: number): boolean {
+  return writtenNs !== undefined && nowMs - Number(writtenNs / 1_000_000n) > minAgeMs;
 }

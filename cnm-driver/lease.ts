@@ -10,7 +10,7 @@ export const ADDRESS_SPACE = "dcos-local";
 /** The lease lock is normally held for less than a millisecond. */
 const LOCK_WAIT_MS = 5000;
 
-export interface LeasePlace {
+export interface LeaseLocation {
   readonly files: Files;
   /** Lease directory, shared with CNI. */
   readonly dataDir: string;
@@ -27,7 +27,7 @@ export function leaseNetwork(overlay: string, family: 4 | 6): string {
 }
 
 /** Opens an overlay's Docker lease store for one address family. */
-export function leasesOf(place: LeasePlace, overlay: string, family: 4 | 6): LeaseStore {
+export function openLeaseStore(place: LeaseLocation, overlay: string, family: 4 | 6): LeaseStore {
   const { dataDir, bootId } = place;
   return openStore(place.files, {
     dataDir,

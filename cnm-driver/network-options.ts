@@ -28,7 +28,7 @@ const IFACE_PREFIX = "com.docker.network.container_iface_prefix";
 const HOST_BINDING = "com.docker.network.bridge.host_binding_ipv4";
 const KNOWN = [OVERLAY, ISOLATED, MTU, BRIDGE, ICC, MASQUERADE, IFACE_PREFIX, HOST_BINDING];
 /** Options set by Docker's tools that are ignored because the subnets already imply them. */
-const SAID_OTHERWISE = ["com.docker.network.enable_ipv4", "com.docker.network.enable_ipv6"];
+const IGNORED_OPTIONS = ["com.docker.network.enable_ipv4", "com.docker.network.enable_ipv6"];
 
 const INTERNAL = "com.docker.network.internal";
 
@@ -39,8 +39,9 @@ const INTERNAL = "com.docker.network.internal";
 export function readNetworkOptions(options: ConfigObject): NetworkOptions {
   const generic = options.fields[GENERIC];
   const given = generic === undefined || generic === null ? {} : asObject(generic, GENERIC).fields;
-  const unknown = Object.keys(given).find((key) => ![...KNOWN, ...SAID_OTHERWISE].includes(key));
-  if (unknown !== undefined) throw refuse(unknown, "this driver has no such option", `use one of ${KNOWN.join(", ")}`);
+  const unknown = Object.keys(given).find((key) => ![...KNOWN, ...IGNORED_OPTIONS].includes(key));
+  if (unknown !== undefined)
+    throw optionError(unknown, "this driver has no such option", `use one of ${KNOWN.join(", ")}`);
   const read = (key: string) => (given[key] === undefined ? undefined : asText(given[key], key));
   const flag = (key: string) => readFlag(key, read(key));
   return {
@@ -65,19 +66,23 @@ function readFlag(key: string, value: string | undefined): boolean | undefined {
   if (value === undefined) return undefined;
   if (["1", "t", "T", "true", "TRUE", "True"].includes(value)) return true;
   if (["0", "f", "F", "false", "FALSE", "False"].includes(value)) return false;
-  throw refuse(key, `${JSON.stringify(value.slice(0, 50))} is not a boolean`, "specify true or false");
+  throw optionError(key, `${JSON.stringify(value.slice(0, 50))} is not a boolean`, "specify true or false");
 }
 
 function readMtu(value: string | undefined): number | undefined {
   if (value === undefined || value === "0") return undefined;
   const mtu = /^\d{1,5}$/.test(value) ? Number(value) : 0;
   if (mtu >= 68 && mtu <= 65535) return mtu;
-  throw refuse(MTU, `${JSON.stringify(value.slice(0, 50))} is not a valid MTU`, "specify a value from 68 to 65535");
+  throw optionError(
+    MTU,
+    `${JSON.stringify(value.slice(0, 50))} is not a valid MTU`,
+    "specify a value from 68 to 65535",
+  );
 }
 
 function readBridge(value: string | undefined): string | undefined {
   if (value === undefined || (/^[\w.-]{1,15}$/.test(value) && !/^\.{1,2}$/.test(value))) return value;
-  throw refuse(
+  throw optionError(
     BRIDGE,
     `${JSON.stringify(value.slice(0, 50))} is not a valid interface name`,
     "use 1 to 15 letters and digits",
@@ -87,7 +92,7 @@ function readBridge(value: string | undefined): string | undefined {
 /** Leaves room for Docker's numeric suffix within the 15-character limit on interface names. */
 function readPrefix(value: string | undefined): string | undefined {
   if (value === undefined || /^[A-Za-z][\w.-]{0,11}$/.test(value)) return value;
-  throw refuse(
+  throw optionError(
     IFACE_PREFIX,
     `${JSON.stringify(value.slice(0, 50))} is not a valid interface name prefix`,
     "use 1 to 12 letters",
@@ -98,13 +103,13 @@ function readBinding(value: string | undefined): string | undefined {
   const ip = value === undefined ? undefined : tryParseIp(value);
   if (value === undefined || value === "0.0.0.0") return undefined;
   if (ip?.family === 4) return formatIp(ip);
-  throw refuse(
+  throw optionError(
     HOST_BINDING,
     `${JSON.stringify(value.slice(0, 50))} is not an IPv4 address`,
     "specify one of this host's addresses",
   );
 }
 
-function refuse(key: string, said: string, remedy: string): NetError {
+function optionError(key: string, said: string, remedy: string): NetError {
   return new NetError("invalid", { tried: `use driver option ${JSON.stringify(key.slice(0, 100))}`, said, remedy });
 }

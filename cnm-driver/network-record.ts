@@ -139,19 +139,19 @@ export function endpointRecord(request: CreateEndpointRequest, network: NetworkR
 }
 
 /** Throws `conflict` if the ID exists with different settings, or if the bridge conflicts with another network. */
-export function refuseOtherNetwork(networks: readonly NetworkRecord[], wish: NetworkRecord): void {
-  const known = networks.find(({ id }) => id === wish.id);
-  if (known !== undefined && !sameNetwork(known, wish)) {
+export function checkNetworkConflict(networks: readonly NetworkRecord[], desired: NetworkRecord): void {
+  const known = networks.find(({ id }) => id === desired.id);
+  if (known !== undefined && !sameNetwork(known, desired)) {
     throw new NetError("conflict", {
-      tried: `create network ${wish.id.slice(0, 12)}`,
+      tried: `create network ${desired.id.slice(0, 12)}`,
       said: `a network with this ID exists on overlay ${known.overlay} with different settings`,
     });
   }
-  refuseSecondBridge(networks, wish);
+  refuseSecondBridge(networks, desired);
 }
 
 /** Throws `conflict` if the existing endpoint differs from the request. */
-export function refuseOtherEndpoint(known: EndpointRecord, request: CreateEndpointRequest): void {
+export function checkEndpointConflict(known: EndpointRecord, request: CreateEndpointRequest): void {
   const { network, addresses, mac } = request;
   const same = known.addresses.join() === addresses.map(formatPrefix).join();
   if (same && known.network === network && (mac === undefined || mac === known.mac)) return;

@@ -4,12 +4,12 @@ import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { ensureBridge, removeBridge } from "./bridge.ts";
-import { closePorts, protect, unprotect } from "./endpoint-firewall.ts";
+import { addEndpointFirewall, closePorts, removeEndpointFirewall } from "./endpoint-firewall.ts";
 import { containerEnd, ensurePair, hasPair, removePair } from "./endpoint-link.ts";
-import { chooseHostPorts, type PortPlace } from "./host-port-choice.ts";
+import { chooseHostPorts, type HostPortContext } from "./host-port-choice.ts";
 import type { IpamDriver } from "./ipam.ts";
-import { endpointRecord, networkRecord, refuseOtherEndpoint, refuseOtherNetwork } from "./network-record.ts";
-import { type DockerOverlay, placeOf } from "./overlay.ts";
+import { checkEndpointConflict, checkNetworkConflict, endpointRecord, networkRecord } from "./network-record.ts";
+import { type DockerOverlay, resolveOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 import {
   type EndpointRequest,
@@ -17,11 +17,11 @@ import {
   readCreateNetwork,
   readEndpointRequest,
   readNetworkId,
-  readWantedPorts,
+  readPortRequests,
 } from "./request.ts";
 import type { DockerStore } from "./store.ts";
 
-export interface NetworkParts extends PortPlace {
+export interface NetworkDependencies extends HostPortContext {
   readonly files: Files;
   readonly clock: Clock;
   readonly store: DockerStore;
@@ -35,9 +35,9 @@ export interface NetworkParts extends PortPlace {
  * created, so a crash leaves no untracked resources.
  */
 export class NetworkDriver {
-  readonly #parts: NetworkParts;
+  readonly #parts: NetworkDependencies;
 
-  constructor(parts: NetworkParts) {
+  constructor(parts: NetworkDependencies) {
     this.#parts = parts;
   }
 
@@ -46,11 +46,11 @@ export class NetworkDriver {
     const request = readCreateNetwork(body);
     const record = networkRecord(request, overlays, clock.now());
     const known = store.network(record.id);
-    refuseOtherNetwork(store.networks(), record);
-    const overlay = placeOf(overlays, record);
+    checkNetworkConflict(store.networks(), record);
+    const overlay = resolveOverlay(overlays, record);
     try {
       await store.putNetwork(known ?? record);
-      ensureBridge(kernel, bridgeWish(record, overlay.mtu));
+      ensureBridge(kernel, bridgeSpec(record, overlay.mtu));
     } catch (error) {
       if (known === undefined) store.removeNetwork(record.id);
       throw error;
@@ -61,11 +61,11 @@ export class NetworkDriver {
   deleteNetwork(body: ConfigObject): object {
     const { store, kernel } = this.#parts;
     const id = readNetworkId(body);
-    for (const endpoint of store.endpoints(id)) this.forget(endpoint);
+    for (const endpoint of store.endpoints(id)) this.destroyEndpoint(endpoint);
     const record = store.network(id);
     if (record === undefined) return {};
     const isShared = store.networks().some((other) => other.id !== id && other.bridge === record.bridge);
-    if (!isShared) removeBridge(kernel, bridgeWish(record, 0));
+    if (!isShared) removeBridge(kernel, bridgeSpec(record, 0));
     // Remove the record last, so that a retry after a crash can finish the cleanup.
     store.removeNetwork(id);
     return {};
@@ -77,15 +77,15 @@ export class NetworkDriver {
     const network = this.#network(request);
     const known = store.endpoint(request.endpoint);
     const record = known ?? endpointRecord(request, network, clock.now());
-    refuseOtherEndpoint(record, request);
-    const mtu = network.mtu ?? placeOf(overlays, network).mtu;
+    checkEndpointConflict(record, request);
+    const mtu = network.mtu ?? resolveOverlay(overlays, network).mtu;
     try {
       // Take the lease first. The record would make an abandoned lease for this address appear to be in use.
       this.#hold(network, record);
       store.putEndpoint(record);
       this.#connect(record, network, mtu);
     } catch (error) {
-      if (known === undefined) this.forget(record);
+      if (known === undefined) this.destroyEndpoint(record);
       throw error;
     }
     // Return only fields that Docker left unset. It rejects any others, even with identical values.
@@ -97,7 +97,7 @@ export class NetworkDriver {
     const { endpoint } = readEndpointRequest(body);
     const known = store.endpoint(endpoint);
     if (known === undefined) removePair(kernel, endpoint);
-    else this.forget(known);
+    else this.destroyEndpoint(known);
     return {};
   }
 
@@ -119,11 +119,11 @@ export class NetworkDriver {
     const request = readEndpointRequest(body);
     const network = this.#network(request);
     const endpoint = this.#endpoint(request);
-    const overlay = placeOf(overlays, network);
+    const overlay = resolveOverlay(overlays, network);
     const joined = { ...endpoint, joined: true };
     if (!hasPair(kernel, endpoint.id)) this.#connect(joined, network, network.mtu ?? overlay.mtu);
     store.putEndpoint(joined);
-    protect(kernel, files, { network, endpoint: joined, inside: overlay.inside });
+    addEndpointFirewall(kernel, files, { network, endpoint: joined, inside: overlay.inside });
     return {
       InterfaceName: { SrcName: containerEnd(endpoint.id), DstPrefix: network.ifacePrefix ?? "eth" },
       ...(network.internal
@@ -138,7 +138,7 @@ export class NetworkDriver {
     const { store, kernel, files } = this.#parts;
     const { network, endpoint } = readEndpointRequest(body);
     const overlay = store.network(network)?.overlay;
-    if (overlay !== undefined) unprotect(kernel, files, overlay, endpoint);
+    if (overlay !== undefined) removeEndpointFirewall(kernel, files, overlay, endpoint);
     const known = store.endpoint(endpoint);
     if (known !== undefined) store.putEndpoint({ ...known, joined: false, ports: [] });
     return {};
@@ -147,14 +147,14 @@ export class NetworkDriver {
   program(body: ConfigObject, overlays: readonly DockerOverlay[]): object {
     const { store, kernel, files } = this.#parts;
     const request = readEndpointRequest(body);
-    const wanted = readWantedPorts(body);
+    const wanted = readPortRequests(body);
     const network = this.#network(request);
     const endpoint = this.#endpoint(request);
     if (network.internal || wanted.length + endpoint.ports.length === 0) return {};
     closePorts(kernel, files, network.overlay, endpoint.id);
     const ports = chooseHostPorts(this.#parts, wanted, network.hostBinding);
     const programmed = { ...endpoint, ports };
-    protect(kernel, files, { network, endpoint: programmed, inside: insideOf(overlays, network) });
+    addEndpointFirewall(kernel, files, { network, endpoint: programmed, inside: insideOf(overlays, network) });
     store.putEndpoint(programmed);
     return {};
   }
@@ -171,12 +171,12 @@ export class NetworkDriver {
   }
 
   /** Removes an endpoint and all its resources. */
-  forget(endpoint: EndpointRecord): void {
+  destroyEndpoint(endpoint: EndpointRecord): void {
     const { store, kernel, files } = this.#parts;
     removePair(kernel, endpoint.id);
     const overlay = store.network(endpoint.network)?.overlay;
     // Leave has already removed the firewall entries of an endpoint that is not joined.
-    if (overlay !== undefined && endpoint.joined) unprotect(kernel, files, overlay, endpoint.id);
+    if (overlay !== undefined && endpoint.joined) removeEndpointFirewall(kernel, files, overlay, endpoint.id);
     this.#drop(store.network(endpoint.network), endpoint);
     store.removeEndpoint(endpoint.id);
   }
@@ -190,7 +190,7 @@ export class NetworkDriver {
     const former = this.#parts.store
       .endpoints(network.id)
       .filter((endpoint) => endpoint.id !== id && endpoint.addresses.some((address) => addresses.includes(address)));
-    for (const endpoint of former) this.forget(endpoint);
+    for (const endpoint of former) this.destroyEndpoint(endpoint);
     // Only Docker allocates addresses on a host-local network, so no lease is needed.
     if (network.isLocal === true) return;
     for (const address of addresses) this.#parts.leases.hold(network.overlay, parsePrefix(address).ip, id);
@@ -206,7 +206,7 @@ export class NetworkDriver {
     const { kernel } = this.#parts;
     const { bridge, isolated } = network;
     // Leave addresses and sysctls to the repair loop, because every query here waits for the kernel's RTNL lock.
-    if (kernel.link(bridge)?.up !== true) ensureBridge(kernel, bridgeWish(network, mtu));
+    if (kernel.link(bridge)?.up !== true) ensureBridge(kernel, bridgeSpec(network, mtu));
     ensurePair(kernel, { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu, isolated });
   }
 
@@ -232,7 +232,7 @@ export class NetworkDriver {
 }
 
 /** Returns the desired bridge state. `overlayMtu` applies unless the network sets its own MTU. */
-export function bridgeWish(network: NetworkRecord, overlayMtu: number): Parameters<typeof ensureBridge>[1] {
+export function bridgeSpec(network: NetworkRecord, overlayMtu: number): Parameters<typeof ensureBridge>[1] {
   return {
     name: network.bridge,
     overlay: network.overlay,
@@ -243,7 +243,7 @@ export function bridgeWish(network: NetworkRecord, overlayMtu: number): Paramete
 
 /** Returns all overlay ranges, or an empty list if the network's overlay no longer exists on this node. */
 function insideOf(overlays: readonly DockerOverlay[], network: NetworkRecord): readonly Prefix[] {
-  if (network.isLocal === true) return placeOf(overlays, network).inside;
+  if (network.isLocal === true) return resolveOverlay(overlays, network).inside;
   return overlays.find(({ name }) => name === network.overlay)?.inside ?? [];
 }
 

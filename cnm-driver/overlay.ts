@@ -3,7 +3,7 @@ import { NetError } from "../lib/error.ts";
 import type { NetworkRecord } from "./record.ts";
 
 /** The standard Ethernet MTU. */
-const USUAL_MTU = 1500;
+const ETHERNET_MTU = 1500;
 
 /** An overlay's Docker configuration on this node. */
 export interface DockerOverlay {
@@ -45,14 +45,14 @@ export function overlayNamed(overlays: readonly DockerOverlay[], name: string): 
  * Returns the network's overlay, or throws `not-found`. For a host-local network, synthesizes one from its subnets, so
  * that traffic to real overlays is masqueraded.
  */
-export function placeOf(overlays: readonly DockerOverlay[], network: NetworkRecord): DockerOverlay {
+export function resolveOverlay(overlays: readonly DockerOverlay[], network: NetworkRecord): DockerOverlay {
   if (network.isLocal !== true) return overlayNamed(overlays, network.overlay);
   const { overlay: name, bridge } = network;
   const pools = network.pools.map(({ pool, gateway }) => {
     const subnet = parsePrefix(pool);
     return { pool: subnet, gateway: parseIp(gateway), range: subnet };
   });
-  const mtu = Math.min(USUAL_MTU, ...overlays.map((overlay) => overlay.mtu));
+  const mtu = Math.min(ETHERNET_MTU, ...overlays.map((overlay) => overlay.mtu));
   return { name, bridge, cniBridge: bridge, mtu, pools, inside: pools.map(({ pool }) => pool) };
 }
 

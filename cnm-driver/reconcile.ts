@@ -19,7 +19,7 @@ export class Reconciler {
   #idle: ReadonlySet<string> = new Set();
   #isReachable = true;
   /** Set if a network may have been recreated, leaving stopped containers with a stale network ID. */
-  #isRemade = true;
+  #wasRecreated = true;
 
   constructor(engine: Engine, driver: DockerDriver, log: Log) {
     this.#engine = engine;
@@ -41,17 +41,17 @@ export class Reconciler {
     await this.#restore(networks, overlays);
     this.#collect(networks, overlays, now);
     const plan = planNetworks(overlays, networks, await this.#engine.apiVersion());
-    this.#tell([...plan.conflicts, ...(await this.#release(networks))]);
+    this.#reportConflicts([...plan.conflicts, ...(await this.#removeLeakedEndpoints(networks))]);
     for (const id of plan.remove) {
       await this.#engine.remove(id);
       this.#log.info("Docker network removed", { network: id.slice(0, 12) });
     }
     for (const spec of plan.create) {
       await this.#engine.create(spec);
-      this.#isRemade = true;
+      this.#wasRecreated = true;
       this.#log.info("Docker network created", { network: spec.name, subnets: spec.pools.map(({ subnet }) => subnet) });
     }
-    if (this.#isRemade) await this.#reconnect();
+    if (this.#wasRecreated) await this.#reconnect();
   }
 
   /** Lets stopped containers start again after `docker network prune` removed their network. */
@@ -62,7 +62,7 @@ export class Reconciler {
       if (containers.length > 0)
         this.#log.warn("containers put back on a Docker network", { network: network.name, containers });
     }
-    this.#isRemade = false;
+    this.#wasRecreated = false;
   }
 
   async #networks(): Promise<readonly EngineNetwork[] | undefined> {
@@ -86,7 +86,7 @@ export class Reconciler {
         await this.#driver.network.createNetwork({ at: "", fields: creationOf(network) }, overlays);
         this.#log.warn("record of a Docker network restored", { network: network.name });
       } catch (error) {
-        this.#tell([`network ${network.name} cannot be restored: ${messageOf(error)}`]);
+        this.#reportConflicts([`network ${network.name} cannot be restored: ${messageOf(error)}`]);
       }
     }
   }
@@ -98,7 +98,7 @@ export class Reconciler {
     const isOld = ({ createdAt }: { readonly createdAt: number }) => now - createdAt > GRACE_MS;
     for (const endpoint of store.endpoints().filter(isOld)) {
       if (known.get(endpoint.network)?.has(endpoint.id) === true) continue;
-      driver.forget(endpoint);
+      driver.destroyEndpoint(endpoint);
       this.#log.warn("Docker endpoint forgotten", { endpoint: endpoint.id.slice(0, 12) });
     }
     for (const network of store.networks().filter(isOld)) {
@@ -119,7 +119,7 @@ export class Reconciler {
    * its container exits before Docker has loaded this driver, and the endpoint then blocks the container's name. An
    * endpoint must be idle for two passes, which excludes containers that are starting or stopping.
    */
-  async #release(networks: readonly EngineNetwork[]): Promise<string[]> {
+  async #removeLeakedEndpoints(networks: readonly EngineNetwork[]): Promise<string[]> {
     const kept: string[] = [];
     const before = this.#idle;
     this.#idle = new Set(networks.flatMap(({ idle }) => idle.map(({ id }) => id)));
@@ -136,7 +136,7 @@ export class Reconciler {
   }
 
   /** Logs the conflicts when they change. */
-  #tell(conflicts: readonly string[]): void {
+  #reportConflicts(conflicts: readonly string[]): void {
     const text = conflicts.join("; ");
     if (text !== "" && text !== this.#conflicts) this.#log.warn("Docker networks", { problems: conflicts });
     this.#conflicts = text;

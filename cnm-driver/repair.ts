@@ -5,13 +5,13 @@ import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
 import { ensureBridge } from "./bridge.ts";
 import type { DockerDriver } from "./driver.ts";
-import { isProtected, protect } from "./endpoint-firewall.ts";
+import { addEndpointFirewall, hasEndpointFirewall } from "./endpoint-firewall.ts";
 import { ensurePair, hasPair } from "./endpoint-link.ts";
-import { bridgeWish } from "./network.ts";
-import { type DockerOverlay, placeOf } from "./overlay.ts";
+import { bridgeSpec } from "./network.ts";
+import { type DockerOverlay, resolveOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 
-export interface RepairParts {
+export interface RepairDependencies {
   readonly kernel: Kernel;
   readonly files: Files;
   readonly log: Log;
@@ -20,11 +20,11 @@ export interface RepairParts {
 
 /** Repairs drift in recorded networks and endpoints: bridges, addresses, bridge ports, masquerading and host ports. */
 export class Repairer {
-  readonly #parts: RepairParts;
+  readonly #parts: RepairDependencies;
   /** The overlay ranges that are currently exempt from masquerading. */
   #inside = "";
 
-  constructor(parts: RepairParts) {
+  constructor(parts: RepairDependencies) {
     this.#parts = parts;
   }
 
@@ -56,8 +56,8 @@ export class Repairer {
 
   #repairNetwork(network: NetworkRecord, overlays: readonly DockerOverlay[]): void {
     const { kernel, driver, log } = this.#parts;
-    const overlay = placeOf(overlays, network);
-    if (ensureBridge(kernel, bridgeWish(network, overlay.mtu))) {
+    const overlay = resolveOverlay(overlays, network);
+    if (ensureBridge(kernel, bridgeSpec(network, overlay.mtu))) {
       log.warn("Docker bridge repaired", { bridge: network.bridge, overlay: overlay.name });
     }
     if (network.isLocal === true) return;
@@ -74,12 +74,12 @@ export class Repairer {
     changed: boolean,
   ): void {
     const { kernel, log } = this.#parts;
-    const { mtu, inside } = placeOf(overlays, network);
+    const { mtu, inside } = resolveOverlay(overlays, network);
     // A missing veth pair means that the container is gone, so do not recreate it.
     if (!hasPair(kernel, endpoint.id)) return;
     const { bridge, isolated } = network;
-    const wish = { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu: network.mtu ?? mtu, isolated };
-    const plugged = ensurePair(kernel, wish);
+    const spec = { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu: network.mtu ?? mtu, isolated };
+    const plugged = ensurePair(kernel, spec);
     const guarded = this.#protect(network, endpoint, inside, changed);
     if (plugged || guarded) log.warn("Docker endpoint repaired", { endpoint: endpoint.id.slice(0, 12), bridge });
   }
@@ -87,9 +87,9 @@ export class Repairer {
   /** Returns true when something was missing. */
   #protect(network: NetworkRecord, endpoint: EndpointRecord, inside: readonly Prefix[], changed: boolean): boolean {
     const { kernel, files } = this.#parts;
-    const wish = { network, endpoint, inside };
-    const missing = !isProtected(kernel, wish);
-    if (missing || changed) protect(kernel, files, wish);
+    const spec = { network, endpoint, inside };
+    const missing = !hasEndpointFirewall(kernel, spec);
+    if (missing || changed) addEndpointFirewall(kernel, files, spec);
     return missing;
   }
 }

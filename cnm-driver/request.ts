@@ -43,7 +43,7 @@ export interface CreateEndpointRequest extends EndpointRequest {
 }
 
 /** A host port requested with `docker run -p`. */
-export interface WantedPort {
+export interface PortRequest {
   readonly protocol: "tcp" | "udp" | "sctp";
   readonly containerPort: number;
   readonly hostIp: Ip | undefined;
@@ -71,7 +71,7 @@ export interface RequestAddressRequest {
 
 const PORT_MAP = "com.docker.network.portmap";
 const ENDPOINT_NAME = "com.docker.network.endpoint.name";
-const PROTOCOLS: Readonly<Record<number, WantedPort["protocol"]>> = { 6: "tcp", 17: "udp", 132: "sctp" };
+const PROTOCOLS: Readonly<Record<number, PortRequest["protocol"]>> = { 6: "tcp", 17: "udp", 132: "sctp" };
 /** Maximum pool ID length in characters. */
 const POOL_ID_LIMIT = 300;
 
@@ -116,8 +116,8 @@ export function readCreateEndpoint(body: ConfigObject): CreateEndpointRequest {
 }
 
 /** The host ports among the options of CreateEndpoint, Join or ProgramExternalConnectivity. */
-export function readWantedPorts(body: ConfigObject): readonly WantedPort[] {
-  return listOf(child(body, "Options"), PORT_MAP, asWantedPort);
+export function readPortRequests(body: ConfigObject): readonly PortRequest[] {
+  return listOf(child(body, "Options"), PORT_MAP, asPortRequest);
 }
 
 export function readRequestPool(body: ConfigObject): RequestPoolRequest {
@@ -173,7 +173,7 @@ function asPoolData(family: 4 | 6): Parser<PoolData> {
   };
 }
 
-const asWantedPort: Parser<WantedPort> = (value, at) => {
+const asPortRequest: Parser<PortRequest> = (value, at) => {
   const port = asObject(value, at);
   const number = required(port, "Proto", asInteger(0, 255));
   const protocol = PROTOCOLS[number];

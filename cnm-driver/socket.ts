@@ -1,13 +1,13 @@
 import { messageOf } from "../lib/error.ts";
 import { listenAt } from "../lib/socket-file.ts";
-import { type Answer, failed } from "./answer.ts";
+import { errorResponse, type PluginResponse } from "./answer.ts";
 
 /** Maximum body size in bytes, about ten times the size of a request with 1,000 port mappings. */
 const BODY_LIMIT = 1 << 20;
 const CONTENT_TYPE = "application/vnd.docker.plugins.v1.2+json";
 
 /** Handles a plugin method call. */
-export type AnswerCall = (method: string, text: string) => Promise<Answer>;
+export type CallHandler = (method: string, text: string) => Promise<PluginResponse>;
 
 export interface PluginSocket {
   /** Stops listening and removes the socket file, unless a newer process has replaced it. */
@@ -15,7 +15,7 @@ export interface PluginSocket {
 }
 
 /** Serves the plugin protocol on a unix socket at `path`, for root only. Throws `io` when it can't listen. */
-export function openPluginSocket(path: string, answer: AnswerCall): PluginSocket {
+export function openPluginSocket(path: string, answer: CallHandler): PluginSocket {
   const { server, remove } = listenAt(path, (unix) =>
     Bun.serve({
       unix,
@@ -23,7 +23,7 @@ export function openPluginSocket(path: string, answer: AnswerCall): PluginSocket
       development: false,
       maxRequestBodySize: BODY_LIMIT,
       fetch: async (request) => responseOf(await reply(request, answer)),
-      error: (error) => responseOf(failed(500, messageOf(error))),
+      error: (error) => responseOf(errorResponse(500, messageOf(error))),
     }),
   );
   return {
@@ -37,12 +37,12 @@ export function openPluginSocket(path: string, answer: AnswerCall): PluginSocket
 /** Extracts a single-segment path. A URL parser would fail because Docker 20.10 sends the socket path as the host. */
 const METHOD_PATH = /^(?:\w+:\/\/[^/]*)?\/([^/?#]+)$/;
 
-async function reply(request: Request, answer: AnswerCall): Promise<Answer> {
+async function reply(request: Request, answer: CallHandler): Promise<PluginResponse> {
   const [, method] = METHOD_PATH.exec(request.url) ?? [];
   if (request.method === "POST" && method !== undefined) return answer(method, await request.text());
-  return failed(404, `no handler for ${request.method} ${request.url.slice(0, 200)}`);
+  return errorResponse(404, `no handler for ${request.method} ${request.url.slice(0, 200)}`);
 }
 
-function responseOf({ status, body }: Answer): Response {
+function responseOf({ status, body }: PluginResponse): Response {
   return new Response(JSON.stringify(body), { status, headers: { "Content-Type": CONTENT_TYPE } });
 }

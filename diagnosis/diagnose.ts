@@ -1,12 +1,12 @@
-import { type Finding, worstFirst } from "./finding.ts";
-import type { Found, Row } from "./row.ts";
+import { compareFindings, type Finding } from "./finding.ts";
+import type { DiagnosisRule, RuleMatch } from "./row.ts";
 
 /** Maximum number of findings per kind. A thousand unreachable nodes usually have a single cause. */
-const EACH_KIND = 20;
+const MAX_FINDINGS_PER_KIND = 20;
 
 interface Match {
-  readonly row: Row<object>;
-  readonly found: Found;
+  readonly row: DiagnosisRule<object>;
+  readonly found: RuleMatch;
 }
 
 /**
@@ -16,10 +16,10 @@ interface Match {
 export function diagnose(
   seen: object,
   sinceOf: (kind: string, object: string) => number,
-  rows: readonly Row<object>[],
+  rows: readonly DiagnosisRule<object>[],
 ): Finding[] {
   const matches = rows.flatMap((row) =>
-    Array.from(row.find(seen), (found): Match => ({ row, found })).slice(0, EACH_KIND),
+    Array.from(row.find(seen), (found): Match => ({ row, found })).slice(0, MAX_FINDINGS_PER_KIND),
   );
   return matches
     .filter((match) => !matches.some((other) => hides(other, match)))
@@ -29,7 +29,7 @@ export function diagnose(
       ...found,
       since: new Date(since ?? sinceOf(row.kind, found.object)).toISOString(),
     }))
-    .sort(worstFirst);
+    .sort(compareFindings);
 }
 
 function hides({ row, found }: Match, consequence: Match): boolean {

@@ -25,11 +25,11 @@ export interface Finding {
 }
 
 /** Sorts by severity, then by age, because the oldest finding is the most likely root cause. */
-export function worstFirst(a: Finding, b: Finding): number {
+export function compareFindings(a: Finding, b: Finding): number {
   return SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity) || Date.parse(a.since) - Date.parse(b.since);
 }
 
 /** Formats a finding as a single line. */
-export function findingText({ object, cause }: Pick<Finding, "object" | "cause">): string {
+export function formatFinding({ object, cause }: Pick<Finding, "object" | "cause">): string {
   return `${object}: ${cause}`;
 }

@@ -2,21 +2,21 @@ import type { Clock } from "../lib/clock.ts";
 import { diagnose } from "./diagnose.ts";
 import type { Finding } from "./finding.ts";
 import type { Observations } from "./observations.ts";
-import type { Row } from "./row.ts";
+import type { DiagnosisRule } from "./row.ts";
 
 /** Lifetime of cached findings. */
-const FRESH_MS = 500;
+const CACHE_TTL_MS = 500;
 
 /** Caches the node's findings and tracks when each was first detected. */
-export class Journal {
+export class FindingTracker {
   readonly #observe: () => Observations;
-  readonly #rows: readonly Row<object>[];
+  readonly #rows: readonly DiagnosisRule<object>[];
   readonly #clock: Clock;
   #since = new Map<string, number>();
   #findings: readonly Finding[] = [];
-  #madeAt = Number.NEGATIVE_INFINITY;
+  #cachedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(observe: () => Observations, clock: Clock, rows: readonly Row<object>[]) {
+  constructor(observe: () => Observations, clock: Clock, rows: readonly DiagnosisRule<object>[]) {
     this.#rows = rows;
     this.#observe = observe;
     this.#clock = clock;
@@ -24,14 +24,14 @@ export class Journal {
 
   /** Invalidates the cache after a known change. */
   expire(): void {
-    this.#madeAt = Number.NEGATIVE_INFINITY;
+    this.#cachedAt = Number.NEGATIVE_INFINITY;
   }
 
   /** Returns the current findings, most severe first. */
   findings(): readonly Finding[] {
     const now = this.#clock.monotonic();
-    if (now - this.#madeAt < FRESH_MS) return this.#findings;
-    this.#madeAt = now;
+    if (now - this.#cachedAt < CACHE_TTL_MS) return this.#findings;
+    this.#cachedAt = now;
     const since = new Map<string, number>();
     this.#findings = diagnose(
       this.#observe(),

@@ -1,25 +1,25 @@
 import { parseIp, tryParseIp } from "../lib/address.ts";
-import type { ListeningSeen } from "./observations.ts";
+import type { ListenerObservation } from "./observations.ts";
 
 /** The endpoint on which a container is expected to listen. */
-export interface Wanted {
+export interface ExpectedEndpoint {
   readonly address: string;
   readonly port: number;
   readonly protocol: "tcp" | "udp";
 }
 
 /** Explains why none of a container's sockets serves the endpoint. Returns undefined if one does. */
-export function whyDeaf(
-  wanted: Wanted,
-  listening: readonly ListeningSeen[],
+export function diagnoseListener(
+  wanted: ExpectedEndpoint,
+  listening: readonly ListenerObservation[],
 ): { readonly cause: string; readonly remedy: string } | undefined {
   const { address, port, protocol } = wanted;
   const all = listening.filter((socket) => socket.protocol === protocol);
-  if (all.some((socket) => takes(socket, wanted))) return undefined;
+  if (all.some((socket) => servesEndpoint(socket, wanted))) return undefined;
   const any = tryParseIp(address)?.family === 6 ? "[::]" : "0.0.0.0";
   const open = `configure the application to listen on ${any}:${port}`;
   const here = all.find((socket) => socket.port === port);
-  if (here !== undefined) return { cause: onlyAt(here, port), remedy: open };
+  if (here !== undefined) return { cause: describeWrongBind(here, port), remedy: open };
   const ports = [...new Set(all.map((socket) => socket.port))].sort((a, b) => a - b).slice(0, 5);
   if (ports.length === 0) {
     return {
@@ -33,14 +33,14 @@ export function whyDeaf(
   };
 }
 
-function takes({ ip, port, isDual }: ListeningSeen, wanted: Wanted): boolean {
+function servesEndpoint({ ip, port, isDual }: ListenerObservation, wanted: ExpectedEndpoint): boolean {
   if (port !== wanted.port) return false;
   const [own, asked] = [parseIp(ip), parseIp(wanted.address)];
   if (own.value === 0n) return own.family === asked.family || isDual;
   return own.family === asked.family && own.value === asked.value;
 }
 
-function onlyAt({ ip }: ListeningSeen, port: number): string {
+function describeWrongBind({ ip }: ListenerObservation, port: number): string {
   const { family, value } = parseIp(ip);
   if (value === 0n) return `the container listens on port ${port} for IPv${family} only`;
   const isLoopback = family === 6 ? value === 1n : value >> 24n === 127n;

@@ -1,38 +1,38 @@
-import type { Dropper } from "./firewall/ruleset.ts";
-import type { Trouble } from "./trouble.ts";
+import type { DropRule } from "./firewall/ruleset.ts";
+import type { ErrorSummary } from "./trouble.ts";
 
 /**
  * The input to diagnosis. Observations are plain data so that tests can describe any scenario. A field is omitted if it
  * was not collected, and then produces no findings.
  */
 export interface Observations {
-  readonly agent?: AgentSeen;
-  readonly overlay?: OverlaySeen;
-  readonly cluster?: ClusterSeen;
-  readonly host?: HostSeen;
+  readonly agent?: AgentObservation;
+  readonly overlay?: OverlayObservation;
+  readonly cluster?: ClusterObservation;
+  readonly host?: HostResources;
   /** The interface that holds the node's address. `isRunning` is true if the interface has a carrier. */
   readonly uplink?: { readonly name: string; readonly isUp: boolean; readonly isRunning: boolean };
   /** Nodes that are unreachable by gossip and have not left the cluster. */
-  readonly missing?: readonly MissingSeen[];
+  readonly missing?: readonly UnreachableNode[];
   /** Tunnel paths to the nodes that are reachable by gossip or listed in the nodes file. */
-  readonly paths?: readonly PathSeen[];
+  readonly paths?: readonly PathObservation[];
   /** Overlay subnets that the kernel does not route through the tunnel. */
-  readonly detours?: readonly DetourSeen[];
+  readonly detours?: readonly MisroutedSubnet[];
   /** Third-party firewall rules that drop cluster traffic. */
-  readonly droppers?: readonly DropperSeen[];
+  readonly droppers?: readonly BlockingRule[];
   /** Local virtual IP backends that are not listening on their declared endpoint. */
-  readonly deaf?: readonly DeafSeen[];
+  readonly deaf?: readonly ListenerMismatch[];
   /** IP addresses assigned to more than one local container. */
-  readonly twins?: readonly TwinSeen[];
+  readonly twins?: readonly DuplicateAddress[];
   /** Failed operations that are being retried. `since` is in Unix milliseconds. */
   readonly unfinished?: readonly { readonly what: string; readonly problem: string; readonly since: number }[];
-  readonly sources?: readonly SourceSeen[];
+  readonly sources?: readonly SourceObservation[];
   /** Problems reported by other nodes that can affect the rest of the cluster. */
-  readonly told?: readonly ToldSeen[];
+  readonly told?: readonly RemoteFinding[];
 }
 
 /** The agent's state as observed by another process. */
-export interface AgentSeen {
+export interface AgentObservation {
   /** Undefined if the agent has never run. */
   readonly pid?: number;
   readonly isAlive: boolean;
@@ -44,10 +44,10 @@ export interface AgentSeen {
 }
 
 /** The reconciliation state of the local overlay. */
-export interface OverlaySeen {
+export interface OverlayObservation {
   readonly failuresInARow: number;
   /** The error from the last reconciliation pass. */
-  readonly failure?: Trouble;
+  readonly failure?: ErrorSummary;
   readonly hasSucceeded: boolean;
   /** Conflicts, and parts of the overlay definition that this node cannot apply. */
   readonly warnings: readonly string[];
@@ -62,7 +62,7 @@ export interface OverlaySeen {
   }[];
 }
 
-export interface ClusterSeen {
+export interface ClusterObservation {
   /** True once the initial sync has completed. */
   readonly isSettled: boolean;
   readonly hasAssignment: boolean;
@@ -78,21 +78,21 @@ export interface ClusterSeen {
   readonly others: number;
 }
 
-export interface HostSeen {
+export interface HostResources {
   /** Directories to which the agent or its plugins cannot write. */
-  readonly folders: readonly FolderSeen[];
+  readonly folders: readonly UnwritableDirectory[];
   /** File descriptor usage. `limit` is the soft limit and `most` is the hard limit. */
   readonly descriptors?: { readonly pid: number; readonly open: number; readonly limit: number; readonly most: number };
 }
 
-export interface FolderSeen {
+export interface UnwritableDirectory {
   readonly path: string;
   readonly problem: "full" | "no inodes" | "read-only";
   /** The mount point of the directory's file system. */
   readonly mount: string;
 }
 
-export interface MissingSeen {
+export interface UnreachableNode {
   readonly node: string;
   readonly name: string;
   readonly address: string;
@@ -108,7 +108,7 @@ export interface MissingSeen {
 }
 
 /** Results of probing the tunnel to one peer. */
-export interface PathSeen {
+export interface PathObservation {
   readonly node: string;
   readonly name: string;
   /** The peer's tunnel endpoint address. */
@@ -126,18 +126,18 @@ export interface PathSeen {
   readonly heardMs?: number;
   /** The peer's wall clock minus the local wall clock. */
   readonly clockMs?: number;
-  readonly full?: FullSeen;
+  readonly full?: MtuObservation;
 }
 
 /** Results of probing at the tunnel's MTU. */
-export interface FullSeen {
+export interface MtuObservation {
   readonly bytes: number;
   readonly passes: boolean;
   /** The largest packet size that got a reply. */
   readonly most?: number;
 }
 
-export interface DetourSeen {
+export interface MisroutedSubnet {
   /** ID of the node that owns the subnet. */
   readonly node: string;
   readonly name: string;
@@ -153,7 +153,7 @@ export interface DetourSeen {
   readonly route?: string;
 }
 
-export interface DropperSeen extends Dropper {
+export interface BlockingRule extends DropRule {
   /** The affected traffic. `containers` means container traffic to other nodes. */
   readonly traffic: "tunnel" | "gossip" | "containers";
   readonly port?: number;
@@ -167,20 +167,20 @@ export interface DropperSeen extends Dropper {
   readonly bridges: readonly string[];
 }
 
-export interface SourceSeen {
+export interface SourceObservation {
   readonly name: string;
   readonly problem?: string;
 }
 
 /** The process that is bound to a port. */
-export interface HolderSeen {
+export interface BoundProcess {
   readonly pid: number;
   readonly program: string;
   /** The systemd unit, such as `dnsmasq.service`. */
   readonly unit?: string;
 }
 
-export interface ToldSeen {
+export interface RemoteFinding {
   readonly node: string;
   readonly name: string;
   readonly object: string;
@@ -190,17 +190,17 @@ export interface ToldSeen {
   readonly since: number;
 }
 
-export interface DeafSeen {
+export interface ListenerMismatch {
   /** For example, `web.1`. */
   readonly task: string;
   readonly address: string;
   readonly port: number;
   readonly protocol: "tcp" | "udp";
-  readonly listening: readonly ListeningSeen[];
+  readonly listening: readonly ListenerObservation[];
 }
 
 /** A listening socket in a container's network namespace. */
-export interface ListeningSeen {
+export interface ListenerObservation {
   readonly protocol: "tcp" | "udp";
   readonly ip: string;
   readonly port: number;
@@ -208,7 +208,7 @@ export interface ListeningSeen {
   readonly isDual: boolean;
 }
 
-export interface TwinSeen {
+export interface DuplicateAddress {
   readonly address: string;
   /** The lease holder, if any, comes first. */
   readonly containers: readonly {

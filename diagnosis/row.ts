@@ -2,7 +2,7 @@ import type { Finding, Severity } from "./finding.ts";
 import type { Observations } from "./observations.ts";
 
 /** The fields of a finding that a rule derives from the observations. */
-export interface Found extends Pick<Finding, "object" | "cause" | "remedy" | "owner" | "impact"> {
+export interface RuleMatch extends Pick<Finding, "object" | "cause" | "remedy" | "owner" | "impact"> {
   /** Start of the problem in Unix milliseconds. Defaults to the time of first detection. */
   readonly since?: number;
   /** Overrides the rule's severity. */
@@ -12,10 +12,10 @@ export interface Found extends Pick<Finding, "object" | "cause" | "remedy" | "ow
 }
 
 /** A rule that detects one kind of problem. */
-export interface Row<Seen = Observations> {
+export interface DiagnosisRule<Seen = Observations> {
   readonly kind: string;
   readonly severity: Severity;
   /** Kinds to suppress because this problem causes them. A finding with a scope suppresses only that scope. */
   readonly hides?: readonly string[];
-  find(seen: Seen): Iterable<Found>;
+  find(seen: Seen): Iterable<RuleMatch>;
 }

@@ -1,13 +1,13 @@
 import { messageOf, NetError } from "../lib/error.ts";
 
 /** An error message with an optional suggested fix. */
-export interface Trouble {
+export interface ErrorSummary {
   readonly said: string;
   readonly remedy?: string;
 }
 
 /** Splits an error into its message and suggested fix, which findings display separately. */
-export function troubleOf(error: unknown): Trouble {
+export function summarizeError(error: unknown): ErrorSummary {
   if (!(error instanceof NetError)) return { said: messageOf(error) };
   const { tried, said, remedy } = error;
   return {

@@ -33,7 +33,7 @@ export function answer(query: Query, zones: ZoneLookup, { aliases, overUdp }: An
   const name = alias === undefined ? query.name : renamed(query.name, alias.from, alias.to);
   const zone = zones.zoneOf(name);
   if (zone === undefined) return undefined;
-  const reply = new Answering(query, zones, overUdp).reply(name, zone);
+  const reply = new ReplyBuilder(query, zones, overUdp).reply(name, zone);
   return alias === undefined ? reply : renameBack(reply, alias);
 }
 
@@ -56,7 +56,7 @@ export function aliasOf(name: Name, aliases: readonly Alias[]): Alias | undefine
   return best;
 }
 
-class Answering {
+class ReplyBuilder {
   readonly #query: Query;
   readonly #zones: ZoneLookup;
   readonly #overUdp: boolean;

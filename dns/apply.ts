@@ -6,7 +6,7 @@ import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import { DEVICE_KINDS, type DeviceKind, type DeviceState, devicePlan, ownDevices } from "./device.ts";
 import { NOTRACK_TABLE, notrackCommands, notrackRemoval } from "./notrack.ts";
 
-export interface DnsKeeperOptions {
+export interface DnsReconcilerOptions {
   readonly kernel: Kernel;
   /** Name of the link for `addresses`, or empty if another program configures them. */
   readonly device: string;
@@ -17,15 +17,15 @@ export interface DnsKeeperOptions {
 }
 
 /** Reconciles the DNS server's link, addresses and notrack rules with the kernel. */
-export class DnsKeeper {
-  readonly #options: DnsKeeperOptions;
+export class DnsReconciler {
+  readonly #options: DnsReconcilerOptions;
   /** The table as read back after the last write. Rules are normalized, so drift is detected against this listing. */
   #listing: string | undefined;
   readonly #list: () => string | undefined;
   #kind: DeviceKind | undefined;
   #mayHaveStaleDevices = true;
 
-  constructor(options: DnsKeeperOptions) {
+  constructor(options: DnsReconcilerOptions) {
     this.#options = options;
     this.#list = tableReader(options.kernel, NOTRACK_TABLE);
   }
@@ -38,24 +38,24 @@ export class DnsKeeper {
   /** Runs one reconciliation pass and describes the changes. Attempts every step before throwing the first error. */
   pass(): readonly string[] {
     const changes: string[] = [];
-    const refusals: unknown[] = [];
+    const errors: unknown[] = [];
     for (const part of [
-      () => this.#keepDevice(changes),
+      () => this.#syncDevice(changes),
       () => this.#removeStaleDevices(changes),
-      () => this.#keepRules(changes),
+      () => this.#syncRules(changes),
     ]) {
       try {
         part();
       } catch (error) {
-        refusals.push(error);
+        errors.push(error);
       }
     }
-    if (refusals.length > 0) throw refusals[0];
+    if (errors.length > 0) throw errors[0];
     return changes;
   }
 
   /** Describes the existing managed resources, including any from a previous run. */
-  remains(): readonly string[] {
+  listResources(): readonly string[] {
     const links = ownDevices(this.#options.kernel.links()).map((name) => `link ${name}`);
     return hasTable(this.#options.kernel, NOTRACK_TABLE) ? [...links, `table inet ${NOTRACK_TABLE}`] : links;
   }
@@ -86,7 +86,7 @@ export class DnsKeeper {
     return [`remove table inet ${NOTRACK_TABLE}`];
   }
 
-  #keepDevice(changes: string[]): void {
+  #syncDevice(changes: string[]): void {
     const { kernel, device, addresses } = this.#options;
     if (device === "") return;
     const operations = this.#planned();
@@ -135,7 +135,7 @@ export class DnsKeeper {
     });
   }
 
-  #keepRules(changes: string[]): void {
+  #syncRules(changes: string[]): void {
     const { kernel, untracked, port } = this.#options;
     if (untracked.length === 0) {
       changes.push(...this.#removeTable());

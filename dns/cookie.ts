@@ -31,7 +31,7 @@ export class ServerCookies {
   }
 
   /** Returns true if the cookie was issued to this address and has not expired. */
-  isGood(given: Uint8Array, source: Uint8Array, now: number): boolean {
+  isValid(given: Uint8Array, source: Uint8Array, now: number): boolean {
     if (given.length !== CLIENT_BYTES + SERVER_BYTES) return false;
     const made = new DataView(given.buffer, given.byteOffset).getUint32(CLIENT_BYTES + HEAD.length);
     // The timestamp has 32 bits, so use serial number arithmetic.

@@ -26,7 +26,7 @@ export function startForwarder({ listen, ...rest }: ForwardingOptions): Forwarde
     own: listen.flatMap(ownEndpoints),
     network: systemNetwork,
     clock: systemClock,
-    random: unpredictable,
+    random: secureRandom,
   });
 }
 
@@ -39,7 +39,7 @@ export function hostResolvers(files: Files, listen: readonly Endpoint[]): readon
 }
 
 /** Returns a cryptographically random number in [0, 1). */
-export function unpredictable(): number {
+export function secureRandom(): number {
   if (used === numbers.length) {
     crypto.getRandomValues(numbers);
     used = 0;

@@ -16,17 +16,17 @@ const MODE = {
  * replaced once with the following characters, so the result can still end in a dash.
  */
 export function mesosLabel(text: string, mode: LabelMode): string {
-  const { most, leading } = MODE[mode];
+  const { most: maxLength, leading } = MODE[mode];
   const all = labelCharacters(text).replace(leading, "");
-  const cut = all.slice(0, most);
+  const cut = all.slice(0, maxLength);
   const label = cut.replace(/-+$/, "");
-  if (label.length === cut.length || all.length <= most) return label;
+  if (label.length === cut.length || all.length <= maxLength) return label;
   return (
     label +
     all
-      .slice(most)
+      .slice(maxLength)
       .replace(/^-+/, "")
-      .slice(0, most - label.length)
+      .slice(0, maxLength - label.length)
   );
 }
 

@@ -115,7 +115,7 @@ class Writer {
       const start = this.#length;
       this.#record(record);
       if (this.#length > this.#limit) {
-        this.#takeBack(start);
+        this.#rollBack(start);
         return index;
       }
     }
@@ -128,7 +128,7 @@ class Writer {
     return SCRATCH.slice(0, this.#length);
   }
 
-  #takeBack(start: number): void {
+  #rollBack(start: number): void {
     this.#length = start;
     for (const [name, offset] of this.#offsets) if (offset >= start) this.#offsets.delete(name);
   }

@@ -1,5 +1,5 @@
 import type { Alias } from "./answer.ts";
-import type { Explained, ForwarderStatus, ZoneTimes } from "./forward/forwarder.ts";
+import type { ForwardExplanation, ForwarderStatus, ZoneTimes } from "./forward/forwarder.ts";
 import type { Name } from "./name.ts";
 import type { DnsRecord } from "./record.ts";
 import type { NameTrace } from "./trace.ts";
@@ -15,7 +15,7 @@ export interface DnsState {
   /** Traces a name's records to the facts that produced them. */
   readonly trace: (name: Name, type: number) => NameTrace;
   /** Describes how an external name is forwarded. Returns undefined if it has no upstreams. */
-  readonly explain: (name: Name, type: number) => Explained | undefined;
+  readonly explain: (name: Name, type: number) => ForwardExplanation | undefined;
   readonly report: () => DnsReport;
   /** Returns name and record counts by zone. */
   readonly zoneCounts: () => ReadonlyMap<Name, ZoneCount>;

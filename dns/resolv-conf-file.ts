@@ -25,12 +25,12 @@ const RUNTIME = /^\/(?:var\/)?run\//;
 const MAX_BYTES = 1 << 20;
 
 /** The saved state of the original resolv.conf. */
-export type Before =
+export type ResolvConfBackup =
   | { readonly path: string; readonly kind: "file"; readonly text: string; readonly mode: number }
   | { readonly path: string; readonly kind: "link"; readonly target: string }
   | { readonly path: string; readonly kind: "nothing" };
 
-export interface ResolvConfPlaces {
+export interface ResolvConfPaths {
   /** Usually /etc/resolv.conf. */
   readonly path: string;
   /** Path at which the original is saved. */
@@ -42,15 +42,15 @@ export interface ResolvConfPlaces {
  * and later restored. Other symlinks are preserved and their target is written.
  */
 export class ResolvConfFile {
-  readonly #places: ResolvConfPlaces;
+  readonly #paths: ResolvConfPaths;
 
-  constructor(places: ResolvConfPlaces) {
-    this.#places = places;
+  constructor(paths: ResolvConfPaths) {
+    this.#paths = paths;
   }
 
   /** Returns the current content, or undefined if the file is missing. Throws a NetError if it is unreadable. */
   text(): string | undefined {
-    return readText(this.#places.path, MAX_BYTES);
+    return readText(this.#paths.path, MAX_BYTES);
   }
 
   isOwn(): boolean {
@@ -77,7 +77,7 @@ export class ResolvConfFile {
     if (this.text() === text) return false;
     this.#attempt("write", () => {
       if (!this.isManaged()) this.#save();
-      const { path } = this.#places;
+      const { path } = this.#paths;
       replace(this.#isReplaceable() ? path : realpathSync(path), text, modeOf(statOf(path)));
     });
     return true;
@@ -88,7 +88,7 @@ export class ResolvConfFile {
    * `io`, or `not-found` if the backup is missing.
    */
   restore(): boolean {
-    const { path, backup } = this.#places;
+    const { path, backup } = this.#paths;
     const own = this.isManaged();
     const saved = this.#saved();
     if (own && saved === undefined) {
@@ -96,45 +96,45 @@ export class ResolvConfFile {
       throw new NetError("not-found", { tried: `restore ${path}`, said: `${backup} is missing`, remedy });
     }
     this.#attempt("restore", () => {
-      if (own && saved !== undefined) putBack(saved, this.#isReplaceable() ? path : realpathSync(path));
+      if (own && saved !== undefined) restoreBackup(saved, this.#isReplaceable() ? path : realpathSync(path));
       rmSync(backup, { force: true });
     });
     return own;
   }
 
   #isDeleted(): boolean {
-    return statOf(this.#places.path) === undefined && this.#saved() !== undefined;
+    return statOf(this.#paths.path) === undefined && this.#saved() !== undefined;
   }
 
   #save(): void {
-    const { path, backup } = this.#places;
+    const { path, backup } = this.#paths;
     mkdirSync(dirname(backup), { recursive: true, mode: 0o700 });
     replace(backup, `${JSON.stringify(this.#present(path), null, 2)}\n`, 0o600);
   }
 
-  #present(path: string): Before {
+  #present(path: string): ResolvConfBackup {
     const stat = statOf(path);
     if (stat === undefined) return { path, kind: "nothing" };
     if (stat.isSymbolicLink() && this.#isReplaceable()) return { path, kind: "link", target: readlinkSync(path) };
     return { path, kind: "file", text: this.text() ?? "", mode: modeOf(stat) };
   }
 
-  #saved(): Before | undefined {
-    const { path, backup } = this.#places;
+  #saved(): ResolvConfBackup | undefined {
+    const { path, backup } = this.#paths;
     const text = readText(backup);
-    const before = text === undefined ? undefined : (JSON.parse(text) as Before);
+    const before = text === undefined ? undefined : (JSON.parse(text) as ResolvConfBackup);
     return before?.path === path ? before : undefined;
   }
 
   /** Returns false for a symlink that the operator created, which must be preserved. */
   #isReplaceable(): boolean {
-    const { path } = this.#places;
+    const { path } = this.#paths;
     if (statOf(path)?.isSymbolicLink() !== true) return true;
     return !existsSync(path) || RUNTIME.test(resolve(dirname(path), readlinkSync(path)));
   }
 
   #attempt(verb: string, action: () => void): void {
-    const { path } = this.#places;
+    const { path } = this.#paths;
     try {
       action();
     } catch (cause) {
@@ -163,7 +163,7 @@ function replace(path: string, text: string, mode: number): void {
   }
 }
 
-function putBack(before: Before, path: string): void {
+function restoreBackup(before: ResolvConfBackup, path: string): void {
   if (before.kind === "nothing") rmSync(path, { force: true });
   else if (before.kind === "file") replace(path, before.text, before.mode);
   else {

@@ -7,7 +7,7 @@ import type { Log } from "../lib/log.ts";
 import { EXTENDED_ERROR, RCODE } from "./codes.ts";
 import { ServerCookies } from "./cookie.ts";
 import { type Endpoint, endpointText } from "./endpoint.ts";
-import type { Handed } from "./fast/handed.ts";
+import type { DeferredQuery } from "./fast/handed.ts";
 import { SharedTable } from "./fast/table.ts";
 import { Workers } from "./fast/workers.ts";
 import type { Forwarding } from "./forward/forwarder.ts";
@@ -25,15 +25,15 @@ const RETRY_MS = 2000;
 /** Interval between updates of the workers' clock. */
 const TIME_MS = 250;
 /** Number of names published per event loop iteration, so that queries are not delayed. */
-const PUBLISHED_AT_ONCE = 1000;
+const PUBLISH_BATCH_SIZE = 1000;
 
 export type { Endpoint } from "./endpoint.ts";
 
 const OVER_TCP: Reply = { ...emptyReply(RCODE.NOERROR), truncated: true };
 
 /** Timeout and poll interval for draining forwarded queries at shutdown. */
-const LAST_ANSWERS_MS = 2000;
-const LAST_POLL_MS = 10;
+const DRAIN_TIMEOUT_MS = 2000;
+const DRAIN_POLL_MS = 10;
 
 export interface DnsServerOptions {
   readonly listen: readonly Endpoint[];
@@ -91,7 +91,7 @@ export class DnsServer {
       onFailure: (error) => log.error("worker failed, another takes its place", { error }),
     });
     forward?.publishTo(this.#table);
-    if (recursion) this.#tellTime();
+    if (recursion) this.#startWorkerClock();
     this.publish();
     this.listen(options.listen);
   }
@@ -130,10 +130,10 @@ export class DnsServer {
     for (const tcp of this.#tcp) tcp.end();
     await this.#workers.end();
     const { clock } = this.#options;
-    const deadline = clock.monotonic() + LAST_ANSWERS_MS;
+    const deadline = clock.monotonic() + DRAIN_TIMEOUT_MS;
     while (this.#workers.waiting() > 0 && clock.monotonic() < deadline) {
       const { promise, resolve } = Promise.withResolvers<void>();
-      clock.schedule(LAST_POLL_MS, resolve);
+      clock.schedule(DRAIN_POLL_MS, resolve);
       await promise;
     }
     this.#state = "stopped";
@@ -142,15 +142,15 @@ export class DnsServer {
   }
 
   /** Keeps the workers' clock current so that they can age cached responses. */
-  #tellTime(): void {
+  #startWorkerClock(): void {
     const { clock } = this.#options;
-    const tell = (): void => this.#table.setSeconds(Math.floor(clock.monotonic() / 1000));
-    tell();
-    this.#cancels.add(every(clock, TIME_MS, tell));
+    const updateClock = (): void => this.#table.setSeconds(Math.floor(clock.monotonic() / 1000));
+    updateClock();
+    this.#cancels.add(every(clock, TIME_MS, updateClock));
   }
 
   #publishSome(): void {
-    for (let left = PUBLISHED_AT_ONCE; left > 0; left--) {
+    for (let left = PUBLISH_BATCH_SIZE; left > 0; left--) {
       const name = this.#nextDue();
       if (name === undefined) return;
       this.#table.put(name, this.#options.zones.outline(name));
@@ -235,13 +235,13 @@ export class DnsServer {
   }
 
   /** Replies synchronously if possible. A promise per query would be a large part of the cost of NXDOMAIN. */
-  #answerHanded(handed: Handed): void {
+  #answerHanded(handed: DeferredQuery): void {
     const reply = this.#answer(handed.message, "udp", handed.source);
     if (reply instanceof Promise) void reply.then((late) => this.#sendHanded(handed, late));
     else this.#sendHanded(handed, reply);
   }
 
-  #sendHanded({ fd, source }: Handed, reply: Uint8Array | undefined): void {
+  #sendHanded({ fd, source }: DeferredQuery, reply: Uint8Array | undefined): void {
     this.#workers.finished();
     if (reply === undefined || this.#state === "stopped") return;
     if (!sendDatagram(fd, reply, source)) {
@@ -286,7 +286,7 @@ export class DnsServer {
 
   /** A valid cookie proves that the source address is not spoofed. */
   #mayHaveLarge({ edns }: Query, source: Uint8Array): boolean {
-    if (edns?.cookie !== undefined && this.#cookies.isGood(edns.cookie, addressIn(source), this.#now())) return true;
+    if (edns?.cookie !== undefined && this.#cookies.isValid(edns.cookie, addressIn(source), this.#now())) return true;
     return this.#limit.allows(source, 0, this.#options.clock.monotonic());
   }
 

@@ -1,20 +1,20 @@
 import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
-import { wordsOf } from "../lib/words.ts";
+import { splitWords } from "../lib/words.ts";
 import { type Endpoint, tryParseUpstream } from "./endpoint.ts";
 import { type ForwardZone, tryParseForwardZone } from "./forward/route.ts";
 import { isUnder, type Name, parseName } from "./name.ts";
 import type { CustomAlias } from "./naming.ts";
-import { DEFAULT_RESOLV_CONF, type ResolvConfPlaces } from "./resolv-conf-file.ts";
+import { DEFAULT_RESOLV_CONF, type ResolvConfPaths } from "./resolv-conf-file.ts";
 
 /** Listen addresses are limited because each worker polls all of its sockets. */
 const MAX_ADDRESSES = 15;
 /** Custom aliases must be under this domain, but outside the zones generated from facts. */
 const ALIAS_ZONE = "thisdcos.directory";
-const TAKEN_ZONES = ["l4lb", "mesos", "dcos", "thisnode"].map((label) => `${label}.${ALIAS_ZONE}`);
+const RESERVED_ZONES = ["l4lb", "mesos", "dcos", "thisnode"].map((label) => `${label}.${ALIAS_ZONE}`);
 
 /** The raw settings, named as in the configuration file. */
-interface GivenSettings {
+interface RawSettings {
   readonly dns_addresses: string;
   readonly dns_listen: string;
   readonly dns_device: string;
@@ -31,7 +31,7 @@ interface GivenSettings {
   readonly dns_notrack: "on" | "off";
   readonly state_dir: string;
 }
-type Key = keyof GivenSettings;
+type Key = keyof RawSettings;
 
 /** Parsed and validated DNS settings. */
 export interface DnsSettings {
@@ -57,14 +57,14 @@ export interface DnsSettings {
   readonly clusterId: string | undefined;
   /** Domains for the host's search list. */
   readonly search: readonly Name[];
-  readonly resolvConf: ResolvConfPlaces & {
+  readonly resolvConf: ResolvConfPaths & {
     /** If false, the file is never written. */
     readonly isKept: boolean;
   };
 }
 
 /** Throws a NetError `invalid` that names the setting. */
-export function dnsSettings(config: GivenSettings): DnsSettings {
+export function dnsSettings(config: RawSettings): DnsSettings {
   const addresses = addressList(config, "dns_addresses");
   const further = addressList(config, "dns_listen");
   const listen = distinct([...addresses, ...further]).map((ip) => ({ ip, port: config.dns_port }));
@@ -73,7 +73,7 @@ export function dnsSettings(config: GivenSettings): DnsSettings {
     const remedy = `specify 1 to ${MAX_ADDRESSES} addresses`;
     throw new NetError("invalid", { tried: "start the DNS server", said, remedy });
   }
-  const upstreams = wordsOf(config.dns_upstreams).map((word) => upstreamOf("dns_upstreams", word));
+  const upstreams = splitWords(config.dns_upstreams).map((word) => upstreamOf("dns_upstreams", word));
   return {
     device: config.dns_device,
     port: config.dns_port,
@@ -84,10 +84,10 @@ export function dnsSettings(config: GivenSettings): DnsSettings {
     cacheBytes: config.dns_cache_bytes,
     upstreams: upstreams.length === 0 ? undefined : upstreams,
     forwardZones: config.dns_forward_zones.split(/\s+/).filter(Boolean).map(forwardZone),
-    custom: wordsOf(config.dns_aliases).map(customAlias),
+    custom: splitWords(config.dns_aliases).map(customAlias),
     publicAddresses: addressList(config, "dns_public_addresses").map(formatIp),
     clusterId: config.dns_cluster_id === "" ? undefined : nameOf("dns_cluster_id", config.dns_cluster_id),
-    search: wordsOf(config.dns_search).map((word) => nameOf("dns_search", word)),
+    search: splitWords(config.dns_search).map((word) => nameOf("dns_search", word)),
     resolvConf: {
       path: config.dns_resolv_conf || DEFAULT_RESOLV_CONF,
       backup: `${config.state_dir}/resolv.conf.before`,
@@ -102,10 +102,10 @@ export function defaultWorkers(): number {
 }
 
 /** Parses a list of IP addresses and removes duplicates. */
-function addressList(config: GivenSettings, key: Key): Ip[] {
-  const list = wordsOf(String(config[key])).map((word) => {
+function addressList(config: RawSettings, key: Key): Ip[] {
+  const list = splitWords(String(config[key])).map((word) => {
     const ip = tryParseIp(word);
-    if (ip === undefined) throw refusal(key, word, "is not an IP address", "specify comma-separated addresses");
+    if (ip === undefined) throw settingError(key, word, "is not an IP address", "specify comma-separated addresses");
     return ip;
   });
   return distinct(list);
@@ -118,7 +118,7 @@ function distinct(list: readonly Ip[]): Ip[] {
 function upstreamOf(key: Key, word: string): Endpoint {
   const upstream = tryParseUpstream(word);
   if (upstream !== undefined) return upstream;
-  throw refusal(
+  throw settingError(
     key,
     word,
     "is not an IP address with an optional port",
@@ -130,26 +130,26 @@ function forwardZone(word: string): ForwardZone {
   const zone = tryParseForwardZone(word);
   if (zone !== undefined) return zone;
   const remedy = "use a value such as corp.example=10.0.0.54,10.0.0.55:5353";
-  throw refusal("dns_forward_zones", word, "is not a valid forward zone", remedy);
+  throw settingError("dns_forward_zones", word, "is not a valid forward zone", remedy);
 }
 
 function customAlias(word: string): CustomAlias {
   const key = "dns_aliases";
   const [left = "", right = ""] = word.split(/=(.*)/s);
   const [name, target] = [nameOf(key, left), nameOf(key, right)];
-  const isOwn = isUnder(name, ALIAS_ZONE) && name !== ALIAS_ZONE && !TAKEN_ZONES.some((zone) => isUnder(name, zone));
+  const isOwn = isUnder(name, ALIAS_ZONE) && name !== ALIAS_ZONE && !RESERVED_ZONES.some((zone) => isUnder(name, zone));
   if (isOwn) return { name, target };
   const remedy = `use an unreserved name under ${ALIAS_ZONE}, such as registry.component.${ALIAS_ZONE}`;
-  throw refusal(key, left, "is not allowed as an alias", remedy);
+  throw settingError(key, left, "is not allowed as an alias", remedy);
 }
 
 function nameOf(key: Key, word: string): Name {
   const name = parseName(word);
   if (name !== undefined && name !== "") return name;
-  throw refusal(key, word, "is not a valid domain name", "use a name such as a.example");
+  throw settingError(key, word, "is not a valid domain name", "use a name such as a.example");
 }
 
-function refusal(key: Key, word: string, problem: string, remedy: string): NetError {
+function settingError(key: Key, word: string, problem: string, remedy: string): NetError {
   const said = `${JSON.stringify(word.slice(0, 100))} ${problem}`;
   return new NetError("invalid", { tried: `use the setting ${key}`, said, remedy });
 }

@@ -16,7 +16,7 @@ export interface TaskFact extends FactHead {
 export function chooseTask(candidates: Iterable<TaskFact>, context: ChoiceContext): TaskFact | undefined {
   let best: TaskFact | undefined;
   for (const fact of candidates) if (backing(fact, context) === "backed") best = newer(best, fact);
-  return best === undefined || isEnd(best) ? undefined : best;
+  return best === undefined || isEndMarker(best) ? undefined : best;
 }
 
 /**
@@ -26,24 +26,25 @@ export function chooseTask(candidates: Iterable<TaskFact>, context: ChoiceContex
 export function chooseLostTask(candidates: Iterable<TaskFact>, context: ChoiceContext): TaskFact | undefined {
   let last: TaskFact | undefined;
   for (const fact of candidates) if (backing(fact, context) !== "outdated") last = newer(last, fact);
-  return last === undefined || isEnd(last) || backing(last, context) !== "lost" ? undefined : last;
+  return last === undefined || isEndMarker(last) || backing(last, context) !== "lost" ? undefined : last;
 }
 
 function backing(fact: TaskFact, context: ChoiceContext): "backed" | "lost" | "outdated" {
   const { observer, agent } = fact.body;
   if (observer === "node") return context.livenessOf(fact.owner) === "alive" ? "backed" : "lost";
   const { master } = context;
-  if (master !== undefined && master.owner !== fact.owner && momentOf(fact) <= master.since * 1000) return "outdated";
+  if (master !== undefined && master.owner !== fact.owner && stateTimestamp(fact) <= master.since * 1000)
+    return "outdated";
   return context.isLost(agent) ? "lost" : "backed";
 }
 
 /** Returns when the reported state began, as Unix time in microseconds. Falls back to the observation time. */
-export function momentOf({ body, observedAt }: TaskFact): number {
+export function stateTimestamp({ body, observedAt }: TaskFact): number {
   return body.at ?? observedAt * 1000;
 }
 
 /** Checks for an end marker, which is published while another node still reports the task as alive. */
-export function isEnd({ body }: Pick<TaskFact, "body">): boolean {
+export function isEndMarker({ body }: Pick<TaskFact, "body">): boolean {
   return body.state === "terminal" && body.at !== undefined;
 }
 
@@ -54,9 +55,9 @@ export function isEnd({ body }: Pick<TaskFact, "body">): boolean {
 function newer(a: TaskFact | undefined, b: TaskFact): TaskFact {
   if (a === undefined) return b;
   const order =
-    momentOf(a) - momentOf(b) ||
+    stateTimestamp(a) - stateTimestamp(b) ||
     Number(a.body.observer === "node") - Number(b.body.observer === "node") ||
-    Number(isEnd(a)) - Number(isEnd(b)) ||
+    Number(isEndMarker(a)) - Number(isEndMarker(b)) ||
     a.observedAt - b.observedAt;
   return order === 0 ? (a.owner < b.owner ? a : b) : order > 0 ? a : b;
 }

@@ -29,10 +29,11 @@ export function encodeFact(fact: Fact): Uint8Array {
 }
 
 /** Returns the fact as other nodes will decode it. Throws like {@link encodeFact}. */
-export function canonicalFact(said: Fact): EncodedFact {
-  const fact = checked(`publish the ${said.kind} fact`, said);
+export function canonicalFact(input: Fact): EncodedFact {
+  const fact = validateFact(`publish the ${input.kind} fact`, input);
   const bytes = new TextEncoder().encode(JSON.stringify(fact));
-  if (bytes.length > LIMIT.factBytes) throw tooLarge(`publish the ${fact.kind} fact ${short(fact.key)}`, bytes.length);
+  if (bytes.length > LIMIT.factBytes)
+    throw tooLarge(`publish the ${fact.kind} fact ${quoteKey(fact.key)}`, bytes.length);
   return { fact, bytes };
 }
 
@@ -43,7 +44,7 @@ export function canonicalFact(said: Fact): EncodedFact {
 export function decodeFact(bytes: Uint8Array): Fact {
   const tried = "decode a fact from another node";
   if (bytes.length > LIMIT.factBytes) throw tooLarge(tried, bytes.length);
-  return checked(tried, parseJson(tried, bytes));
+  return validateFact(tried, parseJson(tried, bytes));
 }
 
 function parseJson(tried: string, bytes: Uint8Array): unknown {
@@ -54,12 +55,12 @@ function parseJson(tried: string, bytes: Uint8Array): unknown {
   }
 }
 
-function checked(tried: string, value: unknown): Fact {
+function validateFact(tried: string, value: unknown): Fact {
   try {
     const fact = PARSERS[kindName(fieldOf(value, "kind"), "kind")](value, "");
-    const fitting = KIND_BY_NAME[fact.kind].keyOf(fact.body, fact.owner);
-    if (fact.key !== fitting)
-      throw new ShapeError("key", `is ${short(fact.key)}, but the content belongs to ${short(fitting)}`);
+    const expectedKey = KIND_BY_NAME[fact.kind].keyOf(fact.body, fact.owner);
+    if (fact.key !== expectedKey)
+      throw new ShapeError("key", `is ${quoteKey(fact.key)}, but the content belongs to ${quoteKey(expectedKey)}`);
     return fact;
   } catch (cause) {
     if (!(cause instanceof ShapeError)) throw cause;
@@ -75,6 +76,6 @@ function tooLarge(tried: string, bytes: number): NetError {
   });
 }
 
-function short(key: string): string {
+function quoteKey(key: string): string {
   return JSON.stringify(key.length > 80 ? `${key.slice(0, 80)}…` : key);
 }

@@ -19,6 +19,6 @@ export interface Replacement<T> {
 
 export const NO_CHANGES: Changes<never> = { added: [], changed: [], removed: [] };
 
-export function isQuiet({ added, changed, removed }: Changes<unknown>): boolean {
+export function hasNoChanges({ added, changed, removed }: Changes<unknown>): boolean {
   return added.length + changed.length + removed.length === 0;
 }

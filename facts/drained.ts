@@ -18,19 +18,19 @@ export class Drained {
     }
     for (const { value } of drains.added) this.#put(value);
     const changed = drains.removed.length + drains.changed.length + drains.added.length > 0;
-    return this.#learn(nodes) || changed;
+    return this.#updateAddresses(nodes) || changed;
   }
 
   /** Returns when the task or its node began draining, or undefined if neither is drained. */
   since(key: string, { owner, body }: TaskFact): number | undefined {
     if (this.#targets.size === 0) return undefined;
-    const moments = [this.#sinceOf(`task/${key}`)];
-    if (body.observer === "node") moments.push(this.#sinceOf(`node/${owner}`));
+    const startTimes = [this.#sinceOf(`task/${key}`)];
+    if (body.observer === "node") startTimes.push(this.#sinceOf(`node/${owner}`));
     for (const target of this.#targets.keys()) {
       const addresses = target.startsWith("node/") ? this.#addresses.get(target.slice("node/".length)) : undefined;
-      if (addresses?.some((address) => body.agent.addresses.includes(address))) moments.push(this.#sinceOf(target));
+      if (addresses?.some((address) => body.agent.addresses.includes(address))) startTimes.push(this.#sinceOf(target));
     }
-    const earliest = Math.min(...moments.flatMap((moment) => moment ?? []));
+    const earliest = Math.min(...startTimes.flatMap((moment) => moment ?? []));
     return Number.isFinite(earliest) ? earliest : undefined;
   }
 
@@ -50,7 +50,7 @@ export class Drained {
     if (owners?.size === 0) this.#targets.delete(key);
   }
 
-  #learn({ added, changed, removed }: Changes<NodeView>): boolean {
+  #updateAddresses({ added, changed, removed }: Changes<NodeView>): boolean {
     for (const { key } of removed) this.#addresses.delete(key);
     for (const { key, value } of added) this.#addresses.set(key, value.fact.body.addresses);
     for (const { key, after } of changed) this.#addresses.set(key, after.fact.body.addresses);

@@ -43,13 +43,13 @@ export interface ChoiceContext {
   /** Returns true if the agent's node is known but unreachable. */
   isLost(agent: TaskAgent): boolean;
   /** Returns true if a live node is authoritative for the agent. */
-  isSpokenFor(agent: string): boolean;
-  readonly master: MasterVoice | undefined;
+  hasAuthority(agent: string): boolean;
+  readonly master: MasterAuthority | undefined;
   readonly epoch: number;
 }
 
 /** The node that holds the latest complete snapshot from the leading Mesos master. */
-export interface MasterVoice {
+export interface MasterAuthority {
   readonly owner: string;
   /** When the snapshot arrived, as Unix time in milliseconds. */
   readonly since: number;

@@ -20,12 +20,12 @@ export function publishingSink(
   onProblem: (error: NetError) => void,
   onOver: (rest: NetError | undefined) => void = () => {},
 ): PublishingSink {
-  const reported = publisher.tasks.voice();
+  const reported = publisher.tasks.newSource();
   const problems = new Problems(onProblem, onOver);
   const say = (key: string): void => {
     try {
-      publisher.tasks.say(key);
-      problems.gone(key);
+      publisher.tasks.publish(key);
+      problems.clear(key);
     } catch (error) {
       problems.note(key, asNetError(error));
     }
@@ -36,7 +36,7 @@ export function publishingSink(
     reported.set(key, task);
     say(key);
   };
-  const take = (key: string): void => {
+  const withdraw = (key: string): void => {
     if (reported.delete(key)) say(key);
   };
   return {
@@ -46,12 +46,12 @@ export function publishingSink(
     has: (key) => reported.has(key),
     replace(tasks) {
       const keys = new Set(tasks.map(keyOfTask));
-      for (const key of [...reported.keys()]) if (!keys.has(key)) take(key);
+      for (const key of [...reported.keys()]) if (!keys.has(key)) withdraw(key);
       for (const task of tasks) put(task);
       publisher.flush();
     },
     change({ put: tasks, removed }: TaskDelta) {
-      for (const ref of removed) take(taskKey(ref));
+      for (const ref of removed) withdraw(taskKey(ref));
       for (const task of tasks) put(task);
       publisher.flush();
     },

@@ -2,10 +2,10 @@ import { messageOf, NetError } from "../lib/error.ts";
 import { canonicalFact, type EncodedFact } from "./codec.ts";
 import { type Fact, type FactKind, type FactOf, factName, KIND_BY_NAME } from "./fact.ts";
 import type { GossipedValue } from "./gossiped.ts";
-import { TaskWords } from "./task-words.ts";
+import { TaskReports } from "./task-words.ts";
 
 /** Maximum writes per batch. */
-const BATCH = 4096;
+const MAX_BATCH_SIZE = 4096;
 
 /** A fact before it receives its owner, version and timestamp. */
 export type Statement = { [K in FactKind]: Pick<FactOf<K>, "kind" | "key" | "body"> }[FactKind];
@@ -22,10 +22,10 @@ export interface PublisherOptions {
 /** Publishes this node's facts. Repeating an unchanged statement causes no write and keeps its timestamp. */
 export class Publisher {
   /** Merges task reports from multiple sources. */
-  readonly tasks = new TaskWords(this);
+  readonly tasks = new TaskReports(this);
   readonly #options: PublisherOptions;
-  readonly #said = new Map<string, Fact>();
-  readonly #noted = new Map<string, EncodedFact | undefined>();
+  readonly #statements = new Map<string, Fact>();
+  readonly #pending = new Map<string, EncodedFact | undefined>();
   /** The facts that are being written, by their bytes. */
   #written: ReadonlyMap<Uint8Array, Fact> = new Map();
   #version = 0;
@@ -41,7 +41,7 @@ export class Publisher {
    */
   put(statement: Statement): void {
     const name = factName(statement);
-    const before = this.#said.get(name);
+    const before = this.#statements.get(name);
     if (before !== undefined && Bun.deepEquals(before.body, statement.body, true)) return;
     const { owner, now } = this.#options;
     try {
@@ -55,10 +55,10 @@ export class Publisher {
       // Share the caller's body object to save memory.
       const isCanonical = Bun.deepEquals(fact.body, statement.body, true);
       const shared = isCanonical ? ({ ...fact, body: statement.body } as Fact) : fact;
-      this.#said.set(name, shared);
-      this.#noted.set(name, { fact: shared, bytes });
+      this.#statements.set(name, shared);
+      this.#pending.set(name, { fact: shared, bytes });
     } catch (error) {
-      this.take(statement);
+      this.remove(statement);
       throw error;
     }
   }
@@ -73,36 +73,36 @@ export class Publisher {
     this.flush();
   }
 
-  /** Withdraws a fact immediately. For facts left by a previous run, see `NodeFacts.forgetUnsaid`. */
+  /** Withdraws a fact immediately. For facts left by a previous run, see `NodeFacts.withdrawStale`. */
   withdraw(kind: FactKind, key: string): void {
-    this.take({ kind, key });
+    this.remove({ kind, key });
     this.flush();
   }
 
   /** Number of statements. */
   get size(): number {
-    return this.#said.size;
+    return this.#statements.size;
   }
 
   /** Returns true if a statement exists under this `factName`. */
-  says(name: string): boolean {
-    return this.#said.has(name);
+  hasStatement(name: string): boolean {
+    return this.#statements.has(name);
   }
 
   /** During `flush`, returns the fact encoded in this exact buffer, so the local view need not decode a second copy. */
-  writes(bytes: Uint8Array): Fact | undefined {
+  factForBytes(bytes: Uint8Array): Fact | undefined {
     return this.#written.get(bytes);
   }
 
   /** Queues the withdrawal of a statement. */
-  take(statement: Pick<Statement, "kind" | "key">): void {
+  remove(statement: Pick<Statement, "kind" | "key">): void {
     const name = factName(statement);
-    if (this.#said.delete(name)) this.#noted.set(name, undefined);
+    if (this.#statements.delete(name)) this.#pending.set(name, undefined);
   }
 
   /** Number of queued writes, including any that gossip rejected. */
   get waiting(): number {
-    return this.#noted.size;
+    return this.#pending.size;
   }
 
   /** The error that prevented the last `flush` from completing, if any. */
@@ -113,17 +113,17 @@ export class Publisher {
   /** Publishes queued writes in batches, starting with withdrawals to free space. Rejected writes stay queued. */
   flush(): void {
     this.#problem = undefined;
-    if (this.#noted.size === 0) return;
-    const taken = [...this.#noted].filter(([, said]) => said === undefined);
-    const put = taken.length === this.#noted.size ? [] : [...this.#noted].filter(([, said]) => said !== undefined);
+    if (this.#pending.size === 0) return;
+    const taken = [...this.#pending].filter(([, said]) => said === undefined);
+    const put = taken.length === this.#pending.size ? [] : [...this.#pending].filter(([, said]) => said !== undefined);
     const all = taken.length === 0 ? put : [...taken, ...put];
-    let size = BATCH;
+    let size = MAX_BATCH_SIZE;
     for (let at = 0; at < all.length; ) {
       const batch = all.slice(at, at + size);
       const refusal = this.#write(batch);
       if (refusal === undefined) {
         at += batch.length;
-        size = Math.min(BATCH, size * 2);
+        size = Math.min(MAX_BATCH_SIZE, size * 2);
       } else {
         this.#problem = refusal;
         // Halve the batch to publish as much as fits. Skip a single rejected write unless gossip is full.
@@ -138,7 +138,7 @@ export class Publisher {
     this.#written = new Map(batch.flatMap(([, said]) => (said === undefined ? [] : [[said.bytes, said.fact]])));
     try {
       this.#options.write(batch.map(([key, said]) => ({ key, value: said?.bytes })));
-      for (const [key, said] of batch) if (this.#noted.get(key) === said) this.#noted.delete(key);
+      for (const [key, said] of batch) if (this.#pending.get(key) === said) this.#pending.delete(key);
       return undefined;
     } catch (error) {
       if (error instanceof NetError) return error;

@@ -4,7 +4,7 @@ import type { Task, TaskPort } from "./task.ts";
 // Selects the addresses and ports at which tasks are reachable. Shared by DNS and both load balancers.
 
 /** An address and port at which a task is reachable. */
-export interface Place {
+export interface TaskEndpoint {
   readonly ip: Ip;
   /** 1 … 65535. */
   readonly port: number;
@@ -44,7 +44,7 @@ export function fromOthers(task: Task): Reach {
  * - Any other port uses all container addresses.
  * One node address per family is used. Unlike DC/OS, mapped ports also use IPv6 if both node and container have it.
  */
-export function placesOf(task: Task, port: TaskPort, isOwn: boolean): Place[] {
+export function taskEndpoints(task: Task, port: TaskPort, isOwn: boolean): TaskEndpoint[] {
   const { host, container } = port;
   const containers = atContainer(task).addresses;
   const nodes = atNode(task).addresses;
@@ -58,7 +58,7 @@ export function placesOf(task: Task, port: TaskPort, isOwn: boolean): Place[] {
   );
 }
 
-function at(addresses: readonly string[], port: number | undefined): Place[] {
+function at(addresses: readonly string[], port: number | undefined): TaskEndpoint[] {
   return port === undefined ? [] : addresses.map((address) => ({ ip: parseIp(address), port }));
 }
 

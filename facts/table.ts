@@ -64,7 +64,7 @@ export class Table<F extends { readonly owner: string }, V> {
   }
 
   /** Evaluates the dirty keys and builds the next snapshot. The callback receives each key and its visible value. */
-  settle(onLooked?: (key: string, shown: V | undefined) => void): Changes<V> {
+  settle(onEvaluated?: (key: string, shown: V | undefined) => void): Changes<V> {
     if (this.#dirty.size === 0) return NO_CHANGES;
     const added: Entry<V>[] = [];
     const changed: Replacement<V>[] = [];
@@ -73,7 +73,7 @@ export class Table<F extends { readonly owner: string }, V> {
       const before = this.#shown.get(key);
       const candidates = this.candidates(key);
       const after = this.#rules.choose(candidates, key);
-      onLooked?.(key, after);
+      onEvaluated?.(key, after);
       if (candidates.length === (after === undefined ? 0 : 1)) this.#candidates.delete(key);
       else this.#candidates.set(key, candidates);
       if (after === undefined) {

@@ -1,17 +1,17 @@
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { every } from "../lib/every.ts";
-import { isEnd, momentOf } from "./choose.ts";
+import { isEndMarker, stateTimestamp } from "./choose.ts";
 import type { Publisher } from "./publisher.ts";
 import type { TaskEnd } from "./sources/source.ts";
 import { type Observer, type Task, taskKey } from "./task.ts";
-import type { TaskVoice } from "./task-words.ts";
+import type { SourceTasks } from "./task-words.ts";
 import type { FactView } from "./view.ts";
 
 export interface TaskEndsOptions {
   /** This node's ID. */
   readonly owner: string;
   readonly publisher: Publisher;
-  readonly view: Pick<FactView, "snapshot" | "wordsOf" | "reportedByMasters" | "subscribe">;
+  readonly view: Pick<FactView, "snapshot" | "taskReports" | "reportedByMasters" | "subscribe">;
   readonly clock: Clock;
 }
 
@@ -26,7 +26,7 @@ interface End {
 }
 
 /** How long an end is retained to override late reports. Exceeds the Mesos agent request timeout. */
-const REMEMBER_MS = 60_000;
+const RETENTION_MS = 60_000;
 const SWEEP_MS = 2_000;
 
 /**
@@ -35,7 +35,7 @@ const SWEEP_MS = 2_000;
  */
 export class TaskEnds {
   readonly #options: TaskEndsOptions;
-  readonly #said: TaskVoice;
+  readonly #markers: SourceTasks;
   readonly #ended = new Map<string, End>();
   /** Tasks that another node reported since their end. */
   readonly #reported = new Set<string>();
@@ -45,7 +45,7 @@ export class TaskEnds {
   constructor(options: TaskEndsOptions) {
     this.#options = options;
     const { publisher, view, clock } = options;
-    this.#said = publisher.tasks.voice();
+    this.#markers = publisher.tasks.newSource();
     this.#cancels = [
       every(clock, SWEEP_MS, () => this.#sweep()),
       view.subscribe(({ tasks }) => {
@@ -65,7 +65,7 @@ export class TaskEnds {
     if (ends.length === 0) return;
     for (const end of ends) {
       const key = taskKey(end);
-      const last = Math.max(0, ...[...this.#words(key)].map(({ at }) => at));
+      const last = Math.max(0, ...[...this.#liveReports(key)].map(({ at }) => at));
       this.#end(key, end.at ?? last, observer);
     }
     this.#options.publisher.flush();
@@ -75,10 +75,10 @@ export class TaskEnds {
    * Ends tasks missing from the local agent's complete list at `moment`. Revives a task that appears later: executors
    * may round timestamps to seconds, so a task that had not started can look as if it had ended.
    */
-  whole(agent: string, moment: number, has: (key: string) => boolean): void {
+  endMissing(agent: string, moment: number, has: (key: string) => boolean): void {
     for (const key of this.#options.view.reportedByMasters(agent)) {
       if (has(key)) continue;
-      const isDenied = [...this.#words(key)].some(({ at, task }) => at <= moment && task.state !== "preparing");
+      const isDenied = [...this.#liveReports(key)].some(({ at, task }) => at <= moment && task.state !== "preparing");
       if (isDenied) this.#end(key, moment, "node");
     }
     for (const [key, { at, observer }] of this.#ended) {
@@ -102,14 +102,14 @@ export class TaskEnds {
   }
 
   #end(key: string, at: number, observer: Observer): void {
-    const until = this.#options.clock.monotonic() + REMEMBER_MS;
+    const until = this.#options.clock.monotonic() + RETENTION_MS;
     this.#ended.set(key, { at, observer, until });
-    this.#judge(key);
+    this.#updateMarker(key);
   }
 
   #revive(key: string): void {
     this.#ended.delete(key);
-    this.#judge(key);
+    this.#updateMarker(key);
   }
 
   /** Defers the update, because view subscribers must not publish. */
@@ -118,36 +118,38 @@ export class TaskEnds {
     this.#reported.add(key);
     this.#soon ??= this.#options.clock.schedule(0, () => {
       this.#soon = undefined;
-      for (const each of this.#reported) this.#judge(each);
+      for (const each of this.#reported) this.#updateMarker(each);
       this.#reported.clear();
       this.#options.publisher.flush();
     });
   }
 
   /** Publishes the end marker if an older report still shows the task as alive. Otherwise withdraws it. */
-  #judge(key: string): void {
+  #updateMarker(key: string): void {
     const end = this.#ended.get(key);
-    const living = end && [...this.#words(key)].find(({ at }) => at <= end.at)?.task;
+    const living = end && [...this.#liveReports(key)].find(({ at }) => at <= end.at)?.task;
     if (living === undefined) {
-      if (!this.#said.delete(key)) return;
-    } else this.#said.set(key, { ...living, state: "terminal", at: end?.at ?? 0, observer: end?.observer ?? "master" });
-    this.#options.publisher.tasks.say(key);
+      if (!this.#markers.delete(key)) return;
+    } else
+      this.#markers.set(key, { ...living, state: "terminal", at: end?.at ?? 0, observer: end?.observer ?? "master" });
+    this.#options.publisher.tasks.publish(key);
   }
 
   /** Yields the reports from other nodes and local sources that show the task as alive. */
-  *#words(key: string): Generator<{ readonly at: number; readonly task: Task }> {
+  *#liveReports(key: string): Generator<{ readonly at: number; readonly task: Task }> {
     const { owner, view, publisher } = this.#options;
-    for (const fact of view.wordsOf(key)) {
-      if (fact.owner !== owner && !isEnd(fact)) yield { at: momentOf(fact), task: fact.body };
+    for (const fact of view.taskReports(key)) {
+      if (fact.owner !== owner && !isEndMarker(fact)) yield { at: stateTimestamp(fact), task: fact.body };
     }
-    const said = this.#said.get(key);
-    for (const task of publisher.tasks.of(key)) if (task !== said && task.at !== undefined) yield { at: task.at, task };
+    const marker = this.#markers.get(key);
+    for (const task of publisher.tasks.of(key))
+      if (task !== marker && task.at !== undefined) yield { at: task.at, task };
   }
 
   #sweep(): void {
     const now = this.#options.clock.monotonic();
     for (const [key, { until }] of this.#ended) {
-      if (this.#said.has(key)) this.#judge(key);
+      if (this.#markers.has(key)) this.#updateMarker(key);
       else if (until <= now) this.#ended.delete(key);
     }
     this.#options.publisher.flush();

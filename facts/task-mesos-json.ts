@@ -9,7 +9,7 @@ export function listOf(value: unknown): readonly unknown[] {
 }
 
 /** Returns the value if it is a string. */
-export function textOf(value: unknown): string | undefined {
+export function stringOrUndefined(value: unknown): string | undefined {
   return typeof value === "string" ? value : undefined;
 }
 
@@ -22,24 +22,22 @@ export function memberOf(value: unknown, ...keys: readonly string[]): unknown {
 
 /** Reads a Mesos ID, `{"value": "…"}`. Returns undefined for lone surrogates, which cannot be encoded in a key. */
 export function idOf(value: unknown): string | undefined {
-  const text = textOf(memberOf(value, "value"));
+  const text = stringOrUndefined(memberOf(value, "value"));
   return text?.isWellFormed() ? text : undefined;
 }
 
 /**
  * Returns the value if it is an integer in range. Accepts digit strings, which protobuf JSON uses for 64-bit values.
  */
-export function wholeOf(value: unknown, least: number, most: number): number | undefined {
+export function integerInRange(value: unknown, min: number, max: number): number | undefined {
   const number = typeof value === "string" && /^\d{1,15}$/.test(value) ? Number(value) : value;
-  return typeof number === "number" && Number.isInteger(number) && number >= least && number <= most
-    ? number
-    : undefined;
+  return typeof number === "number" && Number.isInteger(number) && number >= min && number <= max ? number : undefined;
 }
 
 /** The pairs of Mesos `Labels` (`{"labels": [{"key": "…", "value": "…"}]}`) in order; a label without value has "". */
 export function labelsOf(value: unknown): readonly (readonly [key: string, value: string])[] {
   return listOf(memberOf(value, "labels")).flatMap((label) => {
-    const key = textOf(memberOf(label, "key"));
-    return key === undefined ? [] : [[key, textOf(memberOf(label, "value")) ?? ""] as const];
+    const key = stringOrUndefined(memberOf(label, "key"));
+    return key === undefined ? [] : [[key, stringOrUndefined(memberOf(label, "value")) ?? ""] as const];
   });
 }

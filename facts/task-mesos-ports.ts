@@ -1,6 +1,6 @@
 import { LIMIT } from "./limit.ts";
 import { balanceOf, type Protocol, type TaskPort } from "./task.ts";
-import { labelsOf, listOf, memberOf, textOf, wholeOf } from "./task-mesos-json.ts";
+import { integerInRange, labelsOf, listOf, memberOf, stringOrUndefined } from "./task-mesos-json.ts";
 
 /** A port from a mapping, a task label or discovery information. */
 export interface MesosPort extends TaskPort {
@@ -8,14 +8,14 @@ export interface MesosPort extends TaskPort {
   readonly network?: string;
 }
 
-const HIGHEST_PORT = 65_535;
+const MAX_PORT = 65_535;
 
 const PROTOCOLS: Readonly<Record<string, Protocol>> = { tcp: "tcp", udp: "udp", sctp: "sctp" };
 
 /** Parses Docker or CNI `port_mappings`. The protocol defaults to TCP, as in the Mesos port mapper. */
 export function mappedPorts(mappings: unknown): MesosPort[] {
   return listOf(mappings).flatMap((mapping) => {
-    const protocol = PROTOCOLS[(textOf(memberOf(mapping, "protocol")) ?? "tcp").toLowerCase()];
+    const protocol = PROTOCOLS[(stringOrUndefined(memberOf(mapping, "protocol")) ?? "tcp").toLowerCase()];
     const host = portOf(memberOf(mapping, "host_port"));
     const container = portOf(memberOf(mapping, "container_port"));
     if (protocol === undefined || container === undefined) return [];
@@ -33,13 +33,13 @@ export function publishedPorts(ports: unknown): MesosPort[] {
     const labels = labelsOf(memberOf(port, "labels"));
     const scope = scopeOf(labels);
     if (number === undefined || scope === undefined) return [];
-    const name = textOf(memberOf(port, "name"));
+    const name = stringOrUndefined(memberOf(port, "name"));
     const network = labels.find(([key]) => key === "network-name")?.[1];
     const balance = balanceOf((wanted) => labels.find(([key]) => key === wanted)?.[1]);
     const common = {
       [scope]: number,
       ...(name && { name }),
-      vips: sortedOnce(labels.filter(([key]) => /^(VIP|vip)/.test(key)).map(([, value]) => value)),
+      vips: sortedUnique(labels.filter(([key]) => /^(VIP|vip)/.test(key)).map(([, value]) => value)),
       ...(balance && { balance }),
       ...(network && { network }),
     };
@@ -76,13 +76,13 @@ export function mergePorts(additions: readonly MesosPort[], base: readonly Mesos
     if (!merged.some((port) => samePort(port, addition))) merged = [addition, ...merged];
     else merged = merged.map((port) => (samePort(port, addition) ? overlay(port, addition) : port));
   }
-  return uniteEqual(merged, (port) => `${port.protocol} ${port.host} ${port.container} ${port.name}`);
+  return mergeDuplicates(merged, (port) => `${port.protocol} ${port.host} ${port.container} ${port.name}`);
 }
 
 /** Converts host ports to container ports for a host-mode task. Merges duplicates, keeping the first name. */
 export function hostModePorts(ports: readonly MesosPort[]): MesosPort[] {
   const own = ports.map(({ host, ...port }) => (host === undefined ? port : { ...port, container: host }));
-  return uniteEqual(own, (port) => `${port.protocol} ${port.container}`);
+  return mergeDuplicates(own, (port) => `${port.protocol} ${port.container}`);
 }
 
 function samePort(a: MesosPort, b: MesosPort): boolean {
@@ -92,10 +92,10 @@ function samePort(a: MesosPort, b: MesosPort): boolean {
 
 function overlay(under: MesosPort, over: MesosPort): MesosPort {
   const balance = over.balance ?? under.balance;
-  return { ...under, ...over, vips: sortedOnce([...under.vips, ...over.vips]), ...(balance && { balance }) };
+  return { ...under, ...over, vips: sortedUnique([...under.vips, ...over.vips]), ...(balance && { balance }) };
 }
 
-function uniteEqual(ports: readonly MesosPort[], keyOf: (port: MesosPort) => string): MesosPort[] {
+function mergeDuplicates(ports: readonly MesosPort[], keyOf: (port: MesosPort) => string): MesosPort[] {
   const byKey = new Map<string, MesosPort>();
   for (const port of ports) {
     const earlier = byKey.get(keyOf(port));
@@ -111,16 +111,16 @@ function scopeOf(labels: readonly (readonly [string, string])[]): "host" | "cont
 }
 
 function protocolsOf(value: unknown): Protocol[] {
-  const text = textOf(value);
+  const text = stringOrUndefined(value);
   if (text === undefined || text === "") return ["tcp", "udp"];
   const protocol = PROTOCOLS[text.toLowerCase()];
   return protocol === undefined ? [] : [protocol];
 }
 
 function portOf(value: unknown): number | undefined {
-  return wholeOf(value, 1, HIGHEST_PORT);
+  return integerInRange(value, 1, MAX_PORT);
 }
 
-function sortedOnce(texts: readonly string[]): string[] {
+function sortedUnique(texts: readonly string[]): string[] {
   return [...new Set(texts)].filter((text) => text !== "").sort();
 }

@@ -2,7 +2,7 @@ import { formatIp, tryParseIp } from "../lib/address.ts";
 import { objectOf } from "../lib/object.ts";
 import { type L7Labels, l7LabelsOf } from "./l7-labels.ts";
 import type { Discovery, Health, Protocol, TaskAddress, TaskState, Visibility } from "./task.ts";
-import { idOf, type JsonObject, labelsOf, listOf, memberOf, textOf } from "./task-mesos-json.ts";
+import { idOf, type JsonObject, labelsOf, listOf, memberOf, stringOrUndefined } from "./task-mesos-json.ts";
 import { type MesosPort, mappedPorts, publishedPorts, resourcePorts } from "./task-mesos-ports.ts";
 
 /** The network mode declared in the task definition. */
@@ -65,12 +65,12 @@ export function readTask(value: unknown): MesosTask | undefined {
   if (!id || !frameworkId || !agentId) return undefined;
   const newest = newestStatus(task["statuses"]);
   const agentPorts = resourcePorts(task["resources"]);
-  const type = textOf(memberOf(task, "container", "type"));
+  const type = stringOrUndefined(memberOf(task, "container", "type"));
   return {
     id,
     frameworkId,
     agentId,
-    name: textOf(task["name"]) ?? "",
+    name: stringOrUndefined(task["name"]) ?? "",
     discovery: readDiscovery(task["discovery"]),
     container: type === "MESOS" || type === "DOCKER" ? type : undefined,
     attachment: readAttachment(task["container"]),
@@ -83,7 +83,7 @@ export function readTask(value: unknown): MesosTask | undefined {
     agentPorts,
     l7: l7LabelsOf(labelsOf(task["labels"])),
     hasHealthCheck: task["health_check"] !== undefined,
-    state: stateOf(textOf(task["state"]) ?? textOf(memberOf(newest, "state"))),
+    state: stateOf(stringOrUndefined(task["state"]) ?? stringOrUndefined(memberOf(newest, "state"))),
     status: newest === undefined ? NO_STATUS : readStatus(newest),
   };
 }
@@ -96,10 +96,11 @@ export function readTask(value: unknown): MesosTask | undefined {
 export function updateTask(task: MesosTask, updated: JsonObject): MesosTask {
   const status = objectOf(updated["status"]);
   const { timestamp, healthy, addresses, mappings } = readStatus(status);
-  const isOutOfSight = status["source"] === "SOURCE_MASTER" && OUT_OF_SIGHT.has(textOf(status["state"]) ?? "");
+  const isOutOfSight =
+    status["source"] === "SOURCE_MASTER" && OUT_OF_SIGHT.has(stringOrUndefined(status["state"]) ?? "");
   return {
     ...task,
-    state: stateOf(textOf(updated["state"]) ?? textOf(status["state"])),
+    state: stateOf(stringOrUndefined(updated["state"]) ?? stringOrUndefined(status["state"])),
     status: {
       timestamp: isOutOfSight ? task.status.timestamp : Math.max(timestamp, task.status.timestamp),
       healthy,
@@ -149,9 +150,9 @@ function readStatus(status: unknown): MesosStatus {
 
 /** Mesos passes CNI results through, so an IPv6 address may include a prefix length. */
 function readAddresses(info: unknown): TaskAddress[] {
-  const network = textOf(memberOf(info, "name"));
+  const network = stringOrUndefined(memberOf(info, "name"));
   return listOf(memberOf(info, "ip_addresses")).flatMap((entry) => {
-    const [text = ""] = (textOf(memberOf(entry, "ip_address")) ?? "").split("/");
+    const [text = ""] = (stringOrUndefined(memberOf(entry, "ip_address")) ?? "").split("/");
     const ip = tryParseIp(text);
     if (ip === undefined) return [];
     return [network ? { address: formatIp(ip), network } : { address: formatIp(ip) }];
@@ -160,7 +161,7 @@ function readAddresses(info: unknown): TaskAddress[] {
 
 function readDiscovery(value: unknown): Discovery | undefined {
   if (value === undefined || value === null) return undefined;
-  const name = textOf(memberOf(value, "name"));
+  const name = stringOrUndefined(memberOf(value, "name"));
   const ports = publishedPorts(memberOf(value, "ports", "ports")).flatMap((port) => {
     const number = port.host ?? port.container;
     if (number === undefined) return [];
@@ -175,7 +176,7 @@ function readDiscovery(value: unknown): Discovery | undefined {
       },
     ];
   });
-  const visibility = VISIBILITY[textOf(memberOf(value, "visibility")) ?? ""] ?? "framework";
+  const visibility = VISIBILITY[stringOrUndefined(memberOf(value, "visibility")) ?? ""] ?? "framework";
   return name === undefined ? { visibility, ports } : { name, visibility, ports };
 }
 
@@ -189,9 +190,9 @@ const VISIBILITY: Readonly<Record<string, Visibility>> = {
 const UCR_BRIDGE = "mesos-bridge";
 
 function readAttachment(container: unknown): Attachment | undefined {
-  const type = textOf(memberOf(container, "type"));
-  if (type === "DOCKER") return dockerAttachment(textOf(memberOf(container, "docker", "network")));
-  const names = listOf(memberOf(container, "network_infos")).map((info) => textOf(memberOf(info, "name")));
+  const type = stringOrUndefined(memberOf(container, "type"));
+  if (type === "DOCKER") return dockerAttachment(stringOrUndefined(memberOf(container, "docker", "network")));
+  const names = listOf(memberOf(container, "network_infos")).map((info) => stringOrUndefined(memberOf(info, "name")));
   if (names.includes(UCR_BRIDGE)) return "bridge";
   if (names.some((name) => name !== undefined)) return "container";
   return type === "MESOS" ? "host" : undefined;
@@ -203,7 +204,7 @@ function dockerAttachment(network: string | undefined): Attachment {
 }
 
 function readMappings(container: unknown): readonly MesosPort[] | undefined {
-  const type = textOf(memberOf(container, "type"));
+  const type = stringOrUndefined(memberOf(container, "type"));
   if (type === "DOCKER") return mappedPorts(memberOf(container, "docker", "port_mappings"));
   const lists = listOf(memberOf(container, "network_infos")).map((info) => memberOf(info, "port_mappings"));
   return lists.some(Array.isArray) ? lists.flatMap(mappedPorts) : undefined;

@@ -3,7 +3,7 @@ import { hostModePorts, mergePorts } from "./task-mesos-ports.ts";
 import { healthOf, type MesosTask } from "./task-mesos-read.ts";
 
 /** The context needed to derive a task. */
-export interface TaskSurroundings {
+export interface TaskContext {
   /** Name of the task's framework. */
   readonly frameworkName: string;
   readonly agent: TaskAgent;
@@ -14,7 +14,7 @@ export interface TaskSurroundings {
  * Derives the published task with the DC/OS listener's merge order: port mappings, VIP labels, then discovery
  * information. DC/OS reacts only to state changes; this pure function also reflects new addresses and ports.
  */
-export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: TaskSurroundings): Task {
+export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: TaskContext): Task {
   const mode = modeOf(task, agent);
   const mapped = task.mappings ?? task.status.mappings;
   const merged = mergePorts(mergePorts(mapped, task.labelled), task.published);
@@ -33,12 +33,12 @@ export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: 
     state: task.state,
     health: healthOf(task),
     observer,
-    at: momentOf(task),
+    at: statusTimestamp(task),
   };
 }
 
 /** When the task's newest state began, as `Task.at`. */
-export function momentOf({ status }: MesosTask): number {
+export function statusTimestamp({ status }: MesosTask): number {
   return Math.round(status.timestamp * 1e6);
 }
 

@@ -1,6 +1,6 @@
 import { IndexedKeys } from "../lib/indexed-keys.ts";
 import { chooseLostTask, chooseTask } from "./choose.ts";
-import { type Changes, isQuiet, NO_CHANGES } from "./delta.ts";
+import { type Changes, hasNoChanges, NO_CHANGES } from "./delta.ts";
 import {
   type Fact,
   type FactKind,
@@ -15,7 +15,7 @@ import type { ChoiceContext, Liveness } from "./kind.ts";
 import { Table } from "./table.ts";
 import type { TaskAgent } from "./task.ts";
 import type { TrieMap } from "./trie.ts";
-import { Voices } from "./voices.ts";
+import { AuthorityIndex } from "./voices.ts";
 
 /** A node and its liveness. An unreachable node and its assignment remain until the node is forgotten. */
 export interface NodeView {
@@ -62,7 +62,7 @@ export type ViewReader = (delta: ViewDelta, snapshot: Snapshot) => void;
 export class FactView {
   readonly #owned = new IndexedKeys<Fact>();
   readonly #liveness = new Map<string, Liveness>();
-  readonly #voices = new Voices();
+  readonly #authorities = new AuthorityIndex();
   /** Keys of the tasks that masters reported, by their agent's id and its addresses. */
   readonly #fromMasters = new IndexedKeys();
   /** Two-way index of lost tasks and agent IDs, including tasks that an authoritative node no longer lists. */
@@ -114,13 +114,13 @@ export class FactView {
   }
 
   /** Returns true if the node with the latest Mesos master snapshot is alive. */
-  hearsMaster(): boolean {
+  hasLiveMaster(): boolean {
     const { master, livenessOf } = this.#context;
     return master !== undefined && livenessOf(master.owner) === "alive";
   }
 
   /** Returns an owner's fact by `factName`, even if it is not visible. */
-  said(owner: string, name: string): Fact | undefined {
+  getFact(owner: string, name: string): Fact | undefined {
     const slash = name.indexOf("/");
     return slash < 0 ? undefined : this.#find({ owner, kind: name.slice(0, slash), key: name.slice(slash + 1) });
   }
@@ -131,7 +131,7 @@ export class FactView {
   }
 
   /** Returns every owner's report of a task, including end markers. */
-  wordsOf(task: string): Iterable<TaskFact> {
+  taskReports(task: string): Iterable<TaskFact> {
     return this.#tasks.candidates(task);
   }
 
@@ -143,7 +143,7 @@ export class FactView {
   /** Stages changes that become visible with the next `apply`. */
   stage(batch: Iterable<FactChange>): void {
     if (this.#isNotifying) throw new Error("a reader of the view must not change it");
-    for (const change of batch) this.#take(change);
+    for (const change of batch) this.#applyChange(change);
   }
 
   /** Applies a batch atomically. Produces one snapshot and one delta if any visible entry changed. */
@@ -154,7 +154,7 @@ export class FactView {
     for (const { name, table } of this.#tables) {
       const changes =
         name === "tasks" ? this.#tasks.settle((key, shown) => this.#noteLost(key, shown)) : table.settle();
-      if (isQuiet(changes)) continue;
+      if (hasNoChanges(changes)) continue;
       const generation = this.#snapshot.generation + 1;
       delta ??= { ...this.#noChanges, generation };
       snapshot ??= { ...this.#snapshot, generation };
@@ -183,40 +183,43 @@ export class FactView {
   }
 
   #contextOfChoice(): ChoiceContext {
-    const voices = this.#voices;
+    const authorities = this.#authorities;
     const livenessOf = (owner: string): Liveness => this.#liveness.get(owner) ?? "alive";
     const isAlive = (owner: string): boolean => livenessOf(owner) === "alive";
     return {
       livenessOf,
       isLost({ id, addresses }) {
-        const nodes = [...voices.speakersOf(id), ...addresses.flatMap((address) => [...voices.hostsAt(address)])];
+        const nodes = [
+          ...authorities.authoritiesFor(id),
+          ...addresses.flatMap((address) => [...authorities.hostsAt(address)]),
+        ];
         return nodes.length > 0 && !nodes.some(isAlive);
       },
-      isSpokenFor: (agent) => voices.speakersOf(agent).some(isAlive),
+      hasAuthority: (agent) => authorities.authoritiesFor(agent).some(isAlive),
       get master() {
-        return voices.master;
+        return authorities.master;
       },
       get epoch() {
-        return voices.epoch;
+        return authorities.epoch;
       },
     };
   }
 
-  #take(change: FactChange): void {
+  #applyChange(change: FactChange): void {
     switch (change.type) {
       case "put":
         this.#replace(this.#find(change.fact), change.fact);
         break;
       case "remove":
-        this.#replace(this.said(change.owner, change.name), undefined);
+        this.#replace(this.getFact(change.owner, change.name), undefined);
         break;
       case "owner":
-        this.#judge(change.owner, change.liveness);
+        this.#setLiveness(change.owner, change.liveness);
         break;
     }
   }
 
-  #judge(owner: string, liveness: Liveness | "forgotten"): void {
+  #setLiveness(owner: string, liveness: Liveness | "forgotten"): void {
     if (liveness === "forgotten") {
       for (const fact of [...this.#owned.at(owner)]) this.#replace(fact, undefined);
       this.#liveness.delete(owner);
@@ -232,11 +235,11 @@ export class FactView {
 
   #touchNode({ key, body }: NodeFact): void {
     this.#nodes.touch(key);
-    for (const place of [...body.speaks.agents, ...body.addresses]) this.#touchPlace(place);
+    for (const place of [...body.speaks.agents, ...body.addresses]) this.#touchAgent(place);
   }
 
   /** Marks the tasks indexed under an agent ID or node address as dirty. */
-  #touchPlace(place: string): void {
+  #touchAgent(place: string): void {
     for (const key of this.#fromMasters.at(place)) this.#tasks.touch(key);
     for (const key of this.#lost.at(place)) this.#tasks.touch(key);
   }
@@ -254,7 +257,7 @@ export class FactView {
       this.#lost.add(agent, key);
       this.#agentOfLost.set(key, agent);
     }
-    this.#lostTasks.replace(key, lost === undefined || this.#context.isSpokenFor(lost.body.agent.id) ? [] : [lost]);
+    this.#lostTasks.replace(key, lost === undefined || this.#context.hasAuthority(lost.body.agent.id) ? [] : [lost]);
   }
 
   #replace(before: Fact | undefined, after: Fact | undefined): void {
@@ -262,14 +265,14 @@ export class FactView {
     if (after !== undefined) this.#enter(after);
     const nodeBefore = before?.kind === "node" ? before : undefined;
     const nodeAfter = after?.kind === "node" ? after : undefined;
-    if (nodeBefore !== undefined || nodeAfter !== undefined) this.#listen(nodeBefore, nodeAfter);
+    if (nodeBefore !== undefined || nodeAfter !== undefined) this.#updateAuthority(nodeBefore, nodeAfter);
   }
 
-  #listen(before: NodeFact | undefined, after: NodeFact | undefined): void {
+  #updateAuthority(before: NodeFact | undefined, after: NodeFact | undefined): void {
     const owner = after?.owner ?? before?.owner ?? "";
-    const { places, master, epoch } = this.#voices.update(owner, before, after);
-    for (const place of places) this.#touchPlace(place);
-    if (master) for (const place of this.#fromMasters.places()) this.#touchPlace(place);
+    const { places, master, epoch } = this.#authorities.update(owner, before, after);
+    for (const place of places) this.#touchAgent(place);
+    if (master) for (const place of this.#fromMasters.buckets()) this.#touchAgent(place);
     if (epoch) this.#byKind.get("assignment")?.touchAll();
   }
 
@@ -291,15 +294,15 @@ export class FactView {
   }
 
   #indexFromMaster({ key, body }: TaskFact): void {
-    if (body.observer === "master") for (const place of placesOf(body.agent)) this.#fromMasters.add(place, key);
+    if (body.observer === "master") for (const place of agentKeys(body.agent)) this.#fromMasters.add(place, key);
   }
 
   /** Keeps index entries that another master's report of the same task still needs. */
   #unindexFromMaster({ key, body }: TaskFact): void {
     if (body.observer !== "master") return;
     const others = this.#tasks.candidates(key).filter((fact) => fact.body.observer === "master");
-    const kept = new Set(others.flatMap((fact) => placesOf(fact.body.agent)));
-    for (const place of placesOf(body.agent)) if (!kept.has(place)) this.#fromMasters.delete(place, key);
+    const kept = new Set(others.flatMap((fact) => agentKeys(fact.body.agent)));
+    for (const place of agentKeys(body.agent)) if (!kept.has(place)) this.#fromMasters.delete(place, key);
   }
 }
 
@@ -315,6 +318,6 @@ function tableKey({ owner, kind, key }: NamedFact): string {
   return SHARED_KEYS.has(kind) ? key : `${owner}/${key}`;
 }
 
-function placesOf({ id, addresses }: TaskAgent): readonly string[] {
+function agentKeys({ id, addresses }: TaskAgent): readonly string[] {
   return [id, ...addresses];
 }

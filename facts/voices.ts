@@ -1,9 +1,9 @@
 import { IndexedKeys } from "../lib/indexed-keys.ts";
 import type { NodeFact } from "./fact.ts";
-import type { MasterVoice } from "./kind.ts";
+import type { MasterAuthority } from "./kind.ts";
 
 /** The effects of a change to a node's claims. */
-export interface VoiceChange {
+export interface AuthorityChange {
   /** Agent IDs and addresses that the node added or removed. */
   readonly places: readonly string[];
   /** True if the authoritative master snapshot changed. */
@@ -13,16 +13,16 @@ export interface VoiceChange {
 }
 
 /** Indexes the authority claims (`NodeAuthority`) and addresses in node facts. */
-export class Voices {
-  readonly #speakers = new IndexedKeys();
+export class AuthorityIndex {
+  readonly #authorities = new IndexedKeys();
   readonly #hosts = new IndexedKeys();
   readonly #masters = new Map<string, number>();
   readonly #epochs = new Map<string, number>();
-  #master: MasterVoice | undefined;
+  #master: MasterAuthority | undefined;
   #epoch = 0;
 
   /** Undefined when no node claims one. */
-  get master(): MasterVoice | undefined {
+  get master(): MasterAuthority | undefined {
     return this.#master;
   }
 
@@ -32,8 +32,8 @@ export class Voices {
   }
 
   /** Owners that claim to know all tasks of this agent. */
-  speakersOf(agent: string): IteratorObject<string> {
-    return this.#speakers.at(agent);
+  authoritiesFor(agent: string): IteratorObject<string> {
+    return this.#authorities.at(agent);
   }
 
   /** Owners that have this address. */
@@ -42,14 +42,14 @@ export class Voices {
   }
 
   /** Replaces one node's claims. */
-  update(owner: string, before: NodeFact | undefined, after: NodeFact | undefined): VoiceChange {
+  update(owner: string, before: NodeFact | undefined, after: NodeFact | undefined): AuthorityChange {
     const [master, epoch] = [this.#master, this.#epoch];
     note(this.#masters, owner, after?.body.speaks.masterSince);
     note(this.#epochs, owner, after?.body.speaks.overlayEpoch);
     this.#master = greatest(this.#masters);
     this.#epoch = Math.max(0, ...this.#epochs.values());
     const places = [
-      ...this.#speakers.move(owner, before?.body.speaks.agents, after?.body.speaks.agents),
+      ...this.#authorities.move(owner, before?.body.speaks.agents, after?.body.speaks.agents),
       ...this.#hosts.move(owner, before?.body.addresses, after?.body.addresses),
     ];
     const isSame = master?.owner === this.#master?.owner && master?.since === this.#master?.since;
@@ -63,8 +63,8 @@ function note(claims: Map<string, number>, owner: string, claim: number | undefi
 }
 
 /** Returns the latest claim. Ties go to the lower owner ID. */
-function greatest(claims: ReadonlyMap<string, number>): MasterVoice | undefined {
-  let best: MasterVoice | undefined;
+function greatest(claims: ReadonlyMap<string, number>): MasterAuthority | undefined {
+  let best: MasterAuthority | undefined;
   for (const [owner, since] of claims) {
     const isGreater = best === undefined || since > best.since || (since === best.since && owner < best.owner);
     if (isGreater) best = { owner, since };

@@ -60,7 +60,7 @@ export interface FirewallEntry {
   /** The container's addresses. Addresses are unique, so any other owner's elements that contain them are stale. */
   readonly addresses: readonly string[];
   /** Additional conflicts beyond equal keys: elements of `set` whose key ends in `suffix`. */
-  readonly rivals: readonly { readonly set: string; readonly suffix: readonly string[] }[];
+  readonly conflicts: readonly { readonly set: string; readonly suffix: readonly string[] }[];
 }
 
 /**
@@ -68,14 +68,14 @@ export interface FirewallEntry {
  * The transaction fails with EEXIST if another container holds one of the keys.
  */
 export function additionCommands(entry: FirewallEntry, present: readonly string[] | undefined): string[] {
-  const place = placeOf(entry.table);
+  const ref = tableRef(entry.table);
   const comment = ownerComment(entry.owner);
   return [
     ...(present === undefined ? tableCommands(entry.table) : []),
-    ...entry.chains.flatMap((chain) => chainCommands(place, chain, present ?? [])),
+    ...entry.chains.flatMap((chain) => chainCommands(ref, chain, present ?? [])),
     ...entry.elements.map(({ set, key, data }) => {
       const value = data.length === 0 ? "" : ` : ${joined(data)}`;
-      return `create element ${place} ${set} { ${joined(key)} comment "${comment}"${value} }`;
+      return `create element ${ref} ${set} { ${joined(key)} comment "${comment}"${value} }`;
     }),
   ];
 }
@@ -90,22 +90,22 @@ export interface Removal {
  * Plans the removal of elements that match `isGone` and of chains that become unused. Deletes the table if no elements
  * remain. `present` lists the existing chains.
  */
-export function removal(
+export function planRemoval(
   table: FirewallTable,
   held: readonly HeldElement[],
   present: readonly string[],
   isGone: (element: HeldElement) => boolean,
 ): Removal {
-  const place = placeOf(table);
+  const ref = tableRef(table);
   const gone = held.filter(isGone);
-  if (gone.length === held.length) return { commands: [`delete table ${place}`], left: undefined };
+  if (gone.length === held.length) return { commands: [`delete table ${ref}`], left: undefined };
   const used = new Set(held.filter((element) => !isGone(element)).flatMap(targetOf));
   const orphans = new Set(gone.flatMap(targetOf).filter((chain) => !used.has(chain)));
   const isOrphan = (chain: string) => orphans.has(chain) || [...orphans].some((orphan) => isRevisionOf(chain, orphan));
   return {
     commands: [
-      ...gone.map(({ set, key }) => `delete element ${place} ${set} { ${joined(key)} }`),
-      ...present.filter(isOrphan).map((chain) => `delete chain ${place} ${chain}`),
+      ...gone.map(({ set, key }) => `delete element ${ref} ${set} { ${joined(key)} }`),
+      ...present.filter(isOrphan).map((chain) => `delete chain ${ref} ${chain}`),
     ],
     left: present.filter((chain) => !isOrphan(chain)),
   };
@@ -125,32 +125,32 @@ export function isStale(network: string, valid: readonly Omit<Owner, "network">[
 }
 
 /** Returns the table reference used in nft commands: `family name`. */
-export function placeOf(table: FirewallTable): string {
+export function tableRef(table: FirewallTable): string {
   return `${table.family} ${table.name}`;
 }
 
 function tableCommands(table: FirewallTable): string[] {
-  const place = placeOf(table);
+  const ref = tableRef(table);
   return [
-    `add table ${place}`,
-    ...table.sets.map(({ name, kind, type }) => `add ${kind} ${place} ${name} { type ${type}; }`),
+    `add table ${ref}`,
+    ...table.sets.map(({ name, kind, type }) => `add ${kind} ${ref} ${name} { type ${type}; }`),
     ...table.chains.flatMap(({ name, hook, rules }) => [
-      `add chain ${place} ${name}${hook === undefined ? "" : ` { ${hook} }`}`,
-      ...rules.map((rule) => `add rule ${place} ${name} ${rule}`),
+      `add chain ${ref} ${name}${hook === undefined ? "" : ` { ${hook} }`}`,
+      ...rules.map((rule) => `add rule ${ref} ${name} ${rule}`),
     ]),
   ];
 }
 
-function chainCommands(place: string, chain: FirewallChain, present: readonly string[]): string[] {
+function chainCommands(ref: string, chain: FirewallChain, present: readonly string[]): string[] {
   const { name, revision, rules } = chain;
   const marker = revision === undefined ? name : `${name}.${revision}`;
   if (present.includes(name) && present.includes(marker)) return [];
   return [
-    `add chain ${place} ${name}`,
-    `flush chain ${place} ${name}`,
-    ...rules.map((rule) => `add rule ${place} ${name} ${rule}`),
-    ...present.filter((other) => isRevisionOf(other, name)).map((other) => `delete chain ${place} ${other}`),
-    ...(marker === name ? [] : [`add chain ${place} ${marker}`]),
+    `add chain ${ref} ${name}`,
+    `flush chain ${ref} ${name}`,
+    ...rules.map((rule) => `add rule ${ref} ${name} ${rule}`),
+    ...present.filter((other) => isRevisionOf(other, name)).map((other) => `delete chain ${ref} ${other}`),
+    ...(marker === name ? [] : [`add chain ${ref} ${marker}`]),
   ];
 }
 

@@ -10,8 +10,8 @@ import {
   type FirewallTable,
   type HeldElement,
   isStale,
-  placeOf,
-  removal,
+  planRemoval,
+  tableRef,
 } from "./commands.ts";
 import { goneHolders } from "./holder.ts";
 import { withFirewallLock } from "./lock.ts";
@@ -27,10 +27,14 @@ export function addFirewall(kernel: Kernel, files: Files, entries: readonly Fire
   withFirewallLock(files, () => {
     const nft = kernel.nftables;
     try {
-      nft.run(entries.flatMap((entry) => (hasRivals(nft, entry) ? replacement(kernel, entry) : creation(nft, entry))));
+      nft.run(
+        entries.flatMap((entry) =>
+          hasConflicts(nft, entry) ? replacementCommands(kernel, entry) : creationCommands(nft, entry),
+        ),
+      );
     } catch (error) {
       if (!hasErrno(error, "EEXIST")) throw error;
-      nft.run(entries.flatMap((entry) => replacement(kernel, entry)));
+      nft.run(entries.flatMap((entry) => replacementCommands(kernel, entry)));
     }
   });
 }
@@ -79,17 +83,17 @@ function identityOf({ set, key, data }: Omit<HeldElement, "comment">): string {
 function missing({ table, owner }: FirewallEntry, what: string): NetError {
   return new NetError("not-found", {
     tried: `find the firewall entries of ${describeHolder(ownerComment(owner))}`,
-    said: `table ${placeOf(table)} lacks ${what}`,
+    said: `table ${tableRef(table)} lacks ${what}`,
     remedy: "restart the container to restore the entries that another program changed",
   });
 }
 
 /** Returns the commands for the common case in which all keys are free. */
-function creation(nft: Nftables, entry: FirewallEntry): string[] {
+function creationCommands(nft: Nftables, entry: FirewallEntry): string[] {
   return additionCommands(entry, nft.chains(entry.table.family, entry.table.name));
 }
 
-function hasRivals(nft: Nftables, { table, rivals }: FirewallEntry): boolean {
+function hasConflicts(nft: Nftables, { table, conflicts: rivals }: FirewallEntry): boolean {
   return [...new Set(rivals.map(({ set }) => set))].some((set) => {
     const held = nft.elements(table.family, table.name, set) ?? [];
     return held.some(({ key }) => rivals.some((rival) => rival.set === set && endsWith(key, rival.suffix)));
@@ -97,7 +101,7 @@ function hasRivals(nft: Nftables, { table, rivals }: FirewallEntry): boolean {
 }
 
 /** Returns commands that also remove stale elements. Throws `conflict` if a conflicting owner may still be running. */
-function replacement(kernel: Kernel, entry: FirewallEntry): readonly string[] {
+function replacementCommands(kernel: Kernel, entry: FirewallEntry): readonly string[] {
   const { table, owner, addresses } = entry;
   const nft = kernel.nftables;
   const present = nft.chains(table.family, table.name);
@@ -109,13 +113,13 @@ function replacement(kernel: Kernel, entry: FirewallEntry): readonly string[] {
   const others = holdersOf(entry, held).filter(({ comment }) => !left.has(comment));
   const [kept, rivals] = split(others, ({ comment }) => isSameContainer(comment, ownerComment(owner)));
   for (const holder of rivals) {
-    if (!isGone(holder.comment)) throw heldBy(entry, holder);
+    if (!isGone(holder.comment)) throw conflictError(entry, holder);
     left.add(holder.comment);
   }
   const wanted = kept.length === 0 ? entry : without(entry, kept);
   const isLeft = ({ comment }: HeldElement) => left.has(comment);
   if (!held.some(isLeft)) return additionCommands(wanted, present);
-  const cleared = removal(table, held, present, isLeft);
+  const cleared = planRemoval(table, held, present, isLeft);
   return [...cleared.commands, ...additionCommands(wanted, cleared.left)];
 }
 
@@ -131,14 +135,14 @@ function split<T>(all: readonly T[], isFirst: (one: T) => boolean): [T[], T[]] {
 }
 
 /** Returns the elements that conflict with the entry. */
-function holdersOf({ elements, rivals }: FirewallEntry, held: readonly HeldElement[]): HeldElement[] {
+function holdersOf({ elements, conflicts: rivals }: FirewallEntry, held: readonly HeldElement[]): HeldElement[] {
   const wanted = [...elements.map(({ set, key }) => ({ set, suffix: key })), ...rivals];
   return held.filter((element) =>
     wanted.some(({ set, suffix }) => set === element.set && endsWith(element.key, suffix)),
   );
 }
 
-function heldBy({ table, owner }: FirewallEntry, holder: HeldElement): NetError {
+function conflictError({ table, owner }: FirewallEntry, holder: HeldElement): NetError {
   return new NetError("conflict", {
     tried: `assign ${table.describe(holder)} to ${describeHolder(ownerComment(owner))}`,
     said: `${describeHolder(holder.comment)} holds it`,
@@ -166,7 +170,7 @@ function removeWhere(
       const held = readTable(nft, table, present);
       const gone = held.filter(isGone);
       removed.push(...gone);
-      return gone.length === 0 ? [] : removal(table, held, present, isGone).commands;
+      return gone.length === 0 ? [] : planRemoval(table, held, present, isGone).commands;
     });
     nft.run(commands);
     return removed;

@@ -19,17 +19,17 @@ const HOST_PORT_CALLERS = { "CNI-HOSTPORT-DNAT": "DN-", "CNI-HOSTPORT-SNAT": "SN
 const TRIES = 5;
 
 /** Removes a container's masquerade rules created by the reference bridge plugin. */
-export function removeFormerMasquerade(kernel: Kernel, container: Container): void {
+export function removeLegacyMasquerade(kernel: Kernel, container: Container): void {
   removeChains(kernel, container, MASQUERADE_CALLERS);
 }
 
 /** Removes a container's host ports created by the reference portmap plugin. */
-export function removeFormerHostPorts(kernel: Kernel, container: Container): void {
+export function removeLegacyHostPorts(kernel: Kernel, container: Container): void {
   removeChains(kernel, container, HOST_PORT_CALLERS);
 }
 
 /** Removes a container's host ports that the Mesos port mapper created in `chain`. */
-export function removeFormerMappings(kernel: Kernel, chain: string, containerId: string): void {
+export function removeLegacyMappings(kernel: Kernel, chain: string, containerId: string): void {
   const comment = `container_id: ${containerId}`;
   removeRules(kernel, () =>
     rulesOf(kernel, "ip", chain)
@@ -40,7 +40,7 @@ export function removeFormerMappings(kernel: Kernel, chain: string, containerId:
 
 function removeChains(kernel: Kernel, container: Container, callers: Readonly<Record<string, string>>): void {
   for (const [caller, prefix] of Object.entries(callers)) {
-    const chain = formerChain(container, prefix);
+    const chain = legacyChainName(container, prefix);
     removeRules(kernel, () =>
       FAMILIES.flatMap((family) => {
         if (rulesOf(kernel, family, chain).length === 0) return [];
@@ -53,7 +53,7 @@ function removeChains(kernel: Kernel, container: Container, callers: Readonly<Re
 }
 
 /** Computes the reference plugins' per-container chain name (containernetworking/plugins, pkg/utils). */
-function formerChain({ network, containerId }: Container, prefix: string): string {
+function legacyChainName({ network, containerId }: Container, prefix: string): string {
   const hash = Bun.CryptoHasher.hash("sha512", network + containerId, "hex");
   return `CNI-${prefix}${hash}`.slice(0, CHAIN_LENGTH);
 }

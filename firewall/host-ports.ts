@@ -16,7 +16,7 @@ const LOOPBACK = parsePrefix("127.0.0.0/8");
  */
 export function openHostPorts(kernel: Kernel, files: Files, entries: readonly FirewallEntry[]): void {
   addFirewall(kernel, files, entries);
-  forgetUdpFlows(
+  flushUdpFlows(
     kernel,
     entries.flatMap(({ elements }) => elements),
   );
@@ -32,7 +32,7 @@ export function openHostPorts(kernel: Kernel, files: Files, entries: readonly Fi
 
 /** Removes an attachment's host ports. Entries record their owner, so no configuration or namespace is needed. */
 export function closeHostPorts(kernel: Kernel, files: Files, owner: Owner): void {
-  forgetUdpFlows(kernel, removeFirewall(kernel, files, [HOST_PORTS[4], HOST_PORTS[6]], owner));
+  flushUdpFlows(kernel, removeFirewall(kernel, files, [HOST_PORTS[4], HOST_PORTS[6]], owner));
 }
 
 /** Removes the host ports on `network` whose owner is not in `valid`. */
@@ -42,7 +42,7 @@ export function collectHostPorts(
   network: string,
   valid: readonly Omit<Owner, "network">[],
 ): void {
-  forgetUdpFlows(kernel, gcFirewall(kernel, files, [HOST_PORTS[4], HOST_PORTS[6]], network, valid));
+  flushUdpFlows(kernel, gcFirewall(kernel, files, [HOST_PORTS[4], HOST_PORTS[6]], network, valid));
 }
 
 /**
@@ -50,7 +50,7 @@ export function collectHostPorts(
  * first packet, so an active UDP client would otherwise keep its old destination forever. TCP and SCTP recover
  * automatically.
  */
-export function forgetUdpFlows(kernel: Kernel, elements: readonly FirewallElement[]): void {
+export function flushUdpFlows(kernel: Kernel, elements: readonly FirewallElement[]): void {
   const mappings = elements.flatMap(udpMapping);
   for (const family of [4, 6] as const) {
     const concerned = mappings.filter(({ address }) => address.family === family);

@@ -31,6 +31,6 @@ export function macSpoofEntry(owner: Owner, port: string, mac: Mac): FirewallEnt
       { set: "allowed", key: [port, mac], data: [] },
     ],
     addresses: [port],
-    rivals: [],
+    conflicts: [],
   };
 }

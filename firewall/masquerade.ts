@@ -61,7 +61,7 @@ export function masqueradeEntries({ owner, addresses, excludes }: MasqueradeRequ
       chains: [chain],
       elements: texts.map((text) => ({ set: "containers", key: [text], data: [`goto ${chain.name}`] })),
       addresses: texts,
-      rivals: [],
+      conflicts: [],
     };
   });
 }

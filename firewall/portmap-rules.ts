@@ -94,7 +94,7 @@ export interface HostPortsRequest {
 }
 
 /** Default NAT options for host ports. */
-export const PLAIN_TRANSLATION = {
+export const DEFAULT_NAT_OPTIONS = {
   snat: true,
   masqAll: false,
   conditions: { 4: undefined, 6: undefined },
@@ -128,7 +128,7 @@ export function hostPortsEntries(request: HostPortsRequest): FirewallEntry[] {
       chains: [target.hairpin, target.only].filter((chain) => chain !== undefined),
       elements: distinct(wanted.flatMap((mapping) => mappingElements(target, mapping))),
       addresses: [target.address],
-      rivals: wanted.map(rivalOf),
+      conflicts: wanted.map(conflictingBinding),
     };
   });
 }
@@ -162,7 +162,7 @@ function mappingElements({ address, hairpin, only, excludes }: Target, mapping: 
 }
 
 /** As with sockets, a wildcard binding conflicts with a specific binding of the same port. */
-function rivalOf(mapping: PortMapping): FirewallEntry["rivals"][number] {
+function conflictingBinding(mapping: PortMapping): FirewallEntry["conflicts"][number] {
   return { set: boundAddress(mapping) === undefined ? "bound" : "ports", suffix: portKey(mapping) };
 }
 

@@ -22,7 +22,7 @@ export const NEWEST_VERSION = 2;
  * Version 1 announces the supported version as a "nack" whose sequence number is this offset plus the version. No ping
  * uses such a number, so eb7dac5 ignores the message.
  */
-const READS = 2 ** 52;
+const VERSION_ANNOUNCEMENT_OFFSET = 2 ** 52;
 
 const TYPES = [
   "ping",
@@ -87,7 +87,8 @@ function getCommon(input: Reader): Packet {
     const type = TYPES[input.byte()];
     if (type === undefined || type === "claim") throw input.refusal("unknown message type");
     const message = getBody(input, type);
-    if (message.type === "nack" && message.sequence > READS) reads = message.sequence - READS;
+    if (message.type === "nack" && message.sequence > VERSION_ANNOUNCEMENT_OFFSET)
+      reads = message.sequence - VERSION_ANNOUNCEMENT_OFFSET;
     else messages.push(message);
   }
   return { sender, messages, reads };
@@ -112,7 +113,7 @@ function checkCount(input: Reader, { length }: readonly Message[]): void {
 }
 
 function announcementOf(reads: number): Message {
-  return { type: "nack", sequence: READS + reads };
+  return { type: "nack", sequence: VERSION_ANNOUNCEMENT_OFFSET + reads };
 }
 
 /** Returns the maximum size of an empty packet across all versions, in bytes. */
@@ -396,6 +397,6 @@ function sum(input: Reader, a: number, b: number): number {
 }
 
 /** Extracts the cause of a {@link decodePacket} error for logging. */
-export function refusalOf(error: unknown): string {
+export function errorCause(error: unknown): string {
   return error instanceof NetError ? (error.said ?? error.message) : messageOf(error);
 }

@@ -21,7 +21,7 @@ export class Connection {
   readonly #unsealed: Uint8Array[] = [];
   #waiting: Uint8Array = new Uint8Array(0);
   #waitingBytes = 0;
-  #saidHello = false;
+  #sentHello = false;
 
   constructor(id: string, role: Role, seal: StreamSeal, now: number) {
     this.id = id;
@@ -33,13 +33,13 @@ export class Connection {
   /** Attaches the connected socket. The initiator starts the handshake. */
   open(wire: Wire): void {
     this.#wire = wire;
-    if (this.#role === "initiator") this.#sayHello();
+    if (this.#role === "initiator") this.#sendHello();
   }
 
   /** Consumes received bytes and returns any complete frames. See {@link StreamSeal.receive} for errors. */
   receive(bytes: Uint8Array): Uint8Array[] {
     const contents = this.#seal.receive(bytes);
-    if (this.#seal.isOpen && !this.#saidHello) this.#sayHello();
+    if (this.#seal.isOpen && !this.#sentHello) this.#sendHello();
     if (this.#seal.isOpen) for (const content of this.#unsealed.splice(0)) this.#write(this.#seal.seal(content));
     return contents;
   }
@@ -63,8 +63,8 @@ export class Connection {
     this.#wire?.end();
   }
 
-  #sayHello(): void {
-    this.#saidHello = true;
+  #sendHello(): void {
+    this.#sentHello = true;
     this.#write(this.#seal.hello());
   }
 

@@ -37,7 +37,7 @@ interface Relay {
 }
 
 /** Upper bound of the local health score (Lifeguard section IV.A). */
-const WORST_HEALTH = 8;
+const MAX_HEALTH_SCORE = 8;
 /** Limits concurrent relayed pings, so that a peer cannot use this node to flood another. */
 const MAX_RELAYS = 512;
 
@@ -52,7 +52,7 @@ export class Detector {
   readonly #relays: Relay[] = [];
   #sequence = 0;
   #nextProbeAt: number;
-  #unhealth = 0;
+  #healthScore = 0;
 
   constructor(options: DetectorOptions, now: number) {
     this.#options = options;
@@ -62,12 +62,12 @@ export class Detector {
 
   /** Timeout multiplier, from 1 (healthy) to 9. */
   get slowness(): number {
-    return 1 + this.#unhealth;
+    return 1 + this.#healthScore;
   }
 
   /** Lowers local health, for example after this node stalled or had to refute a suspicion. */
-  worsen(): void {
-    this.#unhealth = Math.min(WORST_HEALTH, this.#unhealth + 1);
+  degradeHealth(): void {
+    this.#healthScore = Math.min(MAX_HEALTH_SCORE, this.#healthScore + 1);
   }
 
   /** Returns the monotonic time at which {@link tick} is next due. */
@@ -107,7 +107,7 @@ export class Detector {
     const at = this.#probes.findIndex((probe) => probe.sequence === sequence);
     if (at >= 0) {
       this.#probes.splice(at, 1);
-      this.#unhealth = Math.max(0, this.#unhealth - 1);
+      this.#healthScore = Math.max(0, this.#healthScore - 1);
       return;
     }
     const relayAt = this.#relays.findIndex((relay) => relay.sequence === sequence);
@@ -143,17 +143,17 @@ export class Detector {
     if (now >= probe.failsAt) {
       this.#probes.splice(this.#probes.indexOf(probe), 1);
       // If a helper did not even send a nack, this node's own connectivity may be at fault.
-      if (probe.silentHelpers > 0) this.worsen();
+      if (probe.silentHelpers > 0) this.degradeHealth();
       const present = this.#options.members.get(probe.target.name);
       if (present !== undefined && isPresent(present)) this.#options.onFailure(present);
       return;
     }
     if (now < probe.askHelpersAt) return;
     probe.askHelpersAt = Number.POSITIVE_INFINITY;
-    this.#askHelpers(probe);
+    this.#probeIndirectly(probe);
   }
 
-  #askHelpers(probe: Probe): void {
+  #probeIndirectly(probe: Probe): void {
     const { members, random, self, send, settings } = this.#options;
     const { name: target, address } = probe.target;
     const asked = new Set([self, target]);

@@ -52,6 +52,6 @@ export function hkdf(material: Uint8Array, salt: Uint8Array, info: Uint8Array | 
 }
 
 /** Finds a key in the ring by fingerprint. */
-export function keyOf(ring: KeyRing, fingerprint: Uint8Array): ClusterKey | undefined {
+export function findKey(ring: KeyRing, fingerprint: Uint8Array): ClusterKey | undefined {
   return [ring.primary, ...ring.others].find((key) => equalBytes(key.fingerprint, fingerprint));
 }

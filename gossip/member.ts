@@ -38,10 +38,10 @@ export function inState(record: MemberRecord, state: MemberState): MemberRecord 
 }
 
 /** Returns true if `update` overrides `known`. Compares the generation, then the incarnation, then the state. */
-export function supersedes(news: MemberRecord, known: MemberRecord): boolean {
-  if (news.generation !== known.generation) return news.generation > known.generation;
-  if (news.incarnation !== known.incarnation) return news.incarnation > known.incarnation;
-  return STATES.indexOf(news.state) > STATES.indexOf(known.state);
+export function supersedes(update: MemberRecord, known: MemberRecord): boolean {
+  if (update.generation !== known.generation) return update.generation > known.generation;
+  if (update.incarnation !== known.incarnation) return update.incarnation > known.incarnation;
+  return STATES.indexOf(update.state) > STATES.indexOf(known.state);
 }
 
 /** A suspected member still counts as part of the cluster. */

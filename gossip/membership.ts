@@ -5,7 +5,7 @@ import type { GossipSettings } from "./settings.ts";
 import { Suspicion } from "./suspicion.ts";
 
 /** The origin of a member record: the member's own packet header, a recent rumor, or a possibly stale digest. */
-export type StatementSource = "self" | "rumor" | "digest";
+export type RecordSource = "self" | "rumor" | "digest";
 
 /** Externally reported status. A `remembered` member is known only from the snapshot; `left` means a graceful leave. */
 export type MemberStatus = "alive" | "remembered" | "unreachable" | "left" | "forgotten";
@@ -19,7 +19,7 @@ export interface MembershipOptions {
   /** Gossips a record to the cluster. */
   readonly spread: (record: MemberRecord, by: string) => void;
   /** Sends a member the record about itself, so that it can refute the record. */
-  readonly tell: (address: string, record: MemberRecord) => void;
+  readonly notify: (address: string, record: MemberRecord) => void;
   /** Probes a suspected member now. */
   readonly probe: (record: MemberRecord) => void;
   readonly onStatus: (record: MemberRecord, status: MemberStatus) => void;
@@ -31,7 +31,7 @@ export interface MembershipOptions {
 }
 
 /** Maximum probes triggered by the death reports in one packet. Further members are only notified. */
-const PROBED_AT_ONCE = 8;
+const MAX_PROBES_PER_PACKET = 8;
 /** An unknown absent member is ignored if it would be forgotten within this time. */
 const ALMOST_FORGOTTEN_MS = 60_000;
 
@@ -65,7 +65,7 @@ export class Membership {
    * Processes a member record. `by` names the node that reported it suspect or dead, and `absentSeconds` is how long
    * the member has been absent.
    */
-  learn(record: MemberRecord, source: StatementSource, by: string, absentSeconds = 0): void {
+  learn(record: MemberRecord, source: RecordSource, by: string, absentSeconds = 0): void {
     if (record.name === this.#self.name) {
       this.#learnSelf(record);
       return;
@@ -86,7 +86,7 @@ export class Membership {
   suspect(record: MemberRecord): void {
     const by = this.#self.name;
     const accused = record.state === "suspect" ? record : inState(record, "suspect");
-    this.#options.tell(record.address, accused);
+    this.#options.notify(record.address, accused);
     if (record === accused) this.#confirm(record, by);
     else this.#accept(accused, by, 0);
   }
@@ -99,13 +99,13 @@ export class Membership {
       const record = this.#options.members.get(name);
       if (record?.state === "suspect") this.#accept(inState(record, "dead"), this.#self.name, 0);
     }
-    this.#settle();
+    this.#updateDeadline();
   }
 
   /** Extends all suspicion deadlines after this node stalled for `ms`. */
   postpone(ms: number): void {
     for (const suspicion of this.#suspicions.values()) suspicion.postpone(ms);
-    this.#settle();
+    this.#updateDeadline();
   }
 
   /** Raises this node's generation to supersede a previous run whose facts peers still hold. */
@@ -161,7 +161,7 @@ export class Membership {
     this.#areRememberedGone = true;
   }
 
-  #learnNew(record: MemberRecord, source: StatementSource, by: string, absentSeconds: number): void {
+  #learnNew(record: MemberRecord, source: RecordSource, by: string, absentSeconds: number): void {
     const { members, settings, onFull } = this.#options;
     const absentMs = absentSeconds * 1000;
     // Treat the death of an unknown member as stale, unless a digest shows that it is recent enough.
@@ -177,7 +177,7 @@ export class Membership {
   #learnKnown(
     record: MemberRecord,
     known: MemberRecord,
-    source: StatementSource,
+    source: RecordSource,
     by: string,
     absentSeconds: number,
   ): void {
@@ -190,21 +190,15 @@ export class Membership {
     }
   }
 
-  #learnOld(
-    record: MemberRecord,
-    known: MemberRecord,
-    source: StatementSource,
-    by: string,
-    absentSeconds: number,
-  ): void {
-    const { members, now, tell } = this.#options;
+  #learnOld(record: MemberRecord, known: MemberRecord, source: RecordSource, by: string, absentSeconds: number): void {
+    const { members, now, notify } = this.#options;
     if (record.fingerprint !== known.fingerprint) {
       // The sender's own record is outdated. Send it the current one to refute.
-      if (source === "self" && !isPresent(known)) tell(record.address, known);
+      if (source === "self" && !isPresent(known)) notify(record.address, known);
       return;
     }
     if (record.state === "suspect" && known.state === "suspect") this.#confirm(known, by);
-    if (source === "self" && known.state === "suspect") tell(record.address, known);
+    if (source === "self" && known.state === "suspect") notify(record.address, known);
     const since = now() - absentSeconds * 1000;
     if (since < (members.absentSince(known.name) ?? 0)) members.setAbsentSince(known.name, since);
   }
@@ -214,8 +208,8 @@ export class Membership {
    * so the report is forwarded to the member for refutation instead of being accepted.
    */
   #challenge(record: MemberRecord, known: MemberRecord): void {
-    this.#options.tell(known.address, record);
-    if (++this.#challenged <= PROBED_AT_ONCE) this.#options.probe(known);
+    this.#options.notify(known.address, record);
+    if (++this.#challenged <= MAX_PROBES_PER_PACKET) this.#options.probe(known);
   }
 
   /**
@@ -235,11 +229,11 @@ export class Membership {
     const known = members.get(record.name);
     members.set(record, now() - absentMs);
     if (record.state === "suspect") this.#startSuspicion(record, by);
-    else if (this.#suspicions.delete(record.name)) this.#settle();
+    else if (this.#suspicions.delete(record.name)) this.#updateDeadline();
     spread(record, by);
     const status = statusOf(record);
-    const isNews = known === undefined || statusOf(known) !== status || known.generation !== record.generation;
-    if (isNews) onStatus(record, status);
+    const hasChanged = known === undefined || statusOf(known) !== status || known.generation !== record.generation;
+    if (hasChanged) onStatus(record, status);
   }
 
   #startSuspicion(record: MemberRecord, by: string): void {
@@ -257,7 +251,7 @@ export class Membership {
     this.#options.spread(record, by);
   }
 
-  #settle(): void {
+  #updateDeadline(): void {
     this.#due = Number.POSITIVE_INFINITY;
     for (const suspicion of this.#suspicions.values()) this.#due = Math.min(this.#due, suspicion.deadline());
   }

@@ -5,7 +5,7 @@ import { type MemberRecord, memberRecord } from "./member.ts";
 import type { Message, Outgoing, Packet, Via } from "./message.ts";
 import { BUCKETS } from "./names.ts";
 
-export interface NamesakeOptions {
+export interface DuplicateSearchOptions {
   /** The name that this node intends to use. */
   readonly name: string;
   /** This node's advertised address. */
@@ -24,8 +24,8 @@ const PEER_MS = 1000;
 /** Additional wait after the first response. It is short because a peer sends its record together with its ack. */
 const REST_MS = 150;
 /** Timeout for a response from a possible duplicate. */
-const NAMESAKE_MS = 1500;
-const AGAIN_MS = 250;
+const DUPLICATE_TIMEOUT_MS = 1500;
+const RETRY_MS = 250;
 const MAX_PEERS = 16;
 /** Splits the bucket finely, so that a response rarely includes other names. */
 const PARTS = 65_536;
@@ -35,40 +35,40 @@ const PARTS = 65_536;
  * name's address, then pings that address. Its packets use generation 0, which never supersedes a real record, so the
  * original node is unaffected. Every release supports these messages.
  */
-export class NamesakeSearch {
-  readonly #options: NamesakeOptions;
+export class DuplicateSearch {
+  readonly #options: DuplicateSearchOptions;
   readonly #self: MemberRecord;
   /** Addresses of possible duplicates. */
-  readonly #suspects = new Set<string>();
-  #askAt: number;
+  readonly #candidates = new Set<string>();
+  #queryAt: number;
   #endsAt: number;
   #isOver = false;
 
-  constructor(options: NamesakeOptions) {
+  constructor(options: DuplicateSearchOptions) {
     const { name, address, former, peers, clock } = options;
     this.#options = { ...options, peers: peers.filter((peer) => peer !== address).slice(0, MAX_PEERS) };
     this.#self = memberRecord(name, address, 0, 0, "alive");
-    this.#askAt = clock.monotonic();
-    this.#endsAt = this.#askAt + PEER_MS;
-    if (former !== undefined && former !== address) this.#suspect(former);
+    this.#queryAt = clock.monotonic();
+    this.#endsAt = this.#queryAt + PEER_MS;
+    if (former !== undefined && former !== address) this.#addCandidate(former);
   }
 
   nextWake(): number {
-    return this.#isOver ? Number.POSITIVE_INFINITY : Math.min(this.#askAt, this.#endsAt);
+    return this.#isOver ? Number.POSITIVE_INFINITY : Math.min(this.#queryAt, this.#endsAt);
   }
 
   tick(): Outgoing[] {
     const now = this.#options.clock.monotonic();
     if (now >= this.#endsAt) this.#end(undefined);
-    if (this.#isOver || now < this.#askAt) return [];
-    this.#askAt = now + AGAIN_MS;
+    if (this.#isOver || now < this.#queryAt) return [];
+    this.#queryAt = now + RETRY_MS;
     const { name, peers } = this.#options;
     const bucket = hashText(name) % BUCKETS;
     const part = Math.floor(hashText(name) / BUCKETS) % PARTS;
-    const question: Message = { type: "digest", cover: [{ bucket, part, parts: PARTS }], entries: [], reply: true };
+    const query: Message = { type: "digest", cover: [{ bucket, part, parts: PARTS }], entries: [], reply: true };
     return [
-      ...peers.map((peer) => this.#packet(peer, [question, ping("")])),
-      ...[...this.#suspects].map((suspect) => this.#packet(suspect, [ping(name)])),
+      ...peers.map((peer) => this.#packet(peer, [query, ping("")])),
+      ...[...this.#candidates].map((suspect) => this.#packet(suspect, [ping(name)])),
     ];
   }
 
@@ -79,7 +79,7 @@ export class NamesakeSearch {
       if (message.type === "member") this.#learn(message.record);
       if (message.type === "digest") for (const { record } of message.entries) this.#learn(record);
     }
-    if (this.#suspects.size === 0) this.#endsAt = Math.min(this.#endsAt, this.#options.clock.monotonic() + REST_MS);
+    if (this.#candidates.size === 0) this.#endsAt = Math.min(this.#endsAt, this.#options.clock.monotonic() + REST_MS);
     return this.tick();
   }
 
@@ -90,15 +90,15 @@ export class NamesakeSearch {
   #learn(record: MemberRecord): void {
     if (record.name !== this.#self.name || record.generation === 0) return;
     // Ignore the reported state: the node may be partitioned from this peer, or may have restarted since.
-    if (record.address !== this.#self.address) this.#suspect(record.address);
+    if (record.address !== this.#self.address) this.#addCandidate(record.address);
   }
 
-  #suspect(address: string): void {
-    if (this.#suspects.has(address)) return;
-    this.#suspects.add(address);
+  #addCandidate(address: string): void {
+    if (this.#candidates.has(address)) return;
+    this.#candidates.add(address);
     const now = this.#options.clock.monotonic();
-    this.#askAt = now;
-    this.#endsAt = now + NAMESAKE_MS;
+    this.#queryAt = now;
+    this.#endsAt = now + DUPLICATE_TIMEOUT_MS;
   }
 
   #end(address: string | undefined): void {

@@ -3,7 +3,7 @@ import { COMMON_VERSION, checkAddress, checkName, NEWEST_VERSION, sizeOfEmpty, s
 import { Detector } from "./detector.ts";
 import { isPresent, type MemberRecord, memberRecord } from "./member.ts";
 import { Members } from "./members.ts";
-import { type MemberStatus, Membership, type StatementSource } from "./membership.ts";
+import { type MemberStatus, Membership, type RecordSource } from "./membership.ts";
 import type { Message, Outgoing, Packet, Position, Via } from "./message.ts";
 import { Names } from "./names.ts";
 import type { Delta } from "./owner-log.ts";
@@ -45,7 +45,7 @@ export interface NodeOptions {
 }
 
 /** A step that runs this late indicates that the process stalled. */
-const STANDSTILL_MS = 400;
+const STALL_MS = 400;
 const HOUSEKEEPING_MS = 10_000;
 /**
  * Minimum reconnection attempts per round across all present members. Without it, a small group would be slow to find
@@ -118,8 +118,8 @@ export class GossipNode {
       now,
       random,
       spread: (record, by) => this.#spreadMember(record, by),
-      tell: (address, record) => this.#send("datagram", address, { type: "member", record, by: "" }),
-      probe: (record) => this.#question(record),
+      notify: (address, record) => this.#send("datagram", address, { type: "member", record, by: "" }),
+      probe: (record) => this.#probeSuspect(record),
       onStatus: (record, status) => this.#onStatus(record, status),
       onRenewal: (record, isSuspected) => this.#onRenewal(record, isSuspected),
       onConflict: (address) => this.#onConflict(address),
@@ -141,7 +141,7 @@ export class GossipNode {
       now,
       send: (via, to, message) => this.#send(via, to, message),
       learn: (record, absentSeconds) => this.#membership.learn(record, "digest", "", absentSeconds),
-      onFormerSelf: (former) => this.#membership.renewAbove(former),
+      onPreviousRun: (former) => this.#membership.renewAbove(former),
     });
     this.#restore(state, generation);
     this.#headSize = sizeOfEmpty(this.#membership.self);
@@ -222,15 +222,15 @@ export class GossipNode {
   receive(via: Via, from: string, packet: Packet): Outgoing[] {
     this.#step();
     const { sender, reads } = packet;
-    const isNamesake = sender.name === this.self.name;
-    if (this.#isDisplaced || (isNamesake && sender.address === this.self.address)) return [];
+    const hasSameName = sender.name === this.self.name;
+    if (this.#isDisplaced || (hasSameName && sender.address === this.self.address)) return [];
     const version = Math.min(reads, NEWEST_VERSION);
-    if (isNamesake && version > COMMON_VERSION && this.#yields(from, packet)) return [];
+    if (hasSameName && version > COMMON_VERSION && this.#yields(from, packet)) return [];
     // A joining node learns only records that the cluster already has, so it does not spread them.
     this.#isJoiner = this.#members.present === 1;
     this.#membership.startPacket();
     this.#learn(sender, "self", "");
-    for (const message of packet.messages) this.#take(via, from, sender, message);
+    for (const message of packet.messages) this.#handleMessage(via, from, sender, message);
     this.#isJoiner = false;
     return this.#finish(from, version);
   }
@@ -296,7 +296,7 @@ export class GossipNode {
     this.#replica.begin(generation);
   }
 
-  #take(via: Via, from: string, sender: MemberRecord, message: Message): void {
+  #handleMessage(via: Via, from: string, sender: MemberRecord, message: Message): void {
     switch (message.type) {
       case "ping":
         this.#onPing(from, message.sequence, message.target);
@@ -319,7 +319,7 @@ export class GossipNode {
         this.#onDelta(via, from, message.delta);
         return;
       case "news":
-        this.#reconciler.onNews(via, from, message.position, true);
+        this.#reconciler.onAnnouncement(via, from, message.position, true);
         return;
       case "buckets":
         this.#reconciler.onBuckets(via, from, message.hashes);
@@ -359,7 +359,7 @@ export class GossipNode {
     return this.#isDisplaced;
   }
 
-  #learn(record: MemberRecord, source: StatementSource, by: string): void {
+  #learn(record: MemberRecord, source: RecordSource, by: string): void {
     this.#membership.learn(record, source, by);
   }
 
@@ -373,7 +373,7 @@ export class GossipNode {
   }
 
   /** Probes a suspected member and includes the suspicion in the same datagram. */
-  #question(record: MemberRecord): void {
+  #probeSuspect(record: MemberRecord): void {
     this.#detector.probe(record, this.#lastStepAt);
     this.#send("datagram", record.address, { type: "member", record, by: "" });
   }
@@ -388,11 +388,11 @@ export class GossipNode {
     if (delta.owner === this.self.name || this.#members.get(delta.owner) === undefined) return;
     const outcome = this.#replica.apply(delta);
     const { owner, generation, latest: version } = delta;
-    if (outcome === "gap") this.#reconciler.onNews(via, from, { owner, generation, version, base: 0 }, false);
-    if (outcome === "staged") this.#reconciler.onNews(via, from, { owner, generation, version, base: 0 }, true);
+    if (outcome === "gap") this.#reconciler.onAnnouncement(via, from, { owner, generation, version, base: 0 }, false);
+    if (outcome === "staged") this.#reconciler.onAnnouncement(via, from, { owner, generation, version, base: 0 }, true);
     if (outcome !== "applied") return;
-    const { asked, news } = this.#reconciler.onTaken(owner);
-    if (news !== undefined) this.#spreadNews(news);
+    const { asked, news } = this.#reconciler.onApplied(owner);
+    if (news !== undefined) this.#announce(news);
     else if (!asked) this.#spreadDelta(delta);
   }
 
@@ -406,7 +406,7 @@ export class GossipNode {
   #onRenewal(self: MemberRecord, isSuspected: boolean): void {
     this.#headSize = sizeOfEmpty(self);
     if (this.#replica.position(self.name).generation !== self.generation) this.#replica.begin(self.generation);
-    if (isSuspected) this.#detector.worsen();
+    if (isSuspected) this.#detector.degradeHealth();
   }
 
   #spreadMember(record: MemberRecord, by: string): void {
@@ -421,10 +421,10 @@ export class GossipNode {
     const { owner, generation, to: version } = delta;
     const isSmall = sizeOfMessage(message) <= this.#settings.datagramBytes - this.#headSize;
     if (isSmall) this.#addRumor(`delta ${owner} ${generation} ${delta.from}`, message);
-    else this.#spreadNews({ owner, generation, version, base: 0 });
+    else this.#announce({ owner, generation, version, base: 0 });
   }
 
-  #spreadNews(position: Position): void {
+  #announce(position: Position): void {
     this.#addRumor(`news ${position.owner}`, { type: "news", position });
   }
 
@@ -439,7 +439,7 @@ export class GossipNode {
       piece = this.#replica.delta({ ...before, version }, room);
       if (pieces.length > PUSHED_PIECES) break;
     }
-    if (pieces.length > PUSHED_PIECES) this.#spreadNews(this.#replica.held(before.owner));
+    if (pieces.length > PUSHED_PIECES) this.#announce(this.#replica.held(before.owner));
     else for (const piece of pieces) this.#spreadDelta(piece);
   }
 
@@ -458,14 +458,17 @@ export class GossipNode {
     const { fanout, gossipDelayMs, gossipIntervalMs, datagramBytes } = this.#settings;
     const limit = timesToSend(this.#members.present);
     const room = datagramBytes - this.#headSize;
-    const told = new Set([this.self.name]);
+    const recipients = new Set([this.self.name]);
     this.#flushedAt = now;
     for (let count = 0; count < fanout * ROUND_DATAGRAMS; count++) {
       if (count >= fanout && !this.#rumors.hasFresh()) break;
-      if (told.size >= this.#members.present) told.clear();
-      const member = this.#members.pick(this.#options.random, ({ name }) => name !== this.self.name && !told.has(name));
+      if (recipients.size >= this.#members.present) recipients.clear();
+      const member = this.#members.pick(
+        this.#options.random,
+        ({ name }) => name !== this.self.name && !recipients.has(name),
+      );
       if (member === undefined) break;
-      told.add(member.name);
+      recipients.add(member.name);
       const messages: Message[] = [];
       const size = datagramBytes - this.#rumors.take(room, limit, messages);
       if (messages.length === 0) break;
@@ -533,8 +536,8 @@ export class GossipNode {
     const now = this.#options.clock.monotonic();
     const late = now - Math.max(this.nextWake(), this.#lastStepAt);
     this.#lastStepAt = now;
-    if (late < STANDSTILL_MS) return now;
-    this.#detector.worsen();
+    if (late < STALL_MS) return now;
+    this.#detector.degradeHealth();
     this.#detector.postpone(late);
     this.#membership.postpone(late);
     return now;

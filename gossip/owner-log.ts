@@ -87,7 +87,7 @@ export class OwnerLog {
 
   /** Returns facts and tombstones in version order. */
   entries(): readonly LogEntry[] {
-    this.#closeGaps();
+    this.#compact();
     return this.#entries;
   }
 
@@ -98,7 +98,7 @@ export class OwnerLog {
   /** Appends an entry, whose version must exceed the log's. Returns the entry that it replaces. */
   put(entry: LogEntry, now: number): LogEntry | undefined {
     const before = this.get(entry.key);
-    if (before !== undefined) this.#take(before);
+    if (before !== undefined) this.#remove(before);
     this.#entries.push(entry);
     this.#bytes += entrySize(entry);
     this.#version = entry.version;
@@ -115,7 +115,7 @@ export class OwnerLog {
   }
 
   /** Frees a fact's bytes if the immutable object `decoded` can reproduce them. */
-  back(key: string, decoded: object): void {
+  shareDecoded(key: string, decoded: object): void {
     const entry = this.get(key);
     if (entry === undefined) return;
     const backed = backedBy(entry, decoded);
@@ -124,7 +124,7 @@ export class OwnerLog {
   }
 
   /** Advances the log to `version`. Any skipped versions were overwritten. */
-  reach(version: number): void {
+  advanceTo(version: number): void {
     this.#version = Math.max(this.#version, version);
   }
 
@@ -134,15 +134,15 @@ export class OwnerLog {
   }
 
   /** Discards tombstones received before `cutoff`, then the oldest ones until at most `maxCount` remain. */
-  dropRemovals(moment: number, most: number): void {
+  dropRemovals(cutoff: number, maxCount: number): void {
     if (this.#removals === undefined) return;
-    let surplus = this.#removals.size - most;
+    let surplus = this.#removals.size - maxCount;
     for (const [version, since] of this.#removals) {
-      if (since >= moment && surplus <= 0) break;
+      if (since >= cutoff && surplus <= 0) break;
       surplus--;
       const entry = this.#entries[this.#search(version)];
       if (entry === undefined) continue;
-      this.#take(entry);
+      this.#remove(entry);
       this.#floor = Math.max(this.#floor, version);
     }
     if (this.#removals.size === 0) this.#removals = undefined;
@@ -172,12 +172,12 @@ export class OwnerLog {
     return { owner, generation, from, to, latest: this.#version, floor: this.#floor, entries };
   }
 
-  #take(entry: LogEntry): void {
+  #remove(entry: LogEntry): void {
     if (this.#index === undefined) this.#entries.splice(this.#search(entry.version), 1);
     else {
       this.#index.delete(entry.key);
       this.#gaps += 1;
-      if (this.#gaps * KEPT_PER_GAP > this.#entries.length) this.#closeGaps();
+      if (this.#gaps * KEPT_PER_GAP > this.#entries.length) this.#compact();
     }
     if (this.#removals?.delete(entry.version)) this.#removalBytes -= entrySize(entry);
     this.#bytes -= entrySize(entry);
@@ -187,7 +187,7 @@ export class OwnerLog {
     return this.#gaps === 0 || this.#index?.get(entry.key) === entry;
   }
 
-  #closeGaps(): void {
+  #compact(): void {
     if (this.#gaps === 0) return;
     this.#entries = this.#entries.filter((entry) => this.#has(entry));
     this.#gaps = 0;

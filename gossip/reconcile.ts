@@ -19,11 +19,11 @@ export interface ReconcilerOptions {
   readonly send: (via: Via, to: string, message: Message) => void;
   readonly learn: (record: MemberRecord, absentSeconds: number) => void;
   /** Called if a peer holds newer facts under this node's name, which a previous run must have written. */
-  readonly onFormerSelf: (generation: number) => void;
+  readonly onPreviousRun: (generation: number) => void;
 }
 
 /** A log range that a peer has and this node is missing. */
-interface Lack {
+interface MissingRange {
   readonly mine: Position;
   readonly theirs: Position;
 }
@@ -44,13 +44,13 @@ const ANSWER_DATAGRAMS = 4;
 const MAX_WANTS = 512;
 const DATAGRAM_WANTS = 64;
 /** Minimum wait before repeating a request. */
-const PATIENCE_MS = 300;
+const RETRY_MS = 300;
 /** An unanswered request is abandoned after this time. */
-const FORLORN_MS = 60_000;
+const REQUEST_EXPIRY_MS = 60_000;
 /** A node that is missing more than `owners` logs fetches from a single peer, until that peer times out. */
 const BACKLOG = { owners: 128, patienceMs: 2000 } as const;
 /** Bytes reserved for the packet header. */
-const HEAD = 350;
+const HEADER_BYTES = 350;
 
 /**
  * Anti-entropy between two nodes, at a cost proportional to their difference. Each ping carries a root hash. On a
@@ -94,7 +94,7 @@ export class Reconciler {
   onDigest(via: Via, peer: string, cover: readonly Coverage[], entries: readonly DigestEntry[], reply: boolean): void {
     const { learn, members, names } = this.#options;
     const excess: number[] = [];
-    const lacks: Lack[] = [];
+    const lacks: MissingRange[] = [];
     const mentioned = new Set<number>();
     for (const entry of entries) {
       const { record } = entry;
@@ -103,7 +103,12 @@ export class Reconciler {
       const known = members.get(record.name);
       if (index === undefined || known === undefined) continue;
       mentioned.add(index);
-      const lack = this.#lack({ owner: record.name, generation: entry.generation, version: entry.version, base: 0 });
+      const lack = this.#missingRange({
+        owner: record.name,
+        generation: entry.generation,
+        version: entry.version,
+        base: 0,
+      });
       if (lack !== undefined) lacks.push(lack);
       if (this.#hasMore(known, entry)) excess.push(index);
     }
@@ -112,9 +117,9 @@ export class Reconciler {
   }
 
   /** Fetches an update that was too large to push or that follows a gap. */
-  onNews(via: Via, peer: string, news: Position, isNews: boolean): void {
+  onAnnouncement(via: Via, peer: string, news: Position, isNews: boolean): void {
     if (this.#options.members.get(news.owner) === undefined) return;
-    const lack = this.#lack(news);
+    const lack = this.#missingRange(news);
     if (lack !== undefined) this.#request(via, peer, [lack], isNews);
   }
 
@@ -122,25 +127,25 @@ export class Reconciler {
    * Records the arrival of an owner's facts. In the result, `asked` is true if this node requested them, and `news` is
    * a position to announce to peers.
    */
-  onTaken(owner: string): { readonly asked: boolean; readonly news: Position | undefined } {
+  onApplied(owner: string): { readonly asked: boolean; readonly news: Position | undefined } {
     const wanted = this.#wanted.get(owner);
     if (wanted === undefined) return { asked: false, news: undefined };
-    if (this.#lack(wanted.theirs) !== undefined) return { asked: true, news: undefined };
+    if (this.#missingRange(wanted.theirs) !== undefined) return { asked: true, news: undefined };
     this.#wanted.delete(owner);
     return { asked: true, news: wanted.isNews ? wanted.theirs : undefined };
   }
 
   onRequest(via: Via, peer: string, wants: readonly Position[]): void {
     const { settings, send } = this.#options;
-    const room = settings.datagramBytes - HEAD;
+    const room = settings.datagramBytes - HEADER_BYTES;
     if (via === "datagram") {
-      const answer = this.#answer(wants, room * ANSWER_DATAGRAMS, room);
+      const answer = this.#buildResponse(wants, room * ANSWER_DATAGRAMS, room);
       if (answer !== undefined) {
         for (const delta of answer.deltas) send("datagram", peer, { type: "delta", delta });
         return;
       }
     }
-    const answer = this.#answer(wants, settings.frameBytes, Number.POSITIVE_INFINITY);
+    const answer = this.#buildResponse(wants, settings.frameBytes, Number.POSITIVE_INFINITY);
     if (answer === undefined) return;
     for (const delta of answer.deltas) send("stream", peer, { type: "delta", delta });
     send("stream", peer, { type: "end", more: answer.more });
@@ -152,18 +157,18 @@ export class Reconciler {
     const rest: Position[] = [];
     for (const [owner, { theirs, askedAt }] of this.#wanted) {
       if (rest.length === MAX_WANTS) break;
-      const lack = this.#lack(theirs);
+      const lack = this.#missingRange(theirs);
       if (lack === undefined) this.#wanted.delete(owner);
       else if (more || askedAt === Number.NEGATIVE_INFINITY) rest.push(lack.mine);
     }
-    this.#ask(via, peer, rest);
+    this.#sendRequests(via, peer, rest);
   }
 
   /** Drops fulfilled and expired requests. */
   housekeeping(): void {
     const { now } = this.#options;
     for (const [owner, { theirs, askedAt }] of this.#wanted) {
-      if (this.#lack(theirs) === undefined || now() - askedAt > FORLORN_MS) this.#wanted.delete(owner);
+      if (this.#missingRange(theirs) === undefined || now() - askedAt > REQUEST_EXPIRY_MS) this.#wanted.delete(owner);
     }
   }
 
@@ -174,8 +179,8 @@ export class Reconciler {
   }
 
   /** Returns the range that this node is missing up to a peer's position, if any. */
-  #lack(theirs: Position): Lack | undefined {
-    const { replica, self, onFormerSelf } = this.#options;
+  #missingRange(theirs: Position): MissingRange | undefined {
+    const { replica, self, onPreviousRun } = this.#options;
     const mine = replica.position(theirs.owner);
     // An empty new generation matters only if it removes facts from the previous one.
     if (theirs.version === 0 && mine.version === 0) return undefined;
@@ -183,7 +188,7 @@ export class Reconciler {
     const isLater = isSame ? theirs.version > mine.version : theirs.generation > mine.generation;
     if (!isLater) return undefined;
     if (theirs.owner !== self) return { mine, theirs };
-    onFormerSelf(theirs.generation);
+    onPreviousRun(theirs.generation);
     return undefined;
   }
 
@@ -205,23 +210,23 @@ export class Reconciler {
     );
   }
 
-  #request(via: Via, peer: string, lacks: readonly Lack[], isNews: boolean): void {
+  #request(via: Via, peer: string, lacks: readonly MissingRange[], isNews: boolean): void {
     const { now } = this.#options;
     const due: Position[] = [];
     for (const { mine, theirs } of lacks) {
       const askedAt = this.#wanted.get(theirs.owner)?.askedAt ?? Number.NEGATIVE_INFINITY;
-      if (now() - askedAt < PATIENCE_MS) continue;
+      if (now() - askedAt < RETRY_MS) continue;
       this.#wanted.set(theirs.owner, { theirs, askedAt: Number.NEGATIVE_INFINITY, isNews });
       due.push(mine);
     }
-    this.#ask(due.length > DATAGRAM_WANTS ? "stream" : via, peer, due);
+    this.#sendRequests(due.length > DATAGRAM_WANTS ? "stream" : via, peer, due);
   }
 
-  #ask(via: Via, peer: string, wants: readonly Position[]): void {
+  #sendRequests(via: Via, peer: string, wants: readonly Position[]): void {
     const { now, send, settings } = this.#options;
     if (wants.length === 0 || this.isCatchingUp()) return;
     if (via === "stream") this.#source = { peer, askedAt: now() };
-    const room = via === "datagram" ? settings.datagramBytes - HEAD : settings.frameBytes;
+    const room = via === "datagram" ? settings.datagramBytes - HEADER_BYTES : settings.frameBytes;
     let list: Position[] = [];
     let size = 0;
     const flush = (): void => {
@@ -244,7 +249,11 @@ export class Reconciler {
    * Builds deltas of up to `total` bytes. If the per-delta limit `each` is finite, the response cannot be partial:
    * returns undefined if either limit is exceeded.
    */
-  #answer(wants: readonly Position[], total: number, each: number): { deltas: Delta[]; more: boolean } | undefined {
+  #buildResponse(
+    wants: readonly Position[],
+    total: number,
+    each: number,
+  ): { deltas: Delta[]; more: boolean } | undefined {
     const { replica } = this.#options;
     const deltas: Delta[] = [];
     let left = total;
@@ -301,7 +310,7 @@ export class Reconciler {
   /** Batches digest entries into messages that fit in a packet. */
   #batch(via: Via, peer: string, reply: boolean) {
     const { send, settings } = this.#options;
-    const room = (via === "datagram" ? settings.datagramBytes : settings.frameBytes) - HEAD;
+    const room = (via === "datagram" ? settings.datagramBytes : settings.frameBytes) - HEADER_BYTES;
     let cover: Coverage[] = [];
     let entries: DigestEntry[] = [];
     let size = 0;

@@ -20,14 +20,14 @@ export class ReplayWindow {
   }
 
   #isSet(counter: number): boolean {
-    const place = counter % BITS;
-    return ((this.#bits[place >>> 5] ?? 0) & (1 << (place & 31))) !== 0;
+    const offset = counter % BITS;
+    return ((this.#bits[offset >>> 5] ?? 0) & (1 << (offset & 31))) !== 0;
   }
 
   #set(counter: number, value: boolean): void {
-    const place = counter % BITS;
-    const bit = 1 << (place & 31);
-    const word = this.#bits[place >>> 5] ?? 0;
-    this.#bits[place >>> 5] = value ? word | bit : word & ~bit;
+    const offset = counter % BITS;
+    const bit = 1 << (offset & 31);
+    const word = this.#bits[offset >>> 5] ?? 0;
+    this.#bits[offset >>> 5] = value ? word | bit : word & ~bit;
   }
 }

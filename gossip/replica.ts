@@ -80,14 +80,14 @@ export class Replica {
     const { self, now } = this.#options;
     const log = this.#own();
     const last = new Map(changes.map((change) => [change.key, change]));
-    const real = [...last.values()].filter((change) => isReal(log, change));
+    const real = [...last.values()].filter((change) => changesValue(log, change));
     this.#checkWrite(log, real);
     if (real.length === 0) return undefined;
     const before = positionOf(self, log);
     this.#change(log, () => {
       for (const { key, value } of real) log.put({ key, version: log.version + 1, value }, now());
     });
-    this.#tell(self, real);
+    this.#notify(self, real);
     return before;
   }
 
@@ -101,7 +101,7 @@ export class Replica {
       return this.#applyStage(stage, delta);
     }
     if (log !== undefined && generation < log.generation) return "old";
-    if (log !== undefined && generation === log.generation && !beginsAnew(log, delta)) {
+    if (log !== undefined && generation === log.generation && !startsResync(log, delta)) {
       if (to <= log.version) return "old";
       return this.#follows(log, delta) ? this.#applyLog(log, delta) : "gap";
     }
@@ -177,7 +177,7 @@ export class Replica {
   restore(owner: string, generation: number, version: number, entries: readonly LogEntry[]): void {
     const log = new OwnerLog(owner, generation);
     for (const entry of entries) log.put(entry, this.#options.now());
-    log.reach(version);
+    log.advanceTo(version);
     log.raiseFloor(version);
     this.#logs.set(owner, log);
     this.#unconfirmed.add(owner);
@@ -194,8 +194,8 @@ export class Replica {
   /** Discards expired and excess tombstones. */
   housekeeping(): void {
     const { tombstoneLifeMs, maxRemovalsPerOwner } = this.#options.settings;
-    const moment = this.#options.now() - tombstoneLifeMs;
-    for (const log of this.#logs.values()) log.dropRemovals(moment, maxRemovalsPerOwner);
+    const cutoff = this.#options.now() - tombstoneLifeMs;
+    for (const log of this.#logs.values()) log.dropRemovals(cutoff, maxRemovalsPerOwner);
   }
 
   #own(): OwnerLog {
@@ -225,8 +225,8 @@ export class Replica {
    * Returns true if the delta extends the staged log. A resync restarts if the sender has discarded more tombstones.
    */
   #continues({ log }: Stage, delta: Delta): boolean {
-    const isAnew = delta.from === 0 && delta.floor > log.floor;
-    return delta.generation === log.generation && this.#follows(log, delta) && !isAnew;
+    const isRestart = delta.from === 0 && delta.floor > log.floor;
+    return delta.generation === log.generation && this.#follows(log, delta) && !isRestart;
   }
 
   /** Returns true if there is no gap between the log and the delta. */
@@ -242,7 +242,7 @@ export class Replica {
         if (!isSame(before?.value, entry.value)) changes.push({ key: entry.key, value: entry.value });
       });
     });
-    this.#tell(delta.owner, changes);
+    this.#notify(delta.owner, changes);
     return "applied";
   }
 
@@ -262,7 +262,7 @@ export class Replica {
   #putAll(log: OwnerLog, delta: Delta, each: (entry: LogEntry, before: LogEntry | undefined) => void): void {
     const now = this.#options.now();
     for (const entry of delta.entries) if (entry.version > log.version) each(entry, log.put(entry, now));
-    log.reach(delta.to);
+    log.advanceTo(delta.to);
     if (delta.from === 0) log.raiseFloor(delta.floor);
   }
 
@@ -293,17 +293,17 @@ export class Replica {
     for (const { key, value } of log?.entries() ?? []) {
       if (!isSame(former?.get(key)?.value, value)) changes.push({ key, value });
     }
-    this.#tell(owner, changes, log?.entries());
+    this.#notify(owner, changes, log?.entries());
   }
 
   /** Notifies the consumer, then shares memory with its decoded copies of the newly `stored` entries. */
-  #tell(owner: string, changes: readonly ValueChange[], stored: readonly ValueChange[] = changes): void {
+  #notify(owner: string, changes: readonly ValueChange[], stored: readonly ValueChange[] = changes): void {
     const { onChange, decoded } = this.#options;
     if (changes.length > 0) onChange(owner, changes);
     if (decoded === undefined) return;
     for (const { key } of stored) {
       const fact = decoded(owner, key);
-      if (fact !== undefined) this.#logs.get(owner)?.back(key, fact);
+      if (fact !== undefined) this.#logs.get(owner)?.shareDecoded(key, fact);
     }
   }
 
@@ -336,11 +336,11 @@ function positionOf(owner: string, log: OwnerLog | undefined): Position {
 }
 
 /** Returns true if the delta starts a full resync because the local log has missed tombstones. */
-function beginsAnew(log: OwnerLog, { from, floor }: Delta): boolean {
+function startsResync(log: OwnerLog, { from, floor }: Delta): boolean {
   return from === 0 && log.version > 0 && log.version < floor && log.floor < floor;
 }
 
-function isReal(log: OwnerLog, { key, value }: ValueChange): boolean {
+function changesValue(log: OwnerLog, { key, value }: ValueChange): boolean {
   return !isSame(log.get(key)?.value, value);
 }
 

@@ -1,6 +1,6 @@
 import { toHex } from "../lib/bytes.ts";
 import { openWith, sealWith, TAG_BYTES } from "./cipher.ts";
-import { derive, FINGERPRINT_BYTES, type KeyRing, keyOf } from "./key.ts";
+import { derive, FINGERPRINT_BYTES, findKey, type KeyRing } from "./key.ts";
 import { ReplayWindow } from "./replay.ts";
 
 // Datagram layout: "DN", format, cluster key fingerprint, session ID, counter, ciphertext. Each node derives a key from
@@ -89,7 +89,7 @@ export class DatagramOpener {
     if (bytes[2] !== MAGIC[2]) return { kind: "format", format: bytes[2] ?? 0 };
     const head = bytes.subarray(0, HEAD_BYTES);
     const fingerprint = head.subarray(MAGIC.length, SESSION_AT);
-    const clusterKey = keyOf(this.#ring, fingerprint);
+    const clusterKey = findKey(this.#ring, fingerprint);
     if (clusterKey === undefined) return { kind: "foreign", fingerprint: toHex(fingerprint) };
     const id = toHex(head.subarray(MAGIC.length, COUNTER_AT));
     const known = this.#sessions.get(id);

@@ -18,7 +18,7 @@ const HEAD_BYTES = MAGIC.length + 1 + HASH_BYTES;
 const MAX_FILE = 512 * 1024 * 1024;
 const MAX_COUNT = 1_000_000;
 const PIECE_BYTES = 256 * 1024;
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 const FORMAT = 2;
 
 type ReadContent = (input: Reader) => NodeState;
@@ -30,8 +30,8 @@ const FORMATS: ReadonlyMap<number, ReadContent> = new Map([
 ]);
 
 export function encodeSnapshot(state: NodeState): Uint8Array {
-  const content = Buffer.concat(Array.from(piecesOf(state), (piece) => piece.slice()));
-  return Buffer.concat([headOf(createHash("sha256").update(content).digest()), content]);
+  const content = Buffer.concat(Array.from(encodeChunks(state), (piece) => piece.slice()));
+  return Buffer.concat([encodeHeader(createHash("sha256").update(content).digest()), content]);
 }
 
 /** Parses a snapshot. Throws a NetError: `unsupported` for a newer format, or `invalid` for a corrupt file. */
@@ -62,21 +62,21 @@ export function saveSnapshot(files: Files, path: string, state: NodeState): Prom
  * twice, because its hash comes first and it may be too large to buffer. Await each yielded promise before continuing.
  * To abort, call `return`, which removes the temporary file.
  */
-export function* savingSnapshot(
+export function* saveSnapshotInSteps(
   files: Files,
   path: string,
   state: NodeState,
 ): Generator<Promise<void> | undefined, void> {
   const hash = createHash("sha256");
-  for (const piece of piecesOf(state)) {
+  for (const piece of encodeChunks(state)) {
     hash.update(piece);
     yield;
   }
   const part = `${path}.part`;
   try {
     files.remove(part);
-    files.create(part, headOf(hash.digest()));
-    for (const piece of piecesOf(state)) {
+    files.create(part, encodeHeader(hash.digest()));
+    for (const piece of encodeChunks(state)) {
       files.append(part, piece);
       yield;
     }
@@ -94,12 +94,12 @@ export function loadSnapshot(files: Files, path: string): NodeState | undefined 
   return bytes === undefined ? undefined : decodeSnapshot(bytes, path);
 }
 
-function headOf(hash: Uint8Array): Uint8Array {
+function encodeHeader(hash: Uint8Array): Uint8Array {
   return Buffer.concat([MAGIC, Uint8Array.of(FORMAT), hash]);
 }
 
 /** Yields the content in chunks. Each chunk is valid only until the next iteration. */
-function* piecesOf({ savedAt, generation, members, logs }: NodeState): Generator<Uint8Array> {
+function* encodeChunks({ savedAt, generation, members, logs }: NodeState): Generator<Uint8Array> {
   const out = new Writer(2 * PIECE_BYTES);
   out.varint(savedAt);
   out.varint(generation);
@@ -119,7 +119,7 @@ function* piecesOf({ savedAt, generation, members, logs }: NodeState): Generator
     for (const entry of entries) {
       out.text(entry.key);
       out.varint(entry.version);
-      out.bytes(entry.value ?? NOTHING);
+      out.bytes(entry.value ?? EMPTY);
       if (out.length < PIECE_BYTES) continue;
       yield out.finish();
       out.clear();

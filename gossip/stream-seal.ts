@@ -1,7 +1,7 @@
 import { toHex } from "../lib/bytes.ts";
 import { NetError } from "../lib/error.ts";
 import { openWith, sealWith, TAG_BYTES } from "./cipher.ts";
-import { derive, FINGERPRINT_BYTES, type KeyRing, keyOf } from "./key.ts";
+import { derive, FINGERPRINT_BYTES, findKey, type KeyRing } from "./key.ts";
 import { MAGIC } from "./seal.ts";
 import { WIRE } from "./settings.ts";
 
@@ -49,9 +49,9 @@ export class StreamSeal {
    */
   receive(chunk: Uint8Array): Uint8Array[] {
     this.#buffer = this.#buffer.length === 0 ? chunk : Buffer.concat([this.#buffer, chunk]);
-    if (this.#receiveKey === undefined && !this.#takeHello()) return [];
+    if (this.#receiveKey === undefined && !this.#readHello()) return [];
     const contents: Uint8Array[] = [];
-    for (let content = this.#takeFrame(); content !== undefined; content = this.#takeFrame()) contents.push(content);
+    for (let content = this.#readFrame(); content !== undefined; content = this.#readFrame()) contents.push(content);
     // Copy the remainder, so that it neither retains nor aliases the caller's chunk.
     this.#buffer = new Uint8Array(this.#buffer);
     return contents;
@@ -64,14 +64,14 @@ export class StreamSeal {
     return Buffer.concat([head, sealWith(this.#sendKey, this.#sent++, head, content)]);
   }
 
-  #takeHello(): boolean {
+  #readHello(): boolean {
     const bytes = this.#buffer;
     const isOurs = bytes.subarray(0, 2).every((byte, index) => byte === MAGIC[index]);
     if (!isOurs) throw refusal("invalid", "not a dcos-net stream");
     if (bytes.length > 2 && bytes[2] !== MAGIC[2]) throw refusal("unsupported", `unsupported format ${bytes[2]}`);
     if (bytes.length < HELLO_BYTES) return false;
     const fingerprint = bytes.subarray(MAGIC.length, MAGIC.length + FINGERPRINT_BYTES);
-    const key = keyOf(this.#ring, fingerprint);
+    const key = findKey(this.#ring, fingerprint);
     if (key === undefined) throw refusal("permission", `the stream uses unknown key ${toHex(fingerprint)}`);
     const theirs = bytes.subarray(MAGIC.length + FINGERPRINT_BYTES, HELLO_BYTES);
     const salt = Buffer.concat(this.#role === "initiator" ? [this.#nonce, theirs] : [theirs, this.#nonce]);
@@ -83,7 +83,7 @@ export class StreamSeal {
     return true;
   }
 
-  #takeFrame(): Uint8Array | undefined {
+  #readFrame(): Uint8Array | undefined {
     const bytes = this.#buffer;
     if (this.#receiveKey === undefined || bytes.length < LENGTH_BYTES) return undefined;
     const length = new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);

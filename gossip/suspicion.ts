@@ -34,10 +34,10 @@ export class Suspicion {
 
   /** Returns the monotonic time at which the member is declared dead. */
   deadline(): number {
-    const { suspicionMinMs: least, suspicionMaxMs: most } = this.#settings;
+    const { suspicionMinMs: minMs, suspicionMaxMs: maxMs } = this.#settings;
     const confirmed = this.#from.size - 1;
     // If no other member can confirm, use the midpoint instead of the full timeout.
     const share = this.#needed === 0 ? 0.5 : Math.log(confirmed + 1) / Math.log(this.#needed + 1);
-    return this.startedAt + this.#shift + Math.max(least, most - share * (most - least));
+    return this.startedAt + this.#shift + Math.max(minMs, maxMs - share * (maxMs - minMs));
   }
 }

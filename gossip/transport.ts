@@ -1,7 +1,7 @@
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
-import { decodePacket, encodePacket, refusalOf } from "./codec.ts";
+import { decodePacket, encodePacket, errorCause } from "./codec.ts";
 import { Connection, type Wire } from "./connection.ts";
 import { formatEndpoint, parseEndpoint } from "./endpoint.ts";
 import type { KeyRing } from "./key.ts";
@@ -20,24 +20,24 @@ export interface TransportOptions {
   /** Must be cryptographically secure. */
   readonly randomBytes: (count: number) => Uint8Array;
   /** Handles connections that start with {@link RPC_MAGIC}. If unset, they are rejected. */
-  readonly visit?: ((from: string, wire: Wire) => Visitor) | undefined;
+  readonly visit?: ((from: string, wire: Wire) => RpcHandler) | undefined;
 }
 
 /**
  * Prefix of join and peer RPC connections. It looks like an unknown encryption format, so older releases reject it
  * cleanly.
  */
-export const VISIT = Uint8Array.of(0x44, 0x4e, 0x4a);
+export const RPC_MAGIC = Uint8Array.of(0x44, 0x4e, 0x4a);
 
 /**
  * Prefixes for the UDP connectivity test, whose reply echoes the request's payload. The prefixes differ, so that a
  * spoofed packet cannot start an endless loop between two nodes.
  */
-export const ECHO = { asked: Uint8Array.of(...VISIT, 0x3f), answered: Uint8Array.of(...VISIT, 0x21) } as const;
+export const ECHO = { asked: Uint8Array.of(...RPC_MAGIC, 0x3f), answered: Uint8Array.of(...RPC_MAGIC, 0x21) } as const;
 const ECHO_BYTES = 32;
 
 /** Handles one join or peer RPC connection. */
-export interface Visitor {
+export interface RpcHandler {
   /** Receives the bytes after {@link RPC_MAGIC}. */
   receive(bytes: Uint8Array): void;
   /** Called when the socket becomes writable. */
@@ -76,20 +76,20 @@ export interface Transport {
 const MAX_CONNECTIONS = 256;
 const IDLE_MS = 15_000;
 /** Maximum number of addresses tracked to deduplicate rejection logs. */
-const MAX_STRANGERS = 4096;
+const MAX_LOGGED_HOSTS = 4096;
 
 interface SocketState {
   readonly connection: Connection | undefined;
   /** Initial bytes of an inbound connection, buffered until they identify the protocol. */
   first?: Uint8Array | undefined;
-  visitor?: Visitor;
+  rpcHandler?: RpcHandler;
 }
 
 type TcpSocket = Bun.Socket<SocketState>;
 
 /** Runs a node on one UDP and TCP port. Throws a NetError `io` if the port is in use. */
 export async function startTransport(options: TransportOptions): Promise<Transport> {
-  const running = new Running(options);
+  const running = new SocketTransport(options);
   try {
     await running.listen();
   } catch (error) {
@@ -104,12 +104,12 @@ export async function startTransport(options: TransportOptions): Promise<Transpo
   return running;
 }
 
-class Running implements Transport {
+class SocketTransport implements Transport {
   readonly #options: TransportOptions;
   readonly #sealer: DatagramSealer;
   readonly #opener: DatagramOpener;
   readonly #connections = new Map<string, Connection>();
-  readonly #strangers = new Set<string>();
+  readonly #loggedHosts = new Set<string>();
   readonly #counts: TransportCounts = {
     sentDatagrams: 0,
     sentBytes: 0,
@@ -149,12 +149,12 @@ class Running implements Transport {
       },
     });
     this.#tcp = Bun.listen<SocketState>({ hostname, port, socket: this.#handlers() });
-    this.#plan();
+    this.#scheduleTick();
   }
 
   send(outgoing: readonly Outgoing[]): void {
     this.#sendAll(outgoing);
-    this.#plan();
+    this.#scheduleTick();
   }
 
   useKeys(keys: KeyRing): void {
@@ -195,18 +195,18 @@ class Running implements Transport {
         return;
       case "foreign":
         this.#counts.foreign++;
-        this.#logStranger(from, `key ${opened.fingerprint}`);
+        this.#logRejection(from, `key ${opened.fingerprint}`);
         return;
       case "format":
         this.#counts.foreign++;
-        this.#logStranger(from, `format ${opened.format}`);
+        this.#logRejection(from, `format ${opened.format}`);
         return;
       case "replayed":
         this.#counts.replayed++;
         return;
       default:
         this.#counts.forged++;
-        this.#logStranger(from, opened.kind);
+        this.#logRejection(from, opened.kind);
     }
   }
 
@@ -216,16 +216,16 @@ class Running implements Transport {
     } catch (error) {
       if (!(error instanceof NetError)) throw error;
       this.#counts.malformed++;
-      this.#logStranger(from, refusalOf(error));
+      this.#logRejection(from, errorCause(error));
     }
-    this.#plan();
+    this.#scheduleTick();
   }
 
   /** Logs a rejection once per address, which reveals a wrong secret without letting a sender flood the log. */
-  #logStranger(from: string, said: string): void {
+  #logRejection(from: string, said: string): void {
     const { host } = parseEndpoint(from);
-    if (this.#strangers.has(host) || this.#strangers.size >= MAX_STRANGERS) return;
-    this.#strangers.add(host);
+    if (this.#loggedHosts.has(host) || this.#loggedHosts.size >= MAX_LOGGED_HOSTS) return;
+    this.#loggedHosts.add(host);
     const remedy = "use the same cluster secret, identity and release on all nodes";
     this.#options.log.warn("gossip from a stranger was refused", { address: from, said, remedy });
   }
@@ -288,7 +288,7 @@ class Running implements Transport {
     return {
       open: (socket) => this.#onOpen(socket),
       data: (socket, bytes) => this.#onBytes(socket, bytes),
-      drain: ({ data }) => (data.visitor ?? data.connection)?.drain(),
+      drain: ({ data }) => (data.rpcHandler ?? data.connection)?.drain(),
       close: (socket) => this.#onClose(socket),
       error: (socket) => this.#onClose(socket),
       connectError: (socket) => this.#onClose(socket),
@@ -310,12 +310,12 @@ class Running implements Transport {
     connection.usedAt = this.#options.clock.monotonic();
     let contents: Uint8Array[] = [];
     try {
-      const gossip = this.#gossipIn(socket, connection, new Uint8Array(bytes));
+      const gossip = this.#dispatch(socket, connection, new Uint8Array(bytes));
       if (gossip !== undefined) contents = connection.receive(gossip);
     } catch (error) {
       if (!(error instanceof NetError)) throw error;
       this.#counts[error.code === "invalid" ? "forged" : "foreign"]++;
-      this.#logStranger(connection.id, refusalOf(error));
+      this.#logRejection(connection.id, errorCause(error));
       socket.terminate();
       return;
     }
@@ -326,26 +326,26 @@ class Running implements Transport {
   }
 
   /** Dispatches received bytes by protocol. Returns gossip bytes, or undefined for RPC or an incomplete prefix. */
-  #gossipIn(socket: TcpSocket, { id }: Connection, bytes: Uint8Array): Uint8Array | undefined {
+  #dispatch(socket: TcpSocket, { id }: Connection, bytes: Uint8Array): Uint8Array | undefined {
     const { data } = socket;
-    if (data.visitor !== undefined) {
-      data.visitor.receive(bytes);
+    if (data.rpcHandler !== undefined) {
+      data.rpcHandler.receive(bytes);
       return undefined;
     }
     if (data.first === undefined) return bytes;
     const first = Buffer.concat([data.first, bytes]);
-    data.first = first.length < VISIT.length ? first : undefined;
+    data.first = first.length < RPC_MAGIC.length ? first : undefined;
     if (data.first !== undefined) return undefined;
-    const { visit } = this.#options;
-    if (visit === undefined || !startsWith(first, VISIT)) return first;
-    data.visitor = visit(id, socket);
-    data.visitor.receive(first.subarray(VISIT.length));
+    const { visit: acceptRpc } = this.#options;
+    if (acceptRpc === undefined || !startsWith(first, RPC_MAGIC)) return first;
+    data.rpcHandler = acceptRpc(id, socket);
+    data.rpcHandler.receive(first.subarray(RPC_MAGIC.length));
     return undefined;
   }
 
   #onClose(socket: TcpSocket): void {
-    const { connection, visitor } = socket.data;
-    visitor?.closed();
+    const { connection, rpcHandler } = socket.data;
+    rpcHandler?.closed();
     if (connection !== undefined && this.#connections.get(connection.id) === connection) {
       this.#connections.delete(connection.id);
     }
@@ -360,7 +360,7 @@ class Running implements Transport {
   }
 
   /** Schedules the timer for the node's next tick. */
-  #plan(): void {
+  #scheduleTick(): void {
     if (this.#isStopped) return;
     const { clock, node } = this.#options;
     const at = node.nextWake();
@@ -378,7 +378,7 @@ class Running implements Transport {
     this.#wakeAt = Number.POSITIVE_INFINITY;
     this.#sendAll(this.#options.node.tick());
     this.#closeIdle(this.#options.clock.monotonic(), IDLE_MS);
-    this.#plan();
+    this.#scheduleTick();
   }
 }
 

@@ -123,14 +123,14 @@ export class Writer implements Sink {
  */
 export class Reader {
   readonly #bytes: Uint8Array;
-  readonly #what: string;
+  readonly #label: string;
   #offset = 0;
 
   /** `label` describes the input in errors, such as `gossip packet`. */
-  constructor(bytes: Uint8Array, what: string) {
+  constructor(bytes: Uint8Array, label: string) {
     // Uint8Array.slice copies, whereas Buffer.slice would keep the whole packet in memory.
     this.#bytes = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
-    this.#what = what;
+    this.#label = label;
   }
 
   get atEnd(): boolean {
@@ -181,7 +181,7 @@ export class Reader {
     const length = this.count(limit);
     const end = this.#offset + length;
     if (end > this.#bytes.length) throw this.refusal("unexpected end of data");
-    const part = new Reader(this.#bytes.subarray(this.#offset, end), this.#what);
+    const part = new Reader(this.#bytes.subarray(this.#offset, end), this.#label);
     this.#offset = end;
     return part;
   }
@@ -197,6 +197,6 @@ export class Reader {
   }
 
   refusal(said: string): NetError {
-    return new NetError("invalid", { tried: `read a ${this.#what} of ${this.#bytes.length} bytes`, said });
+    return new NetError("invalid", { tried: `read a ${this.#label} of ${this.#bytes.length} bytes`, said });
   }
 }

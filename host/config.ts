@@ -1,5 +1,5 @@
 import { readDocument, repeatedKeys, syntaxOf } from "../lib/document.ts";
-import { Mistake, placeText } from "../lib/encoding.ts";
+import { DocumentError, placeText } from "../lib/encoding.ts";
 import { NetError } from "../lib/error.ts";
 import { nearest } from "../lib/nearest.ts";
 import { isObject } from "../lib/object.ts";
@@ -51,7 +51,7 @@ export interface Settings {
   /** Error messages, each starting with its location. */
   readonly problems: readonly string[];
   /** Warnings in the same format, for input that is accepted for backward compatibility. */
-  readonly oddities: readonly string[];
+  readonly warnings: readonly string[];
 }
 
 export const KEYS = Object.keys(SCHEMA) as Key[];
@@ -75,17 +75,17 @@ export function isKey(word: string): word is Key {
  * spelling suggestions.
  */
 export function readConfig(sources: ConfigSources): Settings {
-  const settings = judgeConfig(sources);
+  const settings = inspectConfig(sources);
   const { problems } = settings;
   if (problems.length === 0) return settings;
   throw new NetError("invalid", { tried: "read the configuration", said: problems.join("; "), remedy: REMEDY });
 }
 
 /** Merges the sources in increasing precedence: built-in defaults, unit defaults, the file and the environment. */
-export function judgeConfig({ text, file, env }: ConfigSources): Settings {
-  const { given, placeOf, problems, oddities = [] } = openFile(text, file);
+export function inspectConfig({ text, file, env }: ConfigSources): Settings {
+  const { given, placeOf, problems, warnings = [] } = openFile(text, file);
   for (const key of Object.keys(given)) {
-    if (!isKey(key)) problems.push(`${placeOf(key)}: unknown setting ${JSON.stringify(key)}${hint(key)}`);
+    if (!isKey(key)) problems.push(`${placeOf(key)}: unknown setting ${JSON.stringify(key)}${suggestKey(key)}`);
   }
   const values: Partial<Record<Key, string | number>> = {};
   const origins: Partial<Record<Key, string>> = {};
@@ -99,7 +99,7 @@ export function judgeConfig({ text, file, env }: ConfigSources): Settings {
     values[key] = accepted ?? SCHEMA[key].fallback;
     origins[key] = value === undefined || accepted === undefined ? "default" : origin;
   }
-  return { config: values as Config, origins: origins as Origins, problems, oddities };
+  return { config: values as Config, origins: origins as Origins, problems, warnings };
 }
 
 /** Returns a key's raw value and its source. The value is undefined if the key is not set. */
@@ -119,9 +119,9 @@ function givenValue(
 const REMEDY = "list the settings with `dcos-net config show`, or look one up with `dcos-net config explain KEY`";
 
 /** Returns a "did you mean" suffix for an error message, or an empty string if no key is similar. */
-export function hint(key: string): string {
-  const meant = nearest(key, KEYS);
-  return meant === undefined ? "" : `, did you mean "${meant}"?`;
+export function suggestKey(key: string): string {
+  const suggestion = nearest(key, KEYS);
+  return suggestion === undefined ? "" : `, did you mean "${suggestion}"?`;
 }
 
 function withArticle({ article, type }: (typeof SCHEMA)[Key]): string {
@@ -133,21 +133,21 @@ interface OpenedFile {
   /** Returns the file name and position of a key. */
   readonly placeOf: (key: string) => string;
   readonly problems: string[];
-  readonly oddities?: readonly string[];
+  readonly warnings?: readonly string[];
 }
 
 function openFile(content: ConfigSources["text"], file: string): OpenedFile {
   const refused = (problem: string): OpenedFile => ({ given: {}, placeOf: () => file, problems: [problem] });
   if (content === undefined) return { given: {}, placeOf: () => file, problems: [] };
   try {
-    const { value, placeOf } = readDocument(content, syntaxOf(file));
+    const { value, positionOf: placeOf } = readDocument(content, syntaxOf(file));
     if (!isObject(value)) return refused(`${file}: must be a JSON object`);
     const other = OTHER_FILES.find(([key]) => Object.hasOwn(value, key));
     if (other !== undefined) return refused(`${file}: this is ${other[1]}`);
     const place = (key: string): string => `${file}, ${placeText(placeOf(key))}`;
-    return { given: value, placeOf: place, problems: [], oddities: repeatedKeys(content, file) };
+    return { given: value, placeOf: place, problems: [], warnings: repeatedKeys(content, file) };
   } catch (error) {
-    if (error instanceof Mistake) return refused(`${file}, ${error.message}`);
+    if (error instanceof DocumentError) return refused(`${file}, ${error.message}`);
     throw error;
   }
 }

@@ -44,21 +44,21 @@ export function processesIn(namespaces: ReadonlySet<string>): ProcessId[] {
     if (!/^\d+$/.test(name)) return [];
     const identity = netnsIdentity(`/proc/${name}/ns/net`);
     if (identity === undefined || !namespaces.has(identity)) return [];
-    if (!namespaces.has(homeNetnsOf(Number(name)) ?? "")) return [];
+    if (!namespaces.has(majorityNetnsOf(Number(name)) ?? "")) return [];
     return processOf(Number(name)) ?? [];
   });
 }
 
 /** Only a sample is inspected, because a JVM can have hundreds of threads. */
-const THREADS_ASKED = 7;
+const MAX_SAMPLED_THREADS = 7;
 
 /**
  * Returns the network namespace that most of a process's threads are in. `/proc/<pid>/ns/net` covers only the main
  * thread, which agents, plugins and runtimes temporarily move into containers.
  */
-export function homeNetnsOf(pid: number): string | undefined {
+export function majorityNetnsOf(pid: number): string | undefined {
   try {
-    const threads = readdirSync(`/proc/${pid}/task`).slice(0, THREADS_ASKED);
+    const threads = readdirSync(`/proc/${pid}/task`).slice(0, MAX_SAMPLED_THREADS);
     const identities = threads.flatMap((thread) => netnsIdentity(`/proc/${pid}/task/${thread}/ns/net`) ?? []);
     const groups = [...Map.groupBy(identities, (identity) => identity).values()];
     return groups.sort((one, other) => other.length - one.length)[0]?.[0];
@@ -68,12 +68,12 @@ export function homeNetnsOf(pid: number): string | undefined {
 }
 
 /** Yields one process for each network namespace that has any. */
-export function* inhabitedNetns(): Generator<{ identity: string; pid: number; path: string }> {
+export function* listActiveNetns(): Generator<{ identity: string; pid: number; path: string }> {
   const seen = new Set<string>();
   for (const name of readdirSync("/proc")) {
     const path = `/proc/${name}/ns/net`;
     const identity = /^\d+$/.test(name) ? netnsIdentity(path) : undefined;
-    if (identity === undefined || seen.has(identity) || homeNetnsOf(Number(name)) !== identity) continue;
+    if (identity === undefined || seen.has(identity) || majorityNetnsOf(Number(name)) !== identity) continue;
     seen.add(identity);
     yield { identity, pid: Number(name), path };
   }
@@ -96,7 +96,7 @@ const MAX_KILL_MS = 30_000;
  * Sends SIGTERM, then SIGKILL after `graceMs`. Calls `find` on every poll to include new child processes. Returns false
  * if any process survives SIGKILL for {@link MAX_KILL_MS}.
  */
-export async function endProcesses(find: () => readonly ProcessId[], graceMs: number): Promise<boolean> {
+export async function terminateProcesses(find: () => readonly ProcessId[], graceMs: number): Promise<boolean> {
   if (await signalUntilGone(find, "SIGTERM", graceMs)) return true;
   return signalUntilGone(find, "SIGKILL", MAX_KILL_MS);
 }
@@ -106,14 +106,14 @@ async function signalUntilGone(
   signal: NodeJS.Signals,
   limitMs: number,
 ): Promise<boolean> {
-  const told = new Set<string>();
+  const signaled = new Set<string>();
   const deadline = performance.now() + limitMs;
   for (;;) {
     const left = find();
     if (left.length === 0) return true;
     for (const { pid, start } of left) {
-      if (told.has(`${pid}:${start}`)) continue;
-      told.add(`${pid}:${start}`);
+      if (signaled.has(`${pid}:${start}`)) continue;
+      signaled.add(`${pid}:${start}`);
       send(pid, signal);
     }
     if (performance.now() >= deadline) return false;

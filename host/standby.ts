@@ -15,7 +15,7 @@ export function findStandby(files: Files, runDir: string): ProcessId | undefined
 }
 
 /** Sends SIGTERM to the standby responder. Returns false if none is running. */
-export function endStandby(files: Files, runDir: string): boolean {
+export function stopStandby(files: Files, runDir: string): boolean {
   const found = findStandby(files, runDir);
   if (found === undefined) return false;
   try {

@@ -1,10 +1,10 @@
 import { uptime } from "node:os";
 import type { ClusterSummary } from "../cluster/source.ts";
 import { diagnose } from "../diagnosis/diagnose.ts";
-import { type Finding, findingText, worstFirst } from "../diagnosis/finding.ts";
-import type { AgentSeen, Observations } from "../diagnosis/observations.ts";
-import { VIP_ROWS, type VipObservations } from "../diagnosis/rows/vips.ts";
-import { CORE_ROWS, TAKING_PART } from "../diagnosis/table.ts";
+import { compareFindings, type Finding, formatFinding } from "../diagnosis/finding.ts";
+import type { AgentObservation, Observations } from "../diagnosis/observations.ts";
+import { VIP_RULES, type VipObservations } from "../diagnosis/rows/vips.ts";
+import { CORE_RULES, PARTICIPATION_KINDS } from "../diagnosis/table.ts";
 import type { Files } from "../lib/files.ts";
 import { type ProcessId, stateOf } from "./process.ts";
 
@@ -107,21 +107,21 @@ export function healthOf(
   now: number = Date.now(),
   seen: Observations = {},
 ): AgentHealth {
-  const observed = { ...seen, ...(status && seenIn(status)), agent: agentSeen(status, runDir, now) };
-  const findings = diagnose(observed, () => now, [...CORE_ROWS, ...VIP_ROWS]);
+  const observed = { ...seen, ...(status && legacyObservations(status)), agent: observeAgent(status, runDir, now) };
+  const findings = diagnose(observed, () => now, [...CORE_RULES, ...VIP_RULES]);
   const known = new Set(findings.map(({ kind, object }) => `${kind} ${object}`));
-  const told = (status?.findings ?? []).filter(({ kind, object }) => !known.has(`${kind} ${object}`));
-  const all = [...findings, ...told].sort(worstFirst);
+  const reported = (status?.findings ?? []).filter(({ kind, object }) => !known.has(`${kind} ${object}`));
+  const all = [...findings, ...reported].sort(compareFindings);
   const failing = all.filter(({ severity }) => severity === "failing");
   return {
     healthy: failing.length === 0,
-    isReady: failing.every(({ kind }) => !TAKING_PART.has(kind)),
-    news: all.map(findingText),
+    isReady: failing.every(({ kind }) => !PARTICIPATION_KINDS.has(kind)),
+    news: all.map(formatFinding),
     findings: all,
   };
 }
 
-function agentSeen(status: AgentStatus | undefined, runDir: string, now: number): AgentSeen {
+function observeAgent(status: AgentStatus | undefined, runDir: string, now: number): AgentObservation {
   if (status === undefined) return { isAlive: false, runDir };
   const { process: own, writtenAt, uptime: writtenAfter } = status;
   const state = stateOf(own);
@@ -136,7 +136,15 @@ function agentSeen(status: AgentStatus | undefined, runDir: string, now: number)
 }
 
 /** Derives observations from the status of an older agent that does not report findings. */
-function seenIn({ findings, failure, failuresInARow, lastSuccess, warnings, clusterProblem, vips }: AgentStatus) {
+function legacyObservations({
+  findings,
+  failure,
+  failuresInARow,
+  lastSuccess,
+  warnings,
+  clusterProblem,
+  vips,
+}: AgentStatus) {
   if (findings !== undefined) return {};
   return {
     overlay: {

@@ -12,10 +12,10 @@ export const GATEWAY = "192.0.2.1";
 const SERVER_GATEWAY = "198.18.0.1";
 const VIRTUAL_IP = "11.0.0.1";
 /** Allows for SYN retransmissions after 1 s and 3 s. */
-const ANSWER_MS = 5000;
+const CONNECT_TIMEOUT_MS = 5000;
 
 /** Anonymous network namespaces that disappear on disposal or when this process exits. */
-export class Scratch implements Disposable {
+export class ScratchNamespaces implements Disposable {
   readonly #machine: Kernel;
   readonly #open = new DisposableStack();
 
@@ -41,7 +41,7 @@ export class TrialNetwork {
   readonly client: Kernel;
   readonly server: Kernel;
 
-  constructor(scratch: Scratch) {
+  constructor(scratch: ScratchNamespaces) {
     this.host = scratch.namespace().kernel;
     this.host.setSysctl("net/ipv4/ip_forward", "1");
     this.client = this.#attach(scratch, "client", CLIENT, GATEWAY);
@@ -52,7 +52,7 @@ export class TrialNetwork {
   connect(address: string, port: number): void {
     using _ = this.server.enter(() => Bun.listen({ hostname: "0.0.0.0", port: SERVER_PORT, socket: { data() {} } }));
     const connecting = this.client.enter(() => beginConnect(parseIp(address), port));
-    for (let waited = 0; waited < ANSWER_MS && connecting.outcome() === undefined; waited++) Bun.sleepSync(1);
+    for (let waited = 0; waited < CONNECT_TIMEOUT_MS && connecting.outcome() === undefined; waited++) Bun.sleepSync(1);
     const outcome = connecting.outcome() ?? "no answer";
     connecting.close();
     if (outcome !== "connected")
@@ -75,7 +75,7 @@ export class TrialNetwork {
     }
   }
 
-  #attach(scratch: Scratch, name: string, address: string, gateway: string): Kernel {
+  #attach(scratch: ScratchNamespaces, name: string, address: string, gateway: string): Kernel {
     const { kernel, netns } = scratch.namespace();
     this.host.apply([
       { do: "link.add", link: { kind: "veth", name, up: true, peer: { name: "eth0", netns } } },

@@ -3,7 +3,7 @@ import { type ErrorCode, NetError } from "../lib/error.ts";
 import type { HeldLease } from "./directory.ts";
 import { EXHAUSTED_REMEDY, exhaustedText } from "./exhausted.ts";
 import { largestHolders } from "./holders.ts";
-import { leasesMeant, type Owner } from "./lease.ts";
+import { leasesForInterface, type Owner } from "./lease.ts";
 import { formatSet, isGateway, type RangeSet, rangeFor, type Span, spansAfter } from "./range.ts";
 import type { LeaseStore, Leases } from "./store.ts";
 
@@ -17,16 +17,16 @@ export interface Lease {
 }
 
 /** A request for one address from a range set. */
-interface Draw {
+interface SetRequest {
   readonly set: RangeSet;
   /** Index of the range set in the configuration. */
   readonly index: number;
   /** The requested address, if any. */
-  readonly wish: Ip | undefined;
+  readonly requestedIp: Ip | undefined;
 }
 
 /** Creates an allocation error. `said` uses the wording of the reference host-local plugin. */
-type Refuse = (code: ErrorCode, said: string, remedy?: string) => NetError;
+type ErrorFactory = (code: ErrorCode, said: string, remedy?: string) => NetError;
 
 /**
  * Allocates one address from each range set to `owner`, or none if any set fails. Each set uses the first `requested`
@@ -44,14 +44,14 @@ export function allocate(
   requested: readonly Ip[] = [],
 ): readonly Lease[] {
   const tried = `allocate an address in network ${store.network} for container ${owner.id} interface ${owner.ifname}`;
-  const refuse: Refuse = (code, said, remedy) =>
+  const toError: ErrorFactory = (code, said, remedy) =>
     new NetError(code, { tried, said, ...(remedy === undefined ? {} : { remedy }) });
-  const draws = planDraws(sets, requested, refuse);
+  const requests = planRequests(sets, requested, toError);
   const draw = (prepare?: (leases: Leases) => unknown) =>
     store.locked((leases) => {
       prepare?.(leases);
-      refuseSecond(leases, draws, owner, refuse);
-      return drawAll(leases, draws, owner, refuse);
+      rejectDuplicate(leases, requests, owner, toError);
+      return reserveAll(leases, requests, owner, toError);
     });
   try {
     return draw();
@@ -59,20 +59,20 @@ export function allocate(
     if (!(error instanceof Exhausted)) throw error;
     // Confirm exhaustion without the lock, because listing a large pool is slow and would block releases. If another
     // program has removed a lease file, the index is stale: rebuild it and retry.
-    if (store.hasAll(error.draw.set)) throw exhaustedError(store, error.draw, refuse);
+    if (store.isFull(error.draw.set)) throw exhaustedError(store, error.draw, toError);
   }
   try {
     return draw((leases) => leases.all());
   } catch (error) {
-    throw error instanceof Exhausted ? exhaustedError(store, error.draw, refuse) : error;
+    throw error instanceof Exhausted ? exhaustedError(store, error.draw, toError) : error;
   }
 }
 
 /** A range set has no free address. */
 class Exhausted extends Error {
-  readonly draw: Draw;
+  readonly draw: SetRequest;
 
-  constructor(draw: Draw) {
+  constructor(draw: SetRequest) {
     super("no free address");
     this.draw = draw;
   }
@@ -87,7 +87,7 @@ export function release(
   owner: { readonly id: string; readonly ifname: string | undefined },
 ): readonly Ip[] {
   const freed = store.lockedIfPresent((leases) => {
-    const meant = leasesMeant(leases.of(owner.id), owner.ifname);
+    const meant = leasesForInterface(leases.of(owner.id), owner.ifname);
     for (const lease of meant) leases.release(lease);
     return meant.map(({ ip }) => ip);
   });
@@ -98,48 +98,63 @@ export function release(
  * Returns the owner's addresses, for CNI CHECK. A legacy lease has no interface name and applies to every interface of
  * its container that has no other lease.
  */
-export function held(store: LeaseStore, owner: Owner): readonly Ip[] {
-  const leases = store.lockedIfPresent((all) => leasesMeant(all.of(owner.id), owner.ifname));
+export function heldAddresses(store: LeaseStore, owner: Owner): readonly Ip[] {
+  const leases = store.lockedIfPresent((all) => leasesForInterface(all.of(owner.id), owner.ifname));
   return leases?.map(({ ip }) => ip) ?? [];
 }
 
 /** Validates the requested addresses and assigns them to range sets, before anything is written. */
-function planDraws(sets: readonly RangeSet[], requested: readonly Ip[], refuse: Refuse): readonly Draw[] {
+function planRequests(
+  sets: readonly RangeSet[],
+  requested: readonly Ip[],
+  toError: ErrorFactory,
+): readonly SetRequest[] {
   const open = requested.filter((ip, at) => requested.findIndex((other) => equalIp(other, ip)) === at);
-  const draws = sets.map((set, index) => {
+  const requests = sets.map((set, index) => {
     const at = open.findIndex((ip) => rangeFor(set, ip) !== undefined);
-    const [wish] = at < 0 ? [] : open.splice(at, 1);
-    if (wish === undefined || !isGateway(set, wish)) return { set, index, wish };
-    throw refuse("invalid", inRange(index, `requested ip ${formatIp(wish)} is subnet's gateway`));
+    const [requestedIp] = at < 0 ? [] : open.splice(at, 1);
+    if (requestedIp === undefined || !isGateway(set, requestedIp)) return { set, index, requestedIp };
+    throw toError("invalid", inRange(index, `requested ip ${formatIp(requestedIp)} is subnet's gateway`));
   });
-  if (open.length === 0) return draws;
+  if (open.length === 0) return requests;
   const said = `failed to allocate all requested IPs: ${open.map(formatIp).join(" ")}`;
-  throw refuse("invalid", said, "request addresses within the configured ranges, at most one per range set");
+  throw toError("invalid", said, "request addresses within the configured ranges, at most one per range set");
 }
 
-function refuseSecond(leases: Leases, draws: readonly Draw[], owner: Owner, refuse: Refuse): void {
+function rejectDuplicate(leases: Leases, requests: readonly SetRequest[], owner: Owner, toError: ErrorFactory): void {
   const mine = leases
     .of(owner.id)
     .filter(({ holder }) => holder.ifname === undefined || holder.ifname === owner.ifname);
-  for (const draw of draws) {
+  for (const draw of requests) {
     const present = mine.map(({ ip }) => ip).filter((ip) => rangeFor(draw.set, ip) !== undefined);
     const [first] = present;
     if (first === undefined) continue;
-    const { wish } = draw;
-    if (wish !== undefined && present.some((ip) => equalIp(ip, wish))) throw refuse("conflict", takenText(draw, wish));
+    const { requestedIp } = draw;
+    if (requestedIp !== undefined && present.some((ip) => equalIp(ip, requestedIp)))
+      throw toError("conflict", takenText(draw, requestedIp));
     const said = `${formatIp(first)} has been allocated to ${owner.id}, duplicate allocation is not allowed`;
-    throw refuse("conflict", inRange(draw.index, said));
+    throw toError("conflict", inRange(draw.index, said));
   }
 }
 
 /** Advances the round-robin markers only after all sets succeed, so that a failed allocation has no effect. */
-function drawAll(leases: Leases, draws: readonly Draw[], owner: Owner, refuse: Refuse): readonly Lease[] {
+function reserveAll(
+  leases: Leases,
+  requests: readonly SetRequest[],
+  owner: Owner,
+  toError: ErrorFactory,
+): readonly Lease[] {
   const reserved: HeldLease[] = [];
   try {
-    const granted = draws.map((draw) => {
-      const ip = draw.wish === undefined ? takeNext(leases, draw, owner) : takeWish(leases, draw.wish, owner);
+    const granted = requests.map((draw) => {
+      const ip =
+        draw.requestedIp === undefined
+          ? reserveNext(leases, draw, owner)
+          : reserveRequested(leases, draw.requestedIp, owner);
       if (ip === undefined) {
-        throw draw.wish === undefined ? new Exhausted(draw) : refuse("conflict", takenText(draw, draw.wish));
+        throw draw.requestedIp === undefined
+          ? new Exhausted(draw)
+          : toError("conflict", takenText(draw, draw.requestedIp));
       }
       reserved.push({ ip, holder: owner });
       return leaseOf(draw, ip);
@@ -161,12 +176,12 @@ function undo(leases: Leases, reserved: readonly HeldLease[]): void {
   }
 }
 
-function takeWish(leases: Leases, wish: Ip, owner: Owner): Ip | undefined {
-  return leases.reserve(wish, owner) ? wish : undefined;
+function reserveRequested(leases: Leases, requestedIp: Ip, owner: Owner): Ip | undefined {
+  return leases.reserve(requestedIp, owner) ? requestedIp : undefined;
 }
 
 /** Reserves the next free address. Returns undefined if the set is exhausted. */
-function takeNext(leases: Leases, { set, index }: Draw, owner: Owner): Ip | undefined {
+function reserveNext(leases: Leases, { set, index }: SetRequest, owner: Owner): Ip | undefined {
   const spans = spansAfter(set, leases.lastReserved(index));
   for (;;) {
     const ip = firstFree(leases, set, spans);
@@ -186,18 +201,18 @@ function firstFree(leases: Leases, set: RangeSet, spans: readonly Span[]): Ip | 
   return undefined;
 }
 
-function leaseOf({ set, index }: Draw, ip: Ip): Lease {
+function leaseOf({ set, index }: SetRequest, ip: Ip): Lease {
   const range = rangeFor(set, ip) ?? set[0];
   return { address: { ip, length: range.subnet.length }, gateway: range.gateway, set: index };
 }
 
-function exhaustedError(store: LeaseStore, { set, index }: Draw, refuse: Refuse): NetError {
+function exhaustedError(store: LeaseStore, { set, index }: SetRequest, toError: ErrorFactory): NetError {
   const inSet = store.listed().filter(({ ip }) => rangeFor(set, ip) !== undefined);
   const holders = largestHolders(inSet, (ip) => store.writtenAt(ip));
-  return refuse("exhausted", exhaustedText(store.network, index, set, holders), EXHAUSTED_REMEDY);
+  return toError("exhausted", exhaustedText(store.network, index, set, holders), EXHAUSTED_REMEDY);
 }
 
-function takenText({ set, index }: Draw, ip: Ip): string {
+function takenText({ set, index }: SetRequest, ip: Ip): string {
   return inRange(index, `requested IP address ${formatIp(ip)} is not available in range set ${formatSet(set)}`);
 }
 

@@ -4,7 +4,7 @@ import type { Owner } from "./lease.ts";
 import type { LeaseStore } from "./store.ts";
 
 /** The result of a garbage collection. */
-export interface Collected {
+export interface GcResult {
   readonly released: readonly Ip[];
   /** One error for each lease that could not be removed. */
   readonly failures: readonly unknown[];
@@ -14,7 +14,7 @@ export interface Collected {
  * Releases every lease whose attachment is not in `valid` (CNI specification 1.1.0, GC), continuing after failures. A
  * legacy lease has no interface name and is kept if its container has any valid attachment.
  */
-export function collectGarbage(store: LeaseStore, valid: readonly Owner[]): Collected {
+export function collectGarbage(store: LeaseStore, valid: readonly Owner[]): GcResult {
   const interfaces = new Map<string, Set<string>>();
   for (const { id, ifname } of valid) interfaces.set(id, (interfaces.get(id) ?? new Set()).add(ifname));
   const isValid = ({ holder: { id, ifname } }: HeldLease) => {

@@ -8,7 +8,7 @@ export interface HolderCount {
 }
 
 /** Number of holders to report, chosen to fit on one line. */
-const SHOWN = 3;
+const MAX_HOLDERS = 3;
 
 /** Returns the three containers with the most addresses. Ties go to the oldest lease (`writtenAt`, in nanoseconds). */
 export function largestHolders(
@@ -22,12 +22,12 @@ export function largestHolders(
     else ips.push(ip);
   }
   const largest = [...held].sort(([, a], [, b]) => b.length - a.length);
-  const least = largest[SHOWN - 1]?.[1].length ?? 0;
+  const threshold = largest[MAX_HOLDERS - 1]?.[1].length ?? 0;
   return largest
-    .filter(([, ips]) => ips.length >= least)
+    .filter(([, ips]) => ips.length >= threshold)
     .map(([id, ips]) => ({ id, addresses: ips.length, since: oldest(ips, writtenAt) }))
     .sort((a, b) => b.addresses - a.addresses || (a.since < b.since ? -1 : 1))
-    .slice(0, SHOWN)
+    .slice(0, MAX_HOLDERS)
     .map(({ id, addresses }) => ({ id, addresses }));
 }
 

@@ -10,7 +10,7 @@ const SHARDS = 256;
 const PAGE_BITS = 13n;
 const PAGE = 1 << Number(PAGE_BITS);
 const PAGE_MASK = BigInt(PAGE - 1);
-const NOTHING = new Uint8Array();
+const EMPTY = new Uint8Array();
 /** How far the directory's modification time is backdated, so that no later change can produce the same time. */
 const STAMP_AGE_NS = 2_000_000_000n;
 const HEADER = "header";
@@ -145,7 +145,7 @@ export class LeaseIndex {
   }
 
   #writePage(name: string): void {
-    const page = this.#pages.get(name) ?? NOTHING;
+    const page = this.#pages.get(name) ?? EMPTY;
     const length = page.lastIndexOf(1) + 1;
     if (length > 0) this.#write(name, page.subarray(0, length));
     else this.#files.remove(`${this.#path}/${name}`);
@@ -181,7 +181,7 @@ export class LeaseIndex {
     const known = this.#pages.get(name);
     if (known !== undefined) return known;
     const page = new Uint8Array(PAGE);
-    const stored = this.#fromScan ? undefined : cached(() => this.#files.read(`${this.#path}/${name}`, PAGE));
+    const stored = this.#fromScan ? undefined : tryRead(() => this.#files.read(`${this.#path}/${name}`, PAGE));
     if (stored !== undefined) page.set(stored);
     this.#pages.set(name, page);
     return page;
@@ -189,7 +189,7 @@ export class LeaseIndex {
 }
 
 /** Returns true if an index exists and has a different boot ID. */
-export function madeInEarlierBoot(files: Files, path: string, bootId: string): boolean {
+export function isFromEarlierBoot(files: Files, path: string, bootId: string): boolean {
   const header = readHeader(files, path);
   return header !== undefined && header.boot !== bootId;
 }
@@ -206,7 +206,7 @@ export function earlierBootLeases(
   held: readonly HeldLease[],
 ): readonly HeldLease[] {
   const savedAt = files.stat(`${path}/${HEADER}`)?.modifiedNs;
-  if (savedAt === undefined || !madeInEarlierBoot(files, path, bootId)) return [];
+  if (savedAt === undefined || !isFromEarlierBoot(files, path, bootId)) return [];
   const known = new Map<string, HeldLease>();
   for (const name of files.list(path).filter(isShardFile)) {
     for (const lease of readShard(files, `${path}/${name}`) ?? []) known.set(formatIp(lease.ip), lease);
@@ -240,15 +240,15 @@ function offsetInPage(value: bigint): number {
 }
 
 function readHeader(files: Files, path: string): IndexHeader | undefined {
-  return cached(() => decodeHeader(files.read(`${path}/${HEADER}`, PAGE) ?? NOTHING));
+  return tryRead(() => decodeHeader(files.read(`${path}/${HEADER}`, PAGE) ?? EMPTY));
 }
 
 function readShard(files: Files, path: string): HeldLease[] | undefined {
-  return cached(() => decodeLeases(files.read(path) ?? NOTHING));
+  return tryRead(() => decodeLeases(files.read(path) ?? EMPTY));
 }
 
 /** Treats an unreadable index file as missing, because the index can be rebuilt. */
-function cached<T>(read: () => T | undefined): T | undefined {
+function tryRead<T>(read: () => T | undefined): T | undefined {
   try {
     return read();
   } catch {

@@ -51,7 +51,7 @@ export function sameHolder(a: Holder, b: Holder): boolean {
  * Selects a container's leases for `ifname`, falling back to its legacy leases if the interface has none. If `ifname`
  * is undefined, returns all leases.
  */
-export function leasesMeant<T extends { readonly holder: Holder }>(
+export function leasesForInterface<T extends { readonly holder: Holder }>(
   leases: readonly T[],
   ifname: string | undefined,
 ): readonly T[] {

@@ -3,7 +3,7 @@ import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { type HeldLease, NetworkDirectory, type Scan } from "./directory.ts";
 import { type Owner, sameHolder } from "./lease.ts";
-import { earlierBootLeases, LeaseIndex, madeInEarlierBoot } from "./lease-index.ts";
+import { earlierBootLeases, isFromEarlierBoot, LeaseIndex } from "./lease-index.ts";
 import { isGateway, type RangeSet, rangeFor, sizeOfSet } from "./range.ts";
 
 export interface StoreOptions {
@@ -104,7 +104,7 @@ export class LeaseStore {
   }
 
   /** Checks, without locking, whether every allocatable address in the set has a lease file. */
-  hasAll(set: RangeSet): boolean {
+  isFull(set: RangeSet): boolean {
     const files = this.#directory.addresses().filter((ip) => rangeFor(set, ip) !== undefined && !isGateway(set, ip));
     return BigInt(files.length) >= sizeOfSet(set);
   }
@@ -189,7 +189,7 @@ export class Leases {
   #scan(): { index: LeaseIndex; held: readonly HeldLease[] } {
     const scan = this.#directory.scan();
     for (const ip of scan.empty) this.#directory.remove(ip);
-    if (madeInEarlierBoot(this.#files, this.#indexPath, this.#bootId)) return this.#endEarlierBoot(scan);
+    if (isFromEarlierBoot(this.#files, this.#indexPath, this.#bootId)) return this.#endEarlierBoot(scan);
     return { index: LeaseIndex.fromScan(this.#files, this.#indexPath, scan), held: scan.held };
   }
 

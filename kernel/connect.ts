@@ -13,7 +13,7 @@ const POLLOUT = 4;
 const EINPROGRESS = 115;
 
 /** A TCP connection attempt. */
-export interface Connecting {
+export interface ConnectAttempt {
   /** Returns `connected`, an errno name, or undefined while the attempt is in progress. */
   outcome(): string | undefined;
   close(): void;
@@ -23,7 +23,7 @@ export interface Connecting {
  * Starts a nonblocking connection from the current network namespace, to probe for a listener. Throws a NetError if the
  * socket cannot be created.
  */
-export function beginConnect(ip: Ip, port: number): Connecting {
+export function beginConnect(ip: Ip, port: number): ConnectAttempt {
   const family = ip.family === 4 ? AF_INET : AF_INET6;
   const tried = `connect to ${formatIp(ip)} port ${port}`;
   const fd = systemCall(tried, "socket", family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);

@@ -42,16 +42,16 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
     return opened;
   };
   return {
-    list: (family) => socket().dump(question(family), (answer) => flowOf(attributesOf(answer))),
+    list: (family) => socket().dump(dumpRequest(family), (answer) => decodeFlow(attributesOf(answer))),
     delete(family, match, only) {
-      const doomed = socket().dump(question(family, only), deletions(family, match));
-      return doomed.length === 0 ? 0 : deleted(socket().transact(doomed));
+      const deleteRequests = socket().dump(dumpRequest(family, only), deletions(family, match));
+      return deleteRequests.length === 0 ? 0 : countDeleted(socket().transact(deleteRequests));
     },
     async deleteAsync(family, match, only) {
       const own = enter(() => Netlink.open(NETLINK_NETFILTER));
       try {
-        const doomed = await own.dumpAsync(question(family, only), deletions(family, match));
-        return doomed.length === 0 ? 0 : deleted(own.transact(doomed));
+        const deleteRequests = await own.dumpAsync(dumpRequest(family, only), deletions(family, match));
+        return deleteRequests.length === 0 ? 0 : countDeleted(own.transact(deleteRequests));
       } finally {
         own.close();
       }
@@ -64,7 +64,7 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
 }
 
 /** Builds a dump request, optionally filtered by destination. */
-function question(family: 4 | 6, only?: FlowDestination): Request {
+function dumpRequest(family: 4 | 6, only?: FlowDestination): Request {
   const writer = new MessageWriter(IPCTNL_MSG_CT_GET, NLM_F_REQUEST).u8(AF[family]).u8(0).u16(0);
   if (only !== undefined) writeFilter(writer, family, only);
   return { message: writer.finish(), tried: () => `list tracked IPv${family} connections` };
@@ -78,7 +78,7 @@ function attributesOf({ payload }: Message): Attributes {
 function deletions(family: 4 | 6, match: (flow: Flow) => boolean): (answer: Message) => Request | undefined {
   return (answer) => {
     const attributes = attributesOf(answer);
-    const flow = flowOf(attributes);
+    const flow = decodeFlow(attributes);
     return flow !== undefined && match(flow) ? deletion(family, attributes) : undefined;
   };
 }
@@ -104,16 +104,16 @@ function writeFilter(writer: MessageWriter, family: 4 | 6, only: FlowDestination
 }
 
 /** Returns undefined for protocols without ports, such as ICMP. Exported for the fuzz test. */
-export function flowOf(attributes: Attributes): Flow | undefined {
-  const original = tupleOf(attributes.get(CTA_TUPLE_ORIG));
-  const reply = tupleOf(attributes.get(CTA_TUPLE_REPLY));
+export function decodeFlow(attributes: Attributes): Flow | undefined {
+  const original = decodeTuple(attributes.get(CTA_TUPLE_ORIG));
+  const reply = decodeTuple(attributes.get(CTA_TUPLE_REPLY));
   if (original === undefined || reply === undefined) return undefined;
   return { ...original, replySource: reply.source, replySourcePort: reply.sourcePort };
 }
 
 type Tuple = Omit<Flow, "replySource" | "replySourcePort">;
 
-function tupleOf(bytes: Uint8Array | undefined): Tuple | undefined {
+function decodeTuple(bytes: Uint8Array | undefined): Tuple | undefined {
   if (bytes === undefined) return undefined;
   const parts = readAttributes(bytes);
   const ip = readAttributes(parts.get(CTA_TUPLE_IP) ?? new Uint8Array());
@@ -143,7 +143,7 @@ function deletion(family: 4 | 6, attributes: Attributes): Request {
   return { message: writer.finish(), tried: () => `delete a tracked IPv${family} connection` };
 }
 
-function deleted(outcome: readonly (Error | undefined)[]): number {
+function countDeleted(outcome: readonly (Error | undefined)[]): number {
   let count = 0;
   for (const error of outcome) {
     if (error === undefined) count++;

@@ -16,8 +16,8 @@ export class DatagramPoll {
   readonly #timeout = new Int32Array(4);
   readonly #timeoutAt = addressOf(bytesOf(this.#timeout));
 
-  constructor(most: number) {
-    this.#set = new Int32Array(most * POLLFD_WORDS);
+  constructor(maxSockets: number) {
+    this.#set = new Int32Array(maxSockets * POLLFD_WORDS);
     this.#setAt = addressOf(bytesOf(this.#set));
   }
 
@@ -36,12 +36,12 @@ export class DatagramPoll {
   }
 
   /** Sleeps without watching the sockets. The kernel adds 50 µs of timer slack (PR_SET_TIMERSLACK, prctl(2)). */
-  rest(microseconds: number): void {
+  sleep(microseconds: number): void {
     this.#waitFor(0, microseconds * 1000);
   }
 
   /** After a successful wait, returns whether the socket at `index` has a datagram or an error. */
-  hasSome(index: number): boolean {
+  isReady(index: number): boolean {
     return (this.#set[index * POLLFD_WORDS + 1] ?? 0) >>> 16 !== 0;
   }
 

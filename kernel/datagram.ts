@@ -59,7 +59,7 @@ export function openDatagram({ ip, port, receiveBytes, waitMs }: DatagramOptions
     set(SOL_SOCKET, SO_REUSEADDR, 1);
     set(SOL_SOCKET, SO_REUSEPORT, 1);
     set(SOL_SOCKET, SO_RCVBUF, receiveBytes);
-    const wait = bytesOf(timeOf(waitMs));
+    const wait = bytesOf(toTimeval(waitMs));
     systemCall(tried, "setsockopt", fd, SOL_SOCKET, SO_RCVTIMEO, wait, wait.length);
     if (ip.family === 6) set(SOL_IPV6, IPV6_V6ONLY, 1);
     const address = socketAddress(ip, port);
@@ -107,17 +107,17 @@ export function sendDatagram(fd: number, message: Uint8Array, to: Uint8Array): b
 
 /** Like {@link sendDatagram}, but returns a negative errno on failure. */
 export function trySendDatagram(fd: number, message: Uint8Array, to: Uint8Array): number {
-  sender ??= new OneDatagram();
+  sender ??= new DatagramSender();
   return sender.send(fd, message, to);
 }
 
-let sender: OneDatagram | undefined;
+let sender: DatagramSender | undefined;
 
 /**
  * Uses sendmmsg because our system call binding takes at most five arguments. Copies the message and address to
  * permanent buffers, because the garbage collector cannot see pointers in C structs and could free the originals.
  */
-class OneDatagram {
+class DatagramSender {
   readonly #message = new Uint8Array(65_535);
   readonly #address = new Uint8Array(SOCKADDR_BYTES);
   readonly #vector = new Uint32Array(IOVEC_WORDS);
@@ -257,6 +257,6 @@ function socketAddress(ip: Ip, port: number): Uint8Array {
 }
 
 /** struct timeval. */
-function timeOf(milliseconds: number): BigInt64Array {
+function toTimeval(milliseconds: number): BigInt64Array {
   return new BigInt64Array([BigInt(Math.floor(milliseconds / 1000)), BigInt(milliseconds % 1000) * 1000n]);
 }

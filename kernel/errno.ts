@@ -56,7 +56,7 @@ const ERRNO: Readonly<Record<number, string>> = {
   122: "EDQUOT",
 };
 
-const MEANING: Readonly<Record<string, ErrorCode>> = {
+const ERROR_CODES: Readonly<Record<string, ErrorCode>> = {
   EEXIST: "already-exists",
   EBUSY: "busy",
   EAGAIN: "busy",
@@ -88,5 +88,5 @@ export function errnoError(errno: number, details: Omit<NetErrorDetails, "errno"
 /** Like {@link errnoError}, but takes an errno name. */
 export function namedErrnoError(name: string, details: Omit<NetErrorDetails, "errno">): NetError {
   const said = details.said === undefined || details.said === "" ? name : `${name} (${details.said})`;
-  return new NetError(MEANING[name] ?? "kernel", { ...details, said, errno: name });
+  return new NetError(ERROR_CODES[name] ?? "kernel", { ...details, said, errno: name });
 }

@@ -146,7 +146,7 @@ const NFT_CTX_OUTPUT_JSON = 16;
 function loadNftables(): LibNftables {
   let symbols: ReturnType<typeof openNftables>;
   try {
-    symbols = awayFromHere(openNftables);
+    symbols = inRootDirectory(openNftables);
   } catch (cause) {
     throw new NetError("unavailable", {
       tried: "load libnftables.so.1",
@@ -157,7 +157,7 @@ function loadNftables(): LibNftables {
   }
   // In libnftables 0.9.8, all contexts share a global table. Creating a context reallocates it, and freeing any context
   // frees it. To keep the table valid, replace each freed context with a spare until the next one is needed.
-  const isShared = awayFromHere(isOldNftables);
+  const isShared = inRootDirectory(isOldNftables);
   const spares: Pointer[] = [];
   return {
     newContext() {
@@ -186,7 +186,7 @@ function loadNftables(): LibNftables {
  * Runs `load` with / as the working directory. If a system library is missing, Bun falls back to the working directory,
  * where an untrusted user could have planted one.
  */
-function awayFromHere<T>(load: () => T): T {
+function inRootDirectory<T>(load: () => T): T {
   const here = process.cwd();
   process.chdir("/");
   try {

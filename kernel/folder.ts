@@ -7,10 +7,10 @@ const O_CLOEXEC = 0o2000000;
 const O_DIRECTORY = process.arch === "arm64" ? 0o40000 : 0o200000;
 
 /** Opens a directory and returns its file descriptor, for example to identify a cgroup. */
-export function openFolder(path: string): number {
+export function openDirectory(path: string): number {
   return systemCall(`open directory ${path}`, "openat", AT_FDCWD, cString(path), O_DIRECTORY | O_CLOEXEC, 0);
 }
 
-export function closeFolder(descriptor: number): void {
+export function closeDirectory(descriptor: number): void {
   trySystemCall("close", descriptor);
 }

@@ -94,13 +94,13 @@ export function ipvsMessage(type: number, operation: IpvsOperation): Uint8Array 
       const { service, destination } = operation;
       return writer
         .nest(IPVS_CMD_ATTR_SERVICE, (nest) => writeKey(nest, service))
-        .nest(IPVS_CMD_ATTR_DEST, (nest) => writeShare(writeEnd(nest, destination), destination))
+        .nest(IPVS_CMD_ATTR_DEST, (nest) => writeDestinationSettings(writeEndpoint(nest, destination), destination))
         .finish();
     }
     case "destination.delete":
       return writer
         .nest(IPVS_CMD_ATTR_SERVICE, (nest) => writeKey(nest, operation.service))
-        .nest(IPVS_CMD_ATTR_DEST, (nest) => writeEnd(nest, operation.destination))
+        .nest(IPVS_CMD_ATTR_DEST, (nest) => writeEndpoint(nest, operation.destination))
         .finish();
   }
 }
@@ -148,14 +148,14 @@ function writeSettings(writer: MessageWriter, service: IpvsService): MessageWrit
   );
 }
 
-function writeEnd(writer: MessageWriter, { ip, port }: Pick<IpvsDestination, "ip" | "port">): MessageWriter {
+function writeEndpoint(writer: MessageWriter, { ip, port }: Pick<IpvsDestination, "ip" | "port">): MessageWriter {
   return writer
     .attributeU16(IPVS_DEST_ATTR_ADDR_FAMILY, AF[ip.family])
     .attribute(IPVS_DEST_ATTR_ADDR, addressUnion(ip))
     .attributeU16Network(IPVS_DEST_ATTR_PORT, port);
 }
 
-function writeShare(writer: MessageWriter, { forwarding, weight }: IpvsDestination): MessageWriter {
+function writeDestinationSettings(writer: MessageWriter, { forwarding, weight }: IpvsDestination): MessageWriter {
   return writer
     .attributeU32(IPVS_DEST_ATTR_FWD_METHOD, FORWARDING.indexOf(forwarding))
     .attributeU32(IPVS_DEST_ATTR_WEIGHT, weight)
@@ -171,12 +171,12 @@ function addressUnion(ip: Ip): Uint8Array {
 
 /** Decodes a reply to {@link ipvsServiceDump}. */
 export function decodeIpvsService({ payload }: Message): IpvsServiceState {
-  const service = readAttributes(need(readAttributes(payload, GENL_HEADER_LENGTH), IPVS_CMD_ATTR_SERVICE));
-  const flags = readU32(need(service, IPVS_SVC_ATTR_FLAGS));
+  const service = readAttributes(requireAttribute(readAttributes(payload, GENL_HEADER_LENGTH), IPVS_CMD_ATTR_SERVICE));
+  const flags = readU32(requireAttribute(service, IPVS_SVC_ATTR_FLAGS));
   return {
     ...decodeKey(service),
-    scheduler: fromCString(need(service, IPVS_SVC_ATTR_SCHED_NAME)),
-    persistence: (flags & IP_VS_SVC_F_PERSISTENT) === 0 ? 0 : readU32(need(service, IPVS_SVC_ATTR_TIMEOUT)),
+    scheduler: fromCString(requireAttribute(service, IPVS_SVC_ATTR_SCHED_NAME)),
+    persistence: (flags & IP_VS_SVC_F_PERSISTENT) === 0 ? 0 : readU32(requireAttribute(service, IPVS_SVC_ATTR_TIMEOUT)),
     onePacket: (flags & IP_VS_SVC_F_ONEPACKET) !== 0,
     schedulerFlags: (flags >>> SCHEDULER_FLAGS_SHIFT) & SCHEDULER_FLAGS_MASK,
     counters: decodeCounters(service, IPVS_SVC_ATTR_STATS64, IPVS_SVC_ATTR_STATS),
@@ -188,9 +188,9 @@ function decodeKey(service: Attributes): IpvsServiceKey {
   const mark = service.get(IPVS_SVC_ATTR_FWMARK);
   if (mark !== undefined) return { family, mark: readU32(mark) };
   return {
-    protocol: readU16(need(service, IPVS_SVC_ATTR_PROTOCOL)),
+    protocol: readU16(requireAttribute(service, IPVS_SVC_ATTR_PROTOCOL)),
     ip: addressAt(service, IPVS_SVC_ATTR_ADDR, family),
-    port: readU16Network(need(service, IPVS_SVC_ATTR_PORT)),
+    port: readU16Network(requireAttribute(service, IPVS_SVC_ATTR_PORT)),
   };
 }
 
@@ -199,27 +199,27 @@ function decodeKey(service: Attributes): IpvsServiceKey {
  * defaults to the service's `family`.
  */
 export function decodeIpvsDestination({ payload }: Message, family: 4 | 6): IpvsDestinationState {
-  const destination = readAttributes(need(readAttributes(payload, GENL_HEADER_LENGTH), IPVS_CMD_ATTR_DEST));
+  const destination = readAttributes(requireAttribute(readAttributes(payload, GENL_HEADER_LENGTH), IPVS_CMD_ATTR_DEST));
   const own = destination.has(IPVS_DEST_ATTR_ADDR_FAMILY) ? familyAt(destination, IPVS_DEST_ATTR_ADDR_FAMILY) : family;
-  const method = readU32(need(destination, IPVS_DEST_ATTR_FWD_METHOD)) & IP_VS_CONN_F_FWD_MASK;
+  const method = readU32(requireAttribute(destination, IPVS_DEST_ATTR_FWD_METHOD)) & IP_VS_CONN_F_FWD_MASK;
   const forwarding = FORWARDING[method];
   if (forwarding === undefined) throw malformed(`unknown forwarding method ${method}`);
   return {
     ip: addressAt(destination, IPVS_DEST_ATTR_ADDR, own),
-    port: readU16Network(need(destination, IPVS_DEST_ATTR_PORT)),
+    port: readU16Network(requireAttribute(destination, IPVS_DEST_ATTR_PORT)),
     forwarding,
-    weight: readU32(need(destination, IPVS_DEST_ATTR_WEIGHT)),
-    active: readU32(need(destination, IPVS_DEST_ATTR_ACTIVE_CONNS)),
-    inactive: readU32(need(destination, IPVS_DEST_ATTR_INACT_CONNS)),
+    weight: readU32(requireAttribute(destination, IPVS_DEST_ATTR_WEIGHT)),
+    active: readU32(requireAttribute(destination, IPVS_DEST_ATTR_ACTIVE_CONNS)),
+    inactive: readU32(requireAttribute(destination, IPVS_DEST_ATTR_INACT_CONNS)),
     counters: decodeCounters(destination, IPVS_DEST_ATTR_STATS64, IPVS_DEST_ATTR_STATS),
   };
 }
 
 /** Kernels before 4.1 send only the legacy attribute, which has 32-bit packet and connection counters. */
 function decodeCounters(attributes: Attributes, wide: number, narrow: number): IpvsCounters {
-  const stats = readAttributes(attributes.get(wide) ?? need(attributes, narrow));
+  const stats = readAttributes(attributes.get(wide) ?? requireAttribute(attributes, narrow));
   const count = (type: number) => {
-    const bytes = need(stats, type);
+    const bytes = requireAttribute(stats, type);
     return bytes.length < 8 ? readU32(bytes) : readU32(bytes) + readU32(bytes, 4) * 2 ** 32;
   };
   return {
@@ -231,21 +231,21 @@ function decodeCounters(attributes: Attributes, wide: number, narrow: number): I
   };
 }
 
-function need(attributes: Attributes, type: number): Uint8Array {
+function requireAttribute(attributes: Attributes, type: number): Uint8Array {
   const bytes = attributes.get(type);
   if (bytes === undefined) throw malformed(`missing IPVS attribute ${type}`);
   return bytes;
 }
 
 function familyAt(attributes: Attributes, type: number): 4 | 6 {
-  const number = readU16(need(attributes, type));
+  const number = readU16(requireAttribute(attributes, type));
   if (number === AF[4]) return 4;
   if (number === AF[6]) return 6;
   throw malformed(`unknown address family ${number}`);
 }
 
 function addressAt(attributes: Attributes, type: number, family: 4 | 6): Ip {
-  return ipFromBytes(need(attributes, type).subarray(0, family === 4 ? 4 : ADDRESS_BYTES));
+  return ipFromBytes(requireAttribute(attributes, type).subarray(0, family === 4 ? 4 : ADDRESS_BYTES));
 }
 
 /** Describes an operation for errors and logs. */

@@ -16,7 +16,7 @@ const HEADER = 4;
  * Checks whether the peer of a link in the current namespace is in `netns`. Comparing link indexes is not enough,
  * because they are unique only within a namespace.
  */
-export function linkLeadsTo(index: number, netns: Netns): boolean {
+export function isPeerInNetns(index: number, netns: Netns): boolean {
   const socket = Netlink.open(NETLINK_ROUTE);
   const tried = () => "find the namespace of a link's peer";
   const numberIn = (header: number, type: number) => (message: Message) => {
@@ -25,9 +25,9 @@ export function linkLeadsTo(index: number, netns: Netns): boolean {
   };
   try {
     const end = socket.get({ message: linkGet(index), tried }, numberIn(LINK_HEADER, IFLA_LINK_NETNSID));
-    const question = new MessageWriter(RTM_GETNSID, NLM_F_REQUEST).u32(0);
-    question.attributeU32(NETNSA_FD, (netns as OpenNetns).descriptor);
-    const known = socket.get({ message: question.finish(), tried }, numberIn(HEADER, NETNSA_NSID));
+    const request = new MessageWriter(RTM_GETNSID, NLM_F_REQUEST).u32(0);
+    request.attributeU32(NETNSA_FD, (netns as OpenNetns).descriptor);
+    const known = socket.get({ message: request.finish(), tried }, numberIn(HEADER, NETNSA_NSID));
     return end !== undefined && end === known;
   } finally {
     socket.close();

@@ -173,61 +173,70 @@ function named(writer: MessageWriter, link: number | string): MessageWriter {
 }
 
 /** The attribute types to decode at each nesting level. */
-const USED = [IFLA_ADDRESS, IFLA_IFNAME, IFLA_MTU, IFLA_LINK, IFLA_MASTER, IFLA_OPERSTATE, IFLA_LINKINFO, IFLA_IFALIAS];
-const USED_OF_INFO = [IFLA_INFO_KIND, IFLA_INFO_DATA, IFLA_INFO_SLAVE_KIND, IFLA_INFO_SLAVE_DATA];
-const USED_OF_BRIDGE = [IFLA_BR_VLAN_FILTERING];
-const USED_OF_PORT = [IFLA_BRPORT_MODE, IFLA_BRPORT_ISOLATED, IFLA_BRPORT_STATE];
+const LINK_ATTRIBUTES = [
+  IFLA_ADDRESS,
+  IFLA_IFNAME,
+  IFLA_MTU,
+  IFLA_LINK,
+  IFLA_MASTER,
+  IFLA_OPERSTATE,
+  IFLA_LINKINFO,
+  IFLA_IFALIAS,
+];
+const INFO_ATTRIBUTES = [IFLA_INFO_KIND, IFLA_INFO_DATA, IFLA_INFO_SLAVE_KIND, IFLA_INFO_SLAVE_DATA];
+const BRIDGE_ATTRIBUTES = [IFLA_BR_VLAN_FILTERING];
+const PORT_ATTRIBUTES = [IFLA_BRPORT_MODE, IFLA_BRPORT_ISOLATED, IFLA_BRPORT_STATE];
 
 /** Decodes an RTM_NEWLINK message. */
 export function decodeLink({ payload }: Message): Link {
-  const attributes = readAttributes(payload, IFINFOMSG_LENGTH, USED);
-  const info = nested(attributes, IFLA_LINKINFO, USED_OF_INFO);
-  const kind = textOf(info.get(IFLA_INFO_KIND));
+  const attributes = readAttributes(payload, IFINFOMSG_LENGTH, LINK_ATTRIBUTES);
+  const info = nested(attributes, IFLA_LINKINFO, INFO_ATTRIBUTES);
+  const kind = optionalString(info.get(IFLA_INFO_KIND));
   const flags = readU32(payload, 8);
-  const operState = numberOf(attributes.get(IFLA_OPERSTATE), readU8) ?? IF_OPER_UNKNOWN;
+  const operState = optionalNumber(attributes.get(IFLA_OPERSTATE), readU8) ?? IF_OPER_UNKNOWN;
   return {
     index: readU32(payload, 4),
-    name: textOf(attributes.get(IFLA_IFNAME)) ?? "",
+    name: optionalString(attributes.get(IFLA_IFNAME)) ?? "",
     kind,
     mac: formatMac(attributes.get(IFLA_ADDRESS) ?? new Uint8Array(0)),
-    mtu: numberOf(attributes.get(IFLA_MTU), readU32) ?? 0,
+    mtu: optionalNumber(attributes.get(IFLA_MTU), readU32) ?? 0,
     up: (flags & IFF_UP) !== 0,
     loopback: (flags & IFF_LOOPBACK) !== 0,
     running: operState === IF_OPER_UP || operState === IF_OPER_UNKNOWN,
     promiscuous: (flags & IFF_PROMISC) !== 0,
-    alias: textOf(attributes.get(IFLA_IFALIAS)),
-    master: numberOf(attributes.get(IFLA_MASTER), readU32),
-    peer: numberOf(attributes.get(IFLA_LINK), readU32),
+    alias: optionalString(attributes.get(IFLA_IFALIAS)),
+    master: optionalNumber(attributes.get(IFLA_MASTER), readU32),
+    peer: optionalNumber(attributes.get(IFLA_LINK), readU32),
     vxlan: kind === "vxlan" ? decodeVxlan(nested(info, IFLA_INFO_DATA)) : undefined,
     bridge:
       kind === "bridge"
         ? {
             vlanFiltering:
-              numberOf(nested(info, IFLA_INFO_DATA, USED_OF_BRIDGE).get(IFLA_BR_VLAN_FILTERING), readU8) === 1,
+              optionalNumber(nested(info, IFLA_INFO_DATA, BRIDGE_ATTRIBUTES).get(IFLA_BR_VLAN_FILTERING), readU8) === 1,
             active: operState === IF_OPER_UP,
           }
         : undefined,
     bridgePort:
-      textOf(info.get(IFLA_INFO_SLAVE_KIND)) === "bridge"
-        ? decodePort(nested(info, IFLA_INFO_SLAVE_DATA, USED_OF_PORT))
+      optionalString(info.get(IFLA_INFO_SLAVE_KIND)) === "bridge"
+        ? decodePort(nested(info, IFLA_INFO_SLAVE_DATA, PORT_ATTRIBUTES))
         : undefined,
   };
 }
 
 function decodeVxlan(data: Attributes): NonNullable<Link["vxlan"]> {
   return {
-    vni: numberOf(data.get(IFLA_VXLAN_ID), readU32) ?? 0,
-    port: numberOf(data.get(IFLA_VXLAN_PORT), readU16Network) ?? 0,
-    learning: numberOf(data.get(IFLA_VXLAN_LEARNING), readU8) === 1,
+    vni: optionalNumber(data.get(IFLA_VXLAN_ID), readU32) ?? 0,
+    port: optionalNumber(data.get(IFLA_VXLAN_PORT), readU16Network) ?? 0,
+    learning: optionalNumber(data.get(IFLA_VXLAN_LEARNING), readU8) === 1,
     local: ipOf(data.get(IFLA_VXLAN_LOCAL) ?? data.get(IFLA_VXLAN_LOCAL6)),
   };
 }
 
 function decodePort(data: Attributes): NonNullable<Link["bridgePort"]> {
   return {
-    hairpin: numberOf(data.get(IFLA_BRPORT_MODE), readU8) === 1,
-    isolated: numberOf(data.get(IFLA_BRPORT_ISOLATED), readU8) === 1,
-    forwarding: numberOf(data.get(IFLA_BRPORT_STATE), readU8) === BR_STATE_FORWARDING,
+    hairpin: optionalNumber(data.get(IFLA_BRPORT_MODE), readU8) === 1,
+    isolated: optionalNumber(data.get(IFLA_BRPORT_ISOLATED), readU8) === 1,
+    forwarding: optionalNumber(data.get(IFLA_BRPORT_STATE), readU8) === BR_STATE_FORWARDING,
   };
 }
 
@@ -241,14 +250,14 @@ export function macBytes(mac: Mac): Uint8Array {
     const low = HEX_DIGITS.indexOf(mac.charAt(3 * at + 1).toLowerCase());
     const separator = mac.charAt(3 * at + 2);
     if (mac.length !== 3 * MAC_BYTES - 1 || high < 0 || low < 0 || (separator !== ":" && separator !== "")) {
-      throw notMac(mac);
+      throw invalidMacError(mac);
     }
     bytes[at] = (high << 4) | low;
   }
   return bytes;
 }
 
-function notMac(mac: Mac): NetError {
+function invalidMacError(mac: Mac): NetError {
   return new NetError("invalid", {
     tried: `read ${JSON.stringify(mac)} as a MAC address`,
     said: "invalid format",
@@ -276,11 +285,11 @@ function nested(attributes: Attributes, type: number, wanted?: readonly number[]
   return bytes === undefined ? new Map() : readAttributes(bytes, 0, wanted);
 }
 
-function textOf(bytes: Uint8Array | undefined): string | undefined {
+function optionalString(bytes: Uint8Array | undefined): string | undefined {
   return bytes === undefined ? undefined : fromCString(bytes);
 }
 
-function numberOf(bytes: Uint8Array | undefined, read: (bytes: Uint8Array) => number): number | undefined {
+function optionalNumber(bytes: Uint8Array | undefined, read: (bytes: Uint8Array) => number): number | undefined {
   return bytes === undefined ? undefined : read(bytes);
 }
 

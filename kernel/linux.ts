@@ -56,11 +56,11 @@ class LinuxKernel implements Kernel {
     const outcome: (Error | undefined)[] = [];
     const known = new Map<string, ResolvedLink>();
     let pending: Request[] = [];
-    let places: number[] = [];
+    let pendingIndexes: number[] = [];
     const flush = () => {
-      for (const [index, error] of this.route.transact(pending).entries()) outcome[places[index] ?? 0] = error;
+      for (const [index, error] of this.route.transact(pending).entries()) outcome[pendingIndexes[index] ?? 0] = error;
       pending = [];
-      places = [];
+      pendingIndexes = [];
     };
     const resolve = (dev: string) => {
       const before = known.get(dev);
@@ -75,7 +75,7 @@ class LinuxKernel implements Kernel {
       // Encode first, because encoding may flush and replace the pending list.
       const message = encodeOperation(operation, resolve);
       pending.push({ message, tried: () => describeOperation(operation) });
-      places.push(index);
+      pendingIndexes.push(index);
     };
     for (const [index, operation] of operations.entries()) {
       outcome.push(undefined);
@@ -87,7 +87,7 @@ class LinuxKernel implements Kernel {
           if (outcome[index] === undefined) send(index, aliasAfter(operation.link));
         }
       } catch (error) {
-        outcome[index] = unresolved(operation, error);
+        outcome[index] = operationError(operation, error);
       }
     }
     flush();
@@ -115,7 +115,7 @@ class LinuxKernel implements Kernel {
     if (dev !== undefined && only === undefined) return [];
     const names = only === undefined ? this.names() : new Map([[only.index, only.name]]);
     const request = { message: addressDump(only?.index ?? 0), tried: () => `list addresses of ${dev ?? "all links"}` };
-    const found = this.listOfMissing(() => this.route.dump(request, decodeAddress));
+    const found = this.listOrEmpty(() => this.route.dump(request, decodeAddress));
     return found.flatMap(({ index, ...address }) => {
       const name = names.get(index);
       return name === undefined ? [] : [{ dev: name, ...address }];
@@ -133,7 +133,7 @@ class LinuxKernel implements Kernel {
         message: routeDump(each, table, only?.index, local),
         tried: () => `list IPv${each} ${local ? "local " : ""}routes of table ${table}`,
       };
-      const found = this.listOfMissing(() => this.route.dump(request, decodeRoutes).flat());
+      const found = this.listOrEmpty(() => this.route.dump(request, decodeRoutes).flat());
       return found.flatMap(({ index, ...route }) => {
         if (route.table !== table || (route.local ?? false) !== local || (only !== undefined && index !== only.index))
           return [];
@@ -297,7 +297,7 @@ class LinuxKernel implements Kernel {
   }
 
   /** With strict checking, dumping an empty table or a deleted link fails. Treat that as an empty result. */
-  private listOfMissing<T>(list: () => T[]): T[] {
+  private listOrEmpty<T>(list: () => T[]): T[] {
     try {
       return list();
     } catch (error) {
@@ -324,7 +324,7 @@ function sysctlFile(path: string): string {
 }
 
 /** Adds the operation's description to an encoding error, such as a failed link lookup. */
-function unresolved(operation: Operation, error: unknown): Error {
+function operationError(operation: Operation, error: unknown): Error {
   if (!(error instanceof NetError)) return error instanceof Error ? error : new Error(String(error));
   return new NetError(error.code, {
     tried: describeOperation(operation),

@@ -14,11 +14,11 @@ export interface Mount {
 /** Lists the mounts visible to the calling thread, oldest first. */
 export function mounts(): Mount[] {
   const text = new TextDecoder().decode(linuxFiles.read("/proc/thread-self/mountinfo") ?? new Uint8Array());
-  return mountsIn(text);
+  return parseMountinfo(text);
 }
 
 /** Parses mountinfo. The file system type follows the ` - ` separator, and whitespace in paths is octal-escaped. */
-export function mountsIn(text: string): Mount[] {
+export function parseMountinfo(text: string): Mount[] {
   return text.split("\n").flatMap((line) => {
     const [before, after] = line.split(" - ");
     const path = before?.split(" ")[4];
@@ -38,24 +38,24 @@ export function mountsIn(text: string): Mount[] {
  * Returns the cgroup v2 mount point. If the host uses only cgroup v1, mounts the v2 hierarchy at `directory`. Every
  * process belongs to that hierarchy even while it is not mounted.
  */
-export function cgroupRoot(folder: string): string {
+export function cgroupRoot(directory: string): string {
   const found = mounts().find(({ type }) => type === "cgroup2");
   if (found !== undefined) return found.path;
-  linuxFiles.makeDirectory(folder);
-  mount("cgroup2", folder, "use a kernel built with CONFIG_CGROUPS");
-  return folder;
+  linuxFiles.makeDirectory(directory);
+  mount("cgroup2", directory, "use a kernel built with CONFIG_CGROUPS");
+  return directory;
 }
 
 /**
  * Mounts the BPF file system at `directory`. Returns false if it is already mounted, and throws a NetError on failure.
  */
-export function mountBpfFilesystem(folder: string): boolean {
-  if (mounts().findLast(({ path }) => path === folder)?.type === "bpf") return false;
-  mount("bpf", folder, "check that the directory exists and the kernel has CONFIG_BPF_SYSCALL");
+export function mountBpfFilesystem(directory: string): boolean {
+  if (mounts().findLast(({ path }) => path === directory)?.type === "bpf") return false;
+  mount("bpf", directory, "check that the directory exists and the kernel has CONFIG_BPF_SYSCALL");
   return true;
 }
 
-function mount(type: string, folder: string, remedy: string): void {
-  const result = trySystemCall("mount", cString(type), cString(folder), cString(type), 0, null);
-  if (result < 0) throw errnoError(-result, { tried: `mount a file system of type ${type} at ${folder}`, remedy });
+function mount(type: string, directory: string, remedy: string): void {
+  const result = trySystemCall("mount", cString(type), cString(directory), cString(type), 0, null);
+  if (result < 0) throw errnoError(-result, { tried: `mount a file system of type ${type} at ${directory}`, remedy });
 }

@@ -42,7 +42,7 @@ const EAGAIN = 11;
 const ENOBUFS = 105;
 
 /** Reply timeout. The kernel normally replies before send returns, unless a kernel lock is contended. */
-const ANSWER_TIMEOUT_S = 30;
+const REPLY_TIMEOUT_S = 30;
 /** Must hold the errors of an entire batch, which are all queued before we read the first. */
 const RECEIVE_BUFFER_BYTES = 4 << 20;
 /** Larger datagrams need more than the default send buffer of about 200 KiB. */
@@ -82,7 +82,7 @@ export function decodeMessages(bytes: Uint8Array): Message[] {
 }
 
 /** Decodes NLMSG_ERROR into a positive errno (0 for an acknowledgment) and the extended ACK message, if any. */
-export function decodeError(message: Message): Verdict {
+export function decodeError(message: Message): ReplyStatus {
   const errno = -(readU32(message.payload) | 0);
   if ((message.flags & NLM_F_ACK_TLVS) === 0) return { errno, text: "" };
   const echoed = (message.flags & NLM_F_CAPPED) !== 0 ? HEADER_LENGTH : readU32(message.payload, 4);
@@ -121,7 +121,7 @@ export class Netlink {
       new Uint8Array(new Uint32Array([RECEIVE_BUFFER_BYTES]).buffer),
       4,
     );
-    const timeout = new BigInt64Array([BigInt(ANSWER_TIMEOUT_S), 0n]);
+    const timeout = new BigInt64Array([BigInt(REPLY_TIMEOUT_S), 0n]);
     trySystemCall("setsockopt", descriptor, SOL_SOCKET, SO_RCVTIMEO, new Uint8Array(timeout.buffer), 16);
     if (groups !== 0) {
       const address = new Uint8Array(12);
@@ -183,7 +183,7 @@ export class Netlink {
       for (const message of this.receive(sequence)) {
         if (message.sequence < sequence) continue;
         if (message.type !== NLMSG_ERROR) return decode(message);
-        throwRefusal(decodeError(message), request);
+        throwOnError(decodeError(message), request);
       }
     }
   }
@@ -198,7 +198,7 @@ export class Netlink {
       this.receiveUntil(dump.sequence, (message) => dump.take(message));
       if (!dump.isInterrupted) return dump.values;
     }
-    throw restless(request);
+    throw dumpInterruptedError(request);
   }
 
   /** Like {@link dump}, but runs the system calls on another thread. Do not use the socket until it completes. */
@@ -221,31 +221,31 @@ export class Netlink {
       }
       if (!dump.isInterrupted) return dump.values;
     }
-    throw restless(request);
+    throw dumpInterruptedError(request);
   }
 
   /**
    * Sends a final request from another thread, and closes the socket when that send returns. Blocks only until a
    * notification satisfies `confirms` or the reply arrives. Throws if the kernel rejects the request.
    */
-  finishWith(request: Request, isProof: (message: Message) => boolean): void {
+  finishWith(request: Request, confirms: (message: Message) => boolean): void {
     const { write } = require("node:fs") as typeof import("node:fs");
     const { datagram } = this.numbered([request.message], NLM_F_ACK);
     write(this.descriptor, datagram, 0, datagram.length, null, () => this.close());
     this.receiveUntil(0, (message) => {
-      if (message.type !== NLMSG_ERROR) return isProof(message);
-      throwRefusal(decodeError(message), request);
+      if (message.type !== NLMSG_ERROR) return confirms(message);
+      throwOnError(decodeError(message), request);
       return true;
     });
   }
 
   /** Consumes queued notifications. Returns true if any satisfies `isRelevant` or the receive buffer overflowed. */
-  drain(matters: (message: Message) => boolean = () => true): boolean {
+  drain(isRelevant: (message: Message) => boolean = () => true): boolean {
     for (let any = false; ; ) {
       const length = trySystemCall("recvfrom", this.descriptor, this.buffer, this.buffer.length, MSG_DONTWAIT, null);
       if (length === -EAGAIN) return any;
       if (length < 0 && length !== -ENOBUFS) throw errnoError(-length, { tried: "read netlink notifications" });
-      any ||= length < 0 || decodeMessages(this.buffer.subarray(0, length)).some(matters);
+      any ||= length < 0 || decodeMessages(this.buffer.subarray(0, length)).some(isRelevant);
     }
   }
 
@@ -260,7 +260,7 @@ export class Netlink {
   /** Numbers and sends the messages, adding `flags` to the last. Returns the first sequence number. */
   private send(messages: readonly Uint8Array[], flags: number): number {
     const { datagram, first } = this.numbered(messages, flags);
-    if (datagram.length > this.sendable) this.makeRoom(datagram.length);
+    if (datagram.length > this.sendable) this.growSendBuffer(datagram.length);
     systemCall("send a netlink request", "sendto", this.descriptor, datagram, datagram.length, 0, null);
     return first;
   }
@@ -268,7 +268,7 @@ export class Netlink {
   private numbered(messages: readonly Uint8Array[], flags: number): { readonly datagram: Uint8Array; first: number } {
     const first = this.sequence;
     const single = messages[0];
-    const datagram = messages.length === 1 && single !== undefined ? single : joined(messages);
+    const datagram = messages.length === 1 && single !== undefined ? single : concatMessages(messages);
     const view = new DataView(datagram.buffer, datagram.byteOffset, datagram.length);
     let last = 0;
     for (let offset = 0; offset < datagram.length; offset += (view.getUint32(offset, true) + 3) & ~3) {
@@ -280,7 +280,7 @@ export class Netlink {
   }
 
   /** Grows the send buffer. The kernel doubles the requested size to allow for overhead. */
-  private makeRoom(bytes: number): void {
+  private growSendBuffer(bytes: number): void {
     const size = new Uint8Array(new Uint32Array([bytes]).buffer);
     systemCall("enlarge a netlink send buffer", "setsockopt", this.descriptor, SOL_SOCKET, SO_SNDBUFFORCE, size, 4);
     this.sendable = bytes;
@@ -315,7 +315,7 @@ export class Netlink {
     if (length === -EAGAIN) {
       throw new NetError("timeout", {
         tried: `receive the reply to netlink request ${sequence}`,
-        said: `timed out after ${ANSWER_TIMEOUT_S} s`,
+        said: `timed out after ${REPLY_TIMEOUT_S} s`,
       });
     }
     if (length < 0) throw errnoError(-length, { tried: "read a netlink reply" });
@@ -340,7 +340,7 @@ class Dump<T> {
     if (message.sequence < this.sequence) return false;
     this.isInterrupted ||= (message.flags & NLM_F_DUMP_INTR) !== 0;
     if (message.type === NLMSG_DONE || message.type === NLMSG_ERROR) {
-      throwRefusal(decodeDone(message), this.request);
+      throwOnError(decodeDone(message), this.request);
       return true;
     }
     const value = this.decode(message);
@@ -349,7 +349,7 @@ class Dump<T> {
   }
 }
 
-function restless(request: Request): NetError {
+function dumpInterruptedError(request: Request): NetError {
   return new NetError("busy", {
     tried: request.tried(),
     said: `the table changed during each of ${DUMP_TRIES} dump attempts`,
@@ -362,17 +362,17 @@ function systemError(error: Error, tried: string): NetError {
   return namedErrnoError((error as NodeJS.ErrnoException).code ?? error.message, { tried });
 }
 
-interface Verdict {
+interface ReplyStatus {
   readonly errno: number;
   readonly text: string;
 }
 
-function throwRefusal({ errno, text }: Verdict, request: Request): void {
+function throwOnError({ errno, text }: ReplyStatus, request: Request): void {
   if (errno !== 0) throw errnoError(errno, { tried: request.tried(), said: text });
 }
 
 /** NLMSG_DONE carries a status like NLMSG_ERROR, but its attributes directly follow the errno. */
-function decodeDone(message: Message): Verdict {
+function decodeDone(message: Message): ReplyStatus {
   if (message.payload.length < 4) return { errno: 0, text: "" };
   if (message.type === NLMSG_ERROR) return decodeError(message);
   const errno = -(readU32(message.payload) | 0);
@@ -392,7 +392,7 @@ function endOfBatch(requests: readonly Request[], start: number): number {
   return end;
 }
 
-function joined(messages: readonly Uint8Array[]): Uint8Array {
+function concatMessages(messages: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(messages.reduce((sum, message) => sum + ((message.length + 3) & ~3), 0));
   let offset = 0;
   for (const message of messages) {

@@ -15,7 +15,7 @@ const SO_NETNS_COOKIE = 71;
  * Opens one handle for each network namespace that has a process or a mount. Namespaces kept alive only by a socket
  * have no path and are not found. The caller must close the handles.
  */
-export function everyNetns(): OpenNetns[] {
+export function openAllNetns(): OpenNetns[] {
   const found = new Map<string, OpenNetns>();
   for (const path of netnsPaths()) {
     const netns = tryOpen(path);

@@ -90,12 +90,12 @@ export function inNetns<T>(netns: OpenNetns, action: () => T): T {
   try {
     return action();
   } finally {
-    comeBack(home);
+    restoreNetns(home);
   }
 }
 
 /** Aborts the process on failure, because continuing would configure the wrong namespace. */
-function comeBack(home: OpenNetns): void {
+function restoreNetns(home: OpenNetns): void {
   const result = trySystemCall("setns", home.descriptor, CLONE_NEWNET);
   current = home;
   if (result < 0) {
@@ -113,7 +113,7 @@ export function inNewNetns<T>(action: () => T): T {
   try {
     return action();
   } finally {
-    comeBack(home);
+    restoreNetns(home);
   }
 }
 

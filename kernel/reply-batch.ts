@@ -28,8 +28,8 @@ const MAX_SEGMENT = 512;
 const SOURCE_WORDS = SOURCE_BYTES / 4;
 const AF_INET = 2;
 /** Size and multiplier of the hash table that groups replies without a linear search. */
-const PLACES_LOG2 = 8;
-const PLACE_FACTOR = 0x9e3779b1;
+const BUCKETS_LOG2 = 8;
+const HASH_MULTIPLIER = 0x9e3779b1;
 const NONE = -1;
 /** Number of 32-bit words to compare in sockaddr_in and sockaddr_in6. */
 const PEER_WORDS = { 4: 2, 6: 7 } as const;
@@ -61,7 +61,7 @@ export class ReplyBatch {
   readonly #size: Int32Array;
   readonly #next: Int32Array;
   /** Per hash bucket: the most recently started message. */
-  readonly #recent = new Int32Array(2 ** PLACES_LOG2);
+  readonly #recent = new Int32Array(2 ** BUCKETS_LOG2);
   #replies = 0;
 
   /** Allocates `count` slots of `slot` bytes each. `sources` holds sockaddr structs, SOURCE_BYTES apart. */
@@ -122,13 +122,13 @@ export class ReplyBatch {
     let messages = 0;
     this.#recent.fill(NONE);
     for (let reply = 0; reply < this.#replies; reply++) {
-      const place = this.#placeOf(reply);
-      let message = this.#recent[place] ?? NONE;
+      const bucket = this.#bucketOf(reply);
+      let message = this.#recent[bucket] ?? NONE;
       if (message === NONE || !this.#canJoin(reply, this.#first[message] ?? 0)) {
         message = messages++;
         this.#first[message] = reply;
         this.#size[message] = 0;
-        this.#recent[place] = message;
+        this.#recent[bucket] = message;
       }
       this.#message[reply] = message;
       this.#size[message] = (this.#size[message] ?? 0) + 1;
@@ -137,9 +137,9 @@ export class ReplyBatch {
   }
 
   /** Hashes the peer's port and the reply length. */
-  #placeOf(reply: number): number {
+  #bucketOf(reply: number): number {
     const port = (this.#sources[(this.#peer[reply] ?? 0) * SOURCE_WORDS] ?? 0) >>> 16;
-    return Math.imul(port ^ ((this.#length[reply] ?? 0) << 16), PLACE_FACTOR) >>> (32 - PLACES_LOG2);
+    return Math.imul(port ^ ((this.#length[reply] ?? 0) << 16), HASH_MULTIPLIER) >>> (32 - BUCKETS_LOG2);
   }
 
   #canJoin(reply: number, first: number): boolean {

@@ -23,7 +23,7 @@ export interface RoutedPacket {
 }
 
 /** The result of a route lookup. */
-export interface RouteTaken {
+export interface RouteLookupResult {
   /** Egress link index. */
   readonly link: number;
   /** ID of the table that contains the route. */
@@ -34,7 +34,7 @@ export interface RouteTaken {
  * Looks up each packet's route in the current namespace, including policy rules, like `ip route get`. The result is
  * undefined for an unroutable packet.
  */
-export function lookUpRoutes(packets: readonly RoutedPacket[]): (RouteTaken | undefined)[] {
+export function lookUpRoutes(packets: readonly RoutedPacket[]): (RouteLookupResult | undefined)[] {
   const socket = Netlink.open(NETLINK_ROUTE);
   try {
     return packets.map((packet) => lookUp(socket, packet));
@@ -43,7 +43,7 @@ export function lookUpRoutes(packets: readonly RoutedPacket[]): (RouteTaken | un
   }
 }
 
-function lookUp(socket: Netlink, { to, from, incoming }: RoutedPacket): RouteTaken | undefined {
+function lookUp(socket: Netlink, { to, from, incoming }: RoutedPacket): RouteLookupResult | undefined {
   const bits = to.family === 4 ? 32 : 128;
   const writer = new MessageWriter(RTM_GETROUTE, NLM_F_REQUEST)
     .u8(AF[to.family])

@@ -20,7 +20,7 @@ const PROTOCOL = { tcp: 6, udp: 17 } as const;
  */
 const STATES = 0xfff & ~(1 << 10) & ~(1 << 6);
 /** LISTEN for TCP. Unconnected UDP sockets are in state CLOSE. */
-const WAITING = { tcp: 1 << 10, udp: 1 << 7 } as const;
+const LISTENING_STATES = { tcp: 1 << 10, udp: 1 << 7 } as const;
 const INET_DIAG_SKV6ONLY = 11;
 /** Size of struct inet_diag_msg, which precedes the attributes. */
 const MESSAGE_BYTES = 72;
@@ -53,7 +53,7 @@ export interface ConnectedSocket {
 }
 
 /** A listening TCP socket or an unconnected UDP socket. */
-export interface WaitingSocket {
+export interface ListeningSocket {
   readonly protocol: "tcp" | "udp";
   /** The local address, or all zeros for the wildcard address. */
   readonly ip: Ip;
@@ -111,15 +111,15 @@ export class SocketDiag {
   }
 
   /** Lists listening TCP sockets and unconnected UDP sockets. */
-  waiting(): WaitingSocket[] {
+  listening(): ListeningSocket[] {
     return (["tcp", "udp"] as const).flatMap((protocol) =>
       [AF_INET, AF_INET6].flatMap((family) =>
         this.netlink.dump(
           {
-            message: request(SOCK_DIAG_BY_FAMILY, family, protocol, noId, undefined, WAITING[protocol]),
+            message: request(SOCK_DIAG_BY_FAMILY, family, protocol, noId, undefined, LISTENING_STATES[protocol]),
             tried: () => `list ${protocol} sockets`,
           },
-          (message) => waitingSocketOf(message, protocol),
+          (message) => decodeListeningSocket(message, protocol),
         ),
       ),
     );
@@ -173,7 +173,7 @@ function socketOf({ payload }: Message, protocol: "tcp" | "udp"): ConnectedSocke
   return { protocol, cookie, family: readU8(payload), id };
 }
 
-function waitingSocketOf({ payload }: Message, protocol: "tcp" | "udp"): WaitingSocket {
+function decodeListeningSocket({ payload }: Message, protocol: "tcp" | "udp"): ListeningSocket {
   const isIpv4 = readU8(payload) === AF_INET;
   const source = ID_AT + 4;
   const ip = ipFromBytes(payload.slice(source, source + (isIpv4 ? 4 : 16)));

@@ -5,7 +5,7 @@ const SOL_SOCKET = 1;
 const SO_PEERCRED = 17;
 
 /** Returns the peer credentials of a Unix socket. The PID is 0 if the peer is outside our PID namespace. */
-export function peerOf(descriptor: number): { readonly pid: number; readonly uid: number } {
+export function peerCredentials(descriptor: number): { readonly pid: number; readonly uid: number } {
   const ucred = Buffer.alloc(12);
   const length = new Uint8Array(Uint32Array.of(ucred.length).buffer);
   systemCall("get a socket's peer credentials", "getsockopt", descriptor, SOL_SOCKET, SO_PEERCRED, ucred, length);

@@ -1,20 +1,20 @@
 import type { Ip } from "../lib/address.ts";
 import { poolHas, type VipPool } from "./address.ts";
 import { type Claim, type ClaimedAddress, Claims } from "./claims.ts";
-import { Probing } from "./probing.ts";
+import { ProbingAllocator } from "./probing.ts";
 
 /** The address currently assigned to a name. */
-export interface Standing {
+export interface NameAssignment {
   readonly address: Ip;
   /** Unix time of the earliest claim, in milliseconds. Undefined if the address is unclaimed. */
   readonly since: number | undefined;
 }
 
 /** A claim as published by a node. */
-export type SaidClaim = Omit<Claim, "address"> & { readonly address: Ip };
+export type PublishedClaim = Omit<Claim, "address"> & { readonly address: Ip };
 
 /** Prefix of the pseudo-names that reserve node addresses. No real name starts with it. */
-const NODE = "\0";
+const NODE_PREFIX = "\0";
 
 /**
  * Assigns addresses of one family to named virtual IPs: by claim, or by hash if a name has no winning claim. The result
@@ -24,16 +24,16 @@ const NODE = "\0";
 export class AddressBook {
   readonly #pool: VipPool;
   readonly #claims = new Claims();
-  readonly #probing: Probing;
+  readonly #probing: ProbingAllocator;
   readonly #wanted = new Set<string>();
   #changed = new Set<string>();
 
   constructor(pool: VipPool) {
     this.#pool = pool;
-    this.#probing = new Probing(pool);
+    this.#probing = new ProbingAllocator(pool);
   }
 
-  claim(claim: SaidClaim): void {
+  claim(claim: PublishedClaim): void {
     if (poolHas(this.#pool, claim.address)) this.#claims.put({ ...claim, address: claim.address.value });
     else this.#claims.drop(claim.owner, claim.name);
   }
@@ -44,15 +44,15 @@ export class AddressBook {
 
   /** Reserves a node's own address, displacing any name that holds it. */
   reserve(node: string, address: Ip): void {
-    this.claim({ owner: node, name: `${NODE}${address.value}`, address, since: -1, reachable: true });
+    this.claim({ owner: node, name: `${NODE_PREFIX}${address.value}`, address, since: -1, reachable: true });
   }
 
   unreserve(node: string, address: Ip): void {
-    this.withdraw(node, `${NODE}${address.value}`);
+    this.withdraw(node, `${NODE_PREFIX}${address.value}`);
   }
 
   /** Requests an address for a name. */
-  want(name: string): void {
+  addName(name: string): void {
     if (this.#wanted.has(name)) return;
     this.#wanted.add(name);
     if (this.#claims.held(name) === undefined) this.#probing.add(name);
@@ -60,7 +60,7 @@ export class AddressBook {
   }
 
   /** Cancels a name's request. Any claims continue to reserve its address. */
-  unwant(name: string): void {
+  removeName(name: string): void {
     if (!this.#wanted.delete(name)) return;
     this.#probing.remove(name);
     this.#changed.add(name);
@@ -76,7 +76,7 @@ export class AddressBook {
   }
 
   /** Returns the address of a requested name, or undefined if the pool is full. */
-  standing(name: string): Standing | undefined {
+  assignment(name: string): NameAssignment | undefined {
     if (!this.#wanted.has(name)) return undefined;
     const held = this.#claims.held(name);
     const value = held?.address ?? this.#probing.addressOf(name);
@@ -93,7 +93,7 @@ export class AddressBook {
     for (const name of changes.keys()) {
       if (this.#wanted.has(name) && this.#claims.held(name) === undefined) this.#probing.add(name);
     }
-    const names = [...changes.keys()].filter((name) => !name.startsWith(NODE));
+    const names = [...changes.keys()].filter((name) => !name.startsWith(NODE_PREFIX));
     const changed = new Set([...this.#changed, ...names, ...this.#probing.settle()]);
     this.#changed = new Set();
     return changed;

@@ -1,11 +1,11 @@
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Change, Dataplane } from "./dataplane.ts";
 import type { VipMetrics } from "./metric.ts";
-import { equalServices, planServices, withoutLosses } from "./plan.ts";
+import { equalServices, mergeWithExisting, planServices } from "./plan.ts";
 import type { ServiceChange } from "./rows.ts";
 import { type Service, serviceName } from "./service.ts";
 
-export interface VipKeeperOptions {
+export interface VipReconcilerOptions {
   readonly dataplane: Dataplane;
   readonly metrics: VipMetrics;
   /** Monotonic time in milliseconds. */
@@ -30,15 +30,15 @@ export interface PassResult {
  * Keeps the kernel's services in sync with the virtual IP table. Updates are applied incrementally against cached
  * kernel state. A full reconciliation runs periodically and after a rejected change.
  */
-export class VipKeeper {
-  readonly #options: VipKeeperOptions;
+export class VipReconciler {
+  readonly #options: VipReconcilerOptions;
   /** The last known kernel state. */
   readonly #known = new Map<string, Service>();
   /** The error for each service that the kernel rejected. */
   readonly #refused = new Map<string, Error>();
   #isTakenOver = false;
 
-  constructor(options: VipKeeperOptions) {
+  constructor(options: VipReconcilerOptions) {
     this.#options = options;
   }
 
@@ -70,7 +70,7 @@ export class VipKeeper {
     const changes: Change[] = [];
     for (const [name, { after }] of services) {
       const have = this.#known.get(name);
-      const want = removing ? after : withoutLosses(have, after);
+      const want = removing ? after : mergeWithExisting(have, after);
       if (want !== undefined && (have === undefined || !equalServices(have, want)))
         changes.push({ do: "put", service: want, before: have });
       else if (want === undefined && have !== undefined) changes.push({ do: "delete", key: have, before: have });
@@ -99,10 +99,10 @@ export class VipKeeper {
       const { made } = dataplane.prepare();
       const before = new Map(this.#known);
       const unsettled = new Set(this.#refused.keys());
-      this.#take(dataplane.read());
+      this.#resetKnown(dataplane.read());
       const kept = removing ? wanted.values() : this.#union(wanted);
       const changes = planServices(this.#known.values(), kept);
-      const damaged = this.#isTakenOver ? changes.flatMap((change) => damageOf(change, before, unsettled)) : [];
+      const damaged = this.#isTakenOver ? changes.flatMap((change) => describeDrift(change, before, unsettled)) : [];
       const repaired = this.#isTakenOver ? [...made, ...damaged] : [];
       this.#isTakenOver = true;
       const refused = this.#apply(changes);
@@ -117,7 +117,7 @@ export class VipKeeper {
     }
   }
 
-  #take(services: readonly Service[]): void {
+  #resetKnown(services: readonly Service[]): void {
     this.#known.clear();
     this.#refused.clear();
     this.#options.metrics.pending = 0;
@@ -127,7 +127,7 @@ export class VipKeeper {
   /** Merges the desired and existing services. */
   *#union(wanted: ReadonlyMap<string, Service>): Generator<Service> {
     for (const name of new Set([...wanted.keys(), ...this.#known.keys()])) {
-      const service = withoutLosses(this.#known.get(name), wanted.get(name));
+      const service = mergeWithExisting(this.#known.get(name), wanted.get(name));
       if (service !== undefined) yield service;
     }
   }
@@ -136,13 +136,13 @@ export class VipKeeper {
     const { dataplane, metrics, monotonic } = this.#options;
     if (changes.length === 0) return [];
     const startedAt = monotonic();
-    const results = applied(dataplane, changes);
+    const results = tryApply(dataplane, changes);
     metrics.lastChangeMs = monotonic() - startedAt;
     const refused: RejectedService[] = [];
     for (const [index, change] of changes.entries()) {
       const service = serviceName(change.do === "put" ? change.service : change.key);
       const error = results[index];
-      if (error === undefined) this.#done(service, change);
+      if (error === undefined) this.#recordApplied(service, change);
       else refused.push({ service, error });
     }
     for (const { service, error } of refused) this.#refused.set(service, error);
@@ -152,7 +152,7 @@ export class VipKeeper {
     return refused;
   }
 
-  #done(name: string, change: Change): void {
+  #recordApplied(name: string, change: Change): void {
     this.#refused.delete(name);
     if (change.do === "put") this.#known.set(name, change.service);
     else this.#known.delete(name);
@@ -163,7 +163,7 @@ export class VipKeeper {
  * Returns one result per change. If the whole batch throws, every change counts as failed and the next pass reads the
  * actual state.
  */
-function applied(dataplane: Dataplane, changes: readonly Change[]): (Error | undefined)[] {
+function tryApply(dataplane: Dataplane, changes: readonly Change[]): (Error | undefined)[] {
   try {
     return dataplane.apply(changes);
   } catch (error) {
@@ -190,7 +190,7 @@ function deletesFirst(changes: readonly Change[]): Change[] {
 }
 
 /** Describes the drift that a change repairs. Retrying a rejected service is not a repair. */
-function damageOf(change: Change, before: ReadonlyMap<string, Service>, unsettled: ReadonlySet<string>): string[] {
+function describeDrift(change: Change, before: ReadonlyMap<string, Service>, unsettled: ReadonlySet<string>): string[] {
   const service = change.do === "put" ? change.service : change.key;
   const name = serviceName(service);
   const was = before.get(name);

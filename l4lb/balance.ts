@@ -1,8 +1,8 @@
 import type { PortBalance } from "../facts/task.ts";
-import { type Scheduler, WEIGHT_MAX } from "./service.ts";
+import { MAX_WEIGHT, type Scheduler } from "./service.ts";
 
 /** Load balancing options from one task's labels. */
-export interface Balance {
+export interface BalanceOptions {
   readonly scheduler: Scheduler | undefined;
   /** Session affinity timeout in seconds. */
   readonly affinity: number | undefined;
@@ -11,32 +11,32 @@ export interface Balance {
 }
 
 /** One day, in seconds. */
-const AFFINITY_MAX = 86_400;
+const MAX_AFFINITY = 86_400;
 
 const SCHEDULERS: readonly Scheduler[] = ["wlc", "rr", "sh", "mh"];
 
 /** Shared by all tasks without load balancing labels. */
-const PLAIN: Balance = { scheduler: undefined, affinity: undefined, weight: 1 };
+const DEFAULT_OPTIONS: BalanceOptions = { scheduler: undefined, affinity: undefined, weight: 1 };
 
 /** Parses a port's load balancing labels. Invalid labels are reported to `onProblem` and treated as unset. */
 export function readBalance(
-  said: PortBalance | undefined,
+  labels: PortBalance | undefined,
   onProblem: (label: string, problem: string) => void,
-): Balance {
-  if (said === undefined) return PLAIN;
-  const { scheduler, affinity, weight } = said;
+): BalanceOptions {
+  if (labels === undefined) return DEFAULT_OPTIONS;
+  const { scheduler, affinity, weight } = labels;
   const known = SCHEDULERS.find((name) => name === scheduler);
   if (scheduler !== undefined && known === undefined)
     onProblem("L4LB_SCHEDULER", `${JSON.stringify(scheduler)} is not one of ${SCHEDULERS.join(", ")}`);
-  const number = (label: string, text: string | undefined, most: number): number | undefined => {
+  const number = (label: string, text: string | undefined, max: number): number | undefined => {
     if (text === undefined) return undefined;
-    if (/^\d{1,6}$/.test(text) && Number(text) <= most) return Number(text);
-    onProblem(label, `${JSON.stringify(text)} is not an integer from 0 to ${most}`);
+    if (/^\d{1,6}$/.test(text) && Number(text) <= max) return Number(text);
+    onProblem(label, `${JSON.stringify(text)} is not an integer from 0 to ${max}`);
     return undefined;
   };
   return {
     scheduler: known,
-    affinity: number("L4LB_AFFINITY", affinity, AFFINITY_MAX),
-    weight: number("L4LB_WEIGHT", weight, WEIGHT_MAX) ?? 1,
+    affinity: number("L4LB_AFFINITY", affinity, MAX_AFFINITY),
+    weight: number("L4LB_WEIGHT", weight, MAX_WEIGHT) ?? 1,
   };
 }

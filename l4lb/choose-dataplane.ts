@@ -17,27 +17,27 @@ export interface ChosenDataplane {
  * throws a NetError that lists each failure.
  */
 export function chooseDataplane(openers: Openers, kernel: Kernel, wanted: "auto" | DataplaneKind): ChosenDataplane {
-  const passed: string[] = [];
+  const skipped: string[] = [];
   for (const [kind, open] of openers) {
     if (wanted !== "auto" && wanted !== kind) continue;
     try {
-      const { dataplane, lacking } = prepared(open(kernel));
+      const { dataplane, lacking } = prepareOrClose(open(kernel));
       const reason = wanted === "auto" ? "selected automatically" : "selected by the l4lb setting";
       const without = lacking.map((what) => `running without ${what}`);
-      return { dataplane, reason: [reason, ...without, ...passed].join("; ") };
+      return { dataplane, reason: [reason, ...without, ...skipped].join("; ") };
     } catch (error) {
       if (wanted !== "auto") throw error;
-      passed.push(`${kind} is unavailable: ${messageOf(error)}`);
+      skipped.push(`${kind} is unavailable: ${messageOf(error)}`);
     }
   }
   throw new NetError("unsupported", {
     tried: "find a data plane for virtual IPs",
-    said: passed.join("; "),
+    said: skipped.join("; "),
     remedy: "run `dcos-net preflight`, or set l4lb to off",
   });
 }
 
-function prepared(dataplane: Dataplane): { readonly dataplane: Dataplane; readonly lacking: readonly string[] } {
+function prepareOrClose(dataplane: Dataplane): { readonly dataplane: Dataplane; readonly lacking: readonly string[] } {
   try {
     const { lacking = [] } = dataplane.prepare();
     return { dataplane, lacking };

@@ -61,13 +61,13 @@ export class Claims {
     return changes;
   }
 
-  #change(name: string, owner: string, said: readonly Claim[]): void {
-    for (const { address } of this.#counting(name)) this.#leave(address, name);
+  #change(name: string, owner: string, replacements: readonly Claim[]): void {
+    for (const { address } of this.#eligibleClaims(name)) this.#leave(address, name);
     const others = (this.#claims.get(name) ?? []).filter((claim) => claim.owner !== owner);
-    const claims = [...others, ...said];
+    const claims = [...others, ...replacements];
     if (claims.length === 0) this.#claims.delete(name);
     else this.#claims.set(name, claims);
-    for (const { address } of this.#counting(name)) this.#enter(address, name);
+    for (const { address } of this.#eligibleClaims(name)) this.#enter(address, name);
     this.#dirty.add(name);
   }
 
@@ -84,7 +84,7 @@ export class Claims {
     if (!names.includes(name)) this.#names.set(address, [...names, name]);
   }
 
-  #counting(name: string): readonly Claim[] {
+  #eligibleClaims(name: string): readonly Claim[] {
     const all = this.#claims.get(name) ?? [];
     const reachable = all.filter((claim) => claim.reachable);
     return reachable.length > 0 ? reachable : all;
@@ -94,7 +94,7 @@ export class Claims {
   #connected(): Set<string> {
     const names = new Set(this.#dirty);
     for (const name of names) {
-      for (const { address } of this.#counting(name)) {
+      for (const { address } of this.#eligibleClaims(name)) {
         for (const other of this.#names.get(address) ?? []) names.add(other);
       }
     }
@@ -104,7 +104,7 @@ export class Claims {
   #decide(names: ReadonlySet<string>): Map<string, ClaimedAddress> {
     const held = new Map<string, ClaimedAddress>();
     const taken = new Set<bigint>();
-    for (const { name, address, since } of [...names].flatMap((each) => this.#counting(each)).sort(byAge)) {
+    for (const { name, address, since } of [...names].flatMap((each) => this.#eligibleClaims(each)).sort(byAge)) {
       if (held.has(name) || taken.has(address)) continue;
       held.set(name, { address, since });
       taken.add(address);

@@ -30,7 +30,7 @@ export interface ServiceCounters {
 }
 
 /** The result of preparing a data plane's shared objects: tables, devices, routes, rules, programs and sysctls. */
-export interface Foundation {
+export interface PrepareResult {
   /** Descriptions of the objects that were created or repaired, such as `table inet dcos_l4lb`. */
   readonly made: readonly string[];
   /** Features that this host does not support, each with the reason. If set, some clients cannot be served. */
@@ -45,7 +45,7 @@ export interface Foundation {
 export interface Dataplane {
   readonly kind: DataplaneKind;
   /** Creates missing shared objects without interrupting connections. Throws a NetError on failure. */
-  prepare(): Foundation;
+  prepare(): PrepareResult;
   /**
    * Reads the current services from the kernel, including any drift. A service that lacks a backend, rule or address is
    * returned as found or omitted, so that the next plan rewrites it.

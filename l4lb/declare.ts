@@ -1,8 +1,8 @@
-import { type Place, placesOf } from "../facts/reach.ts";
+import { type TaskEndpoint, taskEndpoints } from "../facts/reach.ts";
 import type { Task, TaskPort } from "../facts/task.ts";
 import type { Family } from "../lib/address.ts";
-import { type Balance, readBalance } from "./balance.ts";
-import { readVipLabel, type Vip, vipText } from "./label.ts";
+import { type BalanceOptions, readBalance } from "./balance.ts";
+import { formatVip, readVipLabel, type Vip } from "./label.ts";
 import type { VipProtocol } from "./service.ts";
 
 /** A task's membership in one virtual IP. */
@@ -11,12 +11,12 @@ export interface Membership {
   readonly id: string;
   readonly vip: Vip;
   /** The task's endpoints in the address families that the virtual IP supports. */
-  readonly places: readonly Place[];
-  readonly balance: Balance;
+  readonly places: readonly TaskEndpoint[];
+  readonly balance: BalanceOptions;
 }
 
 /** The result of parsing a task's labels. */
-export interface Declared {
+export interface TaskVips {
   /** One for each virtual IP. */
   readonly memberships: readonly Membership[];
   /** Error messages for unusable labels. */
@@ -27,26 +27,32 @@ export interface Declared {
  * Parses the VIP labels on a task's ports. Invalid labels are reported and skipped. `families` lists the address
  * families that have a pool.
  */
-export function declare(task: Task, isOwn: boolean, families: ReadonlySet<Family>): Declared {
+export function parseTaskVips(task: Task, isOwn: boolean, families: ReadonlySet<Family>): TaskVips {
   const memberships = new Map<string, Membership>();
   const problems: string[] = [];
   for (const port of task.ports) {
     if (port.vips.length === 0) continue;
     const { protocol } = port;
     if (protocol === "sctp") {
-      problems.push(`VIP labels of port ${portText(port)}: virtual IPs support only TCP and UDP`);
+      problems.push(`VIP labels of port ${formatPort(port)}: virtual IPs support only TCP and UDP`);
       continue;
     }
     const balance = readBalance(port.balance, (label, problem) => problems.push(`label ${label}: ${problem}`));
-    const places = placesOf(task, port, isOwn);
+    const places = taskEndpoints(task, port, isOwn);
     for (const label of port.vips) {
       const found = vipOf(label, protocol, task.framework.name);
       if ("problem" in found) problems.push(`VIP label ${JSON.stringify(label.slice(0, 100))} ${found.problem}`);
-      else join(memberships, { id: vipText(found), vip: found, places: fitting(places, found, families), balance });
+      else
+        join(memberships, {
+          id: formatVip(found),
+          vip: found,
+          places: filterByFamily(places, found, families),
+          balance,
+        });
     }
   }
   for (const { id, vip, places } of memberships.values()) {
-    if (places.length === 0) problems.push(`${id} ${missing(vip, task)}`);
+    if (places.length === 0) problems.push(`${id} ${explainNoBackend(vip, task)}`);
   }
   return { memberships: [...memberships.values()], problems };
 }
@@ -58,15 +64,22 @@ function vipOf(label: string, protocol: VipProtocol, framework: string): Vip | {
 
 /** If two ports share a virtual IP, both become backends and the first port's options apply. */
 function join(memberships: Map<string, Membership>, more: Membership): void {
-  const there = memberships.get(more.id);
-  memberships.set(more.id, there === undefined ? more : { ...there, places: [...there.places, ...more.places] });
+  const existing = memberships.get(more.id);
+  memberships.set(
+    more.id,
+    existing === undefined ? more : { ...existing, places: [...existing.places, ...more.places] },
+  );
 }
 
-function fitting(places: readonly Place[], { place }: Vip, families: ReadonlySet<Family>): Place[] {
+function filterByFamily(
+  places: readonly TaskEndpoint[],
+  { place }: Vip,
+  families: ReadonlySet<Family>,
+): TaskEndpoint[] {
   return places.filter(({ ip }) => (place.kind === "ip" ? ip.family === place.ip.family : families.has(ip.family)));
 }
 
-function missing({ place }: Vip, task: Task): string {
+function explainNoBackend({ place }: Vip, task: Task): string {
   if (task.addresses.length === 0 && task.agent.addresses.length === 0)
     return "gets no backend from this task: neither the task nor its node has a known address";
   return place.kind === "ip"
@@ -74,6 +87,6 @@ function missing({ place }: Vip, task: Task): string {
     : "gets no backend from this task: no virtual IP pool matches the task's address family";
 }
 
-function portText({ protocol, host, container, name }: TaskPort): string {
+function formatPort({ protocol, host, container, name }: TaskPort): string {
   return name ?? `${container ?? host}/${protocol}`;
 }

@@ -30,7 +30,7 @@ export class Drains {
    * Starts or updates a drain, or cancels it if `cause` is undefined. `since` is capped at `now` because another node's
    * clock may be ahead.
    */
-  note(task: string, cause: DrainCause | undefined, since: number, now: number): void {
+  update(task: string, cause: DrainCause | undefined, since: number, now: number): void {
     if (cause === undefined) {
       this.#drains.delete(task);
       return;

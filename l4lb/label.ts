@@ -4,7 +4,7 @@ import { VIP_ZONE } from "../lib/dcos-names.ts";
 import type { VipProtocol } from "./service.ts";
 
 /** The host part of a VIP label: a literal address, or a name whose address comes from the pool. */
-export type VipPlace =
+export type VipHost =
   | { readonly kind: "ip"; readonly ip: Ip }
   /** `name` is the DNS name without the zone: `<label>.<framework>`, such as `app.marathon`. */
   | { readonly kind: "name"; readonly name: string; readonly label: string; readonly framework: string };
@@ -12,13 +12,13 @@ export type VipPlace =
 /** The identity of a virtual IP. */
 export interface Vip {
   readonly protocol: VipProtocol;
-  readonly place: VipPlace;
+  readonly place: VipHost;
   /** 1 … 65535. */
   readonly port: number;
 }
 
 /** A label error, phrased to follow the label's value in a sentence. */
-export interface BadLabel {
+export interface LabelError {
   readonly problem: string;
 }
 
@@ -31,17 +31,17 @@ const MAX_NAME = 253 - `.${VIP_ZONE}`.length;
  * and `app:80` have the same DNS name and are therefore one virtual IP.
  * DC/OS (dcos_l4lb_mesos_poller:key/3) treats those two as separate virtual IPs, and brackets as part of a name.
  */
-export function readVipLabel(value: string, framework: string): Omit<Vip, "protocol"> | BadLabel {
+export function readVipLabel(value: string, framework: string): Omit<Vip, "protocol"> | LabelError {
   const colon = value.lastIndexOf(":");
   const digits = value.slice(colon + 1);
   const port = /^[1-9]\d{0,4}$/.test(digits) ? Number(digits) : 0;
   if (colon < 1) return { problem: "is not <name or address>:<port>, such as /app:80" };
   if (port < 1 || port > 65_535) return { problem: "has no port from 1 to 65535 after its last colon" };
-  const place = placeOf(value.slice(0, colon), framework);
+  const place = parseHost(value.slice(0, colon), framework);
   return "problem" in place ? place : { place, port };
 }
 
-function placeOf(text: string, framework: string): VipPlace | BadLabel {
+function parseHost(text: string, framework: string): VipHost | LabelError {
   const ip = tryParseIp(/^\[(.+)\]$/.exec(text)?.[1] ?? text);
   if (ip !== undefined) return isUsable(ip) ? { kind: "ip", ip } : { problem: "is not a routable unicast address" };
   const [label, suffix] = [dcosFragment(text), dcosFragment(framework)];
@@ -61,7 +61,7 @@ function isUsable({ family, value }: Ip): boolean {
 }
 
 /** Formats a virtual IP as a unique key: `tcp app.marathon:80`, `tcp ip 10.1.2.3:80`, `udp ip [fd01::1]:53`. */
-export function vipText({ protocol, place, port }: Vip): string {
+export function formatVip({ protocol, place, port }: Vip): string {
   if (place.kind === "name") return `${protocol} ${place.name}:${port}`;
   const address = formatIp(place.ip);
   return `${protocol} ip ${place.ip.family === 6 ? `[${address}]` : address}:${port}`;

@@ -3,7 +3,7 @@ import type { VipFact } from "../facts/fact.ts";
 import type { NodeView } from "../facts/view.ts";
 import { type Family, type Ip, parseIp } from "../lib/address.ts";
 import type { VipPools } from "./address.ts";
-import { AddressBook, type Standing } from "./address-book.ts";
+import { AddressBook, type NameAssignment } from "./address-book.ts";
 
 export interface NameKey {
   readonly name: string;
@@ -40,29 +40,29 @@ export class VipNames {
     for (const { value } of vips.removed) this.#withdraw(value);
     for (const { after } of vips.changed) this.#claim(after);
     for (const { value } of vips.added) this.#claim(value);
-    for (const { key } of nodes.removed) this.#judge(key, "alive");
-    for (const { key, value } of nodes.added) this.#judge(key, value.liveness);
-    for (const { key, after } of nodes.changed) this.#judge(key, after.liveness);
+    for (const { key } of nodes.removed) this.#updateReachability(key, "alive");
+    for (const { key, value } of nodes.added) this.#updateReachability(key, value.liveness);
+    for (const { key, after } of nodes.changed) this.#updateReachability(key, after.liveness);
     for (const { key } of nodes.removed) this.#reserve(key, []);
     for (const { key, value } of nodes.added) this.#reserve(key, value.fact.body.addresses);
     for (const { key, after } of nodes.changed) this.#reserve(key, after.fact.body.addresses);
   }
 
-  want({ name, family }: NameKey): void {
+  addName({ name, family }: NameKey): void {
     const book = this.#books.get(family);
     const counts = book && this.#wanted.get(book);
     if (book === undefined || counts === undefined) return;
     const count = counts.get(name) ?? 0;
     counts.set(name, count + 1);
-    if (count === 0) book.want(name);
+    if (count === 0) book.addName(name);
   }
 
-  unwant({ name, family }: NameKey): void {
+  removeName({ name, family }: NameKey): void {
     const book = this.#books.get(family);
     const counts = book && this.#wanted.get(book);
     const count = counts?.get(name) ?? 0;
     if (count > 1) counts?.set(name, count - 1);
-    else if (counts?.delete(name)) book?.unwant(name);
+    else if (counts?.delete(name)) book?.removeName(name);
   }
 
   /** Reserves the address of a literal virtual IP. */
@@ -74,8 +74,8 @@ export class VipNames {
     this.#books.get(ip.family)?.free(ip);
   }
 
-  standing({ name, family }: NameKey): Standing | undefined {
-    return this.#books.get(family)?.standing(name);
+  assignment({ name, family }: NameKey): NameAssignment | undefined {
+    return this.#books.get(family)?.assignment(name);
   }
 
   /** Applies pending updates and returns the names whose assignment may have changed. */
@@ -117,7 +117,7 @@ export class VipNames {
   }
 
   /** Updates the reachability of a node's claims. Removed nodes count as reachable, like unknown ones. */
-  #judge(node: string, liveness: NodeView["liveness"]): void {
+  #updateReachability(node: string, liveness: NodeView["liveness"]): void {
     const isUnreachable = liveness === "unreachable";
     if (isUnreachable === this.#unreachable.has(node)) return;
     if (isUnreachable) this.#unreachable.add(node);

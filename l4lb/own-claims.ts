@@ -1,5 +1,5 @@
 import { equalIp, type Ip } from "../lib/address.ts";
-import type { Standing } from "./address-book.ts";
+import type { NameAssignment } from "./address-book.ts";
 import type { NameKey } from "./names.ts";
 
 /** A claim published by this node. */
@@ -10,7 +10,7 @@ export interface OwnClaim extends NameKey {
 }
 
 /** A claim to publish, or a withdrawal if `claim` is undefined. */
-export interface ClaimWord {
+export interface ClaimUpdate {
   readonly key: NameKey;
   readonly claim: OwnClaim | undefined;
 }
@@ -19,7 +19,7 @@ export interface ClaimWord {
 export interface ClaimView {
   /** Whether a task that this node reports is a backend of the name. */
   readonly hosts: boolean;
-  readonly standing: Standing | undefined;
+  readonly standing: NameAssignment | undefined;
 }
 
 /** A returning node is marked alive before its updates arrive. Wait, so that its stale claims do not move a name. */
@@ -42,24 +42,24 @@ export class OwnClaims {
 
   /** Restores the claims from the agent's previous run. Call before any other method. */
   resume(claims: Iterable<OwnClaim>): void {
-    for (const claim of claims) this.#kept.set(textOf(claim), { claim, unfit: undefined });
+    for (const claim of claims) this.#kept.set(formatNameKey(claim), { claim, unfit: undefined });
   }
 
   /** Returns the claim updates for one name. `now` is Unix time and `at` is monotonic time, both in milliseconds. */
-  look(key: NameKey, view: ClaimView, now: number, at: number): ClaimWord[] {
-    const text = textOf(key);
+  evaluate(key: NameKey, view: ClaimView, now: number, at: number): ClaimUpdate[] {
+    const text = formatNameKey(key);
     const kept = this.#kept.get(text);
     const wanted = view.hosts ? wantedClaim(key, view.standing, kept?.claim, now) : undefined;
-    if (kept === undefined) return wanted === undefined ? [] : this.#say(text, wanted);
+    if (kept === undefined) return wanted === undefined ? [] : this.#setClaim(text, wanted);
     if (wanted !== undefined && equalIp(wanted.address, kept.claim.address)) {
       this.#kept.set(text, { claim: kept.claim, unfit: undefined });
-      return wanted.since === kept.claim.since ? [] : this.#say(text, wanted);
+      return wanted.since === kept.claim.since ? [] : this.#setClaim(text, wanted);
     }
     const reason = wanted === undefined ? ("gone" as const) : ("address" as const);
     const unfit = kept.unfit?.reason === reason ? kept.unfit : { since: at, reason };
     this.#kept.set(text, { claim: kept.claim, unfit });
     if (at - unfit.since < (reason === "gone" ? KEEP_MS : GIVE_UP_MS)) return [];
-    if (wanted !== undefined) return this.#say(text, wanted);
+    if (wanted !== undefined) return this.#setClaim(text, wanted);
     this.#kept.delete(text);
     return [{ key: { name: key.name, family: key.family }, claim: undefined }];
   }
@@ -71,7 +71,7 @@ export class OwnClaims {
     return keys;
   }
 
-  #say(text: string, claim: OwnClaim): ClaimWord[] {
+  #setClaim(text: string, claim: OwnClaim): ClaimUpdate[] {
     this.#kept.set(text, { claim, unfit: undefined });
     return [{ key: { name: claim.name, family: claim.family }, claim }];
   }
@@ -79,17 +79,17 @@ export class OwnClaims {
 
 function wantedClaim(
   { name, family }: NameKey,
-  standing: Standing | undefined,
+  standing: NameAssignment | undefined,
   own: OwnClaim | undefined,
   now: number,
 ): OwnClaim | undefined {
   if (standing === undefined) return undefined;
   const { address, since } = standing;
   // A claim that this node just published may not be in the view yet.
-  const said = own !== undefined && equalIp(own.address, address) ? own.since : now;
-  return { name, family, address, since: since ?? said };
+  const ownSince = own !== undefined && equalIp(own.address, address) ? own.since : now;
+  return { name, family, address, since: since ?? ownSince };
 }
 
-function textOf({ name, family }: NameKey): string {
+function formatNameKey({ name, family }: NameKey): string {
   return `${family}/${name}`;
 }

@@ -20,7 +20,7 @@ export function planServices(have: Iterable<Service>, want: Iterable<Service>): 
  * Merges existing backends into the desired service. Used while the table may be incomplete, when a missing backend may
  * just be unknown so far.
  */
-export function withoutLosses(have: Service | undefined, want: Service | undefined): Service | undefined {
+export function mergeWithExisting(have: Service | undefined, want: Service | undefined): Service | undefined {
   if (have === undefined || want === undefined) return want ?? have;
   const wanted = new Set(want.backends.map(backendName));
   const others = have.backends.filter((backend) => !wanted.has(backendName(backend)));

@@ -4,7 +4,7 @@ import type { Ip } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 
 /** The result of a connection attempt: `connected`, `no answer` (timeout) or an errno name. */
-export interface Probed {
+export interface ProbeResult {
   readonly result: string;
   readonly milliseconds: number;
 }
@@ -22,7 +22,7 @@ const POLL_INTERVAL_MS = 2;
  * Opens a TCP connection from the namespace and closes it immediately. Times out after `limitMs`. Throws a NetError if
  * no socket is available.
  */
-export async function probe({ kernel, clock }: Prober, ip: Ip, port: number, limitMs: number): Promise<Probed> {
+export async function probe({ kernel, clock }: Prober, ip: Ip, port: number, limitMs: number): Promise<ProbeResult> {
   const start = clock.monotonic();
   const took = (): number => clock.monotonic() - start;
   const connecting = kernel.enter(() => beginConnect(ip, port));

@@ -5,7 +5,7 @@ import { firstAddress, nextAddress, poolHas, poolSize, type VipPool } from "./ad
  * address at or after its hash. The result depends on the names and reserved addresses, but not on insertion order. An
  * update costs time proportional to the adjacent run of used addresses.
  */
-export class Probing {
+export class ProbingAllocator {
   readonly #pool: VipPool;
   /** Reference counts of reserved addresses. */
   readonly #taken = new Map<bigint, number>();
@@ -66,12 +66,12 @@ export class Probing {
     let carried = name;
     for (let address = this.#start(carried); ; address = this.#next(address)) {
       if (this.#taken.has(address)) continue;
-      const there = this.#names.get(address);
-      if (there !== undefined && there < carried) continue;
-      if (there !== undefined) this.#unplace(there, address);
+      const occupant = this.#names.get(address);
+      if (occupant !== undefined && occupant < carried) continue;
+      if (occupant !== undefined) this.#unplace(occupant, address);
       this.#place(carried, address);
-      if (there === undefined) return;
-      carried = there;
+      if (occupant === undefined) return;
+      carried = occupant;
     }
   }
 

@@ -3,7 +3,7 @@ import type { DataplaneKind, ServiceCounters } from "./dataplane.ts";
 import type { VipMetrics } from "./metric.ts";
 import type { VipRow } from "./row.ts";
 import type { Service } from "./service.ts";
-import type { VipQuestion, VipTrace, VipTraceFacts } from "./trace-words.ts";
+import type { VipTrace, VipTraceFacts, VipTraceQuery } from "./trace-words.ts";
 
 /** A node's virtual IP state, for the HTTP API and status output. */
 export interface VipState {
@@ -35,11 +35,11 @@ export interface VipReport {
   /** Returns true if the address is published in DNS for the name. */
   isNamed(name: string, ip: Ip): boolean;
   /** Returns traffic counters that are at most a few seconds old. */
-  carried(): readonly ServiceCounters[];
+  cachedCounters(): readonly ServiceCounters[];
   /** Reads current traffic counters from the kernel. */
   counters(): readonly ServiceCounters[];
   /** Traces a virtual IP from its label to the current kernel state. */
-  trace(question: VipQuestion, facts: VipTraceFacts): VipTrace;
+  trace(question: VipTraceQuery, facts: VipTraceFacts): VipTrace;
 }
 
 /** A repair of changes made by another program. */

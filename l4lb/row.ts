@@ -40,15 +40,16 @@ const NO_PROBLEMS: readonly string[] = [];
  * Builds the row for a virtual IP at `ip`, or returns undefined if no task has an endpoint in that family. Tasks on
  * unreachable nodes are used only if there are no others.
  */
-export function rowOf(vip: Vip, ip: Ip, all: Iterable<Member>): VipRow | undefined {
+export function buildRow(vip: Vip, ip: Ip, all: Iterable<Member>): VipRow | undefined {
   const members = [...all]
     .filter(({ places }) => places.some((place) => place.ip.family === ip.family))
     .sort((a, b) => (a.task < b.task ? -1 : 1));
   if (members.length === 0) return undefined;
   const lost = members.every((member) => member.lost);
   const problems: string[] = [];
-  const scheduler = agreed<Scheduler>("L4LB_SCHEDULER", members, ({ scheduler }) => scheduler, problems) ?? "wlc";
-  const affinity = agreed<number>("L4LB_AFFINITY", members, ({ affinity }) => affinity, problems) ?? NO_AFFINITY;
+  const scheduler =
+    resolveOption<Scheduler>("L4LB_SCHEDULER", members, ({ scheduler }) => scheduler, problems) ?? "wlc";
+  const affinity = resolveOption<number>("L4LB_AFFINITY", members, ({ affinity }) => affinity, problems) ?? NO_AFFINITY;
   const { protocol, port } = vip;
   const plain = backendsOf({ members, lost, service: { protocol, ip } }).map(({ ip, port, weight }) => ({
     ip,
@@ -80,11 +81,11 @@ export function backendsOf({
     for (const place of member.places) {
       if (place.ip.family !== service.ip.family) continue;
       const name = backendName(place);
-      const there = backends.get(name);
+      const existing = backends.get(name);
       backends.set(name, {
         ...place,
-        weight: Math.max(weight, there?.weight ?? 0),
-        members: [...(there?.members ?? []), member],
+        weight: Math.max(weight, existing?.weight ?? 0),
+        members: [...(existing?.members ?? []), member],
       });
     }
   }
@@ -92,14 +93,15 @@ export function backendsOf({
 }
 
 /** Resolves a service-wide option. The first task in key order that sets it wins, so all nodes agree. */
-function agreed<T extends string | number>(
+function resolveOption<T extends string | number>(
   label: string,
   members: readonly Member[],
-  said: (balance: Membership["balance"]) => T | undefined,
+  select: (balance: Membership["balance"]) => T | undefined,
   problems: string[],
 ): T | undefined {
-  const words = [...new Set(members.flatMap(({ balance }) => said(balance) ?? []))];
-  const [first] = words;
-  if (words.length > 1) problems.push(`tasks have conflicting ${label} values: ${words.join(", ")}; using ${first}`);
+  const distinct = [...new Set(members.flatMap(({ balance }) => select(balance) ?? []))];
+  const [first] = distinct;
+  if (distinct.length > 1)
+    problems.push(`tasks have conflicting ${label} values: ${distinct.join(", ")}; using ${first}`);
   return first;
 }

@@ -1,4 +1,4 @@
-import { vipText } from "./label.ts";
+import { formatVip } from "./label.ts";
 import { equalServices } from "./plan.ts";
 import type { VipRow } from "./row.ts";
 import { type Service, serviceName } from "./service.ts";
@@ -17,7 +17,7 @@ export class Rows {
   readonly #rows = new Map<string, readonly VipRow[]>();
   readonly #contested = new Set<string>();
   /** Services with conflicting labels. */
-  readonly #troubled = new Set<string>();
+  readonly #withProblems = new Set<string>();
   #changes = new Map<string, ServiceChange>();
 
   /** Returns the winning row for a service. */
@@ -35,7 +35,7 @@ export class Rows {
 
   /** A virtual IP has one row per family, so drop the previous row first. */
   put(row: VipRow): void {
-    this.#change(row, (rows) => (rows.length === 0 ? [row] : [...rows, row].sort(inOrder)));
+    this.#change(row, (rows) => (rows.length === 0 ? [row] : [...rows, row].sort(byPrecedence)));
   }
 
   drop(row: VipRow): void {
@@ -57,7 +57,7 @@ export class Rows {
 
   /** Yields label conflicts, visiting only the affected services. */
   *problems(): Generator<string> {
-    for (const service of this.#troubled) {
+    for (const service of this.#withProblems) {
       for (const problem of this.get(service)?.problems ?? []) yield `${service}: ${problem}`;
     }
   }
@@ -65,7 +65,7 @@ export class Rows {
   /** Virtual IPs that are not served because another one has the same address, protocol and port. */
   *conflicts(): Generator<{ readonly vip: string; readonly service: string; readonly message: string }> {
     for (const service of this.#contested) {
-      const [winner = "", ...others] = (this.#rows.get(service) ?? []).map(({ vip }) => vipText(vip));
+      const [winner = "", ...others] = (this.#rows.get(service) ?? []).map(({ vip }) => formatVip(vip));
       for (const vip of others) {
         const message = `${vip} is not served: ${winner} has the same address, protocol and port (${service}); choose another address or port`;
         yield { vip, service, message };
@@ -82,13 +82,13 @@ export class Rows {
     else this.#rows.set(service, rows);
     if (rows.length > 1) this.#contested.add(service);
     else this.#contested.delete(service);
-    if (rows.some(({ problems }) => problems.length > 0)) this.#troubled.add(service);
-    else this.#troubled.delete(service);
+    if (rows.some(({ problems }) => problems.length > 0)) this.#withProblems.add(service);
+    else this.#withProblems.delete(service);
   }
 }
 
 /** Orders competing rows by precedence. */
-function inOrder({ vip: a }: VipRow, { vip: b }: VipRow): number {
+function byPrecedence({ vip: a }: VipRow, { vip: b }: VipRow): number {
   if (a.place.kind !== b.place.kind) return a.place.kind === "name" ? -1 : 1;
-  return vipText(a) < vipText(b) ? -1 : 1;
+  return formatVip(a) < formatVip(b) ? -1 : 1;
 }

@@ -28,7 +28,7 @@ export interface Backend {
 }
 
 /** The limit shared by all data planes. IPVS alone would allow more (IP_VS_MAX_WEIGHT). */
-export const WEIGHT_MAX = 65_535;
+export const MAX_WEIGHT = 65_535;
 
 /** The desired or actual state of one virtual IP port, independent of the data plane. */
 export interface Service extends ServiceKey {
@@ -68,8 +68,8 @@ export function joinBackends(
   visit: (from: number | undefined, to: number | undefined) => void,
 ): void {
   for (let from = 0, to = 0; from < before.length || to < after.length; ) {
-    const [old, young] = [before[from], after[to]];
-    const order = old === undefined ? 1 : young === undefined ? -1 : compareBackends(old, young);
+    const [old, next] = [before[from], after[to]];
+    const order = old === undefined ? 1 : next === undefined ? -1 : compareBackends(old, next);
     visit(order <= 0 ? from++ : undefined, order >= 0 ? to++ : undefined);
   }
 }

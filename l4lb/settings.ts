@@ -3,7 +3,7 @@ import { NetError } from "../lib/error.ts";
 import type { VipPool, VipPools } from "./address.ts";
 
 /** The raw agent settings. */
-interface GivenSettings {
+interface RawSettings {
   readonly l4lb_pool: string;
   readonly l4lb_pool6: string;
   readonly l4lb_drain_ms: number;
@@ -17,8 +17,8 @@ export interface VipSettings {
 }
 
 /** Throws an `invalid` NetError that names the offending setting. */
-export function vipSettings({ l4lb_pool: v4, l4lb_pool6: v6, l4lb_drain_ms: drainMs }: GivenSettings): VipSettings {
-  return { pools: { 4: poolOf("l4lb_pool", v4, 4), 6: poolOf("l4lb_pool6", v6, 6) }, drainMs };
+export function vipSettings({ l4lb_pool: v4, l4lb_pool6: v6, l4lb_drain_ms: drainMs }: RawSettings): VipSettings {
+  return { pools: { 4: parsePool("l4lb_pool", v4, 4), 6: parsePool("l4lb_pool6", v6, 6) }, drainMs };
 }
 
 /** Returns the prefixes that cover the address pools. */
@@ -27,7 +27,7 @@ export function vipRanges({ pools }: Pick<VipSettings, "pools">): Prefix[] {
 }
 
 /** Parses `<first address>-<last address>`. Returns undefined for an empty string. */
-function poolOf(setting: string, text: string, family: Family): VipPool | undefined {
+function parsePool(setting: string, text: string, family: Family): VipPool | undefined {
   if (text === "") return undefined;
   const [min, max, ...rest] = text.split("-").map((part) => tryParseIp(part.trim()));
   const isPool = min?.family === family && max?.family === family && rest.length === 0 && min.value <= max.value;

@@ -6,13 +6,13 @@ import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import { equalIp, type Family, type Ip } from "../lib/address.ts";
 import { IndexedKeys } from "../lib/indexed-keys.ts";
 import type { VipPools } from "./address.ts";
-import type { Standing } from "./address-book.ts";
-import { declare } from "./declare.ts";
+import type { NameAssignment } from "./address-book.ts";
+import { parseTaskVips } from "./declare.ts";
 import { type Drain, type DrainCause, Drains } from "./drain.ts";
 import type { Vip } from "./label.ts";
 import { type NameKey, VipNames } from "./names.ts";
 import { equalServices } from "./plan.ts";
-import { type Member, rowOf, type VipRow } from "./row.ts";
+import { buildRow, type Member, type VipRow } from "./row.ts";
 import { Rows, type ServiceChange } from "./rows.ts";
 import { serviceName } from "./service.ts";
 
@@ -62,7 +62,7 @@ export class VipTable {
   readonly #tasks = new Map<string, readonly Member[]>();
   readonly #members = new IndexedKeys<Member>();
   /** Tasks with invalid labels. */
-  readonly #troubled = new Map<string, { readonly fact: TaskFact; readonly problems: readonly string[] }>();
+  readonly #labelProblems = new Map<string, { readonly fact: TaskFact; readonly problems: readonly string[] }>();
   readonly #vips = new Map<string, KnownVip>();
   /** Virtual IPs by name, in both families. */
   readonly #byName = new Map<string, readonly string[]>();
@@ -83,8 +83,8 @@ export class VipTable {
     const nodes = { ...none, added: entries(snapshot.nodes) };
     this.#names.change({ ...none, added: entries(snapshot.vips) }, nodes);
     this.#drained.change({ ...none, added: entries(snapshot.drains) }, nodes);
-    for (const [key, fact] of snapshot.lostTasks) this.#enter(key, fact, true, fact.observedAt);
-    for (const [key, fact] of snapshot.tasks) this.#enter(key, fact, false, fact.observedAt);
+    for (const [key, fact] of snapshot.lostTasks) this.#putTask(key, fact, true, fact.observedAt);
+    for (const [key, fact] of snapshot.tasks) this.#putTask(key, fact, false, fact.observedAt);
     return this.#settle();
   }
 
@@ -94,11 +94,11 @@ export class VipTable {
     this.#names.change(vips, nodes);
     const isDrained = this.#drained.change(drains, nodes);
     const stays = new Set([...tasks.added, ...lostTasks.added].map(({ key }) => key));
-    for (const { key } of [...tasks.removed, ...lostTasks.removed]) if (!stays.has(key)) this.#leave(key);
-    for (const { key, value } of lostTasks.added) this.#enter(key, value, true, now);
-    for (const { key, after } of lostTasks.changed) this.#enter(key, after, true, now);
-    for (const { key, value } of tasks.added) this.#enter(key, value, false, now);
-    for (const { key, after } of tasks.changed) this.#enter(key, after, false, now);
+    for (const { key } of [...tasks.removed, ...lostTasks.removed]) if (!stays.has(key)) this.#removeTask(key);
+    for (const { key, value } of lostTasks.added) this.#putTask(key, value, true, now);
+    for (const { key, after } of lostTasks.changed) this.#putTask(key, after, true, now);
+    for (const { key, value } of tasks.added) this.#putTask(key, value, false, now);
+    for (const { key, after } of tasks.changed) this.#putTask(key, after, false, now);
     if (isDrained) this.#drainAll(now);
     return this.#settle();
   }
@@ -133,8 +133,8 @@ export class VipTable {
   }
 
   /** Returns a name's address, or undefined if the name is unused or the pool is full. */
-  standing(key: NameKey): Standing | undefined {
-    return this.#names.standing(key);
+  assignment(key: NameKey): NameAssignment | undefined {
+    return this.#names.assignment(key);
   }
 
   /** True when a task that this node reports is a backend of the name in this family. */
@@ -147,7 +147,7 @@ export class VipTable {
 
   /** Yields messages about invalid labels and conflicts. */
   *problems(): Generator<string, void, undefined> {
-    for (const { fact, problems } of this.#troubled.values()) {
+    for (const { fact, problems } of this.#labelProblems.values()) {
       for (const problem of problems) yield `task ${fact.body.id} of ${fact.body.framework.name}: ${problem}`;
     }
     for (const { message } of this.rows.conflicts()) yield message;
@@ -156,21 +156,21 @@ export class VipTable {
 
   /** Returns one task's label errors. */
   problemsOf(task: string): readonly string[] {
-    return this.#troubled.get(task)?.problems ?? [];
+    return this.#labelProblems.get(task)?.problems ?? [];
   }
 
-  #enter(key: string, fact: TaskFact, lost: boolean, now: number): void {
+  #putTask(key: string, fact: TaskFact, lost: boolean, now: number): void {
     const { state, ports } = fact.body;
     const isBackend = (state === "running" || state === "killing") && ports.some(({ vips }) => vips.length > 0);
     if (!isBackend) {
-      this.#leave(key);
+      this.#removeTask(key);
       return;
     }
     const isOwn = fact.body.agent.addresses.some((address) => this.#own.includes(address));
-    const { memberships, problems } = declare(fact.body, isOwn, this.#names.families);
-    if (problems.length > 0) this.#troubled.set(key, { fact, problems });
-    else this.#troubled.delete(key);
-    const drain = this.#note(key, fact, now);
+    const { memberships, problems } = parseTaskVips(fact.body, isOwn, this.#names.families);
+    if (problems.length > 0) this.#labelProblems.set(key, { fact, problems });
+    else this.#labelProblems.delete(key);
+    const drain = this.#updateDrain(key, fact, now);
     const members = memberships.map(({ places, balance, ...declared }) => {
       // Share one object among all members to save memory.
       const { id, vip } = this.#vips.get(declared.id) ?? this.#create(declared.id, declared.vip);
@@ -179,10 +179,10 @@ export class VipTable {
     this.#replace(key, members);
   }
 
-  #leave(key: string): void {
-    this.#drains.note(key, undefined, 0, 0);
+  #removeTask(key: string): void {
+    this.#drains.update(key, undefined, 0, 0);
     this.#replace(key, []);
-    this.#troubled.delete(key);
+    this.#labelProblems.delete(key);
   }
 
   #replace(task: string, members: readonly Member[]): void {
@@ -217,7 +217,7 @@ export class VipTable {
 
   #drainAll(now: number): void {
     for (const [key, [member]] of this.#tasks) {
-      if (member !== undefined) this.#drain(key, this.#note(key, member.fact, now));
+      if (member !== undefined) this.#drain(key, this.#updateDrain(key, member.fact, now));
     }
   }
 
@@ -231,9 +231,9 @@ export class VipTable {
   }
 
   /** Updates a task's drain, which starts at `since` or at the operator's request, whichever is earlier. */
-  #note(key: string, fact: TaskFact, since: number): Drain | undefined {
-    const asked = this.#drained.since(key, fact);
-    this.#drains.note(key, causeOf(fact, asked), Math.min(since, asked ?? since), this.#options.now());
+  #updateDrain(key: string, fact: TaskFact, since: number): Drain | undefined {
+    const requestedAt = this.#drained.since(key, fact);
+    this.#drains.update(key, causeOf(fact, requestedAt), Math.min(since, requestedAt ?? since), this.#options.now());
     return this.#drains.of(key);
   }
 
@@ -262,8 +262,8 @@ export class VipTable {
     const wanted = this.#familiesOf(known);
     for (const family of FAMILIES) {
       const [before, after] = [known.families.includes(family), wanted.includes(family)];
-      if (after && !before) this.#names.want({ name: place.name, family });
-      else if (before && !after) this.#names.unwant({ name: place.name, family });
+      if (after && !before) this.#names.addName({ name: place.name, family });
+      else if (before && !after) this.#names.removeName({ name: place.name, family });
     }
     known.families = wanted;
   }
@@ -282,8 +282,8 @@ export class VipTable {
     for (const row of known.rows) this.rows.drop(row);
     known.rows = FAMILIES.flatMap((family) => {
       const ip = this.#addressOf(known.vip, family);
-      const row = ip && rowOf(known.vip, ip, members);
-      return row === undefined ? [] : keepingService(row, known.rows);
+      const row = ip && buildRow(known.vip, ip, members);
+      return row === undefined ? [] : reuseService(row, known.rows);
     });
     for (const row of known.rows) this.rows.put(row);
     if (members.length === 0) this.#forget(known);
@@ -291,22 +291,22 @@ export class VipTable {
 
   #addressOf({ place }: Vip, family: Family): Ip | undefined {
     if (place.kind === "ip") return place.ip.family === family ? place.ip : undefined;
-    return this.#names.standing({ name: place.name, family })?.address;
+    return this.#names.assignment({ name: place.name, family })?.address;
   }
 }
 
 /** Reuses an unchanged service object, because the data plane already holds a reference to it. */
-function keepingService(row: VipRow, before: readonly VipRow[]): VipRow {
+function reuseService(row: VipRow, before: readonly VipRow[]): VipRow {
   const { service } = row;
   const same = before.find((each) => equalIp(each.service.ip, service.ip) && equalServices(each.service, service));
   return same === undefined ? row : { ...row, service: same.service };
 }
 
 /** Returns the most severe reason to drain a task, if any. */
-function causeOf({ body: { state, health } }: TaskFact, asked: number | undefined): DrainCause | undefined {
+function causeOf({ body: { state, health } }: TaskFact, requestedAt: number | undefined): DrainCause | undefined {
   if (state === "killing") return "killing";
   if (health === "unhealthy") return "unhealthy";
-  return asked === undefined ? undefined : "drained";
+  return requestedAt === undefined ? undefined : "drained";
 }
 
 function entries<T>(map: TrieMap<T>): Entry<T>[] {

@@ -5,15 +5,15 @@ import { age } from "../lib/age.ts";
 import { readVipLabel, type Vip } from "./label.ts";
 import type { Member, VipRow } from "./row.ts";
 import type { VipTable } from "./table.ts";
-import { fail, nodeText, type TraceHop, type VipQuestion, type VipTraceInput } from "./trace-words.ts";
+import { fail, formatNode, type TraceHop, type VipTraceInput, type VipTraceQuery } from "./trace-words.ts";
 
 /**
  * Returns a failed hop with the most specific reason that a virtual IP is missing. `name` excludes the zone. `others`
  * holds the name's rows for other ports or protocols.
  */
-export function absence(
+export function explainMissingVip(
   name: string,
-  question: VipQuestion,
+  question: VipTraceQuery,
   others: readonly VipRow[],
   input: VipTraceInput,
 ): TraceHop {
@@ -21,10 +21,10 @@ export function absence(
   return unserved(name, input) ?? idle(name, question, input) ?? unreadable(name, input) ?? unknown(name, input);
 }
 
-function otherPorts(name: string, { port, protocol }: VipQuestion, others: readonly VipRow[]): TraceHop {
-  const there = [...new Set(others.map(({ vip }) => `${vip.protocol} port ${vip.port}`))].join(", ");
-  const asked = [protocol, port === undefined ? undefined : `port ${port}`].flatMap((word) => word ?? []).join(" ");
-  return fail("label", `${name} has ${there}, but not ${asked}: no task has a matching VIP label`);
+function otherPorts(name: string, { port, protocol }: VipTraceQuery, others: readonly VipRow[]): TraceHop {
+  const available = [...new Set(others.map(({ vip }) => `${vip.protocol} port ${vip.port}`))].join(", ");
+  const requested = [protocol, port === undefined ? undefined : `port ${port}`].flatMap((word) => word ?? []).join(" ");
+  return fail("label", `${name} has ${available}, but not ${requested}: no task has a matching VIP label`);
 }
 
 /** Explains a virtual IP that has running tasks but no backend, no address or a conflict. */
@@ -48,20 +48,20 @@ function reasonsOf(members: readonly Member[], table: VipTable): string {
 }
 
 /** Explains a matching label on a task that is not running or uses an unsupported protocol. */
-function idle(name: string, { port }: VipQuestion, input: VipTraceInput): TraceHop | undefined {
+function idle(name: string, { port }: VipTraceQuery, input: VipTraceInput): TraceHop | undefined {
   for (const fact of input.tasks) {
     const { body, owner, observedAt } = fact;
-    const meant = labelsOf(body).find(
+    const match = labelsOf(body).find(
       ({ vip }) => vip && namesOf(vip).includes(name) && (port ?? vip.port) === vip.port,
     );
-    if (meant === undefined) continue;
-    if (meant.protocol === "sctp")
+    if (match === undefined) continue;
+    if (match.protocol === "sctp")
       return fail(
         "label",
-        `${taskText(fact)} has that VIP label on an SCTP port; virtual IPs support only TCP and UDP`,
+        `${formatTask(fact)} has that VIP label on an SCTP port; virtual IPs support only TCP and UDP`,
       );
-    const told = `reported by ${nodeText(owner, input.nodeOf)} ${age(input.now - observedAt)} ago`;
-    return fail("task", `${taskText(fact)} is ${body.state}, ${told}`);
+    const reported = `reported by ${formatNode(owner, input.nodeOf)} ${age(input.now - observedAt)} ago`;
+    return fail("task", `${formatTask(fact)} is ${body.state}, ${reported}`);
   }
   return undefined;
 }
@@ -72,7 +72,7 @@ function unreadable(name: string, { tasks }: VipTraceInput): TraceHop | undefine
   for (const fact of tasks) {
     const bad = labelsOf(fact.body).find(({ label, problem }) => problem && label.toLowerCase().includes(first));
     if (bad !== undefined)
-      return fail("label", `${taskText(fact)}: VIP label ${JSON.stringify(bad.label.slice(0, 100))} ${bad.problem}`);
+      return fail("label", `${formatTask(fact)}: VIP label ${JSON.stringify(bad.label.slice(0, 100))} ${bad.problem}`);
   }
   return undefined;
 }
@@ -107,6 +107,6 @@ function namesOf({ place }: Pick<Vip, "place">): string[] {
   return place.kind === "name" ? [place.name, place.label] : [formatIp(place.ip)];
 }
 
-function taskText({ body }: TaskFact): string {
+function formatTask({ body }: TaskFact): string {
   return `task ${body.id} of ${body.framework.name}`;
 }

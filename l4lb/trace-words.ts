@@ -6,7 +6,7 @@ import type { Service } from "./service.ts";
 import type { VipTable } from "./table.ts";
 
 /** The virtual IP to trace: an address, or a name with optional framework and zone. */
-export interface VipQuestion {
+export interface VipTraceQuery {
   readonly name: string;
   readonly port: number | undefined;
   readonly protocol: string | undefined;
@@ -57,13 +57,13 @@ export interface VipTrace {
 }
 
 /** Formats a node by name, falling back to its ID. */
-export function nodeText(id: string, nodeOf: (id: string) => NodeView | undefined): string {
+export function formatNode(id: string, nodeOf: (id: string) => NodeView | undefined): string {
   const node = nodeOf(id);
   return node === undefined ? `node ${id}` : `node ${node.fact.body.name}`;
 }
 
 /** Joins the first eight items and counts the rest. */
-export function listed(texts: readonly string[]): string {
+export function formatList(texts: readonly string[]): string {
   const shown = texts.slice(0, 8).join(", ");
   return texts.length > 8 ? `${shown} and ${texts.length - 8} more` : shown;
 }

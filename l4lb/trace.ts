@@ -2,36 +2,36 @@ import { formatIp, tryParseIp } from "../lib/address.ts";
 import { age } from "../lib/age.ts";
 import { count } from "../lib/count.ts";
 import { VIP_ZONE } from "../lib/dcos-names.ts";
-import { type Vip, vipText } from "./label.ts";
+import { formatVip, type Vip } from "./label.ts";
 import { equalServices } from "./plan.ts";
 import type { Member, VipRow } from "./row.ts";
 import { serviceName } from "./service.ts";
 import type { VipTable } from "./table.ts";
-import { absence } from "./trace-absent.ts";
+import { explainMissingVip } from "./trace-absent.ts";
 import {
   fail,
+  formatList,
+  formatNode,
   type KernelView,
-  listed,
-  nodeText,
   pass,
   type TraceHop,
-  type VipQuestion,
   type VipTrace,
   type VipTraceInput,
+  type VipTraceQuery,
 } from "./trace-words.ts";
 
 /**
  * Traces a virtual IP from task labels to the kernel. The first failed hop locates the problem. The caller probes the
  * backends.
  */
-export function traceVip(question: VipQuestion, input: VipTraceInput): VipTrace {
+export function traceVip(question: VipTraceQuery, input: VipTraceInput): VipTrace {
   const name = question.name.replace(/\.$/, "").toLowerCase();
   const short = name.endsWith(`.${VIP_ZONE}`) ? name.slice(0, -VIP_ZONE.length - 1) : name;
   const rows = [...input.table.rows].filter((row) => isNamed(row, short));
-  const meant = rows.filter(({ vip }) => fits(vip, question));
-  if (meant.length === 0) return { hops: [absence(short, question, rows, input)], rows: [] };
-  const rivals = tryParseIp(short) === undefined ? [] : conflictsAt(meant, input.table);
-  return { hops: inOrder([...rivals, ...meant.flatMap((row) => rowHops(row, input))]), rows: meant };
+  const matching = rows.filter(({ vip }) => fits(vip, question));
+  if (matching.length === 0) return { hops: [explainMissingVip(short, question, rows, input)], rows: [] };
+  const conflictHops = tryParseIp(short) === undefined ? [] : conflictsAt(matching, input.table);
+  return { hops: inOrder([...conflictHops, ...matching.flatMap((row) => rowHops(row, input))]), rows: matching };
 }
 
 /** Reports virtual IPs that lost a conflict with these rows. */
@@ -55,14 +55,14 @@ function isNamed({ vip: { place }, service }: VipRow, name: string): boolean {
   return place.kind === "name" && (place.name === name || place.label === name);
 }
 
-function fits(vip: Vip, { port, protocol }: VipQuestion): boolean {
+function fits(vip: Vip, { port, protocol }: VipTraceQuery): boolean {
   return (port === undefined || port === vip.port) && (protocol === undefined || protocol === vip.protocol);
 }
 
 function rowHops(row: VipRow, input: VipTraceInput): TraceHop[] {
   const labels = row.members.map(({ fact: { body } }) => body.id);
   return [
-    pass("label", `${vipText(row.vip)}: VIP label of ${count(labels.length, "task")}: ${listed(labels)}`),
+    pass("label", `${formatVip(row.vip)}: VIP label of ${count(labels.length, "task")}: ${formatList(labels)}`),
     ...row.members.map((member) => taskHop(member, input)),
     ...serviceHops(row, input),
     addressHop(row, input),
@@ -74,11 +74,11 @@ function rowHops(row: VipRow, input: VipTraceInput): TraceHop[] {
 function taskHop({ fact, lost, drain }: Member, input: VipTraceInput): TraceHop {
   const { body, owner, observedAt } = fact;
   const health = body.health === "unknown" ? "" : `, ${body.health}`;
-  const told = `reported by ${nodeText(owner, input.nodeOf)} ${age(input.now - observedAt)} ago`;
+  const reported = `reported by ${formatNode(owner, input.nodeOf)} ${age(input.now - observedAt)} ago`;
   const drained =
     drain === undefined ? "" : `; draining for ${age(input.now - drain.since)} because ${CAUSES[drain.cause]}`;
   const gone = lost ? "; that node is unreachable" : "";
-  return pass("task", `task ${body.id} is ${body.state}${health}, ${told}${drained}${gone}`);
+  return pass("task", `task ${body.id} is ${body.state}${health}, ${reported}${drained}${gone}`);
 }
 
 const CAUSES = {
@@ -92,7 +92,7 @@ function serviceHops(row: VipRow, input: VipTraceInput): TraceHop[] {
   const { service, members, lost } = row;
   const name = serviceName(service);
   if (lost) {
-    const owners = [...new Set(members.map(({ fact }) => nodeText(fact.owner, input.nodeOf)))];
+    const owners = [...new Set(members.map(({ fact }) => formatNode(fact.owner, input.nodeOf)))];
     return [
       fail(
         "task",
@@ -105,13 +105,13 @@ function serviceHops(row: VipRow, input: VipTraceInput): TraceHop[] {
     if (drain !== undefined) return `${body.id}: ${CAUSES[drain.cause]}`;
     return balance.weight === 0 ? `${body.id}: its label L4LB_WEIGHT is 0` : `${body.id}: its node is unreachable`;
   });
-  return [fail("task", `${name}: no task accepts new connections: ${listed(why)}`)];
+  return [fail("task", `${name}: no task accepts new connections: ${formatList(why)}`)];
 }
 
 function addressHop({ vip: { place }, service }: VipRow, { table, now }: VipTraceInput): TraceHop {
   const name = serviceName(service);
   if (place.kind === "ip") return pass("address", `${name}: the address is in the label`);
-  const since = table.standing({ name: place.name, family: service.ip.family })?.since;
+  const since = table.assignment({ name: place.name, family: service.ip.family })?.since;
   const claimed = since === undefined ? "no node has claimed it yet" : `claimed ${age(now - since)} ago`;
   return pass("address", `${name} for ${place.name}, ${claimed}`);
 }
@@ -132,7 +132,8 @@ function nameHops({ vip: { place }, service: { ip } }: VipRow, { hasDns, isNamed
 function kernelHop({ service }: VipRow, { kernel }: VipTraceInput): TraceHop {
   const name = serviceName(service);
   const have = kernel.services.get(name);
-  if (kernel.missing.length > 0) return fail("kernel", `restored missing kernel objects: ${listed(kernel.missing)}`);
+  if (kernel.missing.length > 0)
+    return fail("kernel", `restored missing kernel objects: ${formatList(kernel.missing)}`);
   if (have === undefined) return fail("kernel", `service ${name} is not in the kernel${because(kernel)}`);
   if (!equalServices(have, service))
     return fail("kernel", `service ${name} is out of sync in the kernel${because(kernel)}`);

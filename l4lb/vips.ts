@@ -4,15 +4,15 @@ import { equalIp, type Ip, parseIp } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
-import { type Log, someOf } from "../lib/log.ts";
+import { type Log, truncateList } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
-import { refusalError, VipKeeper } from "./apply.ts";
+import { refusalError, VipReconciler } from "./apply.ts";
 import type { ChosenDataplane } from "./choose-dataplane.ts";
 import { CounterCache } from "./counter-cache.ts";
 import type { ServiceCounters } from "./dataplane.ts";
 import { newVipMetrics, type VipMetrics } from "./metric.ts";
 import type { NameKey } from "./names.ts";
-import { type ClaimWord, OwnClaims } from "./own-claims.ts";
+import { type ClaimUpdate, OwnClaims } from "./own-claims.ts";
 import { equalServices } from "./plan.ts";
 import { type PublishedName, PublishedNames } from "./published.ts";
 import type { ServiceState, VipRepair, VipReport } from "./report.ts";
@@ -22,10 +22,10 @@ import { type Service, serviceName } from "./service.ts";
 import type { VipSettings } from "./settings.ts";
 import { VipTable } from "./table.ts";
 import { traceVip } from "./trace.ts";
-import type { KernelView, VipQuestion, VipTrace, VipTraceFacts } from "./trace-words.ts";
+import type { KernelView, VipTrace, VipTraceFacts, VipTraceQuery } from "./trace-words.ts";
 
 /** How long to collect changes into one batch. */
-const GATHER_MS = 5;
+const BATCH_DELAY_MS = 5;
 /** The interval for checking drains, claims and completion of the initial sync. */
 const TICK_MS = 250;
 /**
@@ -33,12 +33,12 @@ const TICK_MS = 250;
  * `IDLE_GAP_FACTOR` times the duration of an idle check, which limits checks to 1% of a CPU.
  */
 const REPAIR_MS = 2000;
-const GAP_PER_LOOK = 100;
+const IDLE_GAP_FACTOR = 100;
 const MIN_GAP_MS = 200;
 const FIRST_RETRY_MS = 500;
 const MAX_RETRY_MS = 4000;
-const REPAIRS_KEPT = 20;
-const OBJECTS_NAMED = 20;
+const MAX_REPAIRS = 20;
+const MAX_REPAIR_OBJECTS = 20;
 
 export interface VipsOptions {
   readonly chosen: ChosenDataplane;
@@ -50,7 +50,7 @@ export interface VipsOptions {
   /** Returns true after the initial sync. Until then, nothing is removed or newly claimed. */
   readonly isComplete: () => boolean;
   /** Publishes this node's claims. */
-  readonly publish: (words: readonly ClaimWord[]) => void;
+  readonly publish: (updates: readonly ClaimUpdate[]) => void;
   /** Publishes names in DNS. */
   readonly name: (names: readonly PublishedName[]) => void;
   /**
@@ -68,10 +68,10 @@ export interface VipsOptions {
 /** Keeps a node's data plane and virtual IP names in sync with the cluster's facts. */
 export class Vips implements VipReport {
   readonly #table: VipTable;
-  readonly #keeper: VipKeeper;
+  readonly #reconciler: VipReconciler;
   readonly metrics: VipMetrics = newVipMetrics();
   readonly #options: VipsOptions;
-  readonly #carried: CounterCache;
+  readonly #counterCache: CounterCache;
   readonly #names: PublishedNames;
   readonly #claims = new OwnClaims();
   readonly #loop: Loop;
@@ -80,33 +80,33 @@ export class Vips implements VipReport {
   readonly #services = new Map<string, ServiceChange>();
   readonly #changedNames = new Map<string, NameKey>();
   #gathering: Cancel | undefined;
-  #newsAt = 0;
+  #firstUpdateAt = 0;
   #wasComplete = false;
   #isSettled = false;
   #failure: string | undefined;
   #repairs: readonly VipRepair[] = [];
   #nextPass: Cancel | undefined;
   /** Forces a full pass even if the data plane reports no drift. */
-  #isAsked = true;
+  #isPassRequested = true;
 
   constructor(options: VipsOptions) {
     const { chosen, settings, node, addresses, view, clock, random, log } = options;
     this.#options = options;
     const now = (): number => clock.now();
     this.#table = new VipTable({ node, addresses, pools: settings.pools, drainMs: settings.drainMs, now });
-    this.#keeper = new VipKeeper({
+    this.#reconciler = new VipReconciler({
       dataplane: chosen.dataplane,
       metrics: this.metrics,
       monotonic: () => clock.monotonic(),
     });
-    this.#carried = new CounterCache(chosen.dataplane, clock, log);
+    this.#counterCache = new CounterCache(chosen.dataplane, clock, log);
     this.#names = new PublishedNames({
       addresses: (name) => this.#addressesOf(name),
       isServed: (name, ip) => this.#isServed(name, ip),
     });
-    this.#note(this.#table.begin(view.snapshot()));
+    this.#queueChanges(this.#table.begin(view.snapshot()));
     this.#cancels = [
-      view.subscribe((delta) => this.#note(this.#table.change(delta))),
+      view.subscribe((delta) => this.#queueChanges(this.#table.change(delta))),
       every(clock, TICK_MS, () => this.#tick()),
     ];
     this.#loop = startLoop({
@@ -165,23 +165,23 @@ export class Vips implements VipReport {
 
   stateOf(service: Service): ServiceState {
     const name = serviceName(service);
-    if (!this.#keeper.isTakenOver) return { kernel: "unknown" };
-    const refusal = this.#keeper.refusals().get(name)?.message;
+    if (!this.#reconciler.isTakenOver) return { kernel: "unknown" };
+    const refusal = this.#reconciler.refusals().get(name)?.message;
     if (refusal !== undefined) return { kernel: "refused", refusal };
-    const known = this.#keeper.known(name);
+    const known = this.#reconciler.known(name);
     if (known === undefined) return { kernel: "missing" };
     return { kernel: equalServices(known, service) ? "ok" : "differs" };
   }
 
-  carried(): readonly ServiceCounters[] {
-    return this.#carried.counters();
+  cachedCounters(): readonly ServiceCounters[] {
+    return this.#counterCache.counters();
   }
 
   counters(): readonly ServiceCounters[] {
     return this.#options.chosen.dataplane.counters();
   }
 
-  trace(question: VipQuestion, facts: VipTraceFacts): VipTrace {
+  trace(question: VipTraceQuery, facts: VipTraceFacts): VipTrace {
     const isNamed = (name: string, ip: Ip): boolean => this.isNamed(name, ip);
     return traceVip(question, { ...facts, table: this.#table, kernel: this.#examine(), isNamed });
   }
@@ -200,7 +200,7 @@ export class Vips implements VipReport {
 
   /** Requests a full reconciliation pass. */
   request(): void {
-    this.#isAsked = true;
+    this.#isPassRequested = true;
     this.#loop.request();
   }
 
@@ -214,39 +214,39 @@ export class Vips implements VipReport {
   }
 
   /** Queues table changes instead of applying them, because this runs during a view update. */
-  #note({ services, names }: ReturnType<VipTable["change"]>): void {
+  #queueChanges({ services, names }: ReturnType<VipTable["change"]>): void {
     if (services.size === 0 && names.length === 0) return;
     const { clock } = this.#options;
-    if (this.#services.size === 0) this.#newsAt = clock.monotonic();
+    if (this.#services.size === 0) this.#firstUpdateAt = clock.monotonic();
     for (const [name, change] of services) this.#services.set(name, change);
     for (const key of names) this.#changedNames.set(`${key.family}/${key.name}`, key);
-    this.#gathering ??= clock.schedule(GATHER_MS, () => {
+    this.#gathering ??= clock.schedule(BATCH_DELAY_MS, () => {
       this.#gathering = undefined;
-      this.#carryOut();
+      this.#applyBatch();
     });
   }
 
   /** Applies a batch incrementally, in order: claims, DNS withdrawals, kernel changes, DNS additions. */
-  #carryOut(): void {
+  #applyBatch(): void {
     const { name, clock, isComplete } = this.#options;
-    if (isComplete()) this.#look(this.#changedNames.values());
-    if (!this.#keeper.isTakenOver) return;
+    if (isComplete()) this.#updateClaims(this.#changedNames.values());
+    if (!this.#reconciler.isTakenOver) return;
     const names = [...this.#changedNames.values()].map((key) => key.name);
     this.#changedNames.clear();
     name(this.#names.before(names));
     const complete = isComplete();
-    const refused = this.#keeper.change(this.#services, complete);
-    const isNews = this.#services.size > 0;
+    const refused = this.#reconciler.change(this.#services, complete);
+    const hasUpdates = this.#services.size > 0;
     this.#services.clear();
     name(this.#names.after(names));
     // A later full pass performs the deferred removals.
-    if (!complete) this.#isAsked = true;
+    if (!complete) this.#isPassRequested = true;
     if (refused.length > 0) this.request();
-    if (isNews) this.#count(clock.monotonic() - this.#newsAt);
+    if (hasUpdates) this.#recordDelay(clock.monotonic() - this.#firstUpdateAt);
     this.#options.onChange();
   }
 
-  #count(delayMs: number): void {
+  #recordDelay(delayMs: number): void {
     this.metrics.lastDelayMs = delayMs;
     this.metrics.longestDelayMs = Math.max(this.metrics.longestDelayMs, delayMs);
   }
@@ -255,8 +255,8 @@ export class Vips implements VipReport {
   #pass(): void {
     const { clock } = this.#options;
     const startedAt = clock.monotonic();
-    if (this.#isAsked || this.#failure !== undefined || !this.#keeper.isQuiet()) this.#compare();
-    else this.#plan(clock.monotonic() - startedAt);
+    if (this.#isPassRequested || this.#failure !== undefined || !this.#reconciler.isQuiet()) this.#compare();
+    else this.#scheduleNextPass(clock.monotonic() - startedAt);
   }
 
   #compare(): void {
@@ -269,25 +269,25 @@ export class Vips implements VipReport {
     name(this.#names.before(names));
     const wanted = new Map<string, Service>();
     for (const { service } of this.#table.rows) wanted.set(serviceName(service), service);
-    const { repaired, refused } = this.#keeper.reconcile(wanted, complete);
+    const { repaired, refused } = this.#reconciler.reconcile(wanted, complete);
     this.#services.clear();
     name(this.#names.after(names));
     if (repaired.length > 0) {
-      this.#repairs = [{ at: clock.now(), objects: someOf(repaired, OBJECTS_NAMED) }, ...this.#repairs].slice(
-        0,
-        REPAIRS_KEPT,
-      );
+      this.#repairs = [
+        { at: clock.now(), objects: truncateList(repaired, MAX_REPAIR_OBJECTS) },
+        ...this.#repairs,
+      ].slice(0, MAX_REPAIRS);
       log.warn("foreign change of virtual IPs repaired", {
         count: repaired.length,
-        objects: someOf(repaired, OBJECTS_NAMED),
+        objects: truncateList(repaired, MAX_REPAIR_OBJECTS),
       });
     }
     const error = refusalError(refused);
     if (error !== undefined) throw error;
     this.#failure = undefined;
-    this.#isAsked = !complete;
+    this.#isPassRequested = !complete;
     const wasIdle = repaired.length === 0 && this.metrics.changes === changes;
-    this.#plan(wasIdle ? this.metrics.lastPassMs : 0);
+    this.#scheduleNextPass(wasIdle ? this.metrics.lastPassMs : 0);
     if (complete && !this.#isSettled) this.#settled(wanted);
     this.#options.onChange();
   }
@@ -297,15 +297,15 @@ export class Vips implements VipReport {
     this.#isSettled = true;
     log.info("virtual IPs in the kernel", { dataplane: chosen.dataplane.kind, services: this.#table.rows.size });
     // Removing the previous data plane can delete the shared device, so reconcile again.
-    if (onSettled()) this.#keeper.reconcile(wanted, true);
+    if (onSettled()) this.#reconciler.reconcile(wanted, true);
   }
 
   /**
    * `idleCheckMs` is the duration of a check that found no work. Pass 0 after a repair, whose duration does not predict
    * the next check.
    */
-  #plan(lookMs: number): void {
-    const gap = Math.max(REPAIR_MS, GAP_PER_LOOK * lookMs);
+  #scheduleNextPass(idleCheckMs: number): void {
+    const gap = Math.max(REPAIR_MS, IDLE_GAP_FACTOR * idleCheckMs);
     this.#nextPass = this.#options.clock.schedule(gap, () => this.#loop.request());
   }
 
@@ -318,10 +318,10 @@ export class Vips implements VipReport {
   }
 
   #tick(): void {
-    if (this.#table.draining > 0) this.#note(this.#table.tick());
+    if (this.#table.draining > 0) this.#queueChanges(this.#table.tick());
     const complete = this.#options.isComplete();
     if (complete && !this.#wasComplete) this.#completed();
-    else if (complete) this.#look(this.#claims.unfit());
+    else if (complete) this.#updateClaims(this.#claims.unfit());
   }
 
   /** Runs after the initial sync, when it becomes safe to claim names and remove stale services. */
@@ -334,27 +334,27 @@ export class Vips implements VipReport {
     const named = [...this.#table.rows].flatMap(({ vip, service: { ip } }) => {
       return vip.place.kind === "name" ? [{ name: vip.place.name, family: ip.family }] : [];
     });
-    this.#look([...named, ...own.map(claimOf)]);
+    this.#updateClaims([...named, ...own.map(claimOf)]);
     this.request();
   }
 
-  #look(names: Iterable<NameKey>): void {
+  #updateClaims(names: Iterable<NameKey>): void {
     const { clock, publish } = this.#options;
-    const words = [...names].flatMap((key) => {
-      const view = { hosts: this.#table.hosts(key), standing: this.#table.standing(key) };
-      return this.#claims.look(key, view, clock.now(), clock.monotonic());
+    const updates = [...names].flatMap((key) => {
+      const view = { hosts: this.#table.hosts(key), standing: this.#table.assignment(key) };
+      return this.#claims.evaluate(key, view, clock.now(), clock.monotonic());
     });
-    if (words.length > 0) publish(words);
+    if (updates.length > 0) publish(updates);
   }
 
   #addressesOf(name: string): Ip[] {
-    const standings = ([4, 6] as const).flatMap((family) => this.#table.standing({ name, family }) ?? []);
-    return standings.map(({ address }) => address).filter((ip) => this.#servicesAt(name, ip).length > 0);
+    const assignments = ([4, 6] as const).flatMap((family) => this.#table.assignment({ name, family }) ?? []);
+    return assignments.map(({ address }) => address).filter((ip) => this.#servicesAt(name, ip).length > 0);
   }
 
   /** One installed service is enough. A rejected service on another port must not remove the name from DNS. */
   #isServed(name: string, ip: Ip): boolean {
-    return this.#servicesAt(name, ip).some((service) => this.#keeper.has(service));
+    return this.#servicesAt(name, ip).some((service) => this.#reconciler.has(service));
   }
 
   /** Services of a name at one of its addresses. */

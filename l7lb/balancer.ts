@@ -3,24 +3,24 @@ import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
-import { type Config, configOf, configText, readConfig } from "./config.ts";
+import { buildConfig, type Config, configText, readConfig } from "./config.ts";
 import type { Control, Worker } from "./control.ts";
 import { type BalancerMetrics, newBalancerMetrics } from "./metric.ts";
-import { Pace } from "./pace.ts";
-import { MAPS, type MapName, mapFile, type Places } from "./places.ts";
+import { ReloadLimiter } from "./pace.ts";
+import { type HaproxyEnvironment, MAPS, type MapName, mapFile } from "./places.ts";
 import { type Backend, endpointOf, type Frontend, type Pool } from "./pool.ts";
-import { culpritOf, without } from "./refused.ts";
-import { type Leading, type Maps, mapsOf, mapText } from "./routes.ts";
+import { findRejectedBackend, withoutBackend } from "./refused.ts";
+import { buildMaps, type Maps, mapText, type RoutingState } from "./routes.ts";
 import { planSlots, type Slot, slotsFor } from "./slots.ts";
 
 /** Changes within this interval are applied together. */
-const GATHER_MS = 3;
+const DEBOUNCE_MS = 3;
 /** A reload fails if the new worker has not taken over within this time. */
 const RELOAD_LIMIT_MS = 30_000;
 const POLL_MS = 20;
 /** Minimum time between drift checks. Slow checks lengthen the interval. */
 const POLL_INTERVAL_MS = 5000;
-const GAP_PER_LOOK = 100;
+const DRIFT_INTERVAL_FACTOR = 100;
 const FIRST_RETRY_MS = 250;
 const MAX_RETRY_MS = 5000;
 
@@ -41,19 +41,19 @@ export interface PoolSource {
 }
 
 /** Synchronizes runtime state other than servers and routes, such as certificates. */
-export interface Besides {
+export interface RuntimeSync {
   /** Called when a new worker has started and loaded its state from disk. */
-  began(): void;
-  take(): Promise<void>;
+  reset(): void;
+  sync(): Promise<void>;
 }
 
 export interface BalancerOptions {
   readonly name: string;
-  readonly places: Places;
+  readonly environment: HaproxyEnvironment;
   readonly control: Control;
   readonly host: PoolHost;
   readonly source: PoolSource;
-  readonly besides?: Besides;
+  readonly runtimeSync?: RuntimeSync;
   readonly files: Files;
   readonly clock: Clock;
   readonly random: () => number;
@@ -84,25 +84,25 @@ export class Balancer {
   #maps: Partial<Record<MapName, string>> = {};
   readonly #changed = new Set<string>();
   #isPoolNew = true;
-  #newsAt: number | undefined;
+  #pendingSince: number | undefined;
   #newestAt: number | undefined;
-  #soon: Cancel | undefined;
-  #lookAt = 0;
-  readonly #pace: Pace;
+  #reloadTimer: Cancel | undefined;
+  #nextDriftCheckAt = 0;
+  readonly #reloadLimiter: ReloadLimiter;
   #isSaved = true;
-  #onNews = (): void => {};
+  #onUpdate = (): void => {};
   #failure: string | undefined;
   #refusals: readonly Refusal[] = [];
 
   constructor(options: BalancerOptions) {
     const { clock, random } = options;
     this.#options = options;
-    this.#pace = new Pace(clock);
+    this.#reloadLimiter = new ReloadLimiter(clock);
     this.#loop = startLoop({
-      run: () => this.#pass(),
+      run: () => this.#reconcile(),
       clock,
       random,
-      minGapMs: GATHER_MS,
+      minGapMs: DEBOUNCE_MS,
       maxGapMs: POLL_INTERVAL_MS,
       firstRetryMs: FIRST_RETRY_MS,
       maxRetryMs: MAX_RETRY_MS,
@@ -138,31 +138,31 @@ export class Balancer {
   change(backends: Iterable<string>, isPoolNew: boolean): void {
     for (const backend of backends) this.#changed.add(backend);
     this.#isPoolNew ||= isPoolNew;
-    this.#newsAt ??= this.#options.clock.monotonic();
+    this.#pendingSince ??= this.#options.clock.monotonic();
     this.#newestAt = this.#options.clock.now();
-    this.#onNews();
+    this.#onUpdate();
     this.#loop.request();
   }
 
   /** Leaves HAProxy running. */
   async stop(): Promise<void> {
-    this.#soon?.();
+    this.#reloadTimer?.();
     await this.#loop.stop();
     if (!this.#isSaved) this.#save();
   }
 
-  async #pass(): Promise<void> {
+  async #reconcile(): Promise<void> {
     const { clock } = this.#options;
-    const newsAt = this.#newsAt;
-    this.#newsAt = undefined;
-    if (this.#running === undefined) await this.#meet();
-    else if (clock.monotonic() >= this.#lookAt) await this.#look();
-    if (this.#isPoolNew) await this.#takePool();
-    await this.#takeServers();
-    await this.#options.besides?.take();
+    const pendingSince = this.#pendingSince;
+    this.#pendingSince = undefined;
+    if (this.#running === undefined) await this.#attachOrStart();
+    else if (clock.monotonic() >= this.#nextDriftCheckAt) await this.#detectDrift();
+    if (this.#isPoolNew) await this.#syncPool();
+    await this.#syncServers();
+    await this.#options.runtimeSync?.sync();
     this.#failure = undefined;
-    if (newsAt !== undefined) {
-      this.metrics.lastDelayMs = clock.monotonic() - newsAt;
+    if (pendingSince !== undefined) {
+      this.metrics.lastDelayMs = clock.monotonic() - pendingSince;
       this.metrics.longestDelayMs = Math.max(this.metrics.longestDelayMs, this.metrics.lastDelayMs);
     } else if (!this.#isSaved) this.#save();
     this.#options.onChange();
@@ -180,47 +180,47 @@ export class Balancer {
   }
 
   /** Reads the state of the running HAProxy, or starts one. */
-  async #meet(): Promise<void> {
-    const { control, files, places, log, name } = this.#options;
+  async #attachOrStart(): Promise<void> {
+    const { control, files, environment, log, name } = this.#options;
     this.#isPoolNew = true;
     const structure = await control.structure().catch(() => undefined);
     if (structure === undefined) return this.#start();
-    const bytes = files.read(places.config);
+    const bytes = files.read(environment.config);
     const found = bytes && readConfig(new TextDecoder().decode(bytes));
     // If the running configuration no longer matches the file, force a reload.
-    this.#run(found?.structure === structure ? found : { structure, sections: [] });
+    this.#setRunning(found?.structure === structure ? found : { structure, sections: [] });
     this.#slots = await control.slots();
     for (const backend of this.#slots.keys()) this.#changed.add(backend);
     this.#maps = {};
-    this.#planLook(0);
+    this.#scheduleDriftCheck(0);
     log.info("balancer met", { pool: name, backends: this.#slots.size });
   }
 
   async #start(): Promise<void> {
     const { host, log, name } = this.#options;
     this.#slots = new Map();
-    this.#run({ structure: "", sections: [] });
+    this.#setRunning({ structure: "", sections: [] });
     const config = await this.#write();
     await host.start();
-    await this.#becomes(config);
+    await this.#waitForWorker(config);
     log.info("balancer started", { pool: name, backends: this.#slots.size });
   }
 
-  #run(config: Config): void {
-    this.#options.besides?.began();
+  #setRunning(config: Config): void {
+    this.#options.runtimeSync?.reset();
     this.#running = config;
     this.#sections.clear();
     for (const section of config.sections) this.#sections.add(section);
   }
 
   /** Compares HAProxy's state with the last applied state and marks any differing backends for repair. */
-  async #look(): Promise<void> {
+  async #detectDrift(): Promise<void> {
     const { control, clock, log, name } = this.#options;
     const startedAt = clock.monotonic();
-    if ((await control.structure()) !== this.#running?.structure) return this.#meet();
+    if ((await control.structure()) !== this.#running?.structure) return this.#attachOrStart();
     const found = await control.slots();
     const differing = [...found].filter(([backend, slots]) => {
-      return JSON.stringify(told(slots)) !== JSON.stringify(told(this.#slots.get(backend) ?? []));
+      return JSON.stringify(normalizeSlots(slots)) !== JSON.stringify(normalizeSlots(this.#slots.get(backend) ?? []));
     });
     for (const [backend, slots] of differing) {
       this.#slots.set(backend, slots);
@@ -228,52 +228,53 @@ export class Balancer {
     }
     this.metrics.repairs += differing.length;
     if (differing.length > 0) log.warn("foreign change of a balancer", { pool: name, backends: differing.length });
-    this.#planLook(clock.monotonic() - startedAt);
+    this.#scheduleDriftCheck(clock.monotonic() - startedAt);
   }
 
-  #planLook(tookMs: number): void {
-    this.#lookAt = this.#options.clock.monotonic() + Math.max(POLL_INTERVAL_MS, GAP_PER_LOOK * tookMs) - GATHER_MS;
+  #scheduleDriftCheck(tookMs: number): void {
+    this.#nextDriftCheckAt =
+      this.#options.clock.monotonic() + Math.max(POLL_INTERVAL_MS, DRIFT_INTERVAL_FACTOR * tookMs) - DEBOUNCE_MS;
   }
 
   /** Applies changes to routes, options and the set of backends. */
-  async #takePool(): Promise<void> {
+  async #syncPool(): Promise<void> {
     const { source, clock } = this.#options;
     this.#isPoolNew = false;
     const pool = source.pool();
     const { sections } = this.#configOf(pool);
     if (sections.every((section) => this.#sections.has(section))) this.#refusals = [];
-    else if (this.#pace.wait() === 0) await this.#reload();
+    else if (this.#reloadLimiter.wait() === 0) await this.#reload();
     else {
       this.#isPoolNew = true;
-      this.#soon?.();
-      this.#soon = clock.schedule(this.#pace.wait(), () => {
-        this.#soon = undefined;
+      this.#reloadTimer?.();
+      this.#reloadTimer = clock.schedule(this.#reloadLimiter.wait(), () => {
+        this.#reloadTimer = undefined;
         this.#loop.request();
       });
     }
-    await this.#takeRoutes(pool);
+    await this.#syncRoutes(pool);
   }
 
   #configOf(pool: Pool): Config {
     const count = ({ name, servers }: Backend): number => slotsFor(servers.length, this.#slots.get(name)?.length ?? 0);
-    return configOf(pool, this.#options.places, count);
+    return buildConfig(pool, this.#options.environment, count);
   }
 
   /** Updates the maps, omitting routes to backends that HAProxy does not have yet. */
-  async #takeRoutes(pool: Pool): Promise<void> {
-    const { control, files, places } = this.#options;
-    const maps = mapsOf(this.#present(pool));
+  async #syncRoutes(pool: Pool): Promise<void> {
+    const { control, files, environment } = this.#options;
+    const maps = buildMaps(this.#present(pool));
     for (const name of MAPS) {
       const text = mapText(maps[name]);
       if (this.#maps[name] === text) continue;
       await control.setMap(name, maps[name]);
-      files.replace(mapFile(places, name), text, 0o644);
+      files.replace(mapFile(environment, name), text, 0o644);
       this.#maps[name] = text;
       this.metrics.routeChanges += 1;
     }
   }
 
-  #present({ routes, applications, challenges = new Map() }: Pool): Leading {
+  #present({ routes, applications, challenges = new Map() }: Pool): RoutingState {
     const has = (backend: string): boolean => this.#slots.has(backend);
     return {
       routes: routes.filter(({ backend }) => has(backend)),
@@ -282,7 +283,7 @@ export class Balancer {
     };
   }
 
-  async #takeServers(): Promise<void> {
+  async #syncServers(): Promise<void> {
     const { source, control } = this.#options;
     for (const name of this.#changed) {
       // Clear the flag first, so that a change during the update is not lost.
@@ -296,25 +297,25 @@ export class Balancer {
         this.#isSaved = false;
       }
     }
-    if (this.#isPoolNew && this.#soon === undefined) this.#loop.request();
+    if (this.#isPoolNew && this.#reloadTimer === undefined) this.#loop.request();
   }
 
   /** Starts a new worker that inherits the listening sockets while the old worker drains. */
   async #reload(): Promise<void> {
-    const { control, clock, log, name, files, places } = this.#options;
+    const { control, clock, log, name, files, environment } = this.#options;
     const startedAt = clock.monotonic();
-    const before = files.read(places.config);
+    const before = files.read(environment.config);
     const config = await this.#write();
     if (config.structure === this.#running?.structure) return;
-    this.#pace.take();
+    this.#reloadLimiter.take();
     this.metrics.reloads += 1;
     try {
       await control.reload();
-      await this.#becomes(config);
+      await this.#waitForWorker(config);
     } catch (error) {
       this.metrics.failedReloads += 1;
       // Restore the previous file, so that HAProxy can still restart.
-      if (before !== undefined) files.replace(places.config, before, 0o600);
+      if (before !== undefined) files.replace(environment.config, before, 0o600);
       throw error;
     }
     log.info("balancer reloaded", { pool: name, ms: Math.round(clock.monotonic() - startedAt) });
@@ -322,39 +323,39 @@ export class Balancer {
 
   /** Validates and writes the configuration file. Omits any backend that HAProxy rejects. */
   async #write(): Promise<Config> {
-    const { source, places, files, host } = this.#options;
+    const { source, environment, files, host } = this.#options;
     const refusals: Refusal[] = [];
     let pool = this.#withFreePorts(source.pool(), refusals);
-    const candidate = `${places.config}.new`;
+    const candidate = `${environment.config}.new`;
     for (;;) {
       const config = this.#configOf(pool);
-      this.#writeMaps(mapsOf(pool));
+      this.#writeMaps(buildMaps(pool));
       const text = configText(config, this.#layoutFor(pool));
       files.replace(candidate, text, 0o600);
-      const said = await this.#meanwhile(host.check(candidate));
+      const said = await this.#syncServersDuring(host.check(candidate));
       if (said === undefined) {
         // Recompute the slots, because tasks may have changed during validation.
-        files.replace(places.config, configText(config, this.#layoutFor(pool)), 0o600);
+        files.replace(environment.config, configText(config, this.#layoutFor(pool)), 0o600);
         files.remove(candidate);
         this.#refusals = refusals;
         return config;
       }
-      const culprit = culpritOf(said, text, pool);
+      const culprit = findRejectedBackend(said, text, pool);
       if (culprit === undefined) {
         throw new NetError("invalid", { tried: `configure pool ${this.#options.name}`, said: said.slice(0, 500) });
       }
       const problem = `HAProxy rejected the backend: ${said.slice(0, 300)}`;
       refusals.push({ backend: culprit, problem, remedy: "check the backend's labels or pool definition" });
-      pool = without(pool, culprit);
+      pool = withoutBackend(pool, culprit);
     }
   }
 
   #writeMaps(maps: Maps): void {
-    const { files, places } = this.#options;
-    files.makeDirectory(places.maps, 0o755);
+    const { files, environment } = this.#options;
+    files.makeDirectory(environment.maps, 0o755);
     for (const name of MAPS) {
       this.#maps[name] = mapText(maps[name]);
-      files.replace(mapFile(places, name), mapText(maps[name]), 0o644);
+      files.replace(mapFile(environment, name), mapText(maps[name]), 0o644);
     }
   }
 
@@ -391,23 +392,23 @@ export class Balancer {
   }
 
   /** Keeps applying server changes while a slow operation runs. */
-  async #meanwhile<T>(work: Promise<T>): Promise<T> {
+  async #syncServersDuring<T>(work: Promise<T>): Promise<T> {
     let isDone = false;
     const done = work.finally(() => {
       isDone = true;
     });
     while (!isDone) {
-      const news = Promise.withResolvers<void>();
-      this.#onNews = news.resolve;
-      if (this.#running !== undefined && this.#running.sections.length > 0) await this.#takeServers();
-      await Promise.race([done, news.promise]);
+      const update = Promise.withResolvers<void>();
+      this.#onUpdate = update.resolve;
+      if (this.#running !== undefined && this.#running.sections.length > 0) await this.#syncServers();
+      await Promise.race([done, update.promise]);
     }
-    this.#onNews = () => {};
+    this.#onUpdate = () => {};
     return done;
   }
 
   /** Waits until a worker runs this configuration, then reads its slots. */
-  async #becomes(config: Config): Promise<void> {
+  async #waitForWorker(config: Config): Promise<void> {
     const { control, clock, name } = this.#options;
     const startedAt = clock.monotonic();
     while ((await control.structure().catch(() => undefined)) !== config.structure) {
@@ -423,23 +424,23 @@ export class Balancer {
       await promise;
     }
     this.#slots = await control.slots();
-    this.#run(config);
+    this.#setRunning(config);
     for (const backend of this.#slots.keys()) this.#changed.add(backend);
-    this.#planLook(0);
+    this.#scheduleDriftCheck(0);
     this.#isSaved = true;
   }
 
   /** Writes the current servers to the file, so that HAProxy can restart correctly without the agent. */
   #save(): void {
     if (this.#running === undefined || this.#running.sections.length === 0) return;
-    const { files, places } = this.#options;
-    files.replace(places.config, configText(this.#running, this.#slots), 0o600);
+    const { files, environment } = this.#options;
+    files.replace(environment.config, configText(this.#running, this.#slots), 0o600);
     this.#isSaved = true;
   }
 }
 
 /** Normalizes slots for comparison. A disabled slot is equivalent to a free one. */
-function told(slots: readonly (Slot | undefined)[]): string[] {
+function normalizeSlots(slots: readonly (Slot | undefined)[]): string[] {
   return Array.from(slots, (slot) =>
     slot === undefined || slot.weight === 0 ? "" : `${endpointOf(slot)} ${slot.weight}`,
   );

@@ -2,7 +2,7 @@ import { type Directive, directive, joined, literal, word } from "./directive.ts
 import type { Backend, Check, HttpOptions } from "./pool.ts";
 
 /** The number of IPv6 prefixes that fit in one ACL line. HAProxy limits lines to 64 words and 2048 bytes. */
-const LISTED = 40;
+const PREFIXES_PER_LINE = 40;
 
 /** Renders a backend section without its servers. */
 export function backendLines(backend: Backend): Directive[] {
@@ -32,8 +32,8 @@ export function backendUsers({ name, http }: Backend): Directive[] {
 function allowedLines(allowed: readonly string[], mode: Backend["mode"]): Directive[] {
   if (allowed.length === 0) return [];
   const lines: Directive[] = [];
-  for (let index = 0; index < allowed.length; index += LISTED) {
-    const some = allowed.slice(index, index + LISTED).map((prefix) => directive`${word(prefix)}`);
+  for (let index = 0; index < allowed.length; index += PREFIXES_PER_LINE) {
+    const some = allowed.slice(index, index + PREFIXES_PER_LINE).map((prefix) => directive`${word(prefix)}`);
     lines.push(directive`  acl allowed src ${joined(some)}`);
   }
   const refuse = mode === "http" ? directive`http-request deny` : directive`tcp-request content reject`;
@@ -101,10 +101,10 @@ function httpLines(http: HttpOptions, name: string): Directive[] {
 function rewriteLine({ from, to }: { readonly from: string; readonly to: string }): Directive {
   const [old, target] = [from.replace(/\/+$/, ""), to.replace(/\/+$/, "")];
   const [pattern, result] = from.endsWith("/")
-    ? [`^${escaped(old)}/(.*)$`, `${to.endsWith("/") ? to : `${to}/`}\\1`]
+    ? [`^${escapeRegex(old)}/(.*)$`, `${to.endsWith("/") ? to : `${to}/`}\\1`]
     : target === ""
-      ? [`^${escaped(old)}(?:/+(.*))?$`, "/\\1"]
-      : [`^${escaped(old)}(/.*)?$`, `${target}\\1`];
+      ? [`^${escapeRegex(old)}(?:/+(.*))?$`, "/\\1"]
+      : [`^${escapeRegex(old)}(/.*)?$`, `${target}\\1`];
   return directive`  http-request replace-path ${word(pattern)} ${literal(result)}`;
 }
 
@@ -134,6 +134,6 @@ function serverTlsLine({ authorities, name }: NonNullable<Backend["serverTls"]>)
 }
 
 /** Escapes text for a literal match in a regular expression. */
-export function escaped(text: string): string {
+export function escapeRegex(text: string): string {
   return text.replace(/[\\^$.*+?()[\]{}|/-]/g, (sign) => (sign === "/" || sign === "-" ? sign : `\\${sign}`));
 }

@@ -1,20 +1,20 @@
 import { type Directive, directive, joined, word } from "./directive.ts";
-import { mapFile, type Places } from "./places.ts";
+import { type HaproxyEnvironment, mapFile } from "./places.ts";
 import type { Condition, Frontend, FrontendTls } from "./pool.ts";
 
-export function frontendLines(frontend: Frontend, places: Places): Directive[] {
+export function frontendLines(frontend: Frontend, environment: HaproxyEnvironment): Directive[] {
   const { name, mode, by, fallback, redirectUnless, httpsPort = 443, rules = [], extra = [] } = frontend;
   return [
     directive`frontend ${word(name)}`,
-    ...bindLines(frontend, places),
+    ...bindLines(frontend, environment),
     ...(frontend.tls?.revision ? [directive`  # certificates ${word(frontend.tls.revision)}`] : []),
     ...(mode === "http" ? [directive`  mode http`, directive`  option httplog`] : [directive`  mode tcp`]),
     ...(mode === "tcp" ? [directive`  option tcplog`] : []),
-    ...(frontend.challenges === true ? [challengeLine(places)] : []),
+    ...(frontend.challenges === true ? [challengeLine(environment)] : []),
     ...extra.map((line) => directive`  ${line}`),
     ...(redirectUnless === undefined ? [] : redirectLines(redirectUnless, httpsPort)),
-    ...(by === "routes" ? routeLines(places) : []),
-    ...(by === "application" ? applicationLines(places) : []),
+    ...(by === "routes" ? routeLines(environment) : []),
+    ...(by === "application" ? applicationLines(environment) : []),
     ...rules.map((rule) => directive`  use_backend ${word(rule.backend)}${when(rule, mode)}`),
     ...(fallback === undefined ? [] : [directive`  default_backend ${word(fallback)}`]),
   ];
@@ -24,7 +24,7 @@ export function frontendLines(frontend: Frontend, places: Places): Directive[] {
  * Binds to IPv6 only if the host supports it. Uses one socket per family, because a dual-stack socket reports IPv4
  * clients with IPv4-mapped addresses.
  */
-function bindLines({ address, port, tls, bindOptions }: Frontend, { ipv6 }: Places): Directive[] {
+function bindLines({ address, port, tls, bindOptions }: Frontend, { ipv6 }: HaproxyEnvironment): Directive[] {
   const any = [directive`*:${port}`, ...(ipv6 ? [directive`:::${port} v6only`] : [])];
   const own = directive`${word(address.includes(":") ? `[${address}]` : address)}:${port}`;
   const options = [...(tls === undefined ? [] : [tlsWords(tls)]), ...(bindOptions === undefined ? [] : [bindOptions])];
@@ -42,8 +42,8 @@ function tlsWords({ certificates = [], list, clientAuthorities: clients }: Front
  * Routes by the Host header, never by SNI, because browsers reuse one connection for all names in a certificate. Exact
  * names take precedence over wildcards, and wildcards over `*`.
  */
-function routeLines(places: Places): Directive[] {
-  const file = (name: Parameters<typeof mapFile>[1]) => word(mapFile(places, name));
+function routeLines(environment: HaproxyEnvironment): Directive[] {
+  const file = (name: Parameters<typeof mapFile>[1]) => word(mapFile(environment, name));
   const lookup = (host: Directive, loose: boolean, condition: Directive): Directive => {
     const key = loose ? directive`${host},concat(,txn.path),lower` : directive`${host},concat(,txn.path)`;
     return directive`  http-request set-var(txn.to) ${key},map_beg(${file(loose ? "loose" : "routes")})${condition}`;
@@ -64,8 +64,8 @@ function routeLines(places: Places): Directive[] {
   ];
 }
 
-function applicationLines(places: Places): Directive[] {
-  const key = directive`req.hdr(x-marathon-app-id),lower,map(${word(mapFile(places, "applications"))})`;
+function applicationLines(environment: HaproxyEnvironment): Directive[] {
+  const key = directive`req.hdr(x-marathon-app-id),lower,map(${word(mapFile(environment, "applications"))})`;
   return [
     directive`  http-request set-var(txn.to) ${key}`,
     directive`  use_backend %[var(txn.to)] if { var(txn.to) -m found }`,
@@ -73,8 +73,8 @@ function applicationLines(places: Places): Directive[] {
 }
 
 /** Must be the first rule, so that ACME validation requests are never redirected. */
-function challengeLine(places: Places): Directive {
-  const answer = directive`path,map(${word(mapFile(places, "challenges"))})`;
+function challengeLine(environment: HaproxyEnvironment): Directive {
+  const answer = directive`path,map(${word(mapFile(environment, "challenges"))})`;
   const asked = directive`{ path_beg /.well-known/acme-challenge/ } { ${answer} -m found }`;
   return directive`  http-request return status 200 content-type text/plain lf-string %[${answer}] if ${asked}`;
 }
@@ -103,7 +103,7 @@ function when(condition: Condition, mode: Frontend["mode"]): Directive {
 }
 
 /** Serves statistics, metrics and the health check at the same paths as marathon-lb. */
-export function statisticsLines({ statistics }: Places): Directive[] {
+export function statisticsLines({ statistics }: HaproxyEnvironment): Directive[] {
   if (statistics === undefined) return [];
   const { address, port } = statistics;
   return [

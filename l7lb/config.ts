@@ -1,7 +1,7 @@
 import { backendLines, backendUsers } from "./config-backend.ts";
 import { frontendLines, statisticsLines } from "./config-frontend.ts";
 import { type Directive, directive, word } from "./directive.ts";
-import type { Places } from "./places.ts";
+import type { HaproxyEnvironment } from "./places.ts";
 import type { Backend, Pool } from "./pool.ts";
 import { type Layout, type Slot, slotName } from "./slots.ts";
 
@@ -14,7 +14,7 @@ export interface Config {
 }
 
 /** The placeholder for a free, disabled slot. No real server uses loopback port 1. */
-export const NOBODY: Slot = { ip: "127.0.0.1", port: 1, weight: 0 };
+export const FREE_SLOT: Slot = { ip: "127.0.0.1", port: 1, weight: 0 };
 
 /** For TLS 1.2, allow only AEAD cipher suites with forward secrecy. All TLS 1.3 suites qualify. */
 const CIPHERS = ["AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-POLY1305"].flatMap((cipher) => [
@@ -23,21 +23,25 @@ const CIPHERS = ["AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-POLY1305"].
 ]);
 
 /** Renders a pool as HAProxy configuration. `slotsOf` returns the slot count for a backend. */
-export function configOf(pool: Pool, places: Places, slotsOf: (backend: Backend) => number): Config {
+export function buildConfig(
+  pool: Pool,
+  environment: HaproxyEnvironment,
+  slotsOf: (backend: Backend) => number,
+): Config {
   const backends = [...pool.backends.values()];
   const all = [
-    [...globalLines(places), ...defaultsLines(places)],
+    [...globalLines(environment), ...defaultsLines(environment)],
     ...backends.map(backendUsers),
-    statisticsLines(places),
-    ...pool.frontends.map((frontend) => frontendLines(frontend, places)),
+    statisticsLines(environment),
+    ...pool.frontends.map((frontend) => frontendLines(frontend, environment)),
     // The comment makes the slot count part of the hash.
     ...backends.map((backend) => [...backendLines(backend), directive`  # ${slotsOf(backend)} slots`]),
   ];
   const sections = all.flatMap((lines) => (lines.length === 0 ? [] : [lines.join("\n")]));
-  return { sections, structure: structureOf(sections) };
+  return { sections, structure: hashSections(sections) };
 }
 
-function structureOf(sections: readonly string[]): string {
+function hashSections(sections: readonly string[]): string {
   const hasher = new Bun.CryptoHasher("sha256");
   for (const section of sections) hasher.update(`${section}\n\n`);
   return hasher.digest("hex").slice(0, 32);
@@ -64,7 +68,7 @@ export function readConfig(text: string): Config | undefined {
     .trimEnd()
     .split("\n\n");
   const structure = / str\((\w+)\)$/.exec(head)?.[1];
-  return structure === structureOf(parts) ? { structure, sections: parts } : undefined;
+  return structure === hashSections(parts) ? { structure, sections: parts } : undefined;
 }
 
 /** Returns undefined if the section is not a backend. */
@@ -72,7 +76,7 @@ export function backendNameOf(section: string): string | undefined {
   return /^backend (\S+)/.exec(section)?.[1];
 }
 
-function globalLines({ runtimeSocket, user }: Places): Directive[] {
+function globalLines({ runtimeSocket, user }: HaproxyEnvironment): Directive[] {
   return [
     directive`global`,
     directive`  stats socket ${word(runtimeSocket)} mode 600 level admin`,
@@ -89,7 +93,7 @@ function globalLines({ runtimeSocket, user }: Places): Directive[] {
   ];
 }
 
-function defaultsLines({ errorPages = [] }: Places): Directive[] {
+function defaultsLines({ errorPages = [] }: HaproxyEnvironment): Directive[] {
   return [
     directive`defaults`,
     directive`  log global`,
@@ -114,7 +118,7 @@ function defaultsLines({ errorPages = [] }: Places): Directive[] {
 }
 
 function serverLine(slot: Slot | undefined, index: number): Directive {
-  const { ip, port, weight, checkPort } = { ...NOBODY, ...slot };
+  const { ip, port, weight, checkPort } = { ...FREE_SLOT, ...slot };
   const line = directive`  server ${word(slotName(index))} ${word(ip.includes(":") ? `[${ip}]` : ip)}:${port}`;
   const checked = checkPort === undefined ? line : directive`${line} port ${checkPort}`;
   return weight === 0 ? directive`${checked} disabled` : directive`${checked} weight ${weight}`;

@@ -1,8 +1,8 @@
 import { formatIp, tryParseIp } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
-import { NOBODY } from "./config.ts";
-import { type MapName, mapFile, type Places } from "./places.ts";
+import { FREE_SLOT } from "./config.ts";
+import { type HaproxyEnvironment, type MapName, mapFile } from "./places.ts";
 import type { Maps } from "./routes.ts";
 import { type Slot, type SlotStep, slotName } from "./slots.ts";
 
@@ -10,7 +10,7 @@ import { type Slot, type SlotStep, slotName } from "./slots.ts";
 
 /** Maximum command length in bytes. A command and its payload must fit in HAProxy's 16 KiB buffer. */
 const MAX_LINE = 12_000;
-const ANSWER_MS = 10_000;
+const RESPONSE_TIMEOUT_MS = 10_000;
 
 /** A worker process, as listed by the HAProxy master. */
 export interface Worker {
@@ -20,26 +20,26 @@ export interface Worker {
 }
 
 /** Sends one command to a socket and returns the complete response. */
-export type Ask = (socket: string, command: string) => Promise<string>;
+export type SendCommand = (socket: string, command: string) => Promise<string>;
 
 /** Controls a running HAProxy. Every method rejects with a NetError `unavailable` if HAProxy does not respond. */
 export class Control {
-  readonly #places: Places;
-  readonly #ask: Ask;
+  readonly #environment: HaproxyEnvironment;
+  readonly #send: SendCommand;
 
-  constructor(places: Places, ask: Ask) {
-    this.#places = places;
-    this.#ask = ask;
+  constructor(environment: HaproxyEnvironment, sendCommand: SendCommand) {
+    this.#environment = environment;
+    this.#send = sendCommand;
   }
 
   /** Returns the current worker's configuration hash, or undefined if dcos-net did not generate the configuration. */
   async structure(): Promise<string | undefined> {
-    return /value=<(\w+)>/.exec(await this.#tell("get var proc.structure"))?.[1];
+    return /value=<(\w+)>/.exec(await this.#runCommand("get var proc.structure"))?.[1];
   }
 
   /** Reads the slots of one backend or, by default, of all backends. */
   async slots(backend?: string): Promise<Map<string, (Slot | undefined)[]>> {
-    return readSlots(await this.#tell(`show servers state${backend === undefined ? "" : ` ${backend}`}`));
+    return readSlots(await this.#runCommand(`show servers state${backend === undefined ? "" : ` ${backend}`}`));
   }
 
   /** Applies the steps to a backend and returns the resulting slots. */
@@ -47,23 +47,23 @@ export class Control {
     const commands = steps.flatMap((step) => commandsFor(backend, step));
     const question = `show servers state ${backend}`;
     let answer = "";
-    for (const line of linesOf([...commands, question])) answer = await this.#tell(line);
+    for (const line of packCommands([...commands, question])) answer = await this.#runCommand(line);
     return readSlots(answer).get(backend) ?? [];
   }
 
   /** Replaces all entries of a map atomically. */
   async setMap(name: MapName, lines: Maps[MapName]): Promise<void> {
-    const file = mapFile(this.#places, name);
-    const prepared = await this.#tell(`prepare map ${file}`);
+    const file = mapFile(this.#environment, name);
+    const prepared = await this.#runCommand(`prepare map ${file}`);
     // No frontend uses this map.
     if (/^Unknown map/m.test(prepared)) return;
     const version = /(\d+)/.exec(prepared)?.[1];
-    if (version === undefined) throw this.#refusal(`prepare map ${file}`, prepared.trim());
+    if (version === undefined) throw this.#commandError(`prepare map ${file}`, prepared.trim());
     let payload = "";
     const flush = async (): Promise<void> => {
       if (payload === "") return;
-      const said = (await this.#tell(`add map @${version} ${file} <<\n${payload}`)).trim();
-      if (said !== "") throw this.#refusal(`add map ${file}`, said);
+      const said = (await this.#runCommand(`add map @${version} ${file} <<\n${payload}`)).trim();
+      if (said !== "") throw this.#commandError(`add map ${file}`, said);
       payload = "";
     };
     for (const [key, value] of lines) {
@@ -71,28 +71,28 @@ export class Control {
       payload += `${key} ${value}\n`;
     }
     await flush();
-    const said = (await this.#tell(`commit map @${version} ${file}`)).trim();
-    if (said !== "") throw this.#refusal(`commit map ${file}`, said);
+    const said = (await this.#runCommand(`commit map @${version} ${file}`)).trim();
+    if (said !== "") throw this.#commandError(`commit map ${file}`, said);
   }
 
   /** Reloads the configuration file. HAProxy 2.6 does not report the result, so check `structure` and `workers`. */
   async reload(): Promise<void> {
-    await this.#ask(this.#places.masterSocket, "reload");
+    await this.#send(this.#environment.masterSocket, "reload");
   }
 
   async workers(): Promise<Worker[]> {
-    const lines = (await this.#ask(this.#places.masterSocket, "show proc")).split("\n");
+    const lines = (await this.#send(this.#environment.masterSocket, "show proc")).split("\n");
     return lines.flatMap((line) => {
       const [pid, type, reloads] = line.trim().split(/\s+/);
       return type === "worker" ? [{ pid: Number(pid), reloads: Number(reloads) }] : [];
     });
   }
 
-  #tell(command: string): Promise<string> {
-    return this.#ask(this.#places.runtimeSocket, command);
+  #runCommand(command: string): Promise<string> {
+    return this.#send(this.#environment.runtimeSocket, command);
   }
 
-  #refusal(tried: string, said: string): NetError {
+  #commandError(tried: string, said: string): NetError {
     return new NetError("unavailable", { tried, said: said.slice(0, 200) });
   }
 }
@@ -108,12 +108,12 @@ function commandsFor(backend: string, { index, to, weight, mustProve }: SlotStep
   if (weight === 0) return [...move, ...check, stop];
   if (mustProve !== true) return [...move, ...check, weigh, ready];
   // HAProxy 2.6 assumes that a re-enabled server is healthy. Keep its weight at 0 until it is marked down.
-  const doubt = [`set server ${server} weight 0`, ready, `set server ${server} health down`];
-  return [...move, ...check, ...doubt, weigh];
+  const markDown = [`set server ${server} weight 0`, ready, `set server ${server} health down`];
+  return [...move, ...check, ...markDown, weigh];
 }
 
 /** Packs the commands, in order, into as few lines as possible. */
-function linesOf(commands: readonly string[]): string[] {
+function packCommands(commands: readonly string[]): string[] {
   const lines: string[] = [];
   let line = "";
   for (const command of commands) {
@@ -150,7 +150,7 @@ function readSlots(text: string): Map<string, (Slot | undefined)[]> {
 function slotOf(field: (name: string) => string): Slot | undefined {
   const address = tryParseIp(field("srv_addr"));
   const [ip, port] = [address === undefined ? "" : formatIp(address), Number(field("srv_port"))];
-  if (ip === "" || (ip === NOBODY.ip && port === NOBODY.port)) return undefined;
+  if (ip === "" || (ip === FREE_SLOT.ip && port === FREE_SLOT.port)) return undefined;
   const isOut = (Number(field("srv_admin_state")) & MAINTENANCE) !== 0;
   const checkPort = Number(field("srv_check_port"));
   return {
@@ -162,7 +162,7 @@ function slotOf(field: (name: string) => string): Slot | undefined {
 }
 
 /** Sends commands over a Unix socket. HAProxy closes the connection after responding. */
-export function askOver(clock: Clock): Ask {
+export function createSocketSender(clock: Clock): SendCommand {
   return (socket, command) => {
     const { promise, resolve, reject } = Promise.withResolvers<string>();
     const chunks: Uint8Array[] = [];
@@ -187,8 +187,8 @@ export function askOver(clock: Clock): Ask {
         connectError: (_, error) => failed(error.message),
       },
     });
-    const cancel = clock.schedule(ANSWER_MS, () => {
-      failed(`no response within ${ANSWER_MS / 1000} s`);
+    const cancel = clock.schedule(RESPONSE_TIMEOUT_MS, () => {
+      failed(`no response within ${RESPONSE_TIMEOUT_MS / 1000} s`);
       void connecting.then((open) => open.terminate()).catch(() => {});
     });
     connecting.catch((error: unknown) => failed(error instanceof Error ? error.message : String(error)));

@@ -8,7 +8,7 @@ const REFILL_MS = 5000;
 const GAP_MS = 300;
 
 /** A token bucket that limits the HAProxy reload rate. */
-export class Pace {
+export class ReloadLimiter {
   readonly #clock: Clock;
   #left = BURST;
   #countedAt: number;

@@ -1,7 +1,7 @@
 import type { ErrorPage } from "./error-pages.ts";
 
 /** The file paths and host capabilities for one pool's HAProxy. */
-export interface Places {
+export interface HaproxyEnvironment {
   readonly config: string;
   /** The directory of map files. */
   readonly maps: string;
@@ -22,6 +22,6 @@ export interface Places {
 export const MAPS = ["routes", "loose", "wildcards", "applications", "challenges"] as const;
 export type MapName = (typeof MAPS)[number];
 
-export function mapFile({ maps }: Pick<Places, "maps">, name: MapName): string {
+export function mapFile({ maps }: Pick<HaproxyEnvironment, "maps">, name: MapName): string {
   return `${maps}/${name}.map`;
 }

@@ -5,18 +5,18 @@ import type { Pool, Route } from "./pool.ts";
 export type Maps = Readonly<Record<MapName, readonly (readonly [key: string, value: string])[]>>;
 
 /** The parts of a pool that are stored in maps. */
-export type Leading = Pick<Pool, "routes" | "applications" | "challenges">;
+export type RoutingState = Pick<Pool, "routes" | "applications" | "challenges">;
 
 /**
  * Builds the maps. HAProxy always selects the longest matching prefix, so routes covered by a higher-weight route are
  * omitted. If two routes are identical, the first wins. Application IDs with whitespace are omitted, because HAProxy
  * would parse them as a different ID.
  */
-export function mapsOf({ routes, applications, challenges = new Map() }: Leading): Maps {
+export function buildMaps({ routes, applications, challenges = new Map() }: RoutingState): Maps {
   const byHost = Map.groupBy(routes, ({ host }) => host);
   const lines: Record<"routes" | "loose", [string, string][]> = { routes: [], loose: [] };
-  for (const [host, said] of byHost) {
-    const all = comparable(said);
+  for (const [host, hostRoutes] of byHost) {
+    const all = comparable(hostRoutes);
     const seen = new Set<string>();
     for (const route of all) {
       const key = `${route.ignoreCase} ${route.path}`;

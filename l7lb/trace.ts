@@ -16,7 +16,7 @@ export interface L7Trace {
 }
 
 /** The parsed URL to trace. */
-export interface L7Question {
+export interface L7TraceRequest {
   readonly isTls: boolean;
   /** Lowercase. */
   readonly host: string;
@@ -33,42 +33,42 @@ export interface TraceInput {
 }
 
 /** Traces a request through HAProxy's routing. The first hop that is not `ok` identifies the problem. */
-export function traceUrl(question: L7Question, input: TraceInput): L7Trace {
+export function traceUrl(request: L7TraceRequest, input: TraceInput): L7Trace {
   const pools = [...input.pools];
   if (pools.length === 0) return ends(fail("pool", "this node has no layer 7 load balancer (setting l7)"));
-  const report = pools.find(({ pool }) => pool().frontends.some(({ port }) => port === question.port));
+  const report = pools.find(({ pool }) => pool().frontends.some(({ port }) => port === request.port));
   const ports = pools.flatMap(({ pool }) => pool().frontends.map(({ port }) => port));
   if (report === undefined) {
     return ends(
       fail(
         "frontend",
-        `no load balancer on this node listens on port ${question.port}; configured ports: ${ports.join(", ")}`,
+        `no load balancer on this node listens on port ${request.port}; configured ports: ${ports.join(", ")}`,
       ),
     );
   }
   const failure = report.balancer()?.failure;
   const pool = report.pool();
-  const frontend = pool.frontends.find(({ port }) => port === question.port);
+  const frontend = pool.frontends.find(({ port }) => port === request.port);
   const hops: L7Hop[] = [
     failure === undefined
-      ? pass("pool", `pool ${report.name} listens on port ${question.port}`)
+      ? pass("pool", `pool ${report.name} listens on port ${request.port}`)
       : fail("pool", `HAProxy reconciliation failed for pool ${report.name}: ${failure}`),
   ];
-  if (question.isTls !== (frontend?.tls !== undefined)) {
-    const speaks = question.isTls ? "without TLS" : "with TLS only";
-    hops.push(fail("frontend", `port ${question.port} is served ${speaks}`));
-  } else if (question.isTls) hops.push(certificateHop(question.host, input.certificates));
-  const found = frontend?.by === "routes" ? routeFor(question, pool.routes) : undefined;
+  if (request.isTls !== (frontend?.tls !== undefined)) {
+    const speaks = request.isTls ? "without TLS" : "with TLS only";
+    hops.push(fail("frontend", `port ${request.port} is served ${speaks}`));
+  } else if (request.isTls) hops.push(certificateHop(request.host, input.certificates));
+  const found = frontend?.by === "routes" ? routeFor(request, pool.routes) : undefined;
   const name = found?.backend ?? frontend?.fallback;
-  if (name === undefined) return { hops: [...hops, absence(question, report, pool, input)], servers: [] };
-  hops.push(pass("route", found === undefined ? `port ${question.port} routes to ${name}` : routeText(found)));
+  if (name === undefined) return { hops: [...hops, explainMissingRoute(request, report, pool, input)], servers: [] };
+  hops.push(pass("route", found === undefined ? `port ${request.port} routes to ${name}` : routeText(found)));
   const servers = backendEntries(report).find((entry) => entry.name === name)?.servers ?? [];
   return { hops: [...hops, ...serverHops(name, servers)], servers: servers.filter(({ weight }) => weight > 0) };
 }
 
 /** Selects a route as HAProxy does: exact names before wildcards, wildcards before `*`, then the longest path. */
 export function routeFor(
-  { host, path }: Pick<L7Question, "host" | "path">,
+  { host, path }: Pick<L7TraceRequest, "host" | "path">,
   routes: readonly Route[],
 ): Route | undefined {
   const fits = (route: Route): boolean => {
@@ -95,7 +95,7 @@ function certificateHop(host: string, certificates: TraceInput["certificates"]):
   return fail("certificate", `${text}; add a certificate to the l7_certificates directory`);
 }
 
-function absence({ host, path }: L7Question, report: PoolReport, pool: Pool, input: TraceInput): L7Hop {
+function explainMissingRoute({ host, path }: L7TraceRequest, report: PoolReport, pool: Pool, input: TraceInput): L7Hop {
   const problem = [...report.problems()].find(({ problem: said }) => said.includes(host));
   if (problem !== undefined) {
     return fail("label", `${problem.object}, ${problem.at ?? ""}: ${problem.problem}; ${problem.remedy}`);
@@ -103,8 +103,8 @@ function absence({ host, path }: L7Question, report: PoolReport, pool: Pool, inp
   const names = new Set(pool.routes.map((route) => route.host));
   if (names.has(host))
     return fail("route", `no application serves ${host}${path}; this hostname has routes for other paths only`);
-  const meant = input.suggest(host, names);
-  const hint = meant === undefined ? "" : `; did you mean ${meant}?`;
+  const suggestion = input.suggest(host, names);
+  const hint = suggestion === undefined ? "" : `; did you mean ${suggestion}?`;
   return fail("route", `no task in pool ${report.name} has a HAPROXY_0_VHOST label for ${host}${hint}`);
 }
 

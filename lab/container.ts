@@ -1,5 +1,5 @@
 import { closeSync, existsSync, openSync, readdirSync, rmSync } from "node:fs";
-import { endProcesses, netnsIdentity, type ProcessId, processesIn, processOf } from "../host/process.ts";
+import { netnsIdentity, type ProcessId, processesIn, processOf, terminateProcesses } from "../host/process.ts";
 import { formatIp, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
@@ -59,13 +59,13 @@ export interface RunningContainer {
  */
 export async function runContainer(context: LabContext, lab: Lab, options: RunOptions): Promise<RunningContainer> {
   return locked(context, lab.layout, async () => {
-    refuseSecond(context.files, lab, options.name);
-    const place = containerLayout(options.node, options.name);
-    const record = recordOf(context.files, options, place);
-    context.files.makeDirectory(place.dir);
-    writeRecord(context.files, place, record);
+    rejectDuplicateName(context.files, lab, options.name);
+    const paths = containerLayout(options.node, options.name);
+    const record = recordOf(context.files, options, paths);
+    context.files.makeDirectory(paths.dir);
+    writeRecord(context.files, paths, record);
     try {
-      return await make(context, lab, options, place, record);
+      return await createContainer(context, lab, options, paths, record);
     } catch (error) {
       await remove(context, lab.layout, record);
       throw error;
@@ -73,7 +73,7 @@ export async function runContainer(context: LabContext, lab: Lab, options: RunOp
   });
 }
 
-function recordOf(files: Files, options: RunOptions, place: ContainerLayout): ContainerRecord {
+function recordOf(files: Files, options: RunOptions, paths: ContainerLayout): ContainerRecord {
   const { name, node, overlay, command, publish, vips } = options;
   const source = `${node.cniDir}/${listFile(overlay)}`;
   const conflist = files.read(source);
@@ -86,27 +86,27 @@ function recordOf(files: Files, options: RunOptions, place: ContainerLayout): Co
     });
   }
   const plugins = pluginConfigs(new TextDecoder().decode(conflist), source, publish, node.cniLog);
-  const attachment = { containerId: name, netns: place.netns, ifname: IFNAME, plugins };
+  const attachment = { containerId: name, netns: paths.netns, ifname: IFNAME, plugins };
   return { version: 1, name, node: node.name, overlay, command, publish, vips, attachment };
 }
 
-async function make(
+async function createContainer(
   { kernel, files }: LabContext,
   lab: Lab,
   options: RunOptions,
-  place: ContainerLayout,
+  paths: ContainerLayout,
   planned: ContainerRecord,
 ): Promise<RunningContainer> {
   const program = findProgram(options.command, lab.layout);
-  kernel.createNetns(place.netns);
+  kernel.createNetns(paths.netns);
   const result = await inNamespace(kernel, options.node.netns, (host) =>
     attach({ kernel: host, bin: lab.layout.bin }, planned.attachment),
   );
   const addresses = (result.ips ?? []).map(({ address }) => formatIp(parsePrefix(address).ip));
-  const log = openSync(place.output, "a", 0o644);
+  const log = openSync(paths.output, "a", 0o644);
   try {
     const output = options.attach ? "inherit" : log;
-    const child = await inNamespace(kernel, place.netns, (container) => {
+    const child = await inNamespace(kernel, paths.netns, (container) => {
       container.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
       return container.enter(() =>
         Bun.spawn([program, ...options.command.slice(1)], {
@@ -130,7 +130,7 @@ async function make(
     };
     writeTaskFile(files, options.node.tasks, task);
     const record = { ...planned, addresses, ...(started === undefined ? {} : { process: started }) };
-    writeRecord(files, place, record);
+    writeRecord(files, paths, record);
     return { record, exited: child.exited };
   } finally {
     closeSync(log);
@@ -175,10 +175,10 @@ async function remove({ kernel, files }: LabContext, layout: LabLayout, record: 
   const node = nodeLayout(layout, record.node);
   // Deregister the task before stopping it.
   removeTaskFile(files, node.tasks, record.name);
-  const place = containerLayout(node, record.name);
-  const identity = netnsIdentity(place.netns);
+  const paths = containerLayout(node, record.name);
+  const identity = netnsIdentity(paths.netns);
   const inside = new Set(identity === undefined ? [] : [identity]);
-  if (!(await endProcesses(() => processesIn(inside), GRACE_MS))) {
+  if (!(await terminateProcesses(() => processesIn(inside), GRACE_MS))) {
     throw new NetError("busy", {
       tried: `stop container ${record.name}`,
       said: "the container's processes did not exit",
@@ -186,8 +186,8 @@ async function remove({ kernel, files }: LabContext, layout: LabLayout, record: 
     });
   }
   await inNamespace(kernel, node.netns, (host) => detach({ kernel: host, bin: layout.bin }, record.attachment));
-  kernel.deleteNetns(place.netns);
-  rmSync(place.dir, { recursive: true, force: true });
+  kernel.deleteNetns(paths.netns);
+  rmSync(paths.dir, { recursive: true, force: true });
 }
 
 /** Every container of a lab, by host and name. */
@@ -213,7 +213,7 @@ export function containerOf(files: Files, lab: Lab, name: string): ContainerReco
   });
 }
 
-function refuseSecond(files: Files, lab: Lab, name: string): void {
+function rejectDuplicateName(files: Files, lab: Lab, name: string): void {
   const other = containersOf(files, lab).find((record) => record.name === name);
   if (other === undefined) return;
   throw new NetError("already-exists", {
@@ -223,11 +223,11 @@ function refuseSecond(files: Files, lab: Lab, name: string): void {
   });
 }
 
-function readRecord(files: Files, place: ContainerLayout): ContainerRecord | undefined {
-  const bytes = files.read(place.record);
+function readRecord(files: Files, paths: ContainerLayout): ContainerRecord | undefined {
+  const bytes = files.read(paths.record);
   return bytes === undefined ? undefined : (JSON.parse(new TextDecoder().decode(bytes)) as ContainerRecord);
 }
 
-function writeRecord(files: Files, place: ContainerLayout, record: ContainerRecord): void {
-  files.replace(place.record, `${JSON.stringify(record, null, 2)}\n`, 0o644);
+function writeRecord(files: Files, paths: ContainerLayout, record: ContainerRecord): void {
+  files.replace(paths.record, `${JSON.stringify(record, null, 2)}\n`, 0o644);
 }

@@ -10,8 +10,8 @@ import { type LabLayout, type NodeLayout, nodeLayout } from "./layout.ts";
 import { MAX_STEP_MS } from "./limit.ts";
 import type { LabNode, LabOverlay } from "./topology.ts";
 
-const ANSWER_LIMIT_MS = 5000;
-const MAX_ANSWER = 16 << 20;
+const REQUEST_TIMEOUT_MS = 5000;
+const MAX_RESPONSE_BYTES = 16 << 20;
 const POLL_MS = 100;
 /** The DNS server address on every host: the first entry of `dns_addresses`. */
 const RESOLVER = SCHEMA.dns_addresses.fallback.split(",")[0] ?? "";
@@ -92,31 +92,31 @@ export async function startEngines(
   // Docker versions before 28 do not support IPv6-only networks.
   const networks = overlays.filter(({ subnet }) => subnet !== undefined).map(({ name }) => name);
   const places = nodes.map(({ name }) => nodeLayout(layout, name));
-  await Promise.all(places.map((place) => startEngine(context, layout, place, networks, signal)));
+  await Promise.all(places.map((paths) => startEngine(context, layout, paths, networks, signal)));
   context.out.note(`Docker is running on every host, with networks: ${networks.join(" ")}`);
 }
 
 async function startEngine(
   context: LabContext,
   layout: LabLayout,
-  place: NodeLayout,
+  paths: NodeLayout,
   networks: readonly string[],
   signal: AbortSignal,
 ): Promise<void> {
   const { kernel, files } = context;
-  files.makeDirectory(place.docker);
-  const log = openSync(`${place.docker}/dockerd.log`, "a", 0o644);
+  files.makeDirectory(paths.docker);
+  const log = openSync(`${paths.docker}/dockerd.log`, "a", 0o644);
   const options = [
     ...["--host=unix:///run/host/engine.sock", "--data-root=/run/host/data"],
-    ...["--exec-opt=native.cgroupdriver=cgroupfs", `--cgroup-parent=${cgroupOf(layout, place.name)}`],
+    ...["--exec-opt=native.cgroupdriver=cgroupfs", `--cgroup-parent=${cgroupOf(layout, paths.name)}`],
   ];
   try {
-    const child = await inNamespace(kernel, place.netns, (host) =>
+    const child = await inNamespace(kernel, paths.netns, (host) =>
       host.enter(() =>
         Bun.spawn(
           [
             ...["unshare", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"],
-            ...["sh", "-c", HOST, "docker-host", place.docker, RESOLVER, ...options],
+            ...["sh", "-c", HOST, "docker-host", paths.docker, RESOLVER, ...options],
           ],
           {
             cwd: "/",
@@ -128,14 +128,14 @@ async function startEngine(
       ),
     );
     child.unref();
-    await untilReady(place, processOf(child.pid), networks, signal);
+    await untilReady(paths, processOf(child.pid), networks, signal);
   } finally {
     closeSync(log);
   }
 }
 
 async function untilReady(
-  place: NodeLayout,
+  paths: NodeLayout,
   engine: ProcessId | undefined,
   networks: readonly string[],
   signal: AbortSignal,
@@ -143,13 +143,13 @@ async function untilReady(
   const start = performance.now();
   while (engine !== undefined && isAlive(engine) && performance.now() - start < MAX_STEP_MS) {
     signal.throwIfAborted();
-    const present = await networksOf(engineSocket(place.docker));
+    const present = await networksOf(engineSocket(paths.docker));
     if (present !== undefined && networks.every((name) => present.includes(name))) return;
     await Bun.sleep(POLL_MS);
   }
-  const end = (readLastLines(`${place.docker}/dockerd.log`, 3) ?? []).join(" | ");
+  const end = (readLastLines(`${paths.docker}/dockerd.log`, 3) ?? []).join(" | ");
   throw new NetError("unavailable", {
-    tried: `start the Docker engine of host ${place.name}`,
+    tried: `start the Docker engine of host ${paths.name}`,
     said: `the overlay networks were not created; last log lines: ${end}`,
     remedy: "run `dcos-net preflight` to check this machine's requirements",
   });
@@ -158,8 +158,8 @@ async function untilReady(
 /** Returns the engine's network names, or undefined if it does not respond. */
 async function networksOf(unix: string): Promise<readonly string[] | undefined> {
   try {
-    const response = await fetch("http://docker/networks", { unix, signal: AbortSignal.timeout(ANSWER_LIMIT_MS) });
-    const answer = new TextDecoder().decode(await readWhole(response.body, MAX_ANSWER));
+    const response = await fetch("http://docker/networks", { unix, signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
+    const answer = new TextDecoder().decode(await readWhole(response.body, MAX_RESPONSE_BYTES));
     return (JSON.parse(answer) as readonly { readonly Name: string }[]).map(({ Name }) => Name);
   } catch {
     return undefined;

@@ -1,5 +1,5 @@
 import { readFileSync, rmSync } from "node:fs";
-import { endProcesses, netnsIdentity, processesIn } from "../host/process.ts";
+import { netnsIdentity, processesIn, terminateProcesses } from "../host/process.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 import { removeCgroups } from "./cgroup.ts";
 import { type LabContext, labNames, locked } from "./lab.ts";
@@ -8,7 +8,7 @@ import { labLayout } from "./layout.ts";
 const GRACE_MS = 2000;
 
 /** Counts of the resources that {@link labDown} removed. */
-export interface LabRemains {
+export interface LabCleanupResult {
   readonly processes: number;
   readonly namespaces: number;
 }
@@ -18,7 +18,7 @@ export interface LabRemains {
  * the lab directory. Inspects actual state instead of records, so it also cleans up after interrupted commands. Throws
  * if the lab does not exist.
  */
-export async function labDown(context: LabContext, name: string): Promise<LabRemains> {
+export async function labDown(context: LabContext, name: string): Promise<LabCleanupResult> {
   const layout = labLayout(context.root, name);
   const present = labNames(context.root);
   if (!present.includes(name)) {
@@ -42,7 +42,7 @@ async function endAll(namespaces: readonly string[], name: string): Promise<numb
   // An unmounted namespace file is a regular file and matches no process. Always exclude our own namespace.
   identities.delete(netnsIdentity("/proc/self/ns/net") ?? "");
   const found = processesIn(identities).length;
-  if (await endProcesses(() => processesIn(identities), GRACE_MS)) return found;
+  if (await terminateProcesses(() => processesIn(identities), GRACE_MS)) return found;
   const left = processesIn(identities).map(({ pid }) => pid);
   throw new NetError("busy", {
     tried: `take down lab ${name}`,

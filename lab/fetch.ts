@@ -3,7 +3,7 @@ import { tryParseIp } from "../lib/address.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 
 /** The result of an HTTP request. */
-export interface Fetched {
+export interface FetchResult {
   readonly status: number;
   readonly bytes: number;
   readonly milliseconds: number;
@@ -16,7 +16,7 @@ const RETRY_MS = 50;
 const RESOLVE_MS = 2000;
 
 /** Replaces the URL's hostname with its first address from DNS server `server`, preferring IPv4. Throws `not-found`. */
-export async function resolvedBy(server: string, url: URL): Promise<URL> {
+export async function resolveUrl(server: string, url: URL): Promise<URL> {
   if (tryParseIp(url.hostname.replace(/^\[|\]$/g, "")) !== undefined) return url;
   const resolver = new Resolver({ timeout: RESOLVE_MS, tries: 4 });
   resolver.setServers([server]);
@@ -48,7 +48,7 @@ export async function fetchOnce(
   waitMs: number,
   host = url.host,
   ca?: string,
-): Promise<Fetched> {
+): Promise<FetchResult> {
   const giveUp = performance.now() + waitMs;
   for (;;) {
     const start = performance.now();
@@ -91,7 +91,7 @@ function isRefused(error: unknown): boolean {
 }
 
 /** `200  10485760 bytes  0.123 s  81.3 MB/s` */
-export function fetchedLine({ status, bytes, milliseconds }: Fetched): string {
+export function fetchedLine({ status, bytes, milliseconds }: FetchResult): string {
   const seconds = milliseconds / 1000;
   return `${status}  ${bytes} bytes  ${seconds.toFixed(3)} s  ${(bytes / 1e6 / seconds).toFixed(1)} MB/s`;
 }

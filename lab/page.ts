@@ -1,7 +1,7 @@
 import { NetError } from "../lib/error.ts";
 
 /** Request headers to forward to the agent. */
-const PASSED_ON = ["host", "accept", "accept-encoding", "last-event-id"];
+const FORWARDED_HEADERS = ["host", "accept", "accept-encoding", "last-event-id"];
 
 export interface PageServer {
   readonly port: number;
@@ -37,7 +37,7 @@ export async function serveLabPage(
     async fetch(request) {
       if (request.method !== "GET") return new Response("only GET is allowed", { status: 405 });
       const { pathname, search } = new URL(request.url);
-      const headers = PASSED_ON.flatMap((name): [string, string][] => {
+      const headers = FORWARDED_HEADERS.flatMap((name): [string, string][] => {
         const value = request.headers.get(name);
         return value === null ? [] : [[name, value]];
       });

@@ -10,7 +10,7 @@ export const UNDERLAY_BRIDGE = "underlay";
 const ROUTER = { outside: "10.77.0.253", inside: "10.78.0.1" };
 
 /** Simulated impairments of the underlay. */
-export interface Obstacles {
+export interface Impairments {
   /** Packets larger than this many bytes are silently dropped. */
   readonly mtu?: number | undefined;
   /** One-way delay in milliseconds. */
@@ -22,7 +22,7 @@ export async function makeUnderlay(
   context: LabContext,
   layout: LabLayout,
   nodes: readonly LabNode[],
-  { mtu, delay }: Obstacles,
+  { mtu, delay }: Impairments,
   signal: AbortSignal,
 ): Promise<void> {
   context.kernel.createNetns(layout.underlay);

@@ -23,7 +23,7 @@ import {
   type Underlay,
   withNat,
 } from "./topology.ts";
-import { makeUnderlay, type Obstacles, UNDERLAY_BRIDGE } from "./underlay.ts";
+import { type Impairments, makeUnderlay, UNDERLAY_BRIDGE } from "./underlay.ts";
 import { requireZooKeeper, startZooKeeper, ZOOKEEPER_URL } from "./zookeeper.ts";
 
 /** Symlinks to the executable, for commands in containers and for CNI plugins. */
@@ -31,7 +31,7 @@ const NAMES = ["dcos-net", "dcos", "dcos-ipam", "dcos-portmap", "loopback"];
 const POLL_MS = 50;
 const LOG_LINES_SHOWN = 3;
 
-export interface LabUpOptions extends Obstacles {
+export interface LabUpOptions extends Impairments {
   readonly name: string;
   readonly nodes: number;
   readonly overlays: readonly LabOverlay[];
@@ -80,7 +80,7 @@ export async function labUp(context: LabContext, options: LabUpOptions): Promise
       const agents = await Promise.all(nodes.map((node) => startAgent(context, layout, node, plan.settings(node))));
       // A host behind NAT is unreachable and may never receive its assignment.
       const reached = options.nat ? agents.slice(0, -1) : agents;
-      await Promise.all(reached.map((agent) => converged(context, agent, reached.length - 1, options.signal)));
+      await Promise.all(reached.map((agent) => waitForConvergence(context, agent, reached.length - 1, options.signal)));
       if (options.docker) await startEngines(context, layout, nodes, overlaysOf(overlays, ipv4Only), options.signal);
       files.replace(layout.record, `${JSON.stringify(record, null, 2)}\n`);
     });
@@ -222,7 +222,7 @@ async function startAgent(
 }
 
 /** Waits for the agent's first successful reconciliation pass with all peers. */
-async function converged(
+async function waitForConvergence(
   { files, out }: LabContext,
   { place, process: agent }: StartedAgent,
   peers: number,

@@ -10,7 +10,7 @@ import { messageOf, NetError } from "./error.ts";
 
 const SYSTEM_BUS = "/run/dbus/system_bus_socket";
 /** A firewall daemon can stop responding for several seconds while it reloads its configuration. */
-const ANSWER_LIMIT_MS = 20_000;
+const REPLY_TIMEOUT_MS = 20_000;
 
 /** An error reply from the called service. */
 export class DBusError extends Error {
@@ -32,16 +32,16 @@ export interface DBus {
   close(): void;
 }
 
-interface Waiting {
+interface PendingCall {
   readonly resolve: (reply: DBusReply) => void;
   readonly reject: (error: Error) => void;
 }
 
 /** Connects to the system bus as root. Returns undefined if the bus is unavailable. */
 export async function openDBus(): Promise<DBus | undefined> {
-  const waiting = new Map<number, Waiting>();
+  const waiting = new Map<number, PendingCall>();
   let received = new Uint8Array();
-  let greeted = false;
+  let authenticated = false;
   let serial = 0;
   const fail = (said: string): void => {
     for (const { reject } of waiting.values())
@@ -50,13 +50,13 @@ export async function openDBus(): Promise<DBus | undefined> {
   };
   const take = (data: Uint8Array): void => {
     received = concat(received, data);
-    if (!greeted) {
+    if (!authenticated) {
       // The authentication response is a single line of text.
       const end = received.indexOf(10);
       if (end < 0) return;
       const line = new TextDecoder().decode(received.subarray(0, end)).trim();
       if (!line.startsWith("OK ")) throw new Error(`D-Bus authentication failed: ${line.slice(0, 100)}`);
-      greeted = true;
+      authenticated = true;
       received = received.slice(end + 1);
     }
     for (let length = messageLength(received); length !== undefined && received.length >= length; ) {
@@ -89,7 +89,10 @@ export async function openDBus(): Promise<DBus | undefined> {
     serial += 1;
     const own = serial;
     const answered = new Promise<DBusReply>((resolve, reject) => waiting.set(own, { resolve, reject }));
-    const timer = setTimeout(() => fail(`no reply to ${wanted.member} within ${ANSWER_LIMIT_MS} ms`), ANSWER_LIMIT_MS);
+    const timer = setTimeout(
+      () => fail(`no reply to ${wanted.member} within ${REPLY_TIMEOUT_MS} ms`),
+      REPLY_TIMEOUT_MS,
+    );
     try {
       socket.write(encodeCall(wanted, own));
       const { error, values } = await answered;

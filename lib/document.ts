@@ -1,4 +1,4 @@
-import { decodeText, Mistake, type Place, placeAt, placeText } from "./encoding.ts";
+import { DocumentError, decodeText, placeText, positionAt, type TextPosition } from "./encoding.ts";
 import { NetError } from "./error.ts";
 import type { YamlText } from "./yaml-text.ts";
 
@@ -11,7 +11,7 @@ export type Syntax = "json" | "yaml";
 export interface Document {
   readonly value: unknown;
   /** Returns the position of a key such as `nodes[3].address`, or of its nearest existing ancestor. */
-  placeOf(key: string): Place;
+  positionOf(key: string): TextPosition;
 }
 
 /**
@@ -22,11 +22,11 @@ export function repeatedKeys(content: Uint8Array | string, path: string): string
   if (syntaxOf(path) === "yaml") return [];
   const text = typeof content === "string" ? content : decodeText(content);
   const json = tryJson(text);
-  if (json === undefined || !hasKeyTwice(text, json.value)) return [];
+  if (json === undefined || !hasDuplicateKey(text, json.value)) return [];
   return loadJson()
     .repeatedOffsets(text)
     .map(({ name, offset, first }) => {
-      const [again, before] = [placeAt(text, offset), placeAt(text, first)];
+      const [again, before] = [positionAt(text, offset), positionAt(text, first)];
       return `${path}, ${placeText(again)}: ${JSON.stringify(name)} is already defined on line ${before.line}; the last value is used`;
     });
 }
@@ -47,24 +47,24 @@ export function readDocument(content: Uint8Array | string, syntax: Syntax): Docu
   const frame = /^\s*```/.exec(text);
   if (frame !== null) {
     const said = "unexpected Markdown code fence: remove this line and the closing fence";
-    throw new Mistake(said, placeAt(text, frame[0].length - 3));
+    throw new DocumentError(said, positionAt(text, frame[0].length - 3));
   }
   // The first character identifies most YAML, which avoids the cost of a failed JSON.parse.
   const json = syntax === "json" || /^\s*[[{]/.test(text) ? tryJson(text) : undefined;
   if (syntax === "json") {
-    if (json === undefined) throw otherKind(text) ?? loadJson().jsonMistake(text);
-    return { value: json.value, placeOf: (key) => placeAt(text, loadJson().jsonOffset(text, namesOf(key))) };
+    if (json === undefined) throw wrongFormatError(text) ?? loadJson().jsonSyntaxError(text);
+    return { value: json.value, positionOf: (key) => positionAt(text, loadJson().jsonOffset(text, splitKeyPath(key))) };
   }
-  if (json !== undefined && !hasKeyTwice(text, json.value)) {
+  if (json !== undefined && !hasDuplicateKey(text, json.value)) {
     let places: YamlText | undefined;
-    const placeOf = (key: string): Place => {
-      places ??= loadYaml().yamlText(text);
-      return places.placeOf(namesOf(key));
+    const positionOf = (key: string): TextPosition => {
+      places ??= loadYaml().parseYamlText(text);
+      return places.positionOf(splitKeyPath(key));
     };
-    return { value: json.value, placeOf };
+    return { value: json.value, positionOf };
   }
-  const { value, placeOf } = yamlOf(text);
-  return { value, placeOf: (key) => placeOf(namesOf(key)) };
+  const { value, positionOf } = readYaml(text);
+  return { value, positionOf: (key) => positionOf(splitKeyPath(key)) };
 }
 
 /** Returns the value in the file at `path`. Throws a NetError `invalid` with the line and cause of a syntax error. */
@@ -72,7 +72,7 @@ export function parseFileContent(content: Uint8Array | string, path: string, syn
   try {
     return readDocument(content, syntax).value;
   } catch (cause) {
-    if (!(cause instanceof Mistake)) throw cause;
+    if (!(cause instanceof DocumentError)) throw cause;
     throw new NetError("invalid", { tried: `read ${path}`, said: cause.message, cause });
   }
 }
@@ -81,14 +81,14 @@ export function parseFileContent(content: Uint8Array | string, path: string, syn
  * Parses YAML, but reports JSON errors if the text starts like JSON. In that case JavaScript comments are also
  * rejected, because YAML would read them as strings.
  */
-function yamlOf(text: string): YamlText {
+function readYaml(text: string): YamlText {
   const isMeantAsJson = /^\s*[[{]\s*["/{]/.test(text) && tryJson(text) === undefined;
   const withoutTexts = isMeantAsJson ? text.replace(/"(?:[^"\\]|\\.)*"/g, '""') : "";
-  if (/[\s,[{]\/[/*]/.test(withoutTexts)) throw loadJson().jsonMistake(text);
+  if (/[\s,[{]\/[/*]/.test(withoutTexts)) throw loadJson().jsonSyntaxError(text);
   try {
-    return loadYaml().yamlText(text);
+    return loadYaml().parseYamlText(text);
   } catch (error) {
-    throw isMeantAsJson ? loadJson().jsonMistake(text) : error;
+    throw isMeantAsJson ? loadJson().jsonSyntaxError(text) : error;
   }
 }
 
@@ -100,7 +100,7 @@ function tryJson(text: string): { readonly value: unknown } | undefined {
   }
 }
 
-function namesOf(key: string): string[] {
+function splitKeyPath(key: string): string[] {
   return key.match(/[^.[\]]+/g) ?? [];
 }
 
@@ -108,7 +108,7 @@ function namesOf(key: string): string[] {
  * Detects duplicate keys, which JSON.parse silently drops, by comparing the number of keys in the text and in the
  * parsed value. In JSON, a string followed by a colon is always a key.
  */
-function hasKeyTwice(text: string, content: unknown): boolean {
+function hasDuplicateKey(text: string, content: unknown): boolean {
   let keys = 0;
   for (const [token] of text.matchAll(/"(?:[^"\\]|\\.)*"\s*:?/g)) if (token.endsWith(":")) keys += 1;
   const values = [content];
@@ -130,10 +130,10 @@ const KINDS: readonly (readonly [first: RegExp, said: string])[] = [
   [/^(?:---|%YAML|-\s|[\w.-]+:(?:\s|$))/, "the file is YAML, not JSON: change its extension to .yaml"],
 ];
 
-function otherKind(text: string): Mistake | undefined {
+function wrongFormatError(text: string): DocumentError | undefined {
   const lines = text.split("\n").map((line) => line.trim());
   const index = lines.findIndex((line) => line !== "" && !line.startsWith("#"));
   const first = lines[index] ?? "";
   const said = KINDS.find(([pattern]) => pattern.test(first))?.[1];
-  return said === undefined ? undefined : new Mistake(said, { line: Math.max(0, index) + 1, column: 1 });
+  return said === undefined ? undefined : new DocumentError(said, { line: Math.max(0, index) + 1, column: 1 });
 }

@@ -12,8 +12,8 @@ export async function replaceDurably(
   mode = 0o600,
 ): Promise<void> {
   const part = `${path}.part`;
-  const folder = folderOf(path);
-  files.makeDirectory(folder, 0o700);
+  const directory = parentOf(path);
+  files.makeDirectory(directory, 0o700);
   try {
     // A leftover temporary file could be a hard link to the target.
     files.remove(part);
@@ -21,23 +21,23 @@ export async function replaceDurably(
     // Flush first, or the rename could reach the disk without the content.
     await files.flush(part);
     // Newly created parent directories must also reach the disk, or the file is lost with them.
-    if (files.stat(path) === undefined) await flushFoldersAbove(files, folder);
+    if (files.stat(path) === undefined) await flushAncestors(files, directory);
     files.rename(part, path);
   } catch (error) {
     files.remove(part);
     throw error;
   }
-  await files.flush(folder);
+  await files.flush(directory);
 }
 
-async function flushFoldersAbove(files: Files, folder: string): Promise<void> {
-  for (let child = folder; child !== "/" && child !== "."; ) {
-    child = folderOf(child);
+async function flushAncestors(files: Files, directory: string): Promise<void> {
+  for (let child = directory; child !== "/" && child !== "."; ) {
+    child = parentOf(child);
     await files.flush(child);
   }
 }
 
-function folderOf(path: string): string {
+function parentOf(path: string): string {
   const slash = path.lastIndexOf("/");
   return slash < 0 ? "." : path.slice(0, slash) || "/";
 }

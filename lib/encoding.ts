@@ -1,28 +1,28 @@
 /** A position in a text file. Lines and columns start at 1. */
-export interface Place {
+export interface TextPosition {
   readonly line: number;
   readonly column: number;
 }
 
 /** A syntax or encoding error at a position in a file. */
-export class Mistake extends Error {
-  readonly place: Place;
+export class DocumentError extends Error {
+  readonly place: TextPosition;
   /** The message without the position. */
   readonly said: string;
 
-  constructor(said: string, place: Place) {
+  constructor(said: string, place: TextPosition) {
     super(`${placeText(place)}: ${said}`);
-    this.name = "Mistake";
+    this.name = "DocumentError";
     this.said = said;
     this.place = place;
   }
 }
 
-export function placeText({ line, column }: Place): string {
+export function placeText({ line, column }: TextPosition): string {
   return `line ${line}, column ${column}`;
 }
 
-export function placeAt(text: string, offset: number): Place {
+export function positionAt(text: string, offset: number): TextPosition {
   const before = text.slice(0, Math.max(0, offset));
   return { line: before.split("\n").length, column: before.length - before.lastIndexOf("\n") };
 }
@@ -31,11 +31,11 @@ export function placeAt(text: string, offset: number): Place {
 export const INVISIBLE = /[\u00a0\u00ad\u200b-\u200f\u2028-\u202f\u2060\ufeff]/;
 
 /** Formats a character's code point, such as `U+00A0`. */
-export function codeOf(character: string): string {
+export function formatCodePoint(character: string): string {
   return `U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, "0")}`;
 }
 
-const START: Place = { line: 1, column: 1 };
+const START: TextPosition = { line: 1, column: 1 };
 
 /** Magic numbers of unsupported file formats. */
 const BINARY: readonly (readonly [signature: readonly number[], kind: string])[] = [
@@ -52,14 +52,14 @@ const BINARY: readonly (readonly [signature: readonly number[], kind: string])[]
  */
 export function decodeText(bytes: Uint8Array): string {
   const binary = BINARY.find(([signature]) => signature.every((byte, index) => bytes[index] === byte));
-  if (binary !== undefined) throw new Mistake(`the file is ${binary[1]}`, START);
+  if (binary !== undefined) throw new DocumentError(`the file is ${binary[1]}`, START);
   const encoding = encodingOf(bytes);
   try {
     const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
     return text.includes("\n") ? text : text.replaceAll("\r", "\n");
   } catch {
-    if (encoding === "utf-8") throw foreignByte(bytes);
-    throw new Mistake(`the file contains invalid ${encoding.slice(0, 6).toUpperCase()}: save it as UTF-8`, START);
+    if (encoding === "utf-8") throw invalidUtf8Error(bytes);
+    throw new DocumentError(`the file contains invalid ${encoding.slice(0, 6).toUpperCase()}: save it as UTF-8`, START);
   }
 }
 
@@ -73,8 +73,8 @@ function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | "utf-16
   return "utf-8";
 }
 
-function foreignByte(bytes: Uint8Array): Mistake {
+function invalidUtf8Error(bytes: Uint8Array): DocumentError {
   const text = new TextDecoder().decode(bytes);
-  const place = placeAt(text, text.indexOf("\uFFFD"));
-  return new Mistake("invalid UTF-8 character: save the file as UTF-8", place);
+  const place = positionAt(text, text.indexOf("\uFFFD"));
+  return new DocumentError("invalid UTF-8 character: save the file as UTF-8", place);
 }

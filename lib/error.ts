@@ -38,7 +38,7 @@ export class NetError extends Error {
   readonly errno: string | undefined;
 
   constructor(code: ErrorCode, details: NetErrorDetails) {
-    super(sentence(details), details.cause === undefined ? undefined : { cause: details.cause });
+    super(formatMessage(details), details.cause === undefined ? undefined : { cause: details.cause });
     this.name = "NetError";
     this.code = code;
     this.tried = details.tried;
@@ -48,7 +48,7 @@ export class NetError extends Error {
   }
 }
 
-function sentence({ tried, said, remedy }: NetErrorDetails): string {
+function formatMessage({ tried, said, remedy }: NetErrorDetails): string {
   const first = said === undefined ? `cannot ${tried}` : `cannot ${tried}: ${said}`;
   return remedy === undefined ? first : `${first}; ${remedy}`;
 }

@@ -1,44 +1,45 @@
 /** Groups up to this size are stored as arrays, because even an empty `Set` uses 250 bytes. */
-const FEW = 16;
+const MAX_ARRAY_SIZE = 16;
 
 /** A multimap from bucket names to sets of keys. */
 export class IndexedKeys<K = string> {
   readonly #keys = new Map<string, readonly K[] | Set<K>>();
 
-  at(place: string): IteratorObject<K> {
-    return (this.#keys.get(place) ?? []).values();
+  at(bucket: string): IteratorObject<K> {
+    return (this.#keys.get(bucket) ?? []).values();
   }
 
-  has(place: string): boolean {
-    return this.#keys.has(place);
+  has(bucket: string): boolean {
+    return this.#keys.has(bucket);
   }
 
-  places(): Iterable<string> {
+  buckets(): Iterable<string> {
     return this.#keys.keys();
   }
 
-  add(place: string, key: K): void {
-    const keys = this.#keys.get(place) ?? [];
+  add(bucket: string, key: K): void {
+    const keys = this.#keys.get(bucket) ?? [];
     if (keys instanceof Set) keys.add(key);
-    else if (!keys.includes(key)) this.#keys.set(place, keys.length < FEW ? [...keys, key] : new Set(keys).add(key));
+    else if (!keys.includes(key))
+      this.#keys.set(bucket, keys.length < MAX_ARRAY_SIZE ? [...keys, key] : new Set(keys).add(key));
   }
 
-  delete(place: string, key: K): void {
-    const keys = this.#keys.get(place) ?? [];
-    if (keys instanceof Set && keys.size > FEW) {
+  delete(bucket: string, key: K): void {
+    const keys = this.#keys.get(bucket) ?? [];
+    if (keys instanceof Set && keys.size > MAX_ARRAY_SIZE) {
       keys.delete(key);
       return;
     }
     const others = [...keys].filter((each) => each !== key);
-    if (others.length === 0) this.#keys.delete(place);
-    else this.#keys.set(place, others);
+    if (others.length === 0) this.#keys.delete(bucket);
+    else this.#keys.set(bucket, others);
   }
 
   /** Moves a key from the buckets in `before` to the buckets in `after`. Returns the buckets that changed. */
   move(key: K, before: readonly string[] = [], after: readonly string[] = []): string[] {
     const [old, now] = [new Set(before), new Set(after)];
-    for (const place of old.difference(now)) this.delete(place, key);
-    for (const place of now.difference(old)) this.add(place, key);
+    for (const bucket of old.difference(now)) this.delete(bucket, key);
+    for (const bucket of now.difference(old)) this.add(bucket, key);
     return [...old.symmetricDifference(now)];
   }
 }

@@ -1,15 +1,15 @@
 import { type Node, type ParseError, parseTree, printParseErrorCode } from "jsonc-parser";
-import { codeOf, INVISIBLE, Mistake, placeAt } from "./encoding.ts";
+import { DocumentError, formatCodePoint, INVISIBLE, positionAt } from "./encoding.ts";
 
 const TYPOGRAPHIC = /^[\u2018-\u201f\u00ab\u00bb\u2032\u2033\uff02]/;
 
 /** Explains the first syntax error in text that JSON.parse rejected, and suggests a fix. */
-export function jsonMistake(text: string): Mistake {
+export function jsonSyntaxError(text: string): DocumentError {
   const errors: ParseError[] = [];
   parseTree(text, errors, { disallowComments: true, allowTrailingComma: false });
   const first = errors.toSorted((a, b) => a.offset - b.offset)[0];
-  const { said, offset } = first === undefined ? { said: "invalid JSON", offset: 0 } : explained(text, first);
-  return new Mistake(said, placeAt(text, offset));
+  const { said, offset } = first === undefined ? { said: "invalid JSON", offset: 0 } : explainError(text, first);
+  return new DocumentError(said, positionAt(text, offset));
 }
 
 /** Returns the offset of the key or array element at `path`, or of its nearest existing ancestor. */
@@ -58,20 +58,20 @@ export function repeatedOffsets(text: string): RepeatedKey[] {
   return found.sort((a, b) => a.offset - b.offset);
 }
 
-interface Explained {
+interface Explanation {
   readonly said: string;
   readonly offset: number;
 }
 
-function explained(text: string, { error, offset, length }: ParseError): Explained {
+function explainError(text: string, { error, offset, length }: ParseError): Explanation {
   const here = text.slice(offset);
   const before = text.slice(0, offset).trimEnd();
-  const at = (said: string): Explained => ({ said, offset });
+  const at = (said: string): Explanation => ({ said, offset });
   if (before.endsWith(",") && /^\s*[\]}]/.test(here))
     return { said: "trailing comma: remove it", offset: before.length - 1 };
   if (/^(?:\/\/|\/\*|#)/.test(here)) return at("JSON does not allow comments: remove this comment");
   if (INVISIBLE.test(here.slice(0, 1)))
-    return at(`invisible character (${codeOf(here)}): remove it or replace it with a space`);
+    return at(`invisible character (${formatCodePoint(here)}): remove it or replace it with a space`);
   if (TYPOGRAPHIC.test(here)) return at(`typographic quote (${here.slice(0, 1)}): replace it with "`);
   if (here.startsWith("'")) return at("JSON strings require double quotes, not single quotes");
   const word = /^[\p{L}_][\p{L}\p{N}_.-]*/u.exec(here)?.[0];

@@ -1,4 +1,4 @@
-import { Turn } from "./turns.ts";
+import { TimeSlice } from "./turns.ts";
 
 /** Values up to this size are parsed in one call, which takes 1 to 2 ms. */
 const PIECE_BYTES = 1 << 18;
@@ -19,17 +19,17 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
  */
 export async function parseLargeJson(bytes: Uint8Array, pieceBytes = PIECE_BYTES): Promise<unknown> {
   if (bytes.length <= pieceBytes) return JSON.parse(decoder.decode(bytes));
-  const reader = new Reader(bytes, pieceBytes, await Turn.begin());
+  const reader = new Reader(bytes, pieceBytes, await TimeSlice.begin());
   return reader.document();
 }
 
 class Reader {
   readonly #bytes: Uint8Array;
   readonly #pieceBytes: number;
-  readonly #turn: Turn;
+  readonly #turn: TimeSlice;
   #at = 0;
 
-  constructor(bytes: Uint8Array, pieceBytes: number, turn: Turn) {
+  constructor(bytes: Uint8Array, pieceBytes: number, turn: TimeSlice) {
     this.#bytes = bytes;
     this.#pieceBytes = pieceBytes;
     this.#turn = turn;

@@ -16,18 +16,18 @@ const RANK: Readonly<Record<Level, number>> = { debug: 0, info: 1, warn: 2, erro
  * Creates a logger that writes one JSON object per line: `time` (RFC 3339, UTC), `level`, `component`, `event` and the
  * fields. `write` receives each line with its newline.
  */
-export function jsonLog(component: string, least: Level, now: () => Date, write: (line: string) => void): Log {
+export function jsonLog(component: string, minLevel: Level, now: () => Date, write: (line: string) => void): Log {
   const at =
     (level: Level) =>
     (event: string, fields: Fields = {}) => {
-      if (RANK[level] < RANK[least]) return;
+      if (RANK[level] < RANK[minLevel]) return;
       write(`${JSON.stringify({ time: now().toISOString(), level, component, event, ...fields })}\n`);
     };
   return { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
 }
 
 /** Truncates a list to `max` items and appends the number omitted. */
-export function someOf(objects: readonly string[], most: number): string[] {
-  const shown = objects.slice(0, most);
+export function truncateList(objects: readonly string[], max: number): string[] {
+  const shown = objects.slice(0, max);
   return objects.length > shown.length ? [...shown, `and ${objects.length - shown.length} more`] : shown;
 }

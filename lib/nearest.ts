@@ -4,10 +4,10 @@
  */
 export function nearest(word: string, candidates: Iterable<string>): string | undefined {
   let best: string | undefined;
-  let least = Math.min(2, Math.floor(word.length / 2)) + 1;
+  let minDistance = Math.min(2, Math.floor(word.length / 2)) + 1;
   for (const candidate of candidates) {
     const edits = distance(word.toLowerCase(), candidate.toLowerCase());
-    if (edits < least) [best, least] = [candidate, edits];
+    if (edits < minDistance) [best, minDistance] = [candidate, edits];
   }
   return best;
 }

@@ -6,7 +6,7 @@ const FIRST_WAIT_MS = 1000;
 const MAX_WAIT_MS = 60_000;
 
 /** A failed operation that is being retried. */
-export interface Unfinished {
+export interface PendingRetry {
   /** The operation, as a verb phrase: `open the HTTP API`. */
   readonly what: string;
   readonly problem: string;
@@ -18,7 +18,7 @@ export interface Unfinished {
 export class Retries {
   readonly #clock: Clock;
   readonly #log: Log;
-  readonly #unfinished = new Map<string, Unfinished>();
+  readonly #unfinished = new Map<string, PendingRetry>();
   readonly #waits = new Map<string, Cancel>();
   #isStopped = false;
 
@@ -48,7 +48,7 @@ export class Retries {
     this.#unfinished.set(what, { what, problem, since: before?.since ?? this.#clock.now() });
   }
 
-  list(): readonly Unfinished[] {
+  list(): readonly PendingRetry[] {
     return [...this.#unfinished.values()];
   }
 

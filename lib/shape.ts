@@ -36,11 +36,11 @@ export function maybe<T>(parser: Parser<T>): Maybe<T> {
 const CONTROL = /\p{Cc}/u;
 
 /** Accepts a well-formed Unicode string of `min` to `max` UTF-16 code units without control characters. */
-export function text(most: number, least = 1): Parser<string> {
+export function text(max: number, min = 1): Parser<string> {
   return (value, at) => {
     if (typeof value !== "string") throw new ShapeError(at, `expected text, got ${kindOf(value)}`);
-    if (value.length < least) throw new ShapeError(at, "is empty");
-    if (value.length > most) throw new ShapeError(at, `is longer than ${most} characters`);
+    if (value.length < min) throw new ShapeError(at, "is empty");
+    if (value.length > max) throw new ShapeError(at, `is longer than ${max} characters`);
     if (CONTROL.test(value)) throw new ShapeError(at, "contains a control character");
     if (!value.isWellFormed()) throw new ShapeError(at, "is not valid Unicode");
     return value;
@@ -48,8 +48,8 @@ export function text(most: number, least = 1): Parser<string> {
 }
 
 /** Accepts a string that matches `pattern`. `expected` describes the pattern in error messages. */
-export function matching(pattern: RegExp, expected: string, most: number): Parser<string> {
-  const plain = text(most);
+export function matching(pattern: RegExp, expected: string, max: number): Parser<string> {
+  const plain = text(max);
   return (value, at) => {
     const found = plain(value, at);
     if (!pattern.test(found)) throw new ShapeError(at, `is ${quote(found)}; expected ${expected}`);
@@ -57,10 +57,10 @@ export function matching(pattern: RegExp, expected: string, most: number): Parse
   };
 }
 
-export function integer(least: number, most: number): Parser<number> {
+export function integer(min: number, max: number): Parser<number> {
   return (value, at) => {
-    if (typeof value !== "number" || !Number.isSafeInteger(value) || value < least || value > most)
-      throw new ShapeError(at, `expected an integer from ${least} to ${most}, got ${quote(value)}`);
+    if (typeof value !== "number" || !Number.isSafeInteger(value) || value < min || value > max)
+      throw new ShapeError(at, `expected an integer from ${min} to ${max}, got ${quote(value)}`);
     return value;
   };
 }
@@ -80,14 +80,14 @@ export function oneOf<const T extends string>(...words: readonly T[]): Parser<T>
 }
 
 /** Shared by all empty lists to save memory, because most tasks have several. */
-const NOTHING: readonly never[] = [];
+const EMPTY: readonly never[] = [];
 
-export function list<T>(item: Parser<T>, most: number, least = 0): Parser<readonly T[]> {
+export function list<T>(item: Parser<T>, max: number, min = 0): Parser<readonly T[]> {
   return (value, at) => {
     if (!Array.isArray(value)) throw new ShapeError(at, `expected a list, got ${kindOf(value)}`);
-    if (value.length < least) throw new ShapeError(at, "is an empty list");
-    if (value.length > most) throw new ShapeError(at, `has more than ${most} entries`);
-    return value.length === 0 ? NOTHING : value.map((entry, index) => item(entry, `${at}[${index}]`));
+    if (value.length < min) throw new ShapeError(at, "is an empty list");
+    if (value.length > max) throw new ShapeError(at, `has more than ${max} entries`);
+    return value.length === 0 ? EMPTY : value.map((entry, index) => item(entry, `${at}[${index}]`));
   };
 }
 
@@ -105,8 +105,8 @@ export function repeated<T>(parser: Parser<T>): Parser<T> {
 }
 
 /** Accepts a list of strings, removes duplicates and sorts it by UTF-16 code unit. */
-export function textSet(item: Parser<string>, most: number): Parser<readonly string[]> {
-  const all = list(item, most);
+export function textSet(item: Parser<string>, max: number): Parser<readonly string[]> {
+  const all = list(item, max);
   return (value, at) => {
     const found = all(value, at);
     return found.length < 2 ? found : [...new Set(found)].sort();
@@ -114,10 +114,10 @@ export function textSet(item: Parser<string>, most: number): Parser<readonly str
 }
 
 /** Accepts a string-to-string map and sorts its keys. */
-export function textRecord(item: Parser<string>, most: number): Parser<Readonly<Record<string, string>>> {
+export function textRecord(item: Parser<string>, max: number): Parser<Readonly<Record<string, string>>> {
   return (value, at) => {
     const names = Object.keys(plainObject(value, at)).sort();
-    if (names.length > most) throw new ShapeError(at, `has more than ${most} entries`);
+    if (names.length > max) throw new ShapeError(at, `has more than ${max} entries`);
     return Object.fromEntries(names.map((name) => [item(name, at), item(fieldOf(value, name), `${at}.${name}`)]));
   };
 }

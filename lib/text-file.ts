@@ -25,7 +25,8 @@ export function readTextFile(path: string, limit = LIMIT): Uint8Array | undefine
   try {
     const stat = fstatSync(descriptor);
     const isOwnPipe = stat.isFIFO() && /^\/(?:dev|proc\/(?:self|\d+))\/(?:fd\/\d+|stdin)$/.test(path);
-    if (!stat.isFile() && !isOwnPipe) throw refusal(path, `the path is a ${kindOf(stat)}`, "specify a regular file");
+    if (!stat.isFile() && !isOwnPipe)
+      throw invalidFileError(path, `the path is a ${kindOf(stat)}`, "specify a regular file");
     return readAll(descriptor, path, limit);
   } catch (error) {
     throw error instanceof NetError ? error : systemError(path, error);
@@ -66,7 +67,11 @@ function readAll(descriptor: number, path: string, limit: number): Uint8Array {
     if (count === 0) return Buffer.concat(parts, length);
     if (count === undefined) {
       if (waited >= WAIT_MS)
-        throw refusal(path, `timed out after waiting ${WAIT_MS / 1000} s for the pipe`, "specify a regular file");
+        throw invalidFileError(
+          path,
+          `timed out after waiting ${WAIT_MS / 1000} s for the pipe`,
+          "specify a regular file",
+        );
       Bun.sleepSync(POLL_MS);
       waited += POLL_MS;
       continue;
@@ -74,7 +79,7 @@ function readAll(descriptor: number, path: string, limit: number): Uint8Array {
     parts.push(part.subarray(0, count));
     length += count;
     if (length > limit)
-      throw refusal(path, `the file is larger than ${limit} bytes`, "check that you specified the right file");
+      throw invalidFileError(path, `the file is larger than ${limit} bytes`, "check that you specified the right file");
   }
 }
 
@@ -98,7 +103,7 @@ function isCode(error: unknown, code: string): boolean {
   return error instanceof Error && "code" in error && error.code === code;
 }
 
-function refusal(path: string, said: string, remedy: string): NetError {
+function invalidFileError(path: string, said: string, remedy: string): NetError {
   return new NetError("invalid", { tried: `read ${path}`, said, remedy });
 }
 

@@ -8,10 +8,10 @@ export function withTimeLimit<T>(
   limitMs: number,
   work: Promise<T>,
   clock: Clock,
-  tooLate: () => Promise<T>,
+  onTimeout: () => Promise<T>,
 ): Promise<T> {
   const { promise, resolve } = Promise.withResolvers<T>();
-  const cancel = clock.schedule(limitMs, () => resolve(tooLate()));
+  const cancel = clock.schedule(limitMs, () => resolve(onTimeout()));
   return Promise.race([work, promise]).finally(cancel);
 }
 

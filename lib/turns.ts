@@ -1,7 +1,7 @@
 import { type Clock, systemClock } from "./clock.ts";
 
 /** How long a job may run before it yields to gossip probes, queries and repairs. */
-export const TURN_MS = 8;
+export const TIME_SLICE_MS = 8;
 
 /**
  * Jobs waiting for a time slice. The queue is shared by the whole process, so that the event loop runs between any two
@@ -10,12 +10,12 @@ export const TURN_MS = 8;
 const waiting: (() => void)[] = [];
 
 /** A time slice of a long-running job. Check `isOver` after each step, and await `next` if it is true. */
-export class Turn {
+export class TimeSlice {
   #end = 0;
 
   /** Waits for the job's first time slice. */
-  static async begin(): Promise<Turn> {
-    const turn = new Turn();
+  static async begin(): Promise<TimeSlice> {
+    const turn = new TimeSlice();
     await turn.next();
     return turn;
   }
@@ -36,29 +36,29 @@ export class Turn {
   async next(): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     waiting.push(resolve);
-    if (waiting.length === 1) systemClock.schedule(0, giveTurn);
+    if (waiting.length === 1) systemClock.schedule(0, grantSlice);
     await promise;
-    this.#end = systemClock.monotonic() + TURN_MS;
+    this.#end = systemClock.monotonic() + TIME_SLICE_MS;
   }
 }
 
-function giveTurn(): void {
+function grantSlice(): void {
   waiting.shift()?.();
   // This timer can fire only after the slice that was just granted has ended.
-  if (waiting.length > 0) systemClock.schedule(0, giveTurn);
+  if (waiting.length > 0) systemClock.schedule(0, grantSlice);
 }
 
 /** Calls `work` for each item in time slices. `items` must not change during the iteration. */
-export async function inTurns<T>(items: Iterable<T>, work: (item: T) => void): Promise<void> {
-  await (await Turn.begin()).each(items, work);
+export async function forEachSliced<T>(items: Iterable<T>, work: (item: T) => void): Promise<void> {
+  await (await TimeSlice.begin()).each(items, work);
 }
 
 /** Runs an iterator to completion, yielding to the event loop after each time slice. Short jobs never yield. */
-export async function inSteps<T>(steps: Iterator<unknown, T>, clock: Clock): Promise<T> {
+export async function runSliced<T>(steps: Iterator<unknown, T>, clock: Clock): Promise<T> {
   for (let since = clock.monotonic(); ; ) {
     const step = steps.next();
     if (step.done === true) return step.value;
-    if (clock.monotonic() - since < TURN_MS) continue;
+    if (clock.monotonic() - since < TIME_SLICE_MS) continue;
     await new Promise<void>((resolve) => clock.schedule(0, resolve));
     since = clock.monotonic();
   }

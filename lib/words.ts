@@ -1,4 +1,4 @@
 /** Splits a setting at commas and whitespace. */
-export function wordsOf(text: string): string[] {
+export function splitWords(text: string): string[] {
   return text.split(/[\s,]+/).filter((word) => word !== "");
 }

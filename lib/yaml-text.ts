@@ -1,35 +1,35 @@
 import { isAlias, isMap, isNode, isSeq, LineCounter, parseDocument } from "yaml";
-import { codeOf, INVISIBLE, Mistake, type Place } from "./encoding.ts";
+import { DocumentError, formatCodePoint, INVISIBLE, type TextPosition } from "./encoding.ts";
 
 type Content = ReturnType<typeof parseDocument>;
 
 /** A parsed YAML 1.2 document with source positions. */
 export interface YamlText {
   readonly value: unknown;
-  placeOf(path: readonly string[]): Place;
+  positionOf(path: readonly string[]): TextPosition;
 }
 
 /** Throws a {@link DocumentError} if the text is invalid. */
-export function yamlText(text: string): YamlText {
+export function parseYamlText(text: string): YamlText {
   const lines = new LineCounter();
   const content = parseDocument(text, { lineCounter: lines, version: "1.2", merge: false });
-  const placeAt = (offset: number): Place => {
+  const positionAt = (offset: number): TextPosition => {
     const { line, col } = lines.linePos(offset);
     return { line: Math.max(1, line), column: Math.max(1, col) };
   };
   const [error] = content.errors;
   if (error !== undefined) {
     const spaced = error.code === "TAB_AS_INDENT" ? withSpaces(text) : undefined;
-    if (spaced !== undefined) return yamlText(spaced);
+    if (spaced !== undefined) return parseYamlText(spaced);
     const invisible = INVISIBLE.exec(text);
     if (invisible !== null)
-      throw new Mistake(
-        `invisible character (${codeOf(invisible[0])}): replace it with a space`,
-        placeAt(invisible.index),
+      throw new DocumentError(
+        `invisible character (${formatCodePoint(invisible[0])}): replace it with a space`,
+        positionAt(invisible.index),
       );
-    throw new Mistake(causeOf(error.code, firstLine(error.message)), placeAt(error.pos[0]));
+    throw new DocumentError(causeOf(error.code, firstLine(error.message)), positionAt(error.pos[0]));
   }
-  return { value: valueIn(content, placeAt(0)), placeOf: (path) => placeAt(offsetOf(content, path)) };
+  return { value: valueIn(content, positionAt(0)), positionOf: (path) => positionAt(offsetOf(content, path)) };
 }
 
 /**
@@ -48,11 +48,11 @@ function causeOf(code: string, message: string): string {
 }
 
 /** Limits aliases, because a small document could otherwise expand to a huge value. */
-function valueIn(content: Content, start: Place): unknown {
+function valueIn(content: Content, start: TextPosition): unknown {
   try {
     return content.toJS({ maxAliasCount: 100 });
   } catch (cause) {
-    throw new Mistake(cause instanceof Error ? cause.message : String(cause), start);
+    throw new DocumentError(cause instanceof Error ? cause.message : String(cause), start);
   }
 }
 

@@ -37,7 +37,7 @@ const SPIN_MS = 500;
 type Callback<T> = (error: Error | Exception | null, result: T) => void;
 
 /** Maps ZooKeeper error codes (KeeperException.Code) to NetError codes. */
-const MEANING: Readonly<Record<number, ErrorCode>> = {
+const ERROR_CODES: Readonly<Record<number, ErrorCode>> = {
   [Exception.CONNECTION_LOSS]: "unavailable",
   [Exception.OPERATION_TIMEOUT]: "timeout",
   [Exception.NO_NODE]: "not-found",
@@ -56,7 +56,7 @@ const MEANING: Readonly<Record<number, ErrorCode>> = {
 export class ZooKeeperSession {
   readonly #client: Client;
   readonly #options: SessionOptions;
-  readonly #hangUp: () => void;
+  readonly #disconnect: () => void;
   readonly #acl: ACL[];
   /** Notified when the session ends. A shared promise would retain a callback for every request ever made. */
   readonly #listeners = new Set<(reason: NetError) => void>();
@@ -66,10 +66,10 @@ export class ZooKeeperSession {
   private constructor(options: SessionOptions) {
     const { url, sessionMs } = options;
     this.#options = options;
-    const whom = url.credentials === undefined ? new Id("world", "anyone") : new Id("auth", "");
-    this.#acl = [new ACL(Permission.ALL, whom)];
+    const identity = url.credentials === undefined ? new Id("world", "anyone") : new Id("auth", "");
+    this.#acl = [new ACL(Permission.ALL, identity)];
     this.#client = createClient(url.servers.join(","), { sessionTimeout: sessionMs, spinDelay: SPIN_MS, retries: 0 });
-    this.#hangUp = guardConnection(this.#client);
+    this.#disconnect = guardConnection(this.#client);
     if (url.credentials !== undefined) this.#client.addAuthInfo("digest", Buffer.from(url.credentials));
   }
 
@@ -84,7 +84,12 @@ export class ZooKeeperSession {
     session.#client.connect();
     try {
       const limitMs = Math.min(CONNECT_MS, options.sessionMs);
-      await session.#within(`reach ZooKeeper at ${options.url.servers.join(", ")}`, connected.promise, limitMs, signal);
+      await session.#withTimeout(
+        `reach ZooKeeper at ${options.url.servers.join(", ")}`,
+        connected.promise,
+        limitMs,
+        signal,
+      );
       return session;
     } catch (error) {
       await session.close();
@@ -187,7 +192,7 @@ export class ZooKeeperSession {
     const cancel = this.#options.clock.schedule(this.#options.sessionMs, closed.resolve);
     await closed.promise;
     cancel();
-    this.#hangUp();
+    this.#disconnect();
   }
 
   #onState(state: State): void {
@@ -219,11 +224,11 @@ export class ZooKeeperSession {
       if (error === null || error === undefined) resolve(result);
       else reject(zooKeeperError(tried, error));
     });
-    return this.#within(tried, promise, this.#options.sessionMs);
+    return this.#withTimeout(tried, promise, this.#options.sessionMs);
   }
 
   /** Rejects on timeout or as soon as the session ends. */
-  async #within<T>(tried: string, promise: Promise<T>, limitMs: number, signal?: AbortSignal): Promise<T> {
+  async #withTimeout<T>(tried: string, promise: Promise<T>, limitMs: number, signal?: AbortSignal): Promise<T> {
     const limit = Promise.withResolvers<never>();
     const cancel = this.#options.clock.schedule(limitMs, () => {
       limit.reject(failure("unavailable", tried, `no response within ${limitMs} ms`));
@@ -247,7 +252,7 @@ export class ZooKeeperSession {
 function zooKeeperError(tried: string, error: Error | Exception): NetError {
   const code = error instanceof Exception ? error.getCode() : undefined;
   return failure(
-    (code === undefined ? undefined : MEANING[code]) ?? "io",
+    (code === undefined ? undefined : ERROR_CODES[code]) ?? "io",
     tried,
     error instanceof Exception ? error.toString() : messageOf(error),
     error,

@@ -13,20 +13,24 @@ import { parseZooKeeperUrl } from "../overlay/leader/zookeeper-url.ts";
 /** ZooKeeper removes an election candidate after this session timeout. */
 const SESSION_MS = 6000;
 /** A leader that remains this long is a live master, not the stale session of a killed migration. */
-const LED_MS = 2 * SESSION_MS;
+const LEADER_WAIT_MS = 2 * SESSION_MS;
 const LIMIT_MS = 30_000;
 
-type Place = Pick<Config, "overlay_store" | "state_dir">;
+type StoreConfig = Pick<Config, "overlay_store" | "state_dir">;
 
 /**
  * Imports DC/OS allocations into the overlay store before a leader is elected. Keeps existing nodes and returns the
  * number added. Throws `conflict` if the stored data is incompatible, or `busy` if nodes are missing but a leader
  * already controls the store.
  */
-export async function importAllocations(place: Place, files: Files, allocations: DcosAllocations): Promise<number> {
+export async function importAllocations(
+  config: StoreConfig,
+  files: Files,
+  allocations: DcosAllocations,
+): Promise<number> {
   const { network, records } = allocations;
-  if (await isStored(place, records)) return 0;
-  const term = await firstTerm(storeOf(place, files));
+  if (await isStored(config, records)) return 0;
+  const term = await firstTerm(storeOf(config, files));
   try {
     const known = new Set(term.stored.records.map(({ id }) => id));
     const missing = records.filter(({ id }) => !known.has(id));
@@ -41,30 +45,33 @@ export async function importAllocations(place: Place, files: Files, allocations:
 }
 
 /** Returns true if a migrated master is running and has this node's allocation. Throws if ZooKeeper is unavailable. */
-export async function isAwaited({ overlay_store: store }: Place, id: string): Promise<boolean> {
+export async function isMasterReadyFor({ overlay_store: store }: StoreConfig, id: string): Promise<boolean> {
   if (store === "file") return true;
-  return await within(store, async (session, path) => {
+  return await withSession(store, async (session, path) => {
     if (!(await session.exists(`${path}/nodes/${id}`))) return false;
     return (await session.children(`${path}/election`)).length > 0;
   });
 }
 
 /** Checks whether another master has already imported all records, without joining the election. */
-async function isStored({ overlay_store: store }: Place, records: readonly NodeRecord[]): Promise<boolean> {
+async function isStored({ overlay_store: store }: StoreConfig, records: readonly NodeRecord[]): Promise<boolean> {
   if (store === "file") return false;
-  return await within(store, async (session, path) => {
+  return await withSession(store, async (session, path) => {
     if (!(await session.exists(`${path}/nodes`))) return false;
     const stored = new Set(await session.children(`${path}/nodes`));
     return records.every(({ id }) => stored.has(id));
   });
 }
 
-async function within<T>(store: string, look: (session: ZooKeeperSession, path: string) => Promise<T>): Promise<T> {
+async function withSession<T>(
+  store: string,
+  query: (session: ZooKeeperSession, path: string) => Promise<T>,
+): Promise<T> {
   const url = parseZooKeeperUrl(store);
   const options = { url, clock: systemClock, sessionMs: SESSION_MS };
   const session = await ZooKeeperSession.open(options, AbortSignal.timeout(LIMIT_MS));
   try {
-    return await look(session, url.path);
+    return await query(session, url.path);
   } finally {
     await session.close();
   }
@@ -76,7 +83,7 @@ async function firstTerm(store: LeaderStore): Promise<Term> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   try {
     return await store.lead(AbortSignal.any([led.signal, limit]), () => {
-      timer ??= setTimeout(() => led.abort(), LED_MS);
+      timer ??= setTimeout(() => led.abort(), LEADER_WAIT_MS);
     });
   } catch (error) {
     if (led.signal.aborted) throw ledBy(error);
@@ -103,7 +110,7 @@ function ledBy(cause: unknown): NetError {
   });
 }
 
-function storeOf({ overlay_store: store, state_dir: dir }: Place, files: Files): LeaderStore {
+function storeOf({ overlay_store: store, state_dir: dir }: StoreConfig, files: Files): LeaderStore {
   if (store === "file") return fileStore(files, `${dir}/overlay.store`);
   return zooKeeperStore({
     url: parseZooKeeperUrl(store),

@@ -10,7 +10,7 @@ const ROLES = "/etc/mesosphere/roles";
 const OWN_ADDRESS = "/var/lib/dcos/navstar/ip";
 const TOKEN = "/run/dcos/etc/dcos-net_auth.env";
 /** The CA certificates that DC/OS components use to authenticate each other. */
-const AUTHORITY = "/run/dcos/pki/CA/ca-bundle.crt";
+const CA_BUNDLE = "/run/dcos/pki/CA/ca-bundle.crt";
 const DAEMON_CONFIG = `${ETC}/dcos-net.config.d`;
 
 /** A host's network configuration, read from the DC/OS files. */
@@ -45,21 +45,21 @@ export interface DcosNode {
 /** Reads the DC/OS configuration. Throws `not-found` if this is not a DC/OS host, or `invalid` for a malformed file. */
 export function readDcosNode(files: Files): DcosNode {
   const role = roleOf(files);
-  const address = textOf(files, OWN_ADDRESS)?.trim() ?? "";
+  const address = readTextFile(files, OWN_ADDRESS)?.trim() ?? "";
   if (tryParseIp(address)?.family !== 4) throw missing(OWN_ADDRESS, "this host's address");
-  const masters = listOf(jsonOf(files, `${ETC}/master_list`));
+  const masters = listOf(readJsonFile(files, `${ETC}/master_list`));
   if (masters.length === 0) throw missing(`${ETC}/master_list`, "the addresses of the masters");
   const name = role === "master" ? "agent-master.json" : "agent.json";
-  const module = objectOf(jsonOf(files, `${ETC}/overlay/config/${name}`));
-  const dns = objectOf(jsonOf(files, `${ETC}/dcos-dns.json`));
-  const token = /^SERVICE_AUTH_TOKEN=["']?([^"'\n]+)/m.exec(textOf(files, TOKEN) ?? "")?.[1];
+  const module = objectOf(readJsonFile(files, `${ETC}/overlay/config/${name}`));
+  const dns = objectOf(readJsonFile(files, `${ETC}/dcos-dns.json`));
+  const token = /^SERVICE_AUTH_TOKEN=["']?([^"'\n]+)/m.exec(readTextFile(files, TOKEN) ?? "")?.[1];
   return {
     role,
     address,
     masters,
     overlay: {
-      cniDir: wordOf(module["cni_dir"]) ?? `${ETC}/dcos/network/cni`,
-      leases: wordOf(module["cni_data_dir"]) ?? "/var/run/dcos/cni/networks",
+      cniDir: nonEmptyString(module["cni_dir"]) ?? `${ETC}/dcos/network/cni`,
+      leases: nonEmptyString(module["cni_data_dir"]) ?? "/var/run/dcos/cni/networks",
       mtu: Number(objectOf(module["network_config"])["overlay_mtu"] ?? 1420),
     },
     dns: {
@@ -72,7 +72,7 @@ export function readDcosNode(files: Files): DcosNode {
     vipPool: vipPoolOf(files),
     token: token === undefined ? undefined : `token=${token}`,
     tls: files.stat(`${DAEMON_CONFIG}/tls.config`) !== undefined,
-    caFile: files.stat(AUTHORITY) === undefined ? undefined : AUTHORITY,
+    caFile: files.stat(CA_BUNDLE) === undefined ? undefined : CA_BUNDLE,
   };
 }
 
@@ -92,7 +92,7 @@ function vipPoolOf(files: Files): string | undefined {
   const text = files
     .list(DAEMON_CONFIG)
     .sort()
-    .map((name) => textOf(files, `${DAEMON_CONFIG}/${name}`) ?? "")
+    .map((name) => readTextFile(files, `${DAEMON_CONFIG}/${name}`) ?? "")
     .join("\n");
   const [min, max] = ["min_named_ip", "max_named_ip"].map((key) =>
     new RegExp(`\\{\\s*${key}\\s*,\\s*\\{([\\d,\\s]+)\\}`)
@@ -105,13 +105,13 @@ function vipPoolOf(files: Files): string | undefined {
 }
 
 /** Returns undefined if the file does not exist. */
-export function textOf(files: Files, path: string): string | undefined {
+export function readTextFile(files: Files, path: string): string | undefined {
   const bytes = files.read(path);
   return bytes === undefined ? undefined : new TextDecoder().decode(bytes);
 }
 
-function jsonOf(files: Files, path: string): unknown {
-  const text = textOf(files, path);
+function readJsonFile(files: Files, path: string): unknown {
+  const text = readTextFile(files, path);
   try {
     return text === undefined ? undefined : JSON.parse(text);
   } catch {
@@ -131,7 +131,7 @@ function listOf(value: unknown): string[] {
   return Array.isArray(value) ? value.filter((each) => typeof each === "string") : [];
 }
 
-function wordOf(value: unknown): string | undefined {
+function nonEmptyString(value: unknown): string | undefined {
   return typeof value === "string" && value !== "" ? value : undefined;
 }
 

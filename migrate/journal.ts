@@ -3,7 +3,7 @@ import { replaceDurably } from "../lib/durable.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { jsonObject, validate, validateJson } from "../lib/schema.ts";
-import type { LivingLink } from "./living.ts";
+import type { LinkState } from "./living.ts";
 
 const VERSION = 1;
 
@@ -20,8 +20,8 @@ const journalFile = v.looseObject({
 });
 
 /** The state that the migration must preserve. */
-export interface Before {
-  readonly links: readonly LivingLink[];
+export interface OriginalState {
+  readonly links: readonly LinkState[];
   /** Names and ports of virtual IPs. */
   readonly vips: readonly string[];
   /** Body of `/overlay-master/state`. */
@@ -29,7 +29,7 @@ export interface Before {
 }
 
 /** The migration's progress and the original state. */
-interface Content extends Before {
+interface Content extends OriginalState {
   readonly version: typeof VERSION;
   /** Names of completed steps. */
   readonly done: readonly string[];
@@ -65,14 +65,14 @@ export class Journal {
     });
   }
 
-  static async begin(files: Files, stateDir: string, before: Before): Promise<Journal> {
+  static async begin(files: Files, stateDir: string, before: OriginalState): Promise<Journal> {
     const content: Content = { version: VERSION, done: [], saved: {}, ...before };
     const journal = new Journal(files, pathOf(stateDir), content);
     await journal.#write(journal.#content);
     return journal;
   }
 
-  get before(): Before {
+  get before(): OriginalState {
     return this.#content;
   }
 
@@ -80,7 +80,7 @@ export class Journal {
     return this.#content.done.includes(step);
   }
 
-  async note(step: string, isDone: boolean): Promise<void> {
+  async recordStep(step: string, isDone: boolean): Promise<void> {
     const others = this.#content.done.filter((each) => each !== step);
     await this.#write({ ...this.#content, done: isDone ? [...others, step] : others });
   }

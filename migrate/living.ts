@@ -3,7 +3,7 @@ import { formatPrefix, tryParseIp } from "../lib/address.ts";
 import type { Files } from "../lib/files.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
 import { bridgeName } from "../overlay/subnet.ts";
-import { type DcosNode, textOf } from "./dcos-node.ts";
+import { type DcosNode, readTextFile } from "./dcos-node.ts";
 
 const TUNNEL = "vtep1024";
 const RESOLV_CONF = "/etc/resolv.conf";
@@ -12,15 +12,15 @@ const HOST_BRIDGE_CHAIN = "UCR-DEFAULT-BRIDGE";
 const LEGACY_TABLES = "/proc/net/ip_tables_names";
 
 /** The properties of an overlay interface that the migration must preserve. */
-export interface LivingLink {
+export interface LinkState {
   readonly name: string;
   readonly mac: string;
   readonly addresses: readonly string[];
 }
 
 /** The live DC/OS network state in this host's kernel and files. */
-export interface Living {
-  readonly links: readonly LivingLink[];
+export interface LiveState {
+  readonly links: readonly LinkState[];
   /** Number of container leases per overlay. */
   readonly leases: Readonly<Record<string, number>>;
   /** Number of host ports published by the Mesos port mapper. */
@@ -33,7 +33,7 @@ export interface Living {
   readonly legacyTables: readonly string[];
 }
 
-export function readLiving(kernel: Kernel, files: Files, node: DcosNode, { overlays }: OverlayNetwork): Living {
+export function readLiveState(kernel: Kernel, files: Files, node: DcosNode, { overlays }: OverlayNetwork): LiveState {
   const names = [TUNNEL, ...overlays.flatMap(({ name }) => [bridgeName("m", name), bridgeName("d", name)])];
   return {
     links: readLinks(kernel, names),
@@ -44,14 +44,14 @@ export function readLiving(kernel: Kernel, files: Files, node: DcosNode, { overl
       }),
     ),
     hostPorts: countHostPorts(kernel, names),
-    resolvers: (textOf(files, RESOLV_CONF) ?? "").match(/(?<=^nameserver\s+)198\.51\.100\.\d+/gm) ?? [],
+    resolvers: (readTextFile(files, RESOLV_CONF) ?? "").match(/(?<=^nameserver\s+)198\.51\.100\.\d+/gm) ?? [],
     virtualIps: countServices(kernel),
-    legacyTables: (textOf(files, LEGACY_TABLES) ?? "").split("\n").filter(Boolean),
+    legacyTables: (readTextFile(files, LEGACY_TABLES) ?? "").split("\n").filter(Boolean),
   };
 }
 
 /** Returns the links with sorted addresses, excluding kernel-generated link-local ones. */
-function readLinks(kernel: Kernel, names: readonly string[]): LivingLink[] {
+function readLinks(kernel: Kernel, names: readonly string[]): LinkState[] {
   const links = kernel.links().filter(({ name }) => names.includes(name));
   const addresses = kernel.addresses().filter(({ scope }) => scope !== "link");
   return links
@@ -67,7 +67,7 @@ function readLinks(kernel: Kernel, names: readonly string[]): LivingLink[] {
 }
 
 /** Describes removed or changed link properties. New addresses are allowed because the agent adds IPv6. */
-export function differences(before: readonly LivingLink[], after: readonly LivingLink[]): string[] {
+export function differences(before: readonly LinkState[], after: readonly LinkState[]): string[] {
   return before.flatMap((link) => {
     const now = after.find(({ name }) => name === link.name);
     if (now === undefined) return `${link.name} is gone`;

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { askAnybody } from "../api/client.ts";
+import { requestAnyDaemon } from "../api/client.ts";
 import { parseResolvConf } from "../dns/resolv-conf.ts";
 import type { Config } from "../host/config.ts";
 import { socketRows } from "../host/socket-table.ts";
@@ -18,13 +18,13 @@ const POLL_INTERVAL_MS = 50;
 /** Waiting for this many virtual IPs is enough to assume that the rest are ready. */
 const MAX_VIPS = 1000;
 
-type ApiPlace = Pick<Config, "api_address" | "api_port">;
-type DnsPlace = Pick<Config, "dns" | "dns_addresses" | "dns_port">;
+type ApiConfig = Pick<Config, "api_address" | "api_port">;
+type DnsConfig = Pick<Config, "dns" | "dns_addresses" | "dns_port">;
 
 /** Lists named virtual IPs and ports from the DC/OS daemon or the agent. Returns an empty list if neither responds. */
-export async function namedVips({ api_address: address, api_port: port }: ApiPlace): Promise<string[]> {
+export async function namedVips({ api_address: address, api_port: port }: ApiConfig): Promise<string[]> {
   try {
-    const { answer: vips } = await askAnybody({ address, port }, "/v1/vips");
+    const { answer: vips } = await requestAnyDaemon({ address, port }, "/v1/vips");
     if (!Array.isArray(vips)) return [];
     return vips
       .flatMap((entry) => (isObject(entry) && isAnswered(entry) ? String(entry["vip"]) : []))
@@ -42,9 +42,13 @@ function isAnswered({ vip, addresses }: Readonly<Record<string, unknown>>): bool
 }
 
 /** Unblocks DNS queries once a server is listening and has these virtual IPs, or just before clients time out. */
-export async function awaitNames(kernel: Kernel, config: ApiPlace & DnsPlace, vips: readonly string[]): Promise<void> {
+export async function waitForDns(
+  kernel: Kernel,
+  config: ApiConfig & DnsConfig,
+  vips: readonly string[],
+): Promise<void> {
   const [address] = dnsAddresses(config);
-  const until = performance.now() + SHARE * hostPatienceMs();
+  const until = performance.now() + SHARE * hostResolverTimeoutMs();
   try {
     while (address !== undefined && performance.now() < until) {
       if (isServed(address, config.dns_port)) {
@@ -54,12 +58,12 @@ export async function awaitNames(kernel: Kernel, config: ApiPlace & DnsPlace, vi
       await Bun.sleep(POLL_INTERVAL_MS);
     }
   } finally {
-    resumeNames(kernel);
+    resumeDns(kernel);
   }
 }
 
 /** Returns the agent's DNS listen addresses. */
-export function dnsAddresses({ dns, dns_addresses: list }: DnsPlace): Ip[] {
+export function dnsAddresses({ dns, dns_addresses: list }: DnsConfig): Ip[] {
   return dns === "off"
     ? []
     : list
@@ -69,8 +73,8 @@ export function dnsAddresses({ dns, dns_addresses: list }: DnsPlace): Ip[] {
 }
 
 /** Drops DNS queries to these addresses. The block expires before clients time out, even if this process is killed. */
-export function pauseNames(kernel: Kernel, addresses: readonly Ip[]): void {
-  const timeout = Math.round(SHARE * hostPatienceMs());
+export function pauseDns(kernel: Kernel, addresses: readonly Ip[]): void {
+  const timeout = Math.round(SHARE * hostResolverTimeoutMs());
   const commands = ([4, 6] as const).flatMap((family) => {
     const own = addresses.filter((ip) => ip.family === family).map(formatIp);
     if (own.length === 0) return [];
@@ -89,12 +93,12 @@ export function pauseNames(kernel: Kernel, addresses: readonly Ip[]): void {
   ]);
 }
 
-function hostPatienceMs(): number {
-  return patienceMs(readFileSync(RESOLV_CONF, "utf8"));
+function hostResolverTimeoutMs(): number {
+  return resolverTimeoutMs(readFileSync(RESOLV_CONF, "utf8"));
 }
 
 /** Returns the total resolver timeout for a resolv.conf, using glibc's algorithm (res_send.c). */
-export function patienceMs(resolvConf: string): number {
+export function resolverTimeoutMs(resolvConf: string): number {
   const { servers, options } = parseResolvConf(resolvConf);
   const option = (name: string, fallback: number) =>
     Number(options.findLast((each) => each.startsWith(`${name}:`))?.slice(name.length + 1) ?? fallback) || fallback;
@@ -107,7 +111,7 @@ export function patienceMs(resolvConf: string): number {
 }
 
 /** Safe to call if queries are not blocked. */
-function resumeNames(kernel: Kernel): void {
+function resumeDns(kernel: Kernel): void {
   kernel.nftables.run(removal());
 }
 

@@ -3,12 +3,12 @@ import { count } from "../host/output.ts";
 import type { Role } from "../host/settings/node.ts";
 import { formatIp, formatPrefix } from "../lib/address.ts";
 import { isObject } from "../lib/object.ts";
-import { type GivenSettings, PLACES } from "./settings.ts";
-import { isOver, OUR_UNIT, RESOLV_CONF_UNITS, THEIR_UNIT, WATCHDOG } from "./steps.ts";
-import { ownRecord, type Place, type Survey } from "./survey.ts";
+import { AGENT_PATHS, type GivenSettings } from "./settings.ts";
+import { AGENT_UNIT, DCOS_UNIT, isComplete, RESOLV_CONF_UNITS, WATCHDOG } from "./steps.ts";
+import { type MigrationHost, ownRecord, type Survey } from "./survey.ts";
 
 /** A blocker or limitation with its suggested fix. */
-export interface Remark {
+export interface PlanIssue {
   readonly what: string;
   readonly remedy: string;
 }
@@ -21,19 +21,19 @@ export interface MigrationPlan {
   readonly keeps: readonly string[];
   readonly changes: readonly string[];
   /** Features that cannot be migrated, or not immediately. */
-  readonly limits: readonly Remark[];
+  readonly limits: readonly PlanIssue[];
   /** Problems that prevent the migration from starting. */
-  readonly obstacles: readonly Remark[];
+  readonly obstacles: readonly PlanIssue[];
   readonly settings: GivenSettings;
   readonly stage: "not begun" | "begun" | "done";
 }
 
 export function planMigration(
   found: Survey,
-  place: Pick<Place, "files" | "units" | "configFile" | "plugins" | "lacks">,
+  place: Pick<MigrationHost, "files" | "units" | "configFile" | "plugins" | "lacks">,
 ): MigrationPlan {
   const { node, settings, journal } = found;
-  const stage = journal === undefined ? "not begun" : isOver(journal) ? "done" : "begun";
+  const stage = journal === undefined ? "not begun" : isComplete(journal) ? "done" : "begun";
   return {
     role: node.role,
     address: node.address,
@@ -70,24 +70,24 @@ function keeps(found: Survey): string[] {
   ];
 }
 
-function changes({ node }: Survey, { configFile, plugins }: Pick<Place, "configFile" | "plugins">): string[] {
+function changes({ node }: Survey, { configFile, plugins }: Pick<MigrationHost, "configFile" | "plugins">): string[] {
   const files = [
     configFile,
-    ...(node.role === "master" ? [PLACES.network] : []),
-    ...(node.token ? [PLACES.token] : []),
+    ...(node.role === "master" ? [AGENT_PATHS.network] : []),
+    ...(node.token ? [AGENT_PATHS.token] : []),
   ];
   return [
     `write ${files.join(", ")}`,
     ...(node.role === "master"
       ? ["import any missing DC/OS allocations into the overlay store"]
       : [`install ${OWN_PLUGINS.join(", ")} into ${plugins}`]),
-    `stop ${[WATCHDOG, ...RESOLV_CONF_UNITS, THEIR_UNIT].join(", ")}, and prevent them from starting`,
-    `start ${OUR_UNIT}`,
+    `stop ${[WATCHDOG, ...RESOLV_CONF_UNITS, DCOS_UNIT].join(", ")}, and prevent them from starting`,
+    `start ${AGENT_UNIT}`,
   ];
 }
 
-function limits({ living, dockerNetworks, node, awaited, settings }: Survey): Remark[] {
-  const found: Remark[] = [
+function limits({ living, dockerNetworks, node, awaited, settings }: Survey): PlanIssue[] {
+  const found: PlanIssue[] = [
     {
       what: "unmigrated hosts do not discover tasks that start on migrated hosts",
       remedy: "migrate all hosts in quick succession, and do not start new services until you finish",
@@ -111,11 +111,11 @@ function limits({ living, dockerNetworks, node, awaited, settings }: Survey): Re
       remedy: "verify that at least one master is migrated",
     });
   }
-  const end = node.token === undefined ? undefined : endOfToken(node.token);
+  const end = node.token === undefined ? undefined : tokenExpiry(node.token);
   if (end !== undefined) {
     found.push({
       what: `this host's Mesos token expires at ${end} and is not renewed without the DC/OS daemon`,
-      remedy: `write SERVICE_AUTH_TOKEN= followed by a new token to ${PLACES.token} before then`,
+      remedy: `write SERVICE_AUTH_TOKEN= followed by a new token to ${AGENT_PATHS.token} before then`,
     });
   }
   if (node.tls && !settings.mesos_ca_file) {
@@ -128,7 +128,7 @@ function limits({ living, dockerNetworks, node, awaited, settings }: Survey): Re
 }
 
 /** Returns a JSON Web Token's expiry (RFC 7519, claim `exp`), or undefined if it has none or is not a JWT. */
-function endOfToken(token: string): string | undefined {
+function tokenExpiry(token: string): string | undefined {
   try {
     const claims: unknown = JSON.parse(Buffer.from(token.split(".")[1] ?? "", "base64url").toString());
     const end = isObject(claims) ? claims["exp"] : undefined;
@@ -138,10 +138,13 @@ function endOfToken(token: string): string | undefined {
   }
 }
 
-function obstacles(found: Survey, { files, units, lacks }: Pick<Place, "files" | "units" | "lacks">): Remark[] {
+function obstacles(
+  found: Survey,
+  { files, units, lacks }: Pick<MigrationHost, "files" | "units" | "lacks">,
+): PlanIssue[] {
   const { node, config, journal } = found;
   // Skip the preflight checks once the migration has started, so that it can always be resumed.
-  const obstacles: Remark[] = journal === undefined ? [...lacks()] : [];
+  const obstacles: PlanIssue[] = journal === undefined ? [...lacks()] : [];
   if (ownRecord(found) === undefined) {
     obstacles.push({
       what: `DC/OS has no allocation for node ${node.address}`,
@@ -162,15 +165,15 @@ function obstacles(found: Survey, { files, units, lacks }: Pick<Place, "files" |
         `>${config.cluster_secret_file})\` and copy it to every host`,
     });
   }
-  if (!units.isThere(OUR_UNIT)) {
-    obstacles.push({ what: `${OUR_UNIT} is not installed`, remedy: "install dcos-net with its systemd unit" });
+  if (!units.exists(AGENT_UNIT)) {
+    obstacles.push({ what: `${AGENT_UNIT} is not installed`, remedy: "install dcos-net with its systemd unit" });
   }
   return obstacles;
 }
 
 /** Formats the plan for the terminal. */
 export function planLines(plan: MigrationPlan): string[] {
-  const remarks = (title: string, list: readonly Remark[]) =>
+  const remarks = (title: string, list: readonly PlanIssue[]) =>
     list.length === 0 ? [] : [title, ...list.map(({ what, remedy }) => `  ! ${what}: ${remedy}`)];
   return [
     `${plan.role} ${plan.address}, migration ${plan.stage}`,

@@ -2,7 +2,7 @@ import type { Key } from "../host/config.ts";
 import type { DcosNode } from "./dcos-node.ts";
 
 /** Files that the agent reads after the migration. */
-export const PLACES = {
+export const AGENT_PATHS = {
   secret: "/etc/dcos-net/secret",
   network: "/etc/dcos-net/overlay-network.json",
   token: "/etc/dcos-net/mesos-token",
@@ -21,7 +21,7 @@ export function migratedSettings(node: DcosNode, ipvs: boolean, given: GivenSett
   const zones = Object.entries(dns.forwardZones).map(([zone, servers]) => `${zone}=${servers.join(",")}`);
   return {
     role,
-    cluster_secret_file: PLACES.secret,
+    cluster_secret_file: AGENT_PATHS.secret,
     join: others.join(","),
     advertise_address: address,
     cni_dir: overlay.cniDir,
@@ -33,11 +33,11 @@ export function migratedSettings(node: DcosNode, ipvs: boolean, given: GivenSett
     overlay_store: `zk://${masters.map((master) => `${master}:2181`).join(",")}/dcos-net`,
     ...(role === "master"
       ? {
-          overlay_network_file: PLACES.network,
+          overlay_network_file: AGENT_PATHS.network,
           mesos_master: masters.map((master) => `${scheme}://${master}:5050`).join(","),
         }
       : { mesos_agent: `${scheme}://${address}:5051` }),
-    ...(token === undefined ? {} : { mesos_token_file: PLACES.token }),
+    ...(token === undefined ? {} : { mesos_token_file: AGENT_PATHS.token }),
     ...(node.tls && caFile !== undefined ? { mesos_ca_file: caFile } : {}),
     ...(dns.upstreams.length === 0 ? {} : { dns_upstreams: dns.upstreams.join(",") }),
     ...(zones.length === 0 ? {} : { dns_forward_zones: zones.join(" ") }),

@@ -1,6 +1,6 @@
 import { dnsResources } from "../agent/dns/resources.ts";
 import { vipResources } from "../agent/l4lb/resources.ts";
-import { connected } from "../host/cleanup/containers.ts";
+import { listContainerLinks } from "../host/cleanup/containers.ts";
 import { installPlugins, isInstalled, OWN_PLUGINS, uninstallPlugins } from "../host/cni-install.ts";
 import { executable } from "../host/self.ts";
 import type { Role } from "../host/settings/node.ts";
@@ -13,13 +13,13 @@ import { isOwnLink } from "../overlay/plan.ts";
 import { overlayRemains } from "../overlay/remains.ts";
 import { importAllocations } from "./allocations.ts";
 import type { Journal } from "./journal.ts";
-import { differences, type LivingLink, readLiving } from "./living.ts";
-import { awaitNames, dnsAddresses, pauseNames } from "./names.ts";
-import { type GivenSettings, PLACES } from "./settings.ts";
-import type { Place, Survey } from "./survey.ts";
+import { differences, type LinkState, readLiveState } from "./living.ts";
+import { dnsAddresses, pauseDns, waitForDns } from "./names.ts";
+import { AGENT_PATHS, type GivenSettings } from "./settings.ts";
+import type { MigrationHost, Survey } from "./survey.ts";
 
-export const OUR_UNIT = "dcos-net-agent.service";
-export const THEIR_UNIT = "dcos-net.service";
+export const AGENT_UNIT = "dcos-net-agent.service";
+export const DCOS_UNIT = "dcos-net.service";
 /** Kills the DC/OS daemon if DNS queries fail. */
 export const WATCHDOG = "dcos-net-watchdog.service";
 export const RESOLV_CONF_UNITS = ["dcos-gen-resolvconf.timer", "dcos-gen-resolvconf.service"] as const;
@@ -28,8 +28,8 @@ export const RESOLV_CONF_UNITS = ["dcos-gen-resolvconf.timer", "dcos-gen-resolvc
 const READY_MS = 90_000;
 const POLL_INTERVAL_MS = 50;
 
-export interface Work {
-  readonly place: Place;
+export interface StepContext {
+  readonly place: MigrationHost;
   readonly found: Survey;
   readonly journal: Journal;
 }
@@ -39,63 +39,63 @@ export interface Step {
   /** Stored in the journal, so it must never change. */
   readonly name: string;
   /** The message to print on completion. */
-  readonly says: string;
+  readonly message: string;
   /** Restricts the step to hosts with this role. */
   readonly role?: Role;
   /** Runs even if already completed, because new work may have appeared. */
   readonly repeats?: boolean;
-  readonly apply: (work: Work) => unknown;
+  readonly apply: (work: StepContext) => unknown;
   /** Omitted if the step needs no rollback. */
-  readonly undo?: (work: Work) => void | Promise<void>;
+  readonly undo?: (work: StepContext) => void | Promise<void>;
 }
 
 /** Steps are applied in this order and undone in reverse. */
 export const STEPS: readonly Step[] = [
   {
     name: "settings",
-    says: "agent settings written",
+    message: "agent settings written",
     apply: writeSettings,
     undo: ({ journal }) => journal.restore(),
   },
   {
     name: "allocations",
-    says: "DC/OS allocations imported",
+    message: "DC/OS allocations imported",
     role: "master",
     repeats: true,
     apply: ({ place, found }) => importAllocations(found.config, place.files, found.allocations),
   },
-  { name: "plugins", says: "CNI plugins installed", role: "agent", apply: placePlugins, undo: removePlugins },
+  { name: "plugins", message: "CNI plugins installed", role: "agent", apply: placePlugins, undo: removePlugins },
   {
     name: "watchers",
-    says: "DC/OS watchdog and resolv.conf generator stopped",
+    message: "DC/OS watchdog and resolv.conf generator stopped",
     apply: (work) => stopUnits(work, [WATCHDOG, ...RESOLV_CONF_UNITS]),
     undo: (work) => startUnits(work, [...RESOLV_CONF_UNITS, WATCHDOG]),
   },
   {
     name: "daemon",
-    says: "DC/OS daemon stopped; DNS queries paused",
+    message: "DC/OS daemon stopped; DNS queries paused",
     apply(work) {
-      pauseNames(work.place.kernel, dnsAddresses(work.found.config));
-      stopUnits(work, [THEIR_UNIT]);
+      pauseDns(work.place.kernel, dnsAddresses(work.found.config));
+      stopUnits(work, [DCOS_UNIT]);
     },
     async undo(work) {
-      startUnits(work, [THEIR_UNIT]);
-      await awaitNames(work.place.kernel, work.found.config, work.journal.before.vips);
+      startUnits(work, [DCOS_UNIT]);
+      await waitForDns(work.place.kernel, work.found.config, work.journal.before.vips);
       await removeVips(work);
     },
   },
-  { name: "agent", says: "dcos-net agent started", apply: startAgent, undo: stopAgent },
-  { name: "check", says: "network state verified", apply: checkHost },
+  { name: "agent", message: "dcos-net agent started", apply: startAgent, undo: stopAgent },
+  { name: "check", message: "network state verified", apply: checkHost },
 ];
 
-async function writeSettings({ place, found, journal }: Work): Promise<void> {
+async function writeSettings({ place, found, journal }: StepContext): Promise<void> {
   const { node, allocations, settings, config } = found;
   // An agent left over from an earlier attempt would keep its old settings.
-  if (place.units.isActive(OUR_UNIT)) place.units.stop(OUR_UNIT);
+  if (place.units.isActive(AGENT_UNIT)) place.units.stop(AGENT_UNIT);
   const write = (path: string, value: object, mode: number) =>
     journal.replace(path, `${JSON.stringify(value, null, 2)}\n`, mode);
-  if (node.role === "master") await write(PLACES.network, storedNetwork(allocations.network), 0o644);
-  if (node.token !== undefined) await journal.replace(PLACES.token, `${node.token}\n`, 0o600);
+  if (node.role === "master") await write(AGENT_PATHS.network, storedNetwork(allocations.network), 0o644);
+  if (node.token !== undefined) await journal.replace(AGENT_PATHS.token, `${node.token}\n`, 0o600);
   // Imported allocations use this ID, so the node keeps its subnets.
   await journal.replace(`${config.state_dir}/node-id`, `${dcosNodeId(node.address)}\n`, 0o644);
   for (const name of place.files.list(config.cni_dir)) await journal.save(`${config.cni_dir}/${name}`);
@@ -108,42 +108,42 @@ function hasPassword(settings: GivenSettings): boolean {
   return Object.values(settings).some((value) => /^\w+:\/\/[^/]*@/.test(String(value)));
 }
 
-function placePlugins({ place }: Work): void {
+function placePlugins({ place }: StepContext): void {
   installPlugins(place.files, executable(), place.plugins, OWN_PLUGINS);
 }
 
 /** Keeps the plugins while attached containers still need them for DEL. They are compatible with the DC/OS plugins. */
-function removePlugins({ place }: Work): void {
-  if (connected(place).length === 0 && isInstalled(place.plugins)) uninstallPlugins(place.plugins);
+function removePlugins({ place }: StepContext): void {
+  if (listContainerLinks(place).length === 0 && isInstalled(place.plugins)) uninstallPlugins(place.plugins);
 }
 
-function stopUnits({ place: { units }, journal }: Work, names: readonly string[]): void {
+function stopUnits({ place: { units }, journal }: StepContext, names: readonly string[]): void {
   for (const unit of names) {
-    if (!units.isThere(unit)) continue;
+    if (!units.exists(unit)) continue;
     units.hold(unit, journal.path);
     units.stop(unit);
   }
 }
 
-function startUnits({ place: { units } }: Work, names: readonly string[]): void {
+function startUnits({ place: { units } }: StepContext, names: readonly string[]): void {
   for (const unit of names) {
-    if (!units.isThere(unit)) continue;
+    if (!units.exists(unit)) continue;
     units.release(unit);
     units.start(unit);
   }
 }
 
-async function startAgent({ place: { units, kernel }, found: { config }, journal }: Work): Promise<void> {
-  units.enable(OUR_UNIT, true);
-  units.start(OUR_UNIT);
-  await awaitNames(kernel, config, journal.before.vips);
+async function startAgent({ place: { units, kernel }, found: { config }, journal }: StepContext): Promise<void> {
+  units.enable(AGENT_UNIT, true);
+  units.start(AGENT_UNIT);
+  await waitForDns(kernel, config, journal.before.vips);
 }
 
 /** Leaves the agent's virtual IPs active until the DC/OS daemon has programmed its own. */
-async function stopAgent({ place: { units, kernel, files }, found: { config }, journal }: Work): Promise<void> {
-  pauseNames(kernel, dnsAddresses(config));
-  units.stop(OUR_UNIT);
-  units.enable(OUR_UNIT, false);
+async function stopAgent({ place: { units, kernel, files }, found: { config }, journal }: StepContext): Promise<void> {
+  pauseDns(kernel, dnsAddresses(config));
+  units.stop(AGENT_UNIT);
+  units.enable(AGENT_UNIT, false);
   for (const path of overlayRemains(kernel, files, config.cni_dir).files) files.remove(path);
   for (const { remove } of dnsResources({ config, kernel, files })) await remove();
   disown(kernel, journal.before.links);
@@ -153,7 +153,7 @@ async function stopAgent({ place: { units, kernel, files }, found: { config }, j
  * Clears the ownership alias from pre-existing links so that `dcos-net cleanup` does not delete links that DC/OS needs.
  * Deletes links that the agent created, unless containers are attached.
  */
-function disown(kernel: Kernel, before: readonly LivingLink[]): void {
+function disown(kernel: Kernel, before: readonly LinkState[]): void {
   const links = kernel.links();
   const operations = links.filter(isOwnLink).flatMap(({ name, index }): Operation[] => {
     if (before.some((link) => link.name === name)) return [{ do: "link.set", dev: name, set: { alias: "" } }];
@@ -163,12 +163,12 @@ function disown(kernel: Kernel, before: readonly LivingLink[]): void {
 }
 
 /** Keeps IPVS services, which the DC/OS daemon adopts. */
-async function removeVips({ place: { kernel, files }, found: { config } }: Work): Promise<void> {
+async function removeVips({ place: { kernel, files }, found: { config } }: StepContext): Promise<void> {
   const vips = vipResources({ config, kernel, files }).filter(({ dataplane }) => dataplane !== "ipvs");
   for (const { remove } of vips) await remove();
 }
 
-async function checkHost({ place, found, journal }: Work): Promise<void> {
+async function checkHost({ place, found, journal }: StepContext): Promise<void> {
   const { config, node, allocations } = found;
   const until = performance.now() + READY_MS;
   for (;;) {
@@ -177,7 +177,7 @@ async function checkHost({ place, found, journal }: Work): Promise<void> {
     if (performance.now() > until) throw notReady(health.news, node.role === "agent");
     await Bun.sleep(POLL_INTERVAL_MS);
   }
-  const now = readLiving(place.kernel, place.files, node, allocations.network);
+  const now = readLiveState(place.kernel, place.files, node, allocations.network);
   const lost = differences(journal.before.links, now.links);
   if (lost.length === 0) return;
   throw new NetError("conflict", {
@@ -187,32 +187,32 @@ async function checkHost({ place, found, journal }: Work): Promise<void> {
   });
 }
 
-function notReady(news: readonly string[], isAgent: boolean): NetError {
+function notReady(problems: readonly string[], isAgent: boolean): NetError {
   const first = isAgent ? "migrate the masters first; " : "";
   return new NetError("timeout", {
     tried: "wait for the dcos-net agent to become ready",
-    said: news.join("; ").slice(0, 1000),
+    said: problems.join("; ").slice(0, 1000),
     remedy: `${first}fix the problem and rerun this command, or roll back with \`dcos-net migrate undo\``,
   });
 }
 
-export function isOver(journal: Journal): boolean {
+export function isComplete(journal: Journal): boolean {
   return STEPS.every(({ name }) => journal.isDone(name));
 }
 
 /** Runs the remaining steps. */
-export async function applySteps(work: Work, tell: (text: string) => void, steps = STEPS): Promise<void> {
-  for (const { name, says, apply, role, repeats = false } of steps) {
+export async function applySteps(work: StepContext, report: (text: string) => void, steps = STEPS): Promise<void> {
+  for (const { name, message, apply, role, repeats = false } of steps) {
     const isNeeded = role === undefined || role === work.found.node.role;
     if (work.journal.isDone(name) && !(repeats && isNeeded)) continue;
     if (isNeeded) await apply(work);
-    await work.journal.note(name, true);
-    if (isNeeded) tell(says);
+    await work.journal.recordStep(name, true);
+    if (isNeeded) report(message);
   }
 }
 
 /** Undoes all completed steps and any interrupted one. */
-export async function undoSteps(work: Work, tell: (text: string) => void, steps = STEPS): Promise<void> {
+export async function undoSteps(work: StepContext, report: (text: string) => void, steps = STEPS): Promise<void> {
   const begun = steps.findLastIndex(({ name }) => work.journal.isDone(name)) + 1;
   for (const { name, undo } of steps.slice(0, begun + 1).toReversed()) {
     try {
@@ -225,8 +225,8 @@ export async function undoSteps(work: Work, tell: (text: string) => void, steps 
         cause: error,
       });
     }
-    await work.journal.note(name, false);
-    if (undo !== undefined) tell(`undone: ${name}`);
+    await work.journal.recordStep(name, false);
+    if (undo !== undefined) report(`undone: ${name}`);
   }
   work.journal.remove();
 }

@@ -5,10 +5,10 @@ import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { dcosNodeId } from "../overlay/leader/dcos-id.ts";
 import { type DcosAllocations, parseDcosState } from "../overlay/leader/dcos-state.ts";
-import { isAwaited } from "./allocations.ts";
-import { type DcosNode, readDcosNode, textOf } from "./dcos-node.ts";
+import { isMasterReadyFor } from "./allocations.ts";
+import { type DcosNode, readDcosNode, readTextFile } from "./dcos-node.ts";
 import { Journal } from "./journal.ts";
-import { type Living, readLiving } from "./living.ts";
+import { type LiveState, readLiveState } from "./living.ts";
 import { readMasterState } from "./mesos-api.ts";
 import { type GivenSettings, migratedSettings } from "./settings.ts";
 import type { Units } from "./units.ts";
@@ -16,7 +16,7 @@ import type { Units } from "./units.ts";
 const ENGINE_LIMIT_MS = 5000;
 
 /** The host facilities and paths that a migration uses. */
-export interface Place {
+export interface MigrationHost {
   readonly files: Files;
   readonly kernel: Kernel;
   readonly units: Units;
@@ -37,7 +37,7 @@ export interface Survey {
   readonly allocations: DcosAllocations;
   /** The response that `allocations` was parsed from. */
   readonly state: unknown;
-  readonly living: Living;
+  readonly living: LiveState;
   /** Docker bridge networks that are named after an overlay. */
   readonly dockerNetworks: readonly string[];
   /** On agent nodes, whether a running migrated master has this node's allocation. A string is a lookup error. */
@@ -49,7 +49,7 @@ export interface Survey {
 }
 
 /** Reads host and cluster state. Unless `isNew` is set, reuses the overlay state saved in the journal. */
-export async function survey(place: Place, isNew: boolean): Promise<Survey> {
+export async function survey(place: MigrationHost, isNew: boolean): Promise<Survey> {
   const { files, kernel, env, configFile } = place;
   const node = readDcosNode(files);
   const given = givenSettings(files, configFile);
@@ -58,29 +58,29 @@ export async function survey(place: Place, isNew: boolean): Promise<Survey> {
     readConfig({ text: JSON.stringify(given), file: configFile, env }).config.state_dir,
   );
   const caFile = given["mesos_ca_file"] ?? node.caFile;
-  const ca = typeof caFile === "string" && caFile !== "" ? textOf(files, caFile) : undefined;
+  const ca = typeof caFile === "string" && caFile !== "" ? readTextFile(files, caFile) : undefined;
   const read = () => (place.state === undefined ? readMasterState(node, ca) : jsonFile(files, place.state));
   const state = journal === undefined || isNew ? await read() : journal.before.state;
   const allocations = parseDcosState(state, place.state ?? "/overlay-master/state");
-  const living = readLiving(kernel, files, node, allocations.network);
+  const living = readLiveState(kernel, files, node, allocations.network);
   const settings = migratedSettings(node, living.virtualIps > 0, given);
   const { config } = readConfig({ text: JSON.stringify(settings), file: configFile, env });
   const overlays = allocations.network.overlays.map(({ name }) => name);
   const dockerNetworks = await networksOfDocker(config.docker_socket, overlays);
-  const awaited = node.role === "master" || journal !== undefined || (await askWhetherAwaited(config, node.address));
+  const awaited = node.role === "master" || journal !== undefined || (await checkMasterReady(config, node.address));
   return { awaited, node, allocations, state, living, dockerNetworks, settings, config, journal };
 }
 
-async function askWhetherAwaited(config: Config, address: string): Promise<boolean | string> {
+async function checkMasterReady(config: Config, address: string): Promise<boolean | string> {
   try {
-    return await isAwaited(config, dcosNodeId(address));
+    return await isMasterReadyFor(config, dcosNodeId(address));
   } catch (error) {
     return messageOf(error);
   }
 }
 
 function givenSettings(files: Files, path: string): GivenSettings {
-  const text = textOf(files, path);
+  const text = readTextFile(files, path);
   if (text === undefined) return {};
   // Validate the file so that the parsed JSON contains only known settings.
   readConfig({ text, file: path, env: {} });
@@ -100,7 +100,7 @@ async function networksOfDocker(socket: string, overlays: readonly string[]): Pr
 }
 
 function jsonFile(files: Files, path: string): unknown {
-  const text = textOf(files, path);
+  const text = readTextFile(files, path);
   try {
     if (text !== undefined) return JSON.parse(text);
   } catch (error) {

@@ -3,7 +3,7 @@ import type { Files } from "../lib/files.ts";
 
 /** Controls the host's services. */
 export interface Units {
-  isThere(unit: string): boolean;
+  exists(unit: string): boolean;
   isActive(unit: string): boolean;
   start(unit: string): void;
   /** Succeeds if the unit is not running. */
@@ -19,30 +19,30 @@ const DROP_INS = "/etc/systemd/system";
 
 /** Controls systemd units through systemctl. */
 export function systemdUnits(files: Files): Units {
-  const folder = (unit: string) => `${DROP_INS}/${unit}.d`;
-  const dropIn = (unit: string) => `${folder(unit)}/dcos-net-migrated.conf`;
+  const directory = (unit: string) => `${DROP_INS}/${unit}.d`;
+  const dropIn = (unit: string) => `${directory(unit)}/dcos-net-migrated.conf`;
   return {
-    isThere: (unit) => systemctl("cat", unit) === 0,
+    exists: (unit) => systemctl("cat", unit) === 0,
     isActive: (unit) => systemctl("is-active", unit) === 0,
-    start: (unit) => must("start", unit),
+    start: (unit) => runChecked("start", unit),
     stop(unit) {
-      if (systemctl("cat", unit) === 0) must("stop", unit);
+      if (systemctl("cat", unit) === 0) runChecked("stop", unit);
     },
-    enable: (unit, isOn) => must(isOn ? "enable" : "disable", unit),
+    enable: (unit, isOn) => runChecked(isOn ? "enable" : "disable", unit),
     hold(unit, path) {
-      files.makeDirectory(folder(unit));
+      files.makeDirectory(directory(unit));
       files.replace(dropIn(unit), `[Unit]\nConditionPathExists=!${path}\n`, 0o644);
-      must("daemon-reload");
+      runChecked("daemon-reload");
     },
     release(unit) {
       if (!files.remove(dropIn(unit))) return;
-      if (files.list(folder(unit)).length === 0) files.removeDirectory(folder(unit));
-      must("daemon-reload");
+      if (files.list(directory(unit)).length === 0) files.removeDirectory(directory(unit));
+      runChecked("daemon-reload");
     },
   };
 }
 
-function must(verb: string, ...units: readonly string[]): void {
+function runChecked(verb: string, ...units: readonly string[]): void {
   const { exitCode, stderr } = run(verb, units);
   if (exitCode === 0) return;
   throw new NetError("unavailable", {

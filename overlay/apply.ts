@@ -6,12 +6,12 @@ import { memoLast } from "../lib/memo.ts";
 import type { Cluster } from "./cluster.ts";
 import { cniFiles } from "./cni-config.ts";
 import { type CniFileChanges, cniFileChanges, removeCniFiles, writeCniFiles } from "./cni-files.ts";
-import { foreignLeases, foreignOwner, foreignRefusal } from "./foreign.ts";
+import { foreignLeases, foreignNetworkError, foreignOwner } from "./foreign.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
 import type { OverlayMetrics } from "./metric.ts";
-import { observe, type Surroundings, surroundings } from "./observe.ts";
+import { type HostNetworkState, observe, readHostNetwork } from "./observe.ts";
 import { type KernelState, type Plan, planOverlay } from "./plan.ts";
-import { type DesiredState, tableOf } from "./table.ts";
+import { computeDesiredState, type DesiredState } from "./table.ts";
 import { tableInputOf } from "./table-input.ts";
 
 export interface OverlayOptions {
@@ -37,7 +37,7 @@ export interface OverlayReport {
 }
 
 /** Keeps a node's kernel state and CNI configuration in sync with the cluster. */
-export interface OverlayKeeper {
+export interface OverlayReconciler {
   /**
    * Reads the kernel once, plans, and applies the plan for the node named `self`. CNI files are written after the local
    * overlay is ready and removed before it is torn down. If `removing` is false, nothing is deleted; use this while the
@@ -50,14 +50,14 @@ export interface OverlayKeeper {
    * Checks cheaply for drift that Kernel.changed does not cover: the isolation table, sysctls and CNI files. Returns
    * false before the first pass.
    */
-  disturbed(): boolean;
+  hasDrift(): boolean;
 }
 
-export function overlayKeeper(options: OverlayOptions): OverlayKeeper {
-  return new Keeper(options);
+export function createOverlayReconciler(options: OverlayOptions): OverlayReconciler {
+  return new Reconciler(options);
 }
 
-class Keeper implements OverlayKeeper {
+class Reconciler implements OverlayReconciler {
   readonly #options: OverlayOptions;
   /** The cached desired state and its inputs. With thousands of peers, recomputing it would dominate an idle pass. */
   #table:
@@ -89,7 +89,7 @@ class Keeper implements OverlayKeeper {
     }
   }
 
-  disturbed(): boolean {
+  hasDrift(): boolean {
     const desired = this.#table?.desired;
     if (desired === undefined) return false;
     const { kernel } = this.#options;
@@ -102,19 +102,19 @@ class Keeper implements OverlayKeeper {
 
   #pass(cluster: Cluster, self: string, removing: boolean): OverlayReport {
     const { kernel, metrics } = this.#options;
-    const around = surroundings(kernel);
+    const around = readHostNetwork(kernel);
     const desired = this.#desired(cluster, self, around);
     const foreign = [...foreignOwner(cluster, self, desired, around), ...this.#foreignLeases(desired)];
     if (foreign.length > 0) {
       metrics.conflicts = foreign.length;
-      throw foreignRefusal(foreign);
+      throw foreignNetworkError(foreign);
     }
     const whole = planOverlay(desired, observe(kernel, around, desired, this.#isolationState(desired)));
     const plan = removing ? whole : withoutRemovals(whole, desired.isolation.length > 0);
     const failures: FailedStep[] = [];
     const changes = attempt(failures, "read CNI configuration", () => this.#fileChanges(desired));
     const files = changes === undefined || removing ? changes : { ...changes, remove: [] };
-    this.#carryOut(plan, desired, files, failures, removing);
+    this.#applyPlan(plan, desired, files, failures, removing);
     this.#count(cluster, desired, plan, failures);
     const conflicts = [...plan.conflicts, ...(files?.conflicts ?? [])];
     metrics.conflicts = conflicts.length;
@@ -130,12 +130,12 @@ class Keeper implements OverlayKeeper {
     };
   }
 
-  #desired(cluster: Cluster, name: string, around: Surroundings): DesiredState {
+  #desired(cluster: Cluster, name: string, around: HostNetworkState): DesiredState {
     const input = tableInputOf(cluster, name, around);
     const { nodes: narrow, text } = this.#narrow();
     const key = JSON.stringify([name, input.underlay, input.ipv6, text]);
     if (this.#table?.cluster !== cluster || this.#table.key !== key) {
-      this.#table = { key, narrow: text, cluster, desired: tableOf({ ...input, narrow }) };
+      this.#table = { key, narrow: text, cluster, desired: computeDesiredState({ ...input, narrow }) };
     }
     return this.#table.desired;
   }
@@ -171,7 +171,7 @@ class Keeper implements OverlayKeeper {
       : cniFileChanges(files, cni.dir, this.#cniFiles(desired.networks, cni.dataDir));
   }
 
-  #carryOut(
+  #applyPlan(
     plan: Plan,
     desired: DesiredState,
     files: CniFileChanges | undefined,
@@ -189,9 +189,9 @@ class Keeper implements OverlayKeeper {
       attempt(failures, `set ${path}`, () => kernel.setSysctl(path, value));
     }
     failures.push(...operate(kernel, plan.local));
-    const standing = failures.length === 0;
+    const isLocalReady = failures.length === 0;
     failures.push(...operate(kernel, plan.peers));
-    if (standing && files !== undefined && cni !== undefined) {
+    if (isLocalReady && files !== undefined && cni !== undefined) {
       attempt(failures, "write CNI configuration", () => writeCniFiles(disk, cni.dir, files));
       this.#options.metrics.files += files.write.length + files.remove.length + files.superseded.length;
     }
@@ -250,7 +250,7 @@ function operate(kernel: Kernel, operations: readonly Operation[]): FailedStep[]
   const outcomes = kernel.attempt(operations);
   return operations.flatMap((operation, index) => {
     const error = outcomes[index];
-    return error === undefined || isMoot(operation, error) ? [] : [{ what: operation.do, error }];
+    return error === undefined || isAlreadyDeleted(operation, error) ? [] : [{ what: operation.do, error }];
   });
 }
 
@@ -258,7 +258,7 @@ function operate(kernel: Kernel, operations: readonly Operation[]): FailedStep[]
  *  the same object. ENXIO means that an MTU below 1280 has removed IPv6 from the link. */
 const GONE: ReadonlySet<string | undefined> = new Set(["ENOENT", "ESRCH", "ENODEV", "EADDRNOTAVAIL", "ENXIO"]);
 
-function isMoot(operation: Operation, error: Error): boolean {
+function isAlreadyDeleted(operation: Operation, error: Error): boolean {
   return operation.do.endsWith(".delete") && error instanceof NetError && GONE.has(error.errno);
 }
 

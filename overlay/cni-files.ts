@@ -31,7 +31,7 @@ export function cniFileChanges(files: Files, dir: string, wanted: ReadonlyMap<st
     const present = read(files, path);
     if (present === undefined || present === text || isManaged(present)) networks.add(membersOf(text)["name"]);
     if (present === text) continue;
-    if (present === undefined || isManaged(present) || isOfModule(present)) write.push({ path, text });
+    if (present === undefined || isManaged(present) || isDcosModuleFile(present)) write.push({ path, text });
     else
       conflicts.push(`${path} is not managed by dcos-net and was left unchanged: move the file or rename the overlay`);
   }
@@ -68,7 +68,7 @@ function isManaged(text: string): boolean {
 }
 
 /** Recognizes the DC/OS module's file: a port mapper whose chain and delegate bridge are named after the network. */
-function isOfModule(text: string): boolean {
+function isDcosModuleFile(text: string): boolean {
   const { type, name, chain, delegate } = membersOf(text);
   const bridge = `m-${name}`;
   return (

@@ -21,19 +21,19 @@ interface HostLinks {
  * Describes overlay links that another program configured with conflicting values. While any exist, the overlay must
  * not be modified: correcting a gateway would disconnect running containers. The plan adopts links that already match.
  */
-export function foreignOwner(cluster: Cluster, self: string, desired: DesiredState, living: HostLinks): string[] {
+export function foreignOwner(cluster: Cluster, self: string, desired: DesiredState, observed: HostLinks): string[] {
   const subnets = cluster.nodes.find(({ name }) => name === self)?.subnets;
-  const found = living.links.filter(({ alias }) => alias?.startsWith(OUR_ALIAS) !== true);
+  const found = observed.links.filter(({ alias }) => alias?.startsWith(OUR_ALIAS) !== true);
   const link = (name: string, kind: Link["kind"]) => found.find((each) => each.name === name && each.kind === kind);
   const tunnel = desired.vtep && link(desired.vtep.name, "vxlan");
   return [
-    ...(tunnel === undefined ? [] : foreignTunnel(tunnel, desired, living)),
+    ...(tunnel === undefined ? [] : foreignTunnel(tunnel, desired, observed)),
     ...cluster.overlays.flatMap((overlay) => {
       const cni = link(bridgeName("m", overlay.name), "bridge");
       const docker = link(bridgeName("d", overlay.name), "bridge");
       return [
-        ...(cni === undefined ? [] : unwanted(cni, desired, living)),
-        ...(docker === undefined ? [] : outside(docker, overlay, subnets?.get(overlay.name), living)),
+        ...(cni === undefined ? [] : unwanted(cni, desired, observed)),
+        ...(docker === undefined ? [] : outside(docker, overlay, subnets?.get(overlay.name), observed)),
       ];
     }),
   ];
@@ -41,7 +41,7 @@ export function foreignOwner(cluster: Cluster, self: string, desired: DesiredSta
 
 /** Describes DC/OS leases outside `dataDir`, whose addresses would otherwise be allocated twice. */
 export function foreignLeases(files: Files, dataDir: string | undefined, { networks }: DesiredState): string[] {
-  if (dataDir !== undefined && samePlace(dataDir) === samePlace(DCOS_LEASES)) return [];
+  if (dataDir !== undefined && normalizeRunPath(dataDir) === normalizeRunPath(DCOS_LEASES)) return [];
   return networks.flatMap(({ name }) => {
     const leases = files.list(`${DCOS_LEASES}/${name}`).filter((file) => tryParseIp(file) !== undefined);
     return leases.length === 0 ? [] : `${DCOS_LEASES}/${name} has ${leases.length} leases outside data_dir`;
@@ -49,7 +49,7 @@ export function foreignLeases(files: Files, dataDir: string | undefined, { netwo
 }
 
 /** Builds the error for a conflicting network. */
-export function foreignRefusal(found: readonly string[]): NetError {
+export function foreignNetworkError(found: readonly string[]): NetError {
   return new NetError("conflict", {
     tried: "configure the overlay",
     said: `another program manages a conflicting network on this node: ${found.join("; ")}`,
@@ -59,10 +59,10 @@ export function foreignRefusal(found: readonly string[]): NetError {
   });
 }
 
-function foreignTunnel(link: Link, desired: DesiredState, living: HostLinks): string[] {
-  const addresses = unwanted(link, desired, living);
+function foreignTunnel(link: Link, desired: DesiredState, observed: HostLinks): string[] {
+  const addresses = unwanted(link, desired, observed);
   const { vtep } = desired;
-  const isUsed = living.addresses.some(({ dev, scope }) => dev === link.name && scope !== "link");
+  const isUsed = observed.addresses.some(({ dev, scope }) => dev === link.name && scope !== "link");
   if (vtep === undefined || !isUsed) return addresses;
   const { vni, port } = link.vxlan ?? {};
   const differences = [
@@ -74,17 +74,17 @@ function foreignTunnel(link: Link, desired: DesiredState, living: HostLinks): st
 }
 
 /** Describes addresses on the link that are not in the desired state. */
-function unwanted({ name }: Link, { addresses }: DesiredState, living: HostLinks): string[] {
+function unwanted({ name }: Link, { addresses }: DesiredState, observed: HostLinks): string[] {
   const wanted = [...addresses.values()].filter(({ dev }) => dev === name).map(({ address }) => formatPrefix(address));
   const instead = wanted.length === 0 ? "but should have no address" : `not ${wanted.join(" and ")}`;
-  return living.addresses
+  return observed.addresses
     .filter((entry) => entry.dev === name && entry.scope !== "link" && !addresses.has(addressKey(entry)))
     .map(({ address }) => `${name} has ${formatPrefix(address)}, ${instead}`);
 }
 
 /** Docker manages its own bridge, so only check that its addresses are in this node's subnet. */
-function outside({ name }: Link, overlay: Overlay, own: NodeSubnets | undefined, living: HostLinks): string[] {
-  return living.addresses.flatMap(({ dev, address }) => {
+function outside({ name }: Link, overlay: Overlay, own: NodeSubnets | undefined, observed: HostLinks): string[] {
+  return observed.addresses.flatMap(({ dev, address }) => {
     const { family } = address.ip;
     const range = dev === name ? rangeOf(overlay, family) : undefined;
     if (range === undefined || !contains(range.subnet, address.ip)) return [];
@@ -97,6 +97,6 @@ function outside({ name }: Link, overlay: Overlay, own: NodeSubnets | undefined,
 }
 
 /** `/var/run` is a symlink to `/run` on current distributions. */
-function samePlace(path: string): string {
+function normalizeRunPath(path: string): string {
   return path.replace(/^\/var\/run\//, "/run/").replace(/\/+$/, "");
 }

@@ -4,7 +4,7 @@ import type { KernelState } from "./plan.ts";
 import type { DesiredState } from "./table.ts";
 
 /** The kernel state needed to compute the desired state. */
-export interface Surroundings {
+export interface HostNetworkState {
   readonly links: readonly Link[];
   readonly addresses: readonly LinkAddress[];
   /** Routes in the main table. */
@@ -12,7 +12,7 @@ export interface Surroundings {
   readonly ipv6: boolean;
 }
 
-export function surroundings(kernel: Kernel): Surroundings {
+export function readHostNetwork(kernel: Kernel): HostNetworkState {
   return {
     links: kernel.links(),
     addresses: kernel.addresses(),
@@ -24,7 +24,7 @@ export function surroundings(kernel: Kernel): Surroundings {
 /** Reads the remaining kernel state needed for planning. */
 export function observe(
   kernel: Kernel,
-  around: Surroundings,
+  around: HostNetworkState,
   desired: DesiredState,
   isolation: KernelState["isolation"],
 ): KernelState {

@@ -338,7 +338,7 @@ function planRoutes(desired: DesiredState, observed: KernelState): Operation[] {
  * moved subnet stays routable.
  */
 function routeChanges(route: Route, present: readonly Route[]): Operation[] {
-  const wrong = present.filter((other) => !sameWay(route, other));
+  const wrong = present.filter((other) => !sameRoute(route, other));
   const removed = wrong.length < present.length ? wrong : wrong.slice(1);
   const operations = removed.map((other): Operation => ({ do: "route.delete", route: other }));
   return wrong.length < present.length ? operations : [...operations, { do: "route.replace", route }];
@@ -350,7 +350,7 @@ function isOwnRoute(route: Route, desired: DesiredState): boolean {
 }
 
 /** Also compares the protocol, so that DC/OS routes (proto boot) are adopted and can be removed later. */
-function sameWay(wanted: Route, found: Route): boolean {
+function sameRoute(wanted: Route, found: Route): boolean {
   const isSame = wanted.dev === found.dev && found.protocol === wanted.protocol && found.mtu === wanted.mtu;
   return isSame && sameGateway(wanted.gateway, found.gateway);
 }

@@ -3,12 +3,12 @@ import { hasTable } from "../kernel/nft/table-reader.ts";
 import type { Files } from "../lib/files.ts";
 import { cniFileChanges } from "./cni-files.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
-import { observe, surroundings } from "./observe.ts";
+import { observe, readHostNetwork } from "./observe.ts";
 import { isOwnLink, planOverlay } from "./plan.ts";
 import type { DesiredState } from "./table.ts";
 
 /** Overlay resources left on a node that should have none. */
-export interface OverlayRemains {
+export interface OverlayLeftovers {
   /** Paths of CNI configuration files. */
   readonly files: readonly string[];
   /** Names of bridges that still have containers attached. */
@@ -36,8 +36,8 @@ const NOTHING: DesiredState = {
 };
 
 /** Finds leftover resources by their ownership markers. Read-only, and needs no cluster data. */
-export function overlayRemains(kernel: Kernel, files: Files, cniDir: string): OverlayRemains {
-  const around = surroundings(kernel);
+export function overlayRemains(kernel: Kernel, files: Files, cniDir: string): OverlayLeftovers {
+  const around = readHostNetwork(kernel);
   const isolation = hasTable(kernel, ISOLATION_TABLE);
   const { links, local, peers } = planOverlay(NOTHING, observe(kernel, around, NOTHING, "absent"));
   const doomed = new Set(links.flatMap((operation) => (operation.do === "link.delete" ? operation.dev : [])));

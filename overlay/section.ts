@@ -1,6 +1,6 @@
 import { type Family, type Ip, networkOf, type Prefix, tryParseIp, tryParsePrefix } from "../lib/address.ts";
 import { type Document, readDocument, syntaxOf } from "../lib/document.ts";
-import { Mistake, placeText } from "../lib/encoding.ts";
+import { DocumentError, placeText } from "../lib/encoding.ts";
 import { NetError } from "../lib/error.ts";
 import { isObject } from "../lib/object.ts";
 
@@ -72,12 +72,12 @@ export class Section {
     return this.problem(key, `must be true or false, not ${shown(value)}`);
   }
 
-  integer(key: string, least: number, most: number): number | undefined {
+  integer(key: string, min: number, max: number): number | undefined {
     const value = this.#values[key];
     if (value === undefined) return undefined;
     const number = typeof value === "string" && /^\d{1,9}$/.test(value) ? Number(value) : value;
-    if (typeof number === "number" && Number.isInteger(number) && number >= least && number <= most) return number;
-    return this.problem(key, `must be a whole number from ${least} to ${most}, not ${shown(value)}`);
+    if (typeof number === "number" && Number.isInteger(number) && number >= min && number <= max) return number;
+    return this.problem(key, `must be a whole number from ${min} to ${max}, not ${shown(value)}`);
   }
 
   ip(key: string, family: Family): Ip | undefined {
@@ -104,11 +104,11 @@ export class Section {
   }
 
   /** Reads a bounded list of objects. Reports and skips elements of other types. */
-  sections(key: string, most: number): Section[] | undefined {
+  sections(key: string, max: number): Section[] | undefined {
     const value = this.#values[key];
     if (value === undefined) return undefined;
     if (!Array.isArray(value)) return this.problem(key, `must be a list, not ${shown(value)}`);
-    if (value.length > most) return this.problem(key, `has ${value.length} entries, at most ${most} are allowed`);
+    if (value.length > max) return this.problem(key, `has ${value.length} entries, at most ${max} are allowed`);
     const list: Section[] = [];
     for (const [index, element] of value.entries()) {
       const path = `${key}[${index}]`;
@@ -135,9 +135,9 @@ export function readObject(content: Uint8Array | string, source: string): Object
     const document = readDocument(content, syntaxOf(source));
     const { value } = document;
     if (isObject(value)) return { values: value, document };
-    throw new Mistake(`must be a JSON object, not ${shown(value)}`, document.placeOf(""));
+    throw new DocumentError(`must be a JSON object, not ${shown(value)}`, document.positionOf(""));
   } catch (error) {
-    if (!(error instanceof Mistake)) throw error;
+    if (!(error instanceof DocumentError)) throw error;
     const remedy = "correct the file; the current configuration remains in effect";
     throw new NetError("invalid", { tried: `use ${source}`, said: error.message, remedy });
   }
@@ -148,7 +148,7 @@ export function refusal(source: string, problems: readonly Problem[], file?: Obj
   const distinct = [...new Map(problems.map((problem) => [problem.message, problem])).values()];
   const shown = distinct
     .slice(0, MAX_PROBLEMS_SHOWN)
-    .map((problem) => `${placeOfProblem(problem, file)}${problem.message}`);
+    .map((problem) => `${formatPosition(problem, file)}${problem.message}`);
   const more = distinct.length - shown.length;
   return new NetError("invalid", {
     tried: `use ${source}`,
@@ -157,10 +157,10 @@ export function refusal(source: string, problems: readonly Problem[], file?: Obj
   });
 }
 
-function placeOfProblem({ key }: Problem, file: ObjectFile | undefined): string {
+function formatPosition({ key }: Problem, file: ObjectFile | undefined): string {
   if (key === undefined) return "";
   const [top = ""] = key.split(/[.[]/);
-  return file !== undefined && Object.hasOwn(file.values, top) ? `${placeText(file.document.placeOf(key))}, ` : "";
+  return file !== undefined && Object.hasOwn(file.values, top) ? `${placeText(file.document.positionOf(key))}, ` : "";
 }
 
 function shown(value: unknown): string {

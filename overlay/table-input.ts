@@ -1,11 +1,11 @@
 import { NetError } from "../lib/error.ts";
 import type { Cluster } from "./cluster.ts";
-import type { Surroundings } from "./observe.ts";
+import type { HostNetworkState } from "./observe.ts";
 import { ROUTE_PROTOCOL, type TableInput } from "./table.ts";
 import { underlayOf } from "./underlay.ts";
 
 /** Collects the inputs for a node's desired state. Throws a NetError `not-found` if the node is not in the cluster. */
-export function tableInputOf(cluster: Cluster, name: string, around: Surroundings): TableInput {
+export function tableInputOf(cluster: Cluster, name: string, around: HostNetworkState): TableInput {
   const self = cluster.nodes.find((node) => node.name === name);
   if (self === undefined) throw unknownNode(name);
   const peers = cluster.nodes.filter((node) => node !== self);

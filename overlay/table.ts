@@ -82,7 +82,7 @@ export function gatewayOf(subnet: Prefix): Prefix {
 }
 
 /** Computes the desired state. Pure. A cluster without overlays yields an empty state, which tears down the overlay. */
-export function tableOf({ cluster, self, underlay, ipv6, narrow }: TableInput): DesiredState {
+export function computeDesiredState({ cluster, self, underlay, ipv6, narrow }: TableInput): DesiredState {
   const mtu = overlayMtu({
     override: cluster.overlayMtu,
     link: underlay.linkMtu,
@@ -108,7 +108,7 @@ export function tableOf({ cluster, self, underlay, ipv6, narrow }: TableInput): 
         addPeer(draft, peer, overlays, {
           dev,
           v6,
-          most: narrow?.get(peer.name),
+          pathMtu: narrow?.get(peer.name),
           remote: remoteOf(self, peer),
         });
     }
@@ -124,12 +124,12 @@ export function tableOf({ cluster, self, underlay, ipv6, narrow }: TableInput): 
     isolation: isolationCommands(overlays),
     networks: own.filter(({ enabled }) => enabled).map((overlay) => networkOf(overlay, overlays, self, mtu.mtu)),
     mtu,
-    omitted: [...(v6Problem === undefined ? [] : [v6Problem]), ...unlike(cluster, self)],
+    omitted: [...(v6Problem === undefined ? [] : [v6Problem]), ...unreachablePeerWarnings(cluster, self)],
   };
 }
 
 /** Reports peers that are unreachable because they have no address in this node's underlay family. */
-function unlike({ nodes }: Cluster, self: ClusterNode): string[] {
+function unreachablePeerWarnings({ nodes }: Cluster, self: ClusterNode): string[] {
   const names = nodes.filter((node) => remoteOf(self, node) === undefined).map(({ name }) => name);
   if (names.length === 0) return [];
   return [
@@ -203,12 +203,12 @@ function addRules(draft: StateMaps, overlay: Overlay): void {
  * Number of peers that share a route metric. Linux scans all IPv4 routes with the same link and metric when it adds a
  * gateway (fib_find_info), so a single metric would make setup time quadratic.
  */
-const PEERS_OF_METRIC = 256n;
+const PEERS_PER_METRIC = 256n;
 
 /** Derives the route metric from the peer's endpoint number. The metric serves only to speed up insertion. */
 export function metricOf({ vtep: { ip } }: ClusterNode, family: Family): Pick<Route, "priority"> {
   if (family === 6) return {};
-  const priority = Number((ip.ip.value - firstOf(ip).value) / PEERS_OF_METRIC);
+  const priority = Number((ip.ip.value - firstOf(ip).value) / PEERS_PER_METRIC);
   return priority === 0 ? {} : { priority };
 }
 
@@ -216,7 +216,7 @@ interface Tunnel {
   readonly dev: string;
   readonly v6: boolean;
   /** Maximum packet size to the peer in bytes, if lower than the link MTU. */
-  readonly most: number | undefined;
+  readonly pathMtu: number | undefined;
   /** The peer's underlay address in this node's family, if it has one. */
   readonly remote: Ip | undefined;
 }
@@ -233,29 +233,29 @@ function addPeer(
   draft: StateMaps,
   peer: ClusterNode,
   overlays: readonly Overlay[],
-  { dev, v6, most, remote }: Tunnel,
+  { dev, v6, pathMtu, remote }: Tunnel,
 ): void {
-  const way = { dev, ...(most === undefined ? {} : { mtu: most, lockedMtu: true }) };
+  const egress = { dev, ...(pathMtu === undefined ? {} : { mtu: pathMtu, lockedMtu: true }) };
   const { ip, ip6, mac } = peer.vtep;
   const metric = metricOf(peer, 4);
   if (remote !== undefined) draft.fdb.set(fdbKey({ dev, mac }), { dev, mac, remote });
   addNeighbor(draft, dev, ip.ip, mac);
   const [address4, address6] = peer.address.family === 4 ? [peer.address, peer.address6] : [undefined, peer.address];
   if (address4 !== undefined) {
-    addRoute(draft, { dst: hostPrefix(address4), gateway: ip.ip, ...way, ...metric, table: AGENT_TABLE });
+    addRoute(draft, { dst: hostPrefix(address4), gateway: ip.ip, ...egress, ...metric, table: AGENT_TABLE });
   }
   const gateway6 = v6 ? ip6?.ip : undefined;
   if (gateway6 !== undefined) {
     addNeighbor(draft, dev, gateway6, mac);
     if (address6 !== undefined) {
-      addRoute(draft, { dst: hostPrefix(address6), gateway: gateway6, ...way, table: AGENT_TABLE });
+      addRoute(draft, { dst: hostPrefix(address6), gateway: gateway6, ...egress, table: AGENT_TABLE });
     }
   }
   for (const overlay of overlays) {
     const subnets = subnetsOf(peer, overlay);
-    if (subnets.v4 !== undefined) addRoute(draft, { dst: subnets.v4, gateway: ip.ip, ...way, ...metric });
+    if (subnets.v4 !== undefined) addRoute(draft, { dst: subnets.v4, gateway: ip.ip, ...egress, ...metric });
     if (subnets.v6 !== undefined && gateway6 !== undefined)
-      addRoute(draft, { dst: subnets.v6, gateway: gateway6, ...way });
+      addRoute(draft, { dst: subnets.v6, gateway: gateway6, ...egress });
   }
 }
 

@@ -22,23 +22,23 @@ export function dockerProblem(): string | undefined {
 }
 
 /** Builds a BusyBox image locally to avoid a download. The tar file is deleted when the callback completes. */
-export async function withImage<T>(take: (tar: string) => Promise<T>): Promise<T> {
-  const folder = mkdtempSync(join(tmpdir(), "dcos-net-demo-"));
+export async function withImage<T>(action: (tar: string) => Promise<T>): Promise<T> {
+  const directory = mkdtempSync(join(tmpdir(), "dcos-net-demo-"));
   try {
-    const bin = join(folder, "root/bin");
+    const bin = join(directory, "root/bin");
     mkdirSync(bin, { recursive: true });
     copyFileSync(Bun.which("busybox") ?? "", join(bin, "busybox"));
     for (const applet of APPLETS) symlinkSync("busybox", join(bin, applet));
-    const tar = join(folder, "image.tar");
-    await Bun.$`tar -C ${join(folder, "root")} -cf ${tar} .`.quiet();
-    return await take(tar);
+    const tar = join(directory, "image.tar");
+    await Bun.$`tar -C ${join(directory, "root")} -cf ${tar} .`.quiet();
+    return await action(tar);
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }
 
 /** Lists the remaining cgroups of a lab's Docker containers. */
-export function controlGroupsOf(lab: string): string[] {
+export function listCgroups(lab: string): string[] {
   const all = readdirSync(CGROUPS, { withFileTypes: true }).filter((entry) => entry.isDirectory());
   const paths = [CGROUPS, ...all.map(({ name }) => join(CGROUPS, name))];
   return paths.flatMap((path) => readdirSync(path)).filter((name) => name.startsWith(`dcos-net-${lab}-`));

@@ -1,13 +1,13 @@
 import { writeFileSync } from "node:fs";
 import { selfSigned } from "../l7lb/tls/make.ts";
-import { countAnswers, type DemoTools, LABELS, whileAsking } from "./demo-vip.ts";
+import { checkResponses, type DemoTools, LABELS, runUnderLoad } from "./demo-vip.ts";
 
 /** The virtual IP in front of all hosts' load balancers. */
 const POOL = "external.dcos-net.l4lb.thisdcos.directory";
 
 /** Sends HTTPS requests through HAProxy while one backend is replaced. */
 export async function showL7(tools: DemoTools, certificates: string): Promise<void> {
-  const { say, run, step, lab, inside, fetch } = tools;
+  const { printHeading: say, run, step, lab, inside, fetch } = tools;
   say("Layer 7 load balancing: HAProxy on each host routes HTTPS requests to the same instances, using their labels");
   const certificate = `${certificates}/pool.pem`;
   writeFileSync(certificate, selfSigned(POOL, Date.now()), { mode: 0o600 });
@@ -22,7 +22,7 @@ export async function showL7(tools: DemoTools, certificates: string): Promise<vo
   await step(lab("exec", "--node", "2", "--", "dcos-net", "l7", "ls"), /^shop|:shop/m);
 
   say("Send 500 requests while replacing the instance on host 3 with one on host 2");
-  const asked = await whileAsking(
+  const asked = await runUnderLoad(
     tools,
     500,
     "shop3",
@@ -39,5 +39,5 @@ export async function showL7(tools: DemoTools, certificates: string): Promise<vo
   const deadline = performance.now() + tools.limitMs;
   for (; !/^shop4$/m.test(answers) && performance.now() < deadline; count += 30)
     answers += `\n${(await run(ask, false)).output}`;
-  countAnswers(tools, answers, count, ["shop1", "shop3", "shop4"]);
+  checkResponses(tools, answers, count, ["shop1", "shop3", "shop4"]);
 }

@@ -3,7 +3,7 @@ export interface DemoTools {
   readonly executable: string;
   readonly environment: Readonly<Record<string, string>>;
   readonly limitMs: number;
-  readonly say: (text: string) => void;
+  readonly printHeading: (text: string) => void;
   /** Runs a dcos-net command. If `shown` is true, prints the command and its output. */
   readonly run: (
     args: readonly string[],
@@ -23,8 +23,8 @@ export const LABELS = ["HAPROXY_GROUP=external", "HAPROXY_0_VHOST=*"].flatMap((l
 
 /** Load balances across three instances, and stops one of them under load. */
 export async function showVip(tools: DemoTools): Promise<void> {
-  const { say, run, step, lab, inside, fetch } = tools;
-  say("Layer 4 load balancing: a label puts three instances on three hosts behind one virtual IP");
+  const { printHeading, run, step, lab, inside, fetch } = tools;
+  printHeading("Layer 4 load balancing: a label puts three instances on three hosts behind one virtual IP");
   for (const number of ["1", "2", "3"]) {
     const named = ["--node", number, "--name", `shop${number}`, "--task", "shop", "--vip", "web:80", ...LABELS];
     const serve = ["dcos-net", "lab", "serve", "--port", "80", "--text", `shop${number}`];
@@ -34,19 +34,19 @@ export async function showVip(tools: DemoTools): Promise<void> {
   const onHost2 = (...command: string[]) => lab("exec", "--node", "2", "--", "dcos-net", ...command);
   await until(tools, onHost2("vip", "ls"), /web\.lab\.l4lb\.thisdcos\.directory:80 +tcp .* 6\/6 .*ok$/m);
 
-  say("Send 30 requests to the virtual IP; the client's host selects an instance for each");
+  printHeading("Send 30 requests to the virtual IP; the client's host selects an instance for each");
   const ask = (count: number) =>
     inside("client", ...fetch("--resolver", "198.51.100.1", "--count", String(count), URL_OF_VIP));
-  countAnswers(tools, (await run(ask(30), false)).output, 30, ["shop1", "shop2", "shop3"]);
+  checkResponses(tools, (await run(ask(30), false)).output, 30, ["shop1", "shop2", "shop3"]);
 
-  say("Send 1000 more requests while stopping the instance on host 2");
-  const asked = await whileAsking(tools, 1000, "shop2", async () => {
+  printHeading("Send 1000 more requests while stopping the instance on host 2");
+  const asked = await runUnderLoad(tools, 1000, "shop2", async () => {
     await step(lab("stop", "--name", "shop2"), /^shop2 is stopped$/);
   });
-  countAnswers(tools, asked, 1000, ["shop1", "shop2", "shop3"]);
-  countAnswers(tools, (await run(ask(30), false)).output, 30, ["shop1", "shop3"]);
+  checkResponses(tools, asked, 1000, ["shop1", "shop2", "shop3"]);
+  checkResponses(tools, (await run(ask(30), false)).output, 30, ["shop1", "shop3"]);
 
-  say("Trace the virtual IP, then block one instance with a firewall and trace again");
+  printHeading("Trace the virtual IP, then block one instance with a firewall and trace again");
   await step(onHost2("trace", "vip", "web.lab"), /all hops are ok$/);
   const firewall = "add table inet t; add chain inet t c { type filter hook input priority 0; policy drop; }";
   await step(lab("exec", "--name", "shop3", "--", "nft", firewall), /^$/);
@@ -55,7 +55,7 @@ export async function showVip(tools: DemoTools): Promise<void> {
 }
 
 /** Sends `count` requests, calls `act` once the instance `leaving` has answered one, and returns their output. */
-export async function whileAsking(
+export async function runUnderLoad(
   tools: DemoTools,
   count: number,
   leaving: string,
@@ -78,7 +78,7 @@ export async function whileAsking(
 }
 
 /** Fails unless every request succeeded and the responses came from exactly these servers. */
-export function countAnswers({ fail }: DemoTools, output: string, count: number, servers: readonly string[]): void {
+export function checkResponses({ fail }: DemoTools, output: string, count: number, servers: readonly string[]): void {
   const good = output.match(/^200 /gm)?.length ?? 0;
   const counts = servers.map((server) => [server, output.match(new RegExp(`^${server}$`, "gm"))?.length ?? 0] as const);
   console.log(

@@ -1,7 +1,7 @@
 import { randomInt } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
-import { controlGroupsOf, dockerProblem, withImage } from "./demo-docker.ts";
+import { dockerProblem, listCgroups, withImage } from "./demo-docker.ts";
 import { showL7 } from "./demo-l7.ts";
 import { type DemoTools, showVip } from "./demo-vip.ts";
 
@@ -55,7 +55,7 @@ let interrupted = false;
 /** True during cleanup, which a second Ctrl-C must not interrupt. */
 let leaving = false;
 
-function say(text: string): void {
+function printHeading(text: string): void {
   console.log(`\n== ${text}`);
 }
 
@@ -112,7 +112,7 @@ function addressOf(of: Status, container: string, family: 4 | 6): string {
 
 async function show(): Promise<Status> {
   const problem = dockerProblem();
-  say("Start three hosts, each a network namespace with its own agent and a single seed address");
+  printHeading("Start three hosts, each a network namespace with its own agent and a single seed address");
   await step(
     lab("up", "--nodes", "3", ...(problem === undefined ? ["--docker"] : []), ...(HAS_HAPROXY ? ["--l7"] : [])),
     /is up$/,
@@ -120,7 +120,7 @@ async function show(): Promise<Status> {
 
   page = await showPage();
 
-  say("List the nodes that host 2 discovered by gossip, and the subnets allocated by the leader on host 1");
+  printHeading("List the nodes that host 2 discovered by gossip, and the subnets allocated by the leader on host 1");
   const config = ["--config", join(LAB_DIR, LAB, "n2", "config.json")];
   const onHost2 = (...command: string[]) => lab("exec", "--node", "2", "--", "dcos-net", ...config, ...command);
   // The command may read the agent's snapshot, which is saved only every few seconds.
@@ -128,39 +128,39 @@ async function show(): Promise<Status> {
   await step(onHost2("node", "ls"), /n1[\s\S]*n2[\s\S]*n3/);
   await step(onHost2("overlay", "peers"), /9\.0\.\d\.0\/24[\s\S]*9\.0\.\d\.0\/24/);
 
-  say("Start a container on each host with the CNI plugin");
+  printHeading("Start a container on each host with the CNI plugin");
   const web = ["--node", "1", "--name", "web", "--publish", "8080:80"];
   await step(lab("run", ...web, "--", "dcos-net", "lab", "serve", "--port", "80"), /^web runs on n1 at /m);
   await step(lab("run", "--node", "2", "--name", "client", "--", "sleep", "1h"), /^client runs on n2 at /m);
   await step(lab("run", "--node", "3", "--name", "other", "--", "sleep", "1h"), /^other runs on n3 at /m);
 
-  say("Show container addresses and agent health");
+  printHeading("Show container addresses and agent health");
   await step(lab("status"), /running/);
   const made = await status();
   const [web4, web6] = [addressOf(made, "web", 4), addressOf(made, "web", 6)];
 
-  say("Ping the web container on host 1 from the client on host 2, over IPv4 and IPv6");
+  printHeading("Ping the web container on host 1 from the client on host 2, over IPv4 and IPv6");
   await step(inside("client", "ping", "-c", "3", "-i", "0.2", web4), / 0% packet loss/);
   await step(inside("client", "ping", "-c", "3", "-i", "0.2", web6), / 0% packet loss/);
 
-  say("Send HTTP requests; the server sees the client's real address");
+  printHeading("Send HTTP requests; the server sees the client's real address");
   const [client4, client6] = [addressOf(made, "client", 4), addressOf(made, "client", 6)];
   await step(inside("client", ...fetch(...WAIT, `http://${web4}/`)), new RegExp(`^200 [\\s\\S]*client ${client4}$`));
   await step(inside("client", ...fetch(`http://[${web6}]/`)), new RegExp(`^200 [\\s\\S]*client ${client6}$`));
 
-  say("Resolve the web container's name with the local DNS server, and show the record's source");
+  printHeading("Resolve the web container's name with the local DNS server, and show the record's source");
   const byName = inside("client", ...fetch("--resolver", "198.51.100.1", `http://${WEB_NAME}/`));
   await until(byName);
   await step(byName, new RegExp(`^200 [\\s\\S]*client ${client4}$`));
   await step(onHost2("dns", "query", WEB_NAME), new RegExp(`${web4}[\\s\\S]*task web of lab.*fact from n1`));
 
-  say("Transfer 10 MB from host 1 to host 2 through the tunnel");
+  printHeading("Transfer 10 MB from host 1 to host 2 through the tunnel");
   const before = await status();
   const url = `http://${web4}/bytes/${TRANSFER_BYTES}`;
   await step(inside("client", ...fetch(url)), new RegExp(`^200 {2}${TRANSFER_BYTES} bytes .* MB/s$`));
   checkTunnel(before, await status());
 
-  say("Connect from host 3 to the web container's published port 8080 on host 1, over IPv4 and IPv6");
+  printHeading("Connect from host 3 to the web container's published port 8080 on host 1, over IPv4 and IPv6");
   await step(lab("exec", "--node", "3", "--", ...fetch("http://10.77.0.1:8080/")), /^200 .*\nweb\n/);
   await step(lab("exec", "--node", "3", "--", ...fetch("http://[fd77::1]:8080/")), /^200 .*\nweb\n/);
 
@@ -168,7 +168,7 @@ async function show(): Promise<Status> {
     executable: EXECUTABLE,
     environment: ENVIRONMENT,
     limitMs: STEP_LIMIT_MS,
-    say,
+    printHeading,
     run,
     step,
     lab,
@@ -181,19 +181,19 @@ async function show(): Promise<Status> {
   await showVip(tools);
 
   if (HAS_HAPROXY) await showL7(tools, `${LAB_DIR}/${LAB}/certificates`);
-  else say("Skipping layer 7 load balancing: HAProxy is unavailable (apt-get install haproxy)");
+  else printHeading("Skipping layer 7 load balancing: HAProxy is unavailable (apt-get install haproxy)");
 
-  say("Delete the tunnel device on host 3; the agent recreates it");
+  printHeading("Delete the tunnel device on host 3; the agent recreates it");
   await showRepair(web4);
 
   if (problem === undefined) await showDocker(web4, web6);
-  else say(`Skipping Docker: ${problem}`);
+  else printHeading(`Skipping Docker: ${problem}`);
   return status();
 }
 
 /** Serves host 1's web UI until the demo ends. */
 async function showPage(): Promise<Bun.Subprocess> {
-  say("Open host 1's web UI to watch the cluster while the demo runs");
+  printHeading("Open host 1's web UI to watch the cluster while the demo runs");
   const child = Bun.spawn([EXECUTABLE, ...lab("ui", "--node", "1")], {
     env: ENVIRONMENT,
     stdio: ["ignore", "pipe", "inherit"],
@@ -210,13 +210,13 @@ async function showPage(): Promise<Bun.Subprocess> {
 
 /** Runs a Docker container on host 3's overlay network. */
 async function showDocker(web4: string, web6: string): Promise<void> {
-  say("List the networks in host 3's Docker engine; the agent created one for the overlay");
+  printHeading("List the networks in host 3's Docker engine; the agent created one for the overlay");
   const docker = (...args: string[]) => lab("exec", "--node", "3", "--", "docker", ...args);
   await step(docker("network", "ls"), /\bdcos +dcos +local/);
   const { status, output } = await withImage((tar) => run(docker("import", tar, DOCKER_IMAGE), false));
   if (status !== 0) throw new StepFailed(`docker import failed: ${output}`);
 
-  say("Start a Docker container on the overlay with a published port");
+  printHeading("Start a Docker container on the overlay with a published port");
   const serve = ["sh", "-c", "mkdir /www; hostname >/www/index.html; exec httpd -f -p 80 -h /www"];
   const options = ["--name", "shop", "--hostname", "shop", "--network", "dcos", "--publish", "8081:80"];
   await step(docker("run", "--detach", ...options, DOCKER_IMAGE, ...serve), /^[0-9a-f]{64}$/m);
@@ -224,19 +224,19 @@ async function showDocker(web4: string, web6: string): Promise<void> {
   const addresses = await step(docker("inspect", "--format", format, "shop"), /^9\.\S+ fd01:\S+$/m);
   const [shop4 = "", shop6 = ""] = addresses.split(" ");
 
-  say("Send requests between the Docker container and the CNI containers, over IPv4 and IPv6");
+  printHeading("Send requests between the Docker container and the CNI containers, over IPv4 and IPv6");
   await step(inside("client", ...fetch(...WAIT, `http://${shop4}/`)), /^200 [\s\S]*\nshop$/);
   await step(inside("client", ...fetch(`http://[${shop6}]/`)), /^200 [\s\S]*\nshop$/);
   await step(docker("exec", "shop", "wget", "-qO-", `http://${web4}/`), new RegExp(`^client ${shop4}$`, "m"));
   await step(docker("exec", "shop", "wget", "-qO-", `http://[${web6}]/`), new RegExp(`^client ${shop6}$`, "m"));
 
-  say("Resolve the web container's name from Docker, whose resolver forwards to host 3's DNS server");
+  printHeading("Resolve the web container's name from Docker, whose resolver forwards to host 3's DNS server");
   await step(
     docker("exec", "shop", "nslookup", "-type=a", WEB_NAME, "127.0.0.11"),
     new RegExp(`Address: ${web4}$`, "m"),
   );
 
-  say("Connect from host 1 to the Docker container's published port 8081 on host 3");
+  printHeading("Connect from host 1 to the Docker container's published port 8081 on host 3");
   await step(lab("exec", "--node", "1", "--", ...fetch("http://10.77.0.3:8081/")), /^200 [\s\S]*\nshop$/);
 }
 
@@ -277,7 +277,7 @@ function leftovers(made: Status): string[] {
     ...pids.filter((pid) => namespaces.get(pid) === namespaceOf(pid)).map((pid) => `process ${pid}`),
     ...mounts.filter((line) => line.includes(`/${LAB}/`)).map((line) => `mount ${line.split(" ")[4]}`),
     ...(existsSync(join(LAB_DIR, LAB)) ? [join(LAB_DIR, LAB)] : []),
-    ...controlGroupsOf(LAB).map((name) => `cgroup ${name}`),
+    ...listCgroups(LAB).map((name) => `cgroup ${name}`),
     ...ownLinks().filter((name) => LAB_LINKS.test(name) && !linksBefore.includes(name)),
   ];
 }
@@ -315,7 +315,7 @@ async function demo(): Promise<number> {
     console.error("To check this machine's kernel features, run `dcos-net preflight`.");
     return 1;
   }
-  say("Clean up");
+  printHeading("Clean up");
   for (const pid of [...made.nodes.map(({ agent }) => agent.pid), ...made.containers.map((each) => each.pid)]) {
     namespaces.set(pid, namespaceOf(pid));
   }

@@ -55,7 +55,7 @@ function everyPicture(): Picture[] {
 }
 
 /** Injects failures and task changes, so that the UI has findings and history to show. */
-async function live(cluster: PageCluster): Promise<void> {
+async function injectEvents(cluster: PageCluster): Promise<void> {
   cluster.lose("a5");
   cluster.change(3, "unhealthy");
   for (let index = 7; index < 60; index += 10) cluster.change(index, "unhealthy");
@@ -87,7 +87,7 @@ const api = await startApi({
 });
 const browser = await openBrowser();
 try {
-  await live(cluster);
+  await injectEvents(cluster);
   const page = await browser.context.newPage();
   for (const directory of ["docs/images", "dist/screenshots"]) mkdirSync(join(ROOT, directory), { recursive: true });
   for (const { file, view, colorScheme, size } of process.argv.includes("--all") ? everyPicture() : MANUAL) {

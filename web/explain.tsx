@@ -2,7 +2,7 @@ import { type ComponentChildren, createContext } from "preact";
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import type { FactSource } from "../api/ui/shape.ts";
 import { COMMANDS } from "./commands.ts";
-import { Said } from "./state.tsx";
+import { UserText } from "./state.tsx";
 import { Age, dateText } from "./time.tsx";
 
 /** The meaning and source of a displayed value. */
@@ -85,7 +85,7 @@ function Explained({ title, of, meaning, fact, command }: Explanation) {
   return (
     <section>
       <h2>
-        {title} of <Said text={of} />
+        {title} of <UserText text={of} />
       </h2>
       <p>{meaning}</p>
       {fact !== undefined && <Source {...fact} />}
@@ -100,7 +100,7 @@ function Source({ kind, owner, ownerName, at }: FactSource) {
   const query = new URLSearchParams({ kind, owner });
   return (
     <p>
-      From the <a href={`../v1/facts?${query}`}>{kind} fact</a> of node <Said text={ownerName} />, observed{" "}
+      From the <a href={`../v1/facts?${query}`}>{kind} fact</a> of node <UserText text={ownerName} />, observed{" "}
       <Age at={at} /> ago <span class="faint">({dateText(at)})</span>; <code>{COMMANDS.facts(kind, owner)}</code>
     </p>
   );

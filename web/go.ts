@@ -1,5 +1,5 @@
 /** Navigates to a view. If `replacing` is true, replaces the current browser history entry. */
-export function go(link: string, replacing = false): void {
+export function navigate(link: string, replacing = false): void {
   if (!replacing) {
     location.hash = link;
     return;

@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 import { linkTo } from "./address.ts";
-import { go } from "./go.ts";
+import { navigate } from "./go.ts";
 
 const FIELDS = "input, select, textarea";
 
@@ -16,7 +16,7 @@ export function useKeys(views: string): boolean {
       "/": () => document.getElementById("search")?.focus(),
       j: () => move(1),
       k: () => move(-1),
-      ...Object.fromEntries(views.split(",").map((view, index) => [String(index + 1), () => go(linkTo([view]))])),
+      ...Object.fromEntries(views.split(",").map((view, index) => [String(index + 1), () => navigate(linkTo([view]))])),
     };
     const onKey = (event: KeyboardEvent): void => {
       const { key, target } = event;

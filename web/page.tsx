@@ -3,11 +3,11 @@ import { useEffect, useState } from "preact/hooks";
 import type { Frame } from "../api/ui/shape.ts";
 import { type Address, linkTo, readAddress } from "./address.ts";
 import { ExplanationPanel } from "./explain.tsx";
-import { go } from "./go.ts";
+import { navigate } from "./go.ts";
 import { KeyHelp, useKeys } from "./keys.tsx";
-import { Said, Shape, State } from "./state.tsx";
-import { type Answers, useAnswers, watched } from "./stream.ts";
-import { Age, browserNow, byAgent } from "./time.tsx";
+import { State, StatusIcon, UserText } from "./state.tsx";
+import { type Responses, useResponses, watched } from "./stream.ts";
+import { Age, browserNow, toAgentTime } from "./time.tsx";
 import type { View } from "./view.ts";
 import { HISTORY } from "./views/history.tsx";
 import { L7 } from "./views/l7.tsx";
@@ -15,14 +15,14 @@ import { NAMES } from "./views/names.tsx";
 import { NETWORK, NETWORKS } from "./views/networks.tsx";
 import { NODE } from "./views/node.tsx";
 import { NODES } from "./views/nodes.tsx";
-import { NOW } from "./views/now.tsx";
+import { OVERVIEW } from "./views/now.tsx";
 import { SEARCH } from "./views/search.tsx";
 import { TASKS } from "./views/tasks.tsx";
 import { VIP, VIPS } from "./views/vips.tsx";
 
 /** The views in the navigation bar, keyed by the first path segment. */
 const LISTS: Readonly<Record<string, View>> = {
-  now: NOW,
+  now: OVERVIEW,
   nodes: NODES,
   tasks: TASKS,
   networks: NETWORKS,
@@ -41,7 +41,7 @@ function viewsOf(frame: Frame | undefined): (readonly [string, View])[] {
 function viewOf({ view, parts }: Address): View {
   if (view === "search") return SEARCH;
   const views = parts.length > 0 ? DETAILS : LISTS;
-  return (Object.hasOwn(views, view) ? views[view] : undefined) ?? NOW;
+  return (Object.hasOwn(views, view) ? views[view] : undefined) ?? OVERVIEW;
 }
 
 const FRAME = watched("frame");
@@ -59,7 +59,7 @@ function useAddress(): Address {
 function Page() {
   const address = useAddress();
   const view = viewOf(address);
-  const answers = useAnswers([FRAME, ...view.asks(address)]);
+  const answers = useResponses([FRAME, ...view.asks(address)]);
   const frame = answers.of(FRAME);
   const views = viewsOf(frame);
   const isHelpOpen = useKeys(views.map(([name]) => name).join());
@@ -74,7 +74,7 @@ function Page() {
     <ExplanationPanel>
       <Header address={address} frame={frame} />
       <main id="main" tabIndex={-1}>
-        <Trouble asked={view.asks(address)} answers={answers} />
+        <ApiErrors asked={view.asks(address)} answers={answers} />
         <Body address={address} answers={answers} />
       </main>
       <Footer answers={answers} frame={frame} />
@@ -93,7 +93,7 @@ function Header({ address, frame }: { readonly address: Address; readonly frame:
       </button>
       <a class="home" href={linkTo(["now"])}>
         <img src="icon.svg" alt="" width="20" height="20" />
-        <Said text={frame?.node.name ?? "dcos-net"} />
+        <UserText text={frame?.node.name ?? "dcos-net"} />
       </a>
       <nav aria-label="Views">
         {viewsOf(frame).map(([name, { title }]) => (
@@ -110,7 +110,7 @@ function Header({ address, frame }: { readonly address: Address; readonly frame:
         placeholder="Search  /"
         value={address.view === "search" ? (address.query.get("search") ?? "") : ""}
         onInput={({ currentTarget }) => {
-          go(linkTo(["search"], { search: currentTarget.value }), address.view === "search");
+          navigate(linkTo(["search"], { search: currentTarget.value }), address.view === "search");
         }}
       />
     </header>
@@ -120,7 +120,7 @@ function Header({ address, frame }: { readonly address: Address; readonly frame:
 function Badge({ count }: { readonly count: number }) {
   return (
     <span class="badge">
-      <Shape condition="failing" />
+      <StatusIcon condition="failing" />
       {count}
       <span class="unseen"> failing</span>
     </span>
@@ -128,8 +128,8 @@ function Badge({ count }: { readonly count: number }) {
 }
 
 /** Shows the API errors for the current view. */
-function Trouble({ asked, answers }: { readonly asked: ReturnType<View["asks"]>; readonly answers: Answers }) {
-  const refusals = asked.flatMap((each) => (each.name === "name" ? [] : (answers.refusalOf(each) ?? [])));
+function ApiErrors({ asked, answers }: { readonly asked: ReturnType<View["asks"]>; readonly answers: Responses }) {
+  const refusals = asked.flatMap((each) => (each.name === "name" ? [] : (answers.errorOf(each) ?? [])));
   return (
     <>
       {refusals.map(({ tried, said, remedy }) => (
@@ -141,19 +141,19 @@ function Trouble({ asked, answers }: { readonly asked: ReturnType<View["asks"]>;
   );
 }
 
-function Footer({ answers, frame }: { readonly answers: Answers; readonly frame: Frame | undefined }) {
+function Footer({ answers, frame }: { readonly answers: Responses; readonly frame: Frame | undefined }) {
   return (
     <footer>
       {answers.isLive ? (
         <State is="ok">live</State>
       ) : (
         <State is="failing">
-          reconnecting to the agent; last update <Age at={byAgent(answers.heardAt)} /> ago
+          reconnecting to the agent; last update <Age at={toAgentTime(answers.heardAt)} /> ago
         </State>
       )}
       {frame !== undefined && (
         <span>
-          viewed from <Said text={frame.node.name} /> ({frame.node.address}), dcos-net {frame.version}
+          viewed from <UserText text={frame.node.name} /> ({frame.node.address}), dcos-net {frame.version}
         </span>
       )}
       <span>
@@ -169,18 +169,18 @@ const ANNOUNCE_MS = 10_000;
 function Announcer({ frame }: { readonly frame: Frame | undefined }) {
   const [text, setText] = useState("");
   const [at, setAt] = useState(0);
-  const news = frame === undefined ? "" : `${frame.failing} failing, ${frame.degraded} degraded`;
+  const announcement = frame === undefined ? "" : `${frame.failing} failing, ${frame.degraded} degraded`;
   useEffect(() => {
-    if (news === text) return;
+    if (announcement === text) return;
     const timer = setTimeout(
       () => {
-        setText(news);
+        setText(announcement);
         setAt(browserNow());
       },
       Math.max(0, at + ANNOUNCE_MS - browserNow()),
     );
     return () => clearTimeout(timer);
-  }, [news, text, at]);
+  }, [announcement, text, at]);
   return (
     <p class="unseen" aria-live="polite">
       {text}

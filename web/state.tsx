@@ -10,7 +10,7 @@ const SHAPES: Readonly<Record<Condition, string>> = {
     "M6.6 2.2A6 6 0 0 0 2.2 6.6L4 7.1A4.1 4.1 0 0 1 7.1 4Zm2.8 0L8.9 4A4.1 4.1 0 0 1 12 7.1l1.8-.5a6 6 0 0 0-4.4-4.4ZM2.2 9.4a6 6 0 0 0 4.4 4.4l.5-1.8A4.1 4.1 0 0 1 4 8.9Zm11.6 0L12 8.9A4.1 4.1 0 0 1 8.9 12l.5 1.8a6 6 0 0 0 4.4-4.4Z",
 };
 
-export function Shape({ condition }: { readonly condition: Condition }) {
+export function StatusIcon({ condition }: { readonly condition: Condition }) {
   return (
     <svg class={`shape ${condition}`} viewBox="0 0 16 16" aria-hidden="true">
       <path fill-rule="evenodd" d={SHAPES[condition]} />
@@ -22,14 +22,14 @@ export function Shape({ condition }: { readonly condition: Condition }) {
 export function State({ is, children }: { readonly is: Condition; readonly children: ComponentChildren }) {
   return (
     <span class={`state ${is}`}>
-      <Shape condition={is} />
+      <StatusIcon condition={is} />
       {children}
     </span>
   );
 }
 
 /** Renders untrusted text in isolation, so that bidirectional control characters cannot affect adjacent text. */
-export function Said({ text }: { readonly text: string }) {
+export function UserText({ text }: { readonly text: string }) {
   if (text.length < 12) return <bdi>{text}</bdi>;
   // Allow long names to wrap after dots.
   const parts = text.split(/(?<=\.)/);
@@ -46,13 +46,13 @@ export function Said({ text }: { readonly text: string }) {
 }
 
 /** Renders the first few items of a list, followed by a count of the rest. */
-export function Few({ texts, most = 3 }: { readonly texts: readonly string[]; readonly most?: number }) {
+export function TruncatedList({ texts, most = 3 }: { readonly texts: readonly string[]; readonly most?: number }) {
   if (texts.length === 0) return <span class="none">–</span>;
   return (
     <>
       {texts.slice(0, most).map((text) => (
         <span class="item" key={text}>
-          <Said text={text} />
+          <UserText text={text} />
         </span>
       ))}
       {texts.length > most && <span class="item more">+{texts.length - most}</span>}

@@ -18,7 +18,7 @@ export function watched<Name extends keyof Views>(
 }
 
 /** An error returned by the API. */
-export interface Refusal {
+export interface ApiError {
   readonly tried: string;
   readonly said?: string;
   readonly remedy?: string;
@@ -32,7 +32,7 @@ interface Message {
 }
 
 /** The latest response for each watched path. */
-export class Answers {
+export class Responses {
   readonly #messages: ReadonlyMap<string, Message>;
   /** False while the stream is disconnected. */
   readonly isLive: boolean;
@@ -51,36 +51,36 @@ export class Answers {
     return message?.status === 200 ? (message.body as Views[Name]) : undefined;
   }
 
-  refusalOf({ path }: Watched<keyof Views>): Refusal | undefined {
+  errorOf({ path }: Watched<keyof Views>): ApiError | undefined {
     const message = this.#messages.get(path);
     if (message === undefined || message.status === 200) return undefined;
-    return (message.body as { readonly error: Refusal }).error;
+    return (message.body as { readonly error: ApiError }).error;
   }
 
-  with(message: Message): Answers {
-    return new Answers(new Map(this.#messages).set(message.watch, message), true, browserNow());
+  with(message: Message): Responses {
+    return new Responses(new Map(this.#messages).set(message.watch, message), true, browserNow());
   }
 
   /** Returns a copy that contains only the given paths. */
-  only(paths: readonly string[]): Answers {
+  only(paths: readonly string[]): Responses {
     const kept = [...this.#messages].filter(([path]) => paths.includes(path));
-    return new Answers(new Map(kept), this.isLive, this.heardAt);
+    return new Responses(new Map(kept), this.isLive, this.heardAt);
   }
 
-  cut(): Answers {
-    return this.isLive ? new Answers(this.#messages, false, this.heardAt) : this;
+  disconnected(): Responses {
+    return this.isLive ? new Responses(this.#messages, false, this.heardAt) : this;
   }
 }
 
 /** Retry delay for a rejected stream. The browser reconnects interrupted streams automatically. */
-const AGAIN_MS = 3000;
+const RETRY_MS = 3000;
 
 /**
  * Subscribes to all given paths over one stream. Hidden tabs disconnect, because browsers allow only a few connections
  * per server.
  */
-export function useAnswers(asked: readonly Watched<keyof Views>[]): Answers {
-  const [answers, setAnswers] = useState(() => new Answers(new Map(), true, browserNow()));
+export function useResponses(asked: readonly Watched<keyof Views>[]): Responses {
+  const [answers, setAnswers] = useState(() => new Responses(new Map(), true, browserNow()));
   const paths = asked.map(({ path }) => path);
   const url = `../v1/events?${new URLSearchParams(paths.map((path) => ["watch", path]))}`;
   useEffect(() => {
@@ -102,8 +102,8 @@ export function useAnswers(asked: readonly Watched<keyof Views>[]): Answers {
         setAnswers((before) => before.with(message));
       };
       opened.onerror = () => {
-        setAnswers((before) => before.cut());
-        if (opened.readyState === EventSource.CLOSED) again = setTimeout(open, AGAIN_MS);
+        setAnswers((before) => before.disconnected());
+        if (opened.readyState === EventSource.CLOSED) again = setTimeout(open, RETRY_MS);
       };
     };
     setAnswers((before) => before.only(paths));

@@ -3,7 +3,7 @@ import { useRef, useState } from "preact/hooks";
 import type { FactSource, Rows } from "../api/ui/shape.ts";
 import { linkTo } from "./address.ts";
 import { type Explanation, useExplain } from "./explain.tsx";
-import { go } from "./go.ts";
+import { navigate } from "./go.ts";
 
 export interface Column<Row> {
   readonly head: string;
@@ -40,7 +40,7 @@ export function Table<Row>(props: TableProps<Row>) {
   const { caption, columns, keyOf, empty } = props;
   const [isPointed, setPointed] = useState(false);
   const shown = useRef<readonly Row[]>(props.rows);
-  const rows = isPointed ? steady(shown.current, props.rows, keyOf) : props.rows;
+  const rows = isPointed ? preserveOrder(shown.current, props.rows, keyOf) : props.rows;
   shown.current = rows;
   const present = new Set(isPointed ? props.rows.map(keyOf) : []);
   if (rows.length === 0) return <p class="empty">{empty}</p>;
@@ -129,7 +129,7 @@ function explanationOf<Row>(column: Column<Row>, row: Row, table: TableProps<Row
 }
 
 /** Returns the new rows in the previous order. Removed rows keep their last values. */
-function steady<Row>(before: readonly Row[], now: readonly Row[], keyOf: (row: Row) => string): readonly Row[] {
+function preserveOrder<Row>(before: readonly Row[], now: readonly Row[], keyOf: (row: Row) => string): readonly Row[] {
   const left = new Map(now.map((row) => [keyOf(row), row]));
   const kept = before.map((row) => {
     const key = keyOf(row);
@@ -163,7 +163,7 @@ export function Pager({
         aria-label={`Filter ${noun}`}
         placeholder={`Filter ${noun}`}
         value={query.get("search") ?? ""}
-        onInput={({ currentTarget }) => go(linkTo(path, { ...others, search: currentTarget.value }), true)}
+        onInput={({ currentTarget }) => navigate(linkTo(path, { ...others, search: currentTarget.value }), true)}
       />
       <span>
         {total === 0 ? `no ${noun}` : `${from + 1}–${from + rows.length} of ${total.toLocaleString()} ${noun}`}

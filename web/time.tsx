@@ -12,7 +12,7 @@ export function setAgentClock(at: number): void {
 }
 
 /** Converts a browser timestamp to the agent's clock. */
-export function byAgent(at: number): number {
+export function toAgentTime(at: number): number {
   return at + offset;
 }
 

@@ -1,11 +1,11 @@
 import type { ComponentType } from "preact";
 import type { Views } from "../api/ui/shape.ts";
 import type { Address } from "./address.ts";
-import type { Answers, Watched } from "./stream.ts";
+import type { Responses, Watched } from "./stream.ts";
 
 export interface ViewProps {
   readonly address: Address;
-  readonly answers: Answers;
+  readonly answers: Responses;
 }
 
 export interface View {

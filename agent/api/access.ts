@@ -8,11 +8,11 @@ import { type Destination, SocketDiag } from "../../kernel/socket-diag.ts";
 import { equalIp, type Ip, parseIp } from "../../lib/address.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import { wordsOf } from "../../lib/words.ts";
+import { splitWords } from "../../lib/words.ts";
 
 const USERS_FILE = "/etc/passwd";
 
-export interface ApiAccessParts {
+export interface ApiAccessOptions {
   readonly config: Pick<Config, "api_names" | "api_users" | "api_remote_changes" | "api_port">;
   readonly kernel: Pick<Kernel, "addresses">;
   readonly files: Pick<Files, "read">;
@@ -20,15 +20,15 @@ export interface ApiAccessParts {
 }
 
 /** Builds the API access policy from the settings. */
-export function apiAccess({ config, kernel, files, log }: ApiAccessParts): Access {
-  const numbers = userNumbers(files);
-  const users = wordsOf(config.api_users).flatMap((user) => {
+export function apiAccess({ config, kernel, files, log }: ApiAccessOptions): Access {
+  const numbers = readUids(files);
+  const users = splitWords(config.api_users).flatMap((user) => {
     const number = /^\d{1,10}$/.test(user) ? Number(user) : numbers.get(user);
     if (number !== undefined) return number;
     log.warn("api_users names a user that isn't there", { user, remedy: `check ${USERS_FILE}, or use the UID` });
     return [];
   });
-  const names = wordsOf(config.api_names).flatMap((text) => {
+  const names = splitWords(config.api_names).flatMap((text) => {
     const name = hostName(text);
     if (/^[\w-]+(?:\.[\w-]+)*$/.test(name)) return name;
     log.warn("api_names has something that is no host name", {
@@ -46,7 +46,7 @@ export function apiAccess({ config, kernel, files, log }: ApiAccessParts): Acces
 }
 
 /** Maps local user names to UIDs (passwd(5)). */
-function userNumbers(files: Pick<Files, "read">): ReadonlyMap<string, number> {
+function readUids(files: Pick<Files, "read">): ReadonlyMap<string, number> {
   const lines = new TextDecoder().decode(files.read(USERS_FILE)).split("\n");
   return new Map(lines.map((line) => line.split(":")).map(([name = "", , number]) => [name, Number(number)]));
 }
@@ -70,7 +70,7 @@ function ownersOf(source: Destination, peerPort: number): number[] {
     return diag.owners(source, peerPort);
   } catch {
     // Fall back to /proc if the kernel lacks inet_diag or module loading is disabled.
-    return (["tcp", "tcp6"] as const).flatMap((table) => ownersIn(tableOf(table), source, peerPort));
+    return (["tcp", "tcp6"] as const).flatMap((table) => ownersIn(readSocketTable(table), source, peerPort));
   } finally {
     diag?.close();
   }
@@ -79,12 +79,12 @@ function ownersOf(source: Destination, peerPort: number): number[] {
 /** Finds a socket's owners in a proc_net(5) table. Skips orphaned sockets, which the table attributes to root. */
 export function ownersIn(lines: readonly string[], { ip, port }: Destination, peerPort: number): number[] {
   return socketRows(lines).flatMap((row) => {
-    const isMeant = row.port === port && row.peerPort === peerPort && row.inode !== "0";
-    return isMeant && equalIp(unmapped(row.ip), ip) ? row.user : [];
+    const matches = row.port === port && row.peerPort === peerPort && row.inode !== "0";
+    return matches && equalIp(unmapped(row.ip), ip) ? row.user : [];
   });
 }
 
-function tableOf(name: "tcp" | "tcp6"): string[] {
+function readSocketTable(name: "tcp" | "tcp6"): string[] {
   // The tcp6 table does not exist on hosts without IPv6.
   return existsSync(`/proc/self/net/${name}`) ? readFileSync(`/proc/self/net/${name}`, "utf8").split("\n") : [];
 }

@@ -5,7 +5,7 @@ import { exitNow } from "../../kernel/ffi.ts";
 import { linuxFiles, writeAll } from "../../kernel/file.ts";
 import { deleteLinkPromptly } from "../../kernel/link-removal.ts";
 import { openLinux } from "../../kernel/linux.ts";
-import { peerOf } from "../../kernel/socket-peer.ts";
+import { peerCredentials } from "../../kernel/socket-peer.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { listenAt } from "../../lib/socket-file.ts";
@@ -13,9 +13,9 @@ import { listenAt } from "../../lib/socket-file.ts";
 /** Relays beyond this limit are disconnected and fall back to running the executable. */
 const MAX_CONNECTIONS = 512;
 /** Time allowed for in-flight calls after the agent exits. */
-const LAST_CALLS_MS = 1000;
+const DRAIN_TIMEOUT_MS = 1000;
 /** The /proc/PID entries that determine how a process resolves interface names, paths and PIDs. */
-const SURROUNDINGS = ["ns/net", "ns/mnt", "ns/pid", "root"];
+const NAMESPACE_LINKS = ["ns/net", "ns/mnt", "ns/pid", "root"];
 
 interface Exchange {
   received: Buffer;
@@ -32,28 +32,28 @@ export async function main(): Promise<void> {
   const kernel = openLinux();
   const host = { kernel: () => kernel, deleteLink: deleteLinkPromptly, files: linuxFiles, clock: systemClock };
   try {
-    const { server, remove } = listenAt(RELAY_SOCKET, (unix) => Bun.listen({ unix, socket: handlerOf(host) }));
+    const { server, remove } = listenAt(RELAY_SOCKET, (unix) => Bun.listen({ unix, socket: createHandler(host) }));
     writeAll(1, "standard output", "ready\n");
     for await (const _ of Bun.stdin.stream());
     remove();
     server.stop();
-    setTimeout(() => exitNow(0), LAST_CALLS_MS).unref();
+    setTimeout(() => exitNow(0), DRAIN_TIMEOUT_MS).unref();
   } catch (error) {
     writeAll(1, "standard output", `${messageOf(error)}\n`);
     exitNow(1);
   }
 }
 
-function handlerOf(host: SharedHost): Bun.SocketHandler<Exchange> {
-  const own = surroundingsOf(process.pid);
+function createHandler(host: SharedHost): Bun.SocketHandler<Exchange> {
+  const own = readNamespaces(process.pid);
   let connections = 0;
   /**
    * Accepts only root relays in the server's namespaces. A relay that was killed while waiting is rejected too, because
    * the runtime may already have completed DEL.
    */
-  const isNeighbour = (socket: Bun.Socket<Exchange>) => {
-    const { pid, uid } = peerOf((socket as unknown as { readonly fd: number }).fd);
-    return uid === 0 && own !== undefined && surroundingsOf(pid) === own;
+  const isTrustedPeer = (socket: Bun.Socket<Exchange>) => {
+    const { pid, uid } = peerCredentials((socket as unknown as { readonly fd: number }).fd);
+    return uid === 0 && own !== undefined && readNamespaces(pid) === own;
   };
   return {
     open(socket) {
@@ -68,7 +68,7 @@ function handlerOf(host: SharedHost): Bun.SocketHandler<Exchange> {
       if (exchange.received.length > MAX_CALL_BYTES) return socket.terminate();
       const call = decodeCall(exchange.received);
       if (call === undefined) return;
-      exchange.reply = encodeOutcome(isNeighbour(socket) ? serveRelayed(call, host) : DECLINED);
+      exchange.reply = encodeOutcome(isTrustedPeer(socket) ? serveRelayed(call, host) : DECLINED);
       sendReply(socket);
     },
     drain: sendReply,
@@ -88,9 +88,9 @@ function sendReply(socket: Bun.Socket<Exchange>): void {
 }
 
 /** Returns undefined if the process does not exist. */
-function surroundingsOf(pid: number): string | undefined {
+function readNamespaces(pid: number): string | undefined {
   try {
-    return SURROUNDINGS.map((name) => readlinkSync(`/proc/${pid}/${name}`)).join();
+    return NAMESPACE_LINKS.map((name) => readlinkSync(`/proc/${pid}/${name}`)).join();
   } catch {
     return undefined;
   }

@@ -10,12 +10,12 @@ import type { Retries } from "../../lib/retries.ts";
 
 const RESTART_MS = 1000;
 /** Time that the server has to exit before it is killed. The relays complete any interrupted calls. */
-const END_MS = 3000;
+const STOP_TIMEOUT_MS = 3000;
 /** Limits concurrent link deletions, each of which blocks a thread. Threads are created on demand. */
 const THREADS = "32";
 
 /** Requires the default run directory, because relays cannot find a server elsewhere, for example in a lab. */
-export function wantsCniServer({ cni_server, run_dir }: Pick<Config, "cni_server" | "run_dir">): boolean {
+export function isCniServerEnabled({ cni_server, run_dir }: Pick<Config, "cni_server" | "run_dir">): boolean {
   return cni_server === "on" && run_dir === dirname(RELAY_SOCKET) && builtInRelay() !== undefined;
 }
 
@@ -30,19 +30,19 @@ export class CniServer {
   constructor(retries: Retries, log: Log) {
     this.#retries = retries;
     this.#log = log;
-    this.#keep();
+    this.#startWithRetry();
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#restart?.();
-    const cancel = systemClock.schedule(END_MS, () => this.#child?.kill("SIGKILL"));
+    const cancel = systemClock.schedule(STOP_TIMEOUT_MS, () => this.#child?.kill("SIGKILL"));
     await this.#child?.stdin.end();
     await this.#child?.exited;
     cancel();
   }
 
-  #keep(): void {
+  #startWithRetry(): void {
     void this.#retries.attempt("start the CNI server", () => this.#start());
   }
 
@@ -57,13 +57,13 @@ export class CniServer {
     });
     this.#child = child;
     const { value } = await child.stdout.getReader().read();
-    const said = new TextDecoder().decode(value).trim();
-    if (said !== "ready") throw new Error(said || `the CNI server exited with status ${await child.exited}`);
+    const firstLine = new TextDecoder().decode(value).trim();
+    if (firstLine !== "ready") throw new Error(firstLine || `the CNI server exited with status ${await child.exited}`);
     this.#log.info("CNI server listens", { socket: RELAY_SOCKET, pid: child.pid });
     void child.exited.then((status) => {
       if (this.#isStopped) return;
       this.#log.warn("CNI server ended, and is started again", { status });
-      this.#restart = systemClock.schedule(RESTART_MS, () => this.#keep());
+      this.#restart = systemClock.schedule(RESTART_MS, () => this.#startWithRetry());
     });
   }
 }

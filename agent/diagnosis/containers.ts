@@ -1,11 +1,11 @@
-import { inhabitedNetns, netnsIdentity } from "../../host/process.ts";
+import { listActiveNetns, netnsIdentity } from "../../host/process.ts";
 import type { Kernel, Link, Netns } from "../../kernel/kernel.ts";
-import { linkLeadsTo } from "../../kernel/link-netns.ts";
-import { SocketDiag, type WaitingSocket } from "../../kernel/socket-diag.ts";
+import { isPeerInNetns } from "../../kernel/link-netns.ts";
+import { type ListeningSocket, SocketDiag } from "../../kernel/socket-diag.ts";
 import { formatIp, formatPrefix } from "../../lib/address.ts";
 
 /** A container on a local bridge, as seen from inside its network namespace. */
-export interface ContainerLook {
+export interface ContainerInspection {
   /** Container ID from the link alias, or the link name if another program created the link. */
   readonly id: string;
   /** PID of any process in the container. */
@@ -15,14 +15,17 @@ export interface ContainerLook {
   /** Global addresses of all interfaces. */
   readonly addresses: readonly { readonly ip: string; readonly prefix: string; readonly dev: string }[];
   /** Listening sockets. */
-  readonly sockets: readonly WaitingSocket[];
+  readonly sockets: readonly ListeningSocket[];
 }
 
 /**
  * Inspects each network namespace that has a process and is attached to one of the bridges. Yields after each namespace
  * so that the caller can keep the event loop responsive.
  */
-export function* containersOn(kernel: Kernel, bridges: readonly string[]): Generator<readonly ContainerLook[]> {
+export function* inspectContainers(
+  kernel: Kernel,
+  bridges: readonly string[],
+): Generator<readonly ContainerInspection[]> {
   const links = kernel.links();
   const masters = new Set(links.filter(({ name }) => bridges.includes(name)).map(({ index }) => index));
   const ports = new Map(
@@ -32,22 +35,22 @@ export function* containersOn(kernel: Kernel, bridges: readonly string[]): Gener
   const own = netnsIdentity("/proc/self/ns/net");
   const home = kernel.netns();
   try {
-    for (const { identity, path, pid } of inhabitedNetns()) {
-      if (identity !== own) yield lookInto(kernel, home, { path, pid, ports });
+    for (const { identity, path, pid } of listActiveNetns()) {
+      if (identity !== own) yield inspectNamespace(kernel, home, { path, pid, ports });
     }
   } finally {
     home.close();
   }
 }
 
-interface Place {
+interface InspectionTarget {
   readonly path: string;
   readonly pid: number;
   /** Bridge ports by interface index. */
   readonly ports: ReadonlyMap<number, Link>;
 }
 
-function lookInto(kernel: Kernel, home: Netns, { path, pid, ports }: Place): ContainerLook[] {
+function inspectNamespace(kernel: Kernel, home: Netns, { path, pid, ports }: InspectionTarget): ContainerInspection[] {
   const netns = kernel.openNetns(path);
   if (netns === undefined) return [];
   const inside = kernel.within(netns);
@@ -55,18 +58,18 @@ function lookInto(kernel: Kernel, home: Netns, { path, pid, ports }: Place): Con
     const links = inside.links();
     const own = links.find(({ index, peer }) => peer !== undefined && ports.get(peer)?.peer === index);
     const port = own?.peer === undefined ? undefined : ports.get(own.peer);
-    if (own === undefined || port === undefined || !inside.enter(() => linkLeadsTo(own.index, home))) return [];
+    if (own === undefined || port === undefined || !inside.enter(() => isPeerInNetns(own.index, home))) return [];
     const addresses = inside.addresses().filter(({ scope }) => scope === "global");
-    const words = new Map(links.map((link) => [link.name, linkWord(link)]));
+    const words = new Map(links.map((link) => [link.name, shellSafeLinkName(link)]));
     return [
       {
         id: port.alias?.split(" ")[2] ?? port.name,
         pid,
-        link: linkWord(own),
+        link: shellSafeLinkName(own),
         addresses: addresses.map(({ address, dev }) => {
           return { ip: formatIp(address.ip), prefix: formatPrefix(address), dev: words.get(dev) ?? "" };
         }),
-        sockets: inside.enter(waitingSockets),
+        sockets: inside.enter(listListeningSockets),
       },
     ];
   } finally {
@@ -79,15 +82,15 @@ function lookInto(kernel: Kernel, home: Netns, { path, pid, ports }: Place): Con
  * Returns a link name that is safe to paste into an `ip` command. A container can choose a name such as `x;reboot`, so
  * unusual names are replaced with the interface index.
  */
-export function linkWord({ name, index }: Pick<Link, "name" | "index">): string {
+export function shellSafeLinkName({ name, index }: Pick<Link, "name" | "index">): string {
   return /^\w[\w.@-]*$/.test(name) ? name : `if${index}`;
 }
 
 /** Lists the listening sockets in the calling thread's network namespace. */
-export function waitingSockets(): WaitingSocket[] {
+export function listListeningSockets(): ListeningSocket[] {
   const diag = SocketDiag.open();
   try {
-    return diag.waiting();
+    return diag.listening();
   } finally {
     diag.close();
   }

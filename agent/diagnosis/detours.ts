@@ -1,22 +1,22 @@
-import type { DetourSeen } from "../../diagnosis/observations.ts";
+import type { MisroutedSubnet } from "../../diagnosis/observations.ts";
 import type { Kernel, Route } from "../../kernel/kernel.ts";
-import { lookUpRoutes, type RoutedPacket, type RouteTaken } from "../../kernel/route-lookup.ts";
+import { lookUpRoutes, type RoutedPacket, type RouteLookupResult } from "../../kernel/route-lookup.ts";
 import { contains, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { bridgeName, rangeOf } from "../../overlay/subnet.ts";
 
 /** Number of nodes checked per poll. */
-const AT_ONCE = 32;
-const MAIN = 254;
+const NODES_PER_POLL = 32;
+const MAIN_TABLE = 254;
 
-export interface DetourLook {
+export interface DetourPoll {
   /** Poll counter, which selects the batch of nodes. */
   readonly turn: number;
   /** Nodes that were misrouted in the previous poll. They are always checked again. */
-  readonly astrayBefore: ReadonlySet<string>;
+  readonly previouslyMisrouted: ReadonlySet<string>;
 }
 
-interface Way {
+interface OverlayPath {
   readonly node: string;
   readonly overlay: string;
   readonly range: Prefix;
@@ -28,43 +28,43 @@ interface Way {
  * Uses kernel route lookups to find overlay traffic that bypasses the tunnel, for example because of policy routing, a
  * VPN or a more specific route.
  */
-export function detoursIn(
+export function findDetours(
   kernel: Kernel,
   cluster: Cluster,
   self: string,
   nameOf: (node: string) => string,
-  { turn, astrayBefore }: DetourLook,
-): DetourSeen[] {
+  { turn, previouslyMisrouted }: DetourPoll,
+): MisroutedSubnet[] {
   const tunnel = kernel.link(`vtep${cluster.vni}`);
   if (tunnel === undefined) return [];
-  const parts = Math.ceil(cluster.nodes.length / AT_ONCE);
+  const parts = Math.ceil(cluster.nodes.length / NODES_PER_POLL);
   const nodes = cluster.nodes.filter(
-    ({ name }, index) => index % parts === turn % parts || name === self || astrayBefore.has(name),
+    ({ name }, index) => index % parts === turn % parts || name === self || previouslyMisrouted.has(name),
   );
-  const ways = waysOf(kernel, { ...cluster, nodes }, self);
-  const taken = kernel.enter(() => lookUpRoutes(ways.map(({ packet }) => packet)));
-  const astray = ways.flatMap((way, index) => {
+  const paths = overlayPaths(kernel, { ...cluster, nodes }, self);
+  const taken = kernel.enter(() => lookUpRoutes(paths.map(({ packet }) => packet)));
+  const misrouted = paths.flatMap((path, index) => {
     const route = taken[index];
-    return route?.link === tunnel.index ? [] : [{ way, route }];
+    return route?.link === tunnel.index ? [] : [{ way: path, route }];
   });
-  if (astray.length === 0) return [];
+  if (misrouted.length === 0) return [];
   // The kernel may reject the source address if no container has run yet, so retry without a source.
-  const own = kernel.enter(() => lookUpRoutes(astray.map(({ way }) => ({ to: way.packet.to }))));
-  return astray.flatMap(({ way, route }, index) => {
+  const own = kernel.enter(() => lookUpRoutes(misrouted.map(({ way: path }) => ({ to: path.packet.to }))));
+  return misrouted.flatMap(({ way: path, route }, index) => {
     if (route === undefined && own[index]?.link === tunnel.index) return [];
-    return seenOf(kernel, way, route ?? own[index], nameOf);
+    return describeDetour(kernel, path, route ?? own[index], nameOf);
   });
 }
 
 /** Builds a test packet from the first local container address to the first one on each other node. */
-function waysOf(kernel: Kernel, { overlays, nodes }: Cluster, self: string): Way[] {
+function overlayPaths(kernel: Kernel, { overlays, nodes }: Cluster, self: string): OverlayPath[] {
   const own = nodes.find(({ name }) => name === self);
-  return overlays.flatMap((overlay): Way[] => {
+  return overlays.flatMap((overlay): OverlayPath[] => {
     const range = rangeOf(overlay, 4)?.subnet;
     const from = own?.subnets.get(overlay.name)?.v4;
     const bridge = kernel.link(bridgeName("m", overlay.name));
     if (range === undefined) return [];
-    return nodes.flatMap(({ name, subnets }): Way[] => {
+    return nodes.flatMap(({ name, subnets }): OverlayPath[] => {
       const subnet = name === self ? undefined : subnets.get(overlay.name)?.v4;
       if (subnet === undefined) return [];
       const packet = {
@@ -81,15 +81,16 @@ function hostIn({ ip }: Prefix): Ip {
   return { family: ip.family, value: ip.value + 2n };
 }
 
-function seenOf(
+function describeDetour(
   kernel: Kernel,
-  { node, range, subnet, packet }: Way,
-  taken: RouteTaken | undefined,
+  { node, range, subnet, packet }: OverlayPath,
+  taken: RouteLookupResult | undefined,
   nameOf: (node: string) => string,
-): DetourSeen {
+): MisroutedSubnet {
   const link = taken && kernel.linkAt(taken.link)?.name;
   const route = taken && routeFor(kernel, packet.to, taken.table);
-  const rule = taken && taken.table !== MAIN ? kernel.rules(4).find(({ table }) => table === taken.table) : undefined;
+  const rule =
+    taken && taken.table !== MAIN_TABLE ? kernel.rules(4).find(({ table }) => table === taken.table) : undefined;
   return {
     node,
     name: nameOf(node),

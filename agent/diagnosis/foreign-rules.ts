@@ -1,15 +1,15 @@
 import { readForeignRules } from "../../diagnosis/firewall/read.ts";
-import type { Dropper, Flow, Ruleset } from "../../diagnosis/firewall/ruleset.ts";
-import { verdictOf } from "../../diagnosis/firewall/verdict.ts";
-import type { DropperSeen } from "../../diagnosis/observations.ts";
+import type { DropRule, Flow, Ruleset } from "../../diagnosis/firewall/ruleset.ts";
+import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
+import type { BlockingRule } from "../../diagnosis/observations.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { equalIp, formatIp } from "../../lib/address.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
 
 /** A flow that the firewall must allow for the node to work. */
-interface Vital {
-  readonly traffic: DropperSeen["traffic"];
+interface RequiredFlow {
+  readonly traffic: BlockingRule["traffic"];
   readonly port?: number;
   readonly flow: Flow;
 }
@@ -25,7 +25,7 @@ export class ForeignRules {
   }
 
   /** Finds rules that drop cluster traffic. `gossip` is the gossip port, or undefined in a static cluster. */
-  droppers(cluster: Cluster, self: string, gossip: number | undefined): DropperSeen[] {
+  droppers(cluster: Cluster, self: string, gossip: number | undefined): BlockingRule[] {
     const generation = this.#kernel.nftables.generation();
     if (generation !== this.#generation) {
       this.#ruleset = this.#kernel.enter(readForeignRules);
@@ -33,11 +33,11 @@ export class ForeignRules {
     }
     if (this.#ruleset.chains.length === 0) return [];
     const bridges = cluster.overlays.map(({ name }) => bridgeName("m", name));
-    const found = new Map<string, DropperSeen>();
-    for (const { traffic, port, flow } of vitalsOf(this.#kernel, cluster, self, gossip)) {
-      const { dropper, suspects } = verdictOf(this.#ruleset, flow);
+    const found = new Map<string, BlockingRule>();
+    for (const { traffic, port, flow } of requiredFlows(this.#kernel, cluster, self, gossip)) {
+      const { dropper, suspects } = evaluateRuleset(this.#ruleset, flow);
       const isOutgoing = flow.hook === "output";
-      const note = (each: Dropper, isCertain: boolean): void => {
+      const note = (each: DropRule, isCertain: boolean): void => {
         const key = `${traffic} ${each.family} ${each.table} ${each.chain} ${each.handle}`;
         if (found.has(key)) return;
         const program = programOf(this.#ruleset, each);
@@ -58,7 +58,7 @@ export class ForeignRules {
   }
 }
 
-function vitalsOf(kernel: Kernel, cluster: Cluster, self: string, gossip: number | undefined): Vital[] {
+function requiredFlows(kernel: Kernel, cluster: Cluster, self: string, gossip: number | undefined): RequiredFlow[] {
   const own = cluster.nodes.find(({ name }) => name === self);
   const peer = cluster.nodes.find(({ name }) => name !== self);
   if (own === undefined || peer === undefined) return [];
@@ -67,7 +67,7 @@ function vitalsOf(kernel: Kernel, cluster: Cluster, self: string, gossip: number
     { hook: "input", ...(underlay !== undefined && { incoming: underlay }), ...ends(peer, own) },
     { hook: "output", ...(underlay !== undefined && { outgoing: underlay }), ...ends(own, peer) },
   ] as const;
-  const bothWays = (traffic: Vital["traffic"], protocol: "tcp" | "udp", port: number): Vital[] =>
+  const bothWays = (traffic: RequiredFlow["traffic"], protocol: "tcp" | "udp", port: number): RequiredFlow[] =>
     ways.map((way) => ({ traffic, port, flow: { ...way, protocol, port } }));
   return [
     ...bothWays("tunnel", "udp", cluster.port),
@@ -81,9 +81,9 @@ function ends(from: ClusterNode, to: ClusterNode): Pick<Flow, "from" | "to"> {
 }
 
 /** Connections between containers of the two nodes, in both directions. */
-function containerFlows({ overlays, vni }: Cluster, own: ClusterNode, peer: ClusterNode): Vital[] {
+function containerFlows({ overlays, vni }: Cluster, own: ClusterNode, peer: ClusterNode): RequiredFlow[] {
   const tunnel = `vtep${vni}`;
-  return overlays.flatMap(({ name }): Vital[] => {
+  return overlays.flatMap(({ name }): RequiredFlow[] => {
     const [here, there] = [own, peer].map(({ subnets }) => subnets.get(name)?.v4);
     if (here === undefined || there === undefined) return [];
     const bridge = bridgeName("m", name);
@@ -96,7 +96,7 @@ function containerFlows({ overlays, vni }: Cluster, own: ClusterNode, peer: Clus
   });
 }
 
-function programOf({ chains }: Ruleset, { family, table, chain }: Dropper): DropperSeen["program"] {
+function programOf({ chains }: Ruleset, { family, table, chain }: DropRule): BlockingRule["program"] {
   if (table === "firewalld") return "firewalld";
   const isOfIptables = family === "ip" && table === "filter" && /^(?:[A-Z]|ufw-)/.test(chain);
   if (!isOfIptables) return "nftables";

@@ -18,9 +18,9 @@ export class RunningHistory {
     this.#cancels = [
       // Nodes and tasks discovered during the initial sync are not cluster changes.
       source.facts.view.subscribe((delta, snapshot) => {
-        if (source.isSettled) this.history.note(delta, snapshot);
+        if (source.isSettled) this.history.recordDelta(delta, snapshot);
       }),
-      every(systemClock, POLL_INTERVAL_MS, () => this.history.noteFindings(findings())),
+      every(systemClock, POLL_INTERVAL_MS, () => this.history.recordFindings(findings())),
     ];
   }
 

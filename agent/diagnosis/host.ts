@@ -1,40 +1,40 @@
 import { readdirSync, readFileSync, statfsSync } from "node:fs";
 import { dirname } from "node:path";
-import type { FolderSeen, HostSeen, Observations } from "../../diagnosis/observations.ts";
+import type { HostResources, Observations, UnwritableDirectory } from "../../diagnosis/observations.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { mounts } from "../../kernel/mounts.ts";
 import { equalIp, tryParseIp } from "../../lib/address.ts";
 
 /** Free bytes needed to write a lease or the status file. */
-const ROOM = 64 << 10;
+const MIN_FREE_BYTES = 64 << 10;
 
 /** Finds directories that are not writable. Reports each file system once. */
-export function folderTroubles(folders: readonly string[]): FolderSeen[] {
+export function findUnwritableDirectories(directories: readonly string[]): UnwritableDirectory[] {
   const all = mounts();
-  const found = new Map<string, FolderSeen>();
-  for (const path of folders) {
+  const found = new Map<string, UnwritableDirectory>();
+  for (const path of directories) {
     // Later mounts hide earlier ones.
     const mount = all.findLast((each) => isBelow(path, each.path));
-    const problem = mount?.isReadOnly === true ? "read-only" : lackIn(path);
+    const problem = mount?.isReadOnly === true ? "read-only" : checkFreeSpace(path);
     if (problem !== undefined && !found.has(mount?.path ?? "/"))
       found.set(mount?.path ?? "/", { path, problem, mount: mount?.path ?? "/" });
   }
   return [...found.values()];
 }
 
-function isBelow(path: string, folder: string): boolean {
-  return folder === "/" || path === folder || path.startsWith(`${folder}/`);
+function isBelow(path: string, directory: string): boolean {
+  return directory === "/" || path === directory || path.startsWith(`${directory}/`);
 }
 
 /** Checks free space and inodes. If the directory does not exist yet, checks its parent. */
-function lackIn(path: string): FolderSeen["problem"] | undefined {
+function checkFreeSpace(path: string): UnwritableDirectory["problem"] | undefined {
   try {
     const { bavail, bsize, files, ffree } = statfsSync(path);
-    if (bavail * bsize < ROOM) return "full";
+    if (bavail * bsize < MIN_FREE_BYTES) return "full";
     // File systems that allocate inodes dynamically report a total of 0.
     return files > 0 && ffree === 0 ? "no inodes" : undefined;
   } catch {
-    return path === "/" ? undefined : lackIn(dirname(path));
+    return path === "/" ? undefined : checkFreeSpace(dirname(path));
   }
 }
 
@@ -42,7 +42,7 @@ function lackIn(path: string): FolderSeen["problem"] | undefined {
  * Returns the file descriptor usage and limits of a process. Returns undefined if /proc is unreadable, which also
  * happens when the caller has run out of descriptors.
  */
-export function descriptors(pid: number): HostSeen["descriptors"] {
+export function descriptors(pid: number): HostResources["descriptors"] {
   try {
     const limits = readFileSync(`/proc/${pid}/limits`, "utf8");
     const [, soft, hard] = /^Max open files\s+(\d+)\s+(\d+)/m.exec(limits) ?? [];

@@ -1,6 +1,6 @@
 import { countBy, gauge, labelled, type Metric } from "../../api/metric.ts";
 import { SEVERITIES } from "../../diagnosis/finding.ts";
-import type { PathSeen } from "../../diagnosis/observations.ts";
+import type { PathObservation } from "../../diagnosis/observations.ts";
 import { lossOf } from "../../diagnosis/paths/loss.ts";
 
 const STATES = ["good", "lossy", "narrow", "silent"] as const;
@@ -35,7 +35,7 @@ export const DIAGNOSIS_METRICS: readonly Metric[] = [
   ),
 ];
 
-function stateOf(path: PathSeen): (typeof STATES)[number] {
+function stateOf(path: PathObservation): (typeof STATES)[number] {
   if (path.hidesPings === true) return "good";
   if (path.silentMs !== undefined) return "silent";
   if (lossOf(path) >= LOSSY) return "lossy";

@@ -1,20 +1,20 @@
-import type { PathSeen } from "../../diagnosis/observations.ts";
+import type { PathObservation } from "../../diagnosis/observations.ts";
 
 /**
  * Tracks the probed path MTU, in bytes, of nodes for which it is below the link MTU. The previous value is kept while a
  * measurement is unavailable.
  */
-export class NarrowPaths {
-  readonly #most = new Map<string, number>();
+export class PathMtuTracker {
+  readonly #mtus = new Map<string, number>();
 
   get most(): ReadonlyMap<string, number> {
-    return this.#most;
+    return this.#mtus;
   }
 
-  follow(paths: readonly Pick<PathSeen, "node" | "full">[]): void {
+  update(paths: readonly Pick<PathObservation, "node" | "full">[]): void {
     for (const { node, full } of paths) {
-      if (full?.passes === true) this.#most.delete(node);
-      else if (full?.most !== undefined) this.#most.set(node, full.most);
+      if (full?.passes === true) this.#mtus.delete(node);
+      else if (full?.most !== undefined) this.#mtus.set(node, full.most);
     }
   }
 }

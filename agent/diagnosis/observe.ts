@@ -1,7 +1,12 @@
 import type { ApiState, MemberState } from "../../api/state.ts";
-import type { ClusterSeen, Observations, OverlaySeen, ToldSeen } from "../../diagnosis/observations.ts";
-import type { Row } from "../../diagnosis/row.ts";
-import { CORE_ROWS } from "../../diagnosis/table.ts";
+import type {
+  ClusterObservation,
+  Observations,
+  OverlayObservation,
+  RemoteFinding,
+} from "../../diagnosis/observations.ts";
+import type { DiagnosisRule } from "../../diagnosis/row.ts";
+import { CORE_RULES } from "../../diagnosis/table.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { memoLast } from "../../lib/memo.ts";
 import type { Feature, HostObservations } from "../feature.ts";
@@ -10,11 +15,11 @@ import type { Feature, HostObservations } from "../feature.ts";
 export type Observed = Omit<ApiState, "findings" | "paths">;
 
 /** Time window in which repeated repairs are counted. */
-const REPAIRS_MS = 120_000;
+const REPAIR_WINDOW_MS = 120_000;
 
 /** Returns the core diagnosis rules, followed by the rules of each feature. */
-export function diagnosisRows(features: readonly Feature[]): Row<object>[] {
-  return [...CORE_ROWS, ...features.flatMap(({ findings }) => findings?.rows ?? [])];
+export function diagnosisRows(features: readonly Feature[]): DiagnosisRule<object>[] {
+  return [...CORE_RULES, ...features.flatMap(({ findings }) => findings?.rows ?? [])];
 }
 
 /** Collects the input of the diagnosis rules from memory. `problem` is the cluster source's current problem. */
@@ -28,10 +33,10 @@ export function observe(
 }
 
 function observeCore(state: Observed, problem: string | undefined): Observations {
-  const told = troublesOfOthers(state.facts().nodes, state.self.id);
+  const told = peerProblems(state.facts().nodes, state.self.id);
   return {
-    overlay: overlaySeen(state),
-    cluster: clusterSeen(state, problem),
+    overlay: observeOverlay(state),
+    cluster: observeCluster(state, problem),
     unfinished: state.unfinished(),
     sources: [...state.sources()].map(({ name, problem: said }) => ({
       name,
@@ -41,12 +46,12 @@ function observeCore(state: Observed, problem: string | undefined): Observations
   };
 }
 
-function overlaySeen({ overlay, facts, self, now }: Observed): OverlaySeen {
+function observeOverlay({ overlay, facts, self, now }: Observed): OverlayObservation {
   const { loop, failure, warnings, repaired, repairedSysctls } = overlay();
   const { refusal, overlays = [] } = facts().assignments.get(self.id)?.body ?? {};
   const times = new Map<string, number>();
   for (const { at, objects } of repaired) {
-    if (now() - Date.parse(at) > REPAIRS_MS) continue;
+    if (now() - Date.parse(at) > REPAIR_WINDOW_MS) continue;
     for (const object of objects) times.set(object, (times.get(object) ?? 0) + 1);
   }
   return {
@@ -62,10 +67,10 @@ function overlaySeen({ overlay, facts, self, now }: Observed): OverlaySeen {
   };
 }
 
-function clusterSeen(
+function observeCluster(
   { isSettled, facts, self, master, gossip, members }: Observed,
   problem: string | undefined,
-): ClusterSeen {
+): ClusterObservation {
   const leadership = master()?.problem;
   return {
     isSettled: isSettled(),
@@ -75,18 +80,18 @@ function clusterSeen(
     ...(problem !== undefined && problem !== leadership && { problem }),
     ...(leadership !== undefined && { leadership }),
     hasDouble: (gossip()?.nameConflicts ?? 0) > 0,
-    others: [...members()].filter(({ id, status }) => id !== self.id && isThere(status)).length,
+    others: [...members()].filter(({ id, status }) => id !== self.id && isCurrentMember(status)).length,
   };
 }
 
 /** Returns true unless the member has left or was forgotten. */
-export function isThere(status: MemberState["status"]): boolean {
+export function isCurrentMember(status: MemberState["status"]): boolean {
   return status !== "left" && status !== "forgotten";
 }
 
-const troublesOfOthers = memoLast((nodes: Snapshot["nodes"], self: string): readonly ToldSeen[] =>
+const peerProblems = memoLast((nodes: Snapshot["nodes"], self: string): readonly RemoteFinding[] =>
   [...nodes].flatMap(([node, { fact }]) => {
     const { name, troubles = [] } = fact.body;
-    return node === self ? [] : troubles.map((trouble) => ({ node, name, ...trouble }));
+    return node === self ? [] : troubles.map((reported) => ({ node, name, ...reported }));
   }),
 );

@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
-import type { HolderSeen } from "../../diagnosis/observations.ts";
+import type { BoundProcess } from "../../diagnosis/observations.ts";
 import { socketRows } from "../../host/socket-table.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 
@@ -7,7 +7,7 @@ import { formatIp, tryParseIp } from "../../lib/address.ts";
  * Finds another process in this network namespace that has bound the UDP or TCP port on this address or the wildcard
  * address (proc_net(5)). Scans all processes, so call it sparingly.
  */
-export function holderOf(address: string, port: number): HolderSeen | undefined {
+export function findPortHolder(address: string, port: number): BoundProcess | undefined {
   const inodes = new Set(["udp", "udp6", "tcp", "tcp6"].flatMap((table) => inodesIn(table, address, port)));
   if (inodes.size === 0) return undefined;
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
@@ -45,7 +45,7 @@ function linkAt(path: string): string {
   }
 }
 
-function describe(pid: number): HolderSeen {
+function describe(pid: number): BoundProcess {
   const [program = "a program"] = linesOf(`/proc/${pid}/comm`);
   const unit = unitIn(linesOf(`/proc/${pid}/cgroup`).join("\n"));
   return { pid, program, ...(unit !== undefined && { unit }) };

@@ -1,10 +1,16 @@
 import type { ApiState, MemberState } from "../../api/state.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
-import { Journal } from "../../diagnosis/journal.ts";
-import type { DetourSeen, HolderSeen, MissingSeen, Observations, PathSeen } from "../../diagnosis/observations.ts";
+import { FindingTracker } from "../../diagnosis/journal.ts";
+import type {
+  BoundProcess,
+  MisroutedSubnet,
+  Observations,
+  PathObservation,
+  UnreachableNode,
+} from "../../diagnosis/observations.ts";
 import type { Peer } from "../../diagnosis/paths/prober.ts";
-import type { NodeTrouble } from "../../facts/fact.ts";
+import type { NodeProblem } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { Config } from "../../host/config.ts";
@@ -18,29 +24,35 @@ import type { Log } from "../../lib/log.ts";
 import { memoLast } from "../../lib/memo.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import type { Feature, HostObservations } from "../feature.ts";
-import { troublesOfContainers } from "./container-troubles.ts";
-import { detoursIn } from "./detours.ts";
+import { findContainerProblems } from "./container-troubles.ts";
+import { findDetours } from "./detours.ts";
 import { ForeignRules } from "./foreign-rules.ts";
-import { descriptors, folderTroubles, uplink } from "./host.ts";
-import { NarrowPaths } from "./narrow-paths.ts";
-import { diagnosisRows, isThere, type Observed, observe } from "./observe.ts";
-import { holderOf } from "./port-holder.ts";
-import { Connections, judged, Probes } from "./tunnel-probes.ts";
+import { descriptors, findUnwritableDirectories, uplink } from "./host.ts";
+import { PathMtuTracker } from "./narrow-paths.ts";
+import { diagnosisRows, isCurrentMember, type Observed, observe } from "./observe.ts";
+import { findPortHolder } from "./port-holder.ts";
+import { ConnectionProbes, classifyPaths, Probes } from "./tunnel-probes.ts";
 
 /** Interval between kernel and host checks. */
 const POLL_INTERVAL_MS = 2000;
 /** Expensive checks run once per this many polls. */
-const RARELY = 3;
+const POLLS_PER_SLOW_CHECK = 3;
 /** A reserved address (RFC 2544) that only a default route matches. */
 const OUTSIDE = parseIp("198.18.0.1");
 /** Number of consecutive polls in which a detour must appear before it is reported. */
-const LASTING = 3;
+const MIN_DETOUR_POLLS = 3;
 /** Maximum number of unreachable nodes to probe. */
-const SOUGHT = 8;
+const MAX_PROBED_HOSTS = 8;
 /** Size of underlay pings, which test only reachability. */
 const PING_BYTES = 576;
 /** Finding kinds that affect other nodes and are therefore published to them. */
-const TOLD: ReadonlySet<string> = new Set(["dropped", "disk", "changed-by-others", "address-twice", "not-listening"]);
+const PUBLISHED_KINDS: ReadonlySet<string> = new Set([
+  "dropped",
+  "disk",
+  "changed-by-others",
+  "address-twice",
+  "not-listening",
+]);
 const MAX_REPORTED = 4;
 
 export interface DiagnosisParts {
@@ -57,34 +69,34 @@ export class RunningDiagnosis {
   readonly #parts: DiagnosisParts;
   readonly #tunnel: Probes;
   readonly #underlay: Probes;
-  readonly #throughTunnel: Connections;
-  readonly #toHosts: Connections;
+  readonly #throughTunnel: ConnectionProbes;
+  readonly #toHosts: ConnectionProbes;
   readonly #rules: ForeignRules;
-  readonly #narrow = new NarrowPaths();
+  readonly #narrow = new PathMtuTracker();
   readonly #tunnelEnds = memoLast(tunnelEnds);
   readonly #problems = new Set<string>();
-  #holders = new Map<string, HolderSeen | undefined>();
+  #holders = new Map<string, BoundProcess | undefined>();
   #seen: Observations = {};
   /** Endpoints whose owning process the next host check looks up. */
   readonly #contested = new Set<string>();
-  readonly #journal: Journal;
+  readonly #journal: FindingTracker;
   readonly #stop: () => void;
-  #looks = 0;
+  #pollCount = 0;
   /** Number of consecutive polls in which each node was misrouted. */
   #detours = new Map<string, number>();
   #isInContainers = false;
-  #hasOutside = false;
+  #hasDefaultRoute = false;
 
   constructor(parts: DiagnosisParts) {
     const { kernel, config, features, state } = parts;
     this.#parts = parts;
     this.#tunnel = new Probes(kernel);
     this.#underlay = new Probes(kernel);
-    this.#throughTunnel = new Connections(kernel, config.gossip_port);
-    this.#toHosts = new Connections(kernel, config.gossip_port);
+    this.#throughTunnel = new ConnectionProbes(kernel, config.gossip_port);
+    this.#toHosts = new ConnectionProbes(kernel, config.gossip_port);
     this.#rules = new ForeignRules(kernel);
-    this.#journal = new Journal(() => this.#observations(state), systemClock, diagnosisRows(features));
-    this.#stop = every(systemClock, POLL_INTERVAL_MS, () => this.#look(state));
+    this.#journal = new FindingTracker(() => this.#observations(state), systemClock, diagnosisRows(features));
+    this.#stop = every(systemClock, POLL_INTERVAL_MS, () => this.#poll(state));
   }
 
   stop(): void {
@@ -104,8 +116,8 @@ export class RunningDiagnosis {
   }
 
   /** Returns the tunnel probe results for each node. */
-  paths(): readonly PathSeen[] {
-    return judged(this.#tunnel.report(), this.#throughTunnel);
+  paths(): readonly PathObservation[] {
+    return classifyPaths(this.#tunnel.report(), this.#throughTunnel);
   }
 
   /** Returns the path MTU, in bytes, of nodes for which it is below the link MTU. */
@@ -117,10 +129,10 @@ export class RunningDiagnosis {
     const { source, features } = this.#parts;
     // Skip the per-node report if all paths are healthy; it is expensive in a large cluster.
     const isCalm = this.#tunnel.isCalm && this.#narrow.most.size === 0;
-    const paths = judged(isCalm ? [] : this.#tunnel.report(), this.#throughTunnel);
-    this.#narrow.follow(paths);
+    const paths = classifyPaths(isCalm ? [] : this.#tunnel.report(), this.#throughTunnel);
+    this.#narrow.update(paths);
     const host: HostObservations = {
-      hasDefaultRoute: this.#hasOutside,
+      hasDefaultRoute: this.#hasDefaultRoute,
       portHolder: (endpoint) => {
         this.#contested.add(endpoint);
         return this.#holders.get(endpoint);
@@ -135,67 +147,67 @@ export class RunningDiagnosis {
     };
   }
 
-  #look(state: Observed): void {
+  #poll(state: Observed): void {
     const { source, kernel, config } = this.#parts;
     const cluster = source.current()?.cluster;
-    const isRare = this.#looks % RARELY === 0;
-    this.#looks += 1;
+    const isRare = this.#pollCount % POLLS_PER_SLOW_CHECK === 0;
+    this.#pollCount += 1;
     this.#attempt("own address", () => {
       const link = uplink(kernel, state.self.address);
-      if (link !== undefined) this.#see({ uplink: link });
-      this.#hasOutside = kernel.enter(() => lookUpRoutes([{ to: OUTSIDE }]))[0] !== undefined;
+      if (link !== undefined) this.#record({ uplink: link });
+      this.#hasDefaultRoute = kernel.enter(() => lookUpRoutes([{ to: OUTSIDE }]))[0] !== undefined;
     });
-    if (isRare) this.#attempt("host", () => this.#lookAtHost());
+    if (isRare) this.#attempt("host", () => this.#inspectHost());
     if (cluster !== undefined) {
-      if (isRare) void this.#lookAtContainers(cluster, state);
+      if (isRare) void this.#inspectContainers(cluster, state);
       const isGossiping = state.gossip() !== undefined;
       this.#attempt("tunnel", () => this.#followTunnel(cluster, state));
       this.#attempt("routes", () => {
-        const look = { turn: this.#looks, astrayBefore: new Set(this.#detours.keys()) };
-        const detours = detoursIn(kernel, cluster, source.self.id, nameIn(state.facts()), look);
-        this.#see({ detours: this.#lasting(detours) });
+        const pollState = { turn: this.#pollCount, previouslyMisrouted: new Set(this.#detours.keys()) };
+        const detours = findDetours(kernel, cluster, source.self.id, nameIn(state.facts()), pollState);
+        this.#record({ detours: this.#persistentDetours(detours) });
       });
       this.#attempt("firewall", () => {
         const gossip = isGossiping ? config.gossip_port : undefined;
-        this.#see({ droppers: this.#rules.droppers(cluster, source.self.id, gossip) });
+        this.#record({ droppers: this.#rules.droppers(cluster, source.self.id, gossip) });
       });
     }
-    this.#attempt("missing nodes", () => this.#seekMissing(state));
-    source.tell(troublesIn(this.findings()));
+    this.#attempt("missing nodes", () => this.#probeMissing(state));
+    source.publishProblems(problemsToPublish(this.findings()));
   }
 
   /** Keeps only persistent detours, which gives reconciliation time to restore a deleted route. */
-  #lasting(detours: readonly DetourSeen[]): DetourSeen[] {
+  #persistentDetours(detours: readonly MisroutedSubnet[]): MisroutedSubnet[] {
     this.#detours = new Map(detours.map(({ node }) => [node, (this.#detours.get(node) ?? 0) + 1]));
-    return detours.filter(({ node }) => (this.#detours.get(node) ?? 0) >= LASTING);
+    return detours.filter(({ node }) => (this.#detours.get(node) ?? 0) >= MIN_DETOUR_POLLS);
   }
 
-  #see(news: Partial<Observations>): void {
-    this.#seen = { ...this.#seen, ...news };
+  #record(update: Partial<Observations>): void {
+    this.#seen = { ...this.#seen, ...update };
   }
 
-  #lookAtHost(): void {
+  #inspectHost(): void {
     const { state_dir, run_dir, data_dir } = this.#parts.config;
     const open = descriptors(process.pid);
-    this.#see({
-      host: { folders: folderTroubles([state_dir, run_dir, data_dir]), ...(open && { descriptors: open }) },
+    this.#record({
+      host: { folders: findUnwritableDirectories([state_dir, run_dir, data_dir]), ...(open && { descriptors: open }) },
     });
     this.#holders = new Map(
       [...this.#contested].map((address) => {
         const { host, port } = parseEndpoint(address);
-        return [address, holderOf(host, port)];
+        return [address, findPortHolder(host, port)];
       }),
     );
   }
 
   /** Runs asynchronously because a node can have many containers. */
-  async #lookAtContainers(cluster: Cluster, state: Observed): Promise<void> {
+  async #inspectContainers(cluster: Cluster, state: Observed): Promise<void> {
     if (this.#isInContainers) return;
     this.#isInContainers = true;
     try {
-      this.#see(await troublesOfContainers(this.#parts.kernel, cluster, state, this.#parts.config.data_dir));
+      this.#record(await findContainerProblems(this.#parts.kernel, cluster, state, this.#parts.config.data_dir));
     } catch (error) {
-      this.#note("containers", error);
+      this.#logFailure("containers", error);
     } finally {
       this.#isInContainers = false;
     }
@@ -210,9 +222,9 @@ export class RunningDiagnosis {
   }
 
   /** Pings unreachable nodes to distinguish a failed host from a stopped agent or a firewall. */
-  #seekMissing(state: Observed): void {
+  #probeMissing(state: Observed): void {
     const own = tryParseIp(state.self.address);
-    const sought = missingMembers(state).slice(0, SOUGHT);
+    const sought = missingMembers(state).slice(0, MAX_PROBED_HOSTS);
     if (sought.length === 0 || own?.family !== 4) {
       this.#underlay.stop();
       return;
@@ -224,7 +236,7 @@ export class RunningDiagnosis {
     this.#underlay.follow(own, PING_BYTES, targets);
   }
 
-  #missing(state: Observed): MissingSeen[] {
+  #missing(state: Observed): UnreachableNode[] {
     const { gossip_port: gossipPort } = this.#parts.config;
     const pinged = new Map(this.#underlay.report().map((path) => [path.node, path]));
     const nameOf = nameIn(state.facts());
@@ -252,11 +264,11 @@ export class RunningDiagnosis {
       action();
       this.#problems.delete(what);
     } catch (error) {
-      this.#note(what, error);
+      this.#logFailure(what, error);
     }
   }
 
-  #note(what: string, error: unknown): void {
+  #logFailure(what: string, error: unknown): void {
     if (!this.#problems.has(what)) this.#parts.log.debug("not diagnosed", { what, problem: messageOf(error) });
     this.#problems.add(what);
   }
@@ -272,7 +284,7 @@ function missingMembers({ members, self, isSettled }: Observed): readonly Missin
 
 const missingAmong = memoLast((members: Iterable<MemberState>, self: string) =>
   [...members].flatMap(({ id, status, since, address }) => {
-    if (id === self || !isThere(status) || status === "alive") return [];
+    if (id === self || !isCurrentMember(status) || status === "alive") return [];
     return [{ id, since, ip: tryParseIp(parseEndpoint(address).host) }];
   }),
 );
@@ -302,9 +314,9 @@ function tasksOn({ facts }: Observed, node: string): number {
   return count;
 }
 
-function troublesIn(findings: readonly Finding[]): NodeTrouble[] {
+function problemsToPublish(findings: readonly Finding[]): NodeProblem[] {
   return findings
-    .filter(({ kind, owner }) => TOLD.has(kind) && owner === undefined)
+    .filter(({ kind, owner }) => PUBLISHED_KINDS.has(kind) && owner === undefined)
     .slice(0, MAX_REPORTED)
     .map(({ object, cause, remedy, since }) => ({ object, cause, remedy, since: Date.parse(since) }));
 }

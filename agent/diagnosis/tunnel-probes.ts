@@ -1,4 +1,4 @@
-import type { PathSeen } from "../../diagnosis/observations.ts";
+import type { PathObservation } from "../../diagnosis/observations.ts";
 import { PathProber, type Peer } from "../../diagnosis/paths/prober.ts";
 import { EchoSocket } from "../../kernel/echo.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
@@ -9,14 +9,14 @@ import { systemClock } from "../../lib/clock.ts";
 /** Timeout for a connection probe. */
 const CONNECT_MS = 1000;
 /** How long a connection probe result stays valid. */
-const SHOWN_MS = 10_000;
+const RESULT_TTL_MS = 10_000;
 
 /** Pings a set of peers from one local address. */
 export class Probes {
   readonly #kernel: Kernel;
   #socket: EchoSocket | undefined;
   #prober: PathProber | undefined;
-  #place = "";
+  #socketKey = "";
 
   constructor(kernel: Kernel) {
     this.#kernel = kernel;
@@ -24,22 +24,22 @@ export class Probes {
 
   /** Sets the peers. `full` is the expected MTU in bytes. Throws a NetError if `from` is not a local address. */
   follow(from: Ip, full: number, peers: readonly Peer[]): void {
-    const place = `${formatIp(from)} ${full}`;
-    if (place !== this.#place) {
+    const socketKey = `${formatIp(from)} ${full}`;
+    if (socketKey !== this.#socketKey) {
       this.stop();
       const port = this.#kernel.enter(() => EchoSocket.open(from));
       this.#socket = port;
       this.#prober = new PathProber({ port, clock: systemClock, random: Math.random, full });
-      this.#place = place;
+      this.#socketKey = socketKey;
     }
     this.#prober?.setPeers(peers);
   }
 
   get isCalm(): boolean {
-    return this.#prober?.isCalm ?? true;
+    return this.#prober?.isHealthy ?? true;
   }
 
-  report(): readonly PathSeen[] {
+  report(): readonly PathObservation[] {
     return this.#prober?.report() ?? [];
   }
 
@@ -48,15 +48,15 @@ export class Probes {
     this.#socket?.close();
     this.#prober = undefined;
     this.#socket = undefined;
-    this.#place = "";
+    this.#socketKey = "";
   }
 }
 
 /** TCP probes that distinguish a broken path from a host that only drops pings. */
-export class Connections {
+export class ConnectionProbes {
   readonly #kernel: Kernel;
   readonly #port: number;
-  readonly #shown = new Map<string, { readonly at: number; readonly result: string }>();
+  readonly #results = new Map<string, { readonly at: number; readonly result: string }>();
   readonly #running = new Set<string>();
 
   constructor(kernel: Kernel, port: number) {
@@ -66,14 +66,14 @@ export class Connections {
 
   /** Returns the latest result, if any: `connected`, `no answer` or an errno name. Refreshes it in the background. */
   resultOf(address: string): string | undefined {
-    const known = this.#shown.get(address);
-    if (known === undefined || systemClock.monotonic() - known.at > SHOWN_MS) void this.#try(address);
+    const known = this.#results.get(address);
+    if (known === undefined || systemClock.monotonic() - known.at > RESULT_TTL_MS) void this.#try(address);
     return known?.result;
   }
 
   /** Discards the results for all other addresses. */
   keep(addresses: ReadonlySet<string>): void {
-    for (const address of this.#shown.keys()) if (!addresses.has(address)) this.#shown.delete(address);
+    for (const address of this.#results.keys()) if (!addresses.has(address)) this.#results.delete(address);
   }
 
   async #try(address: string): Promise<void> {
@@ -82,7 +82,7 @@ export class Connections {
     try {
       const from = { kernel: this.#kernel, clock: systemClock };
       const { result } = await probe(from, parseIp(address), this.#port, CONNECT_MS);
-      this.#shown.set(address, { at: systemClock.monotonic(), result: isNoRoute(result) ? "no answer" : result });
+      this.#results.set(address, { at: systemClock.monotonic(), result: isNoRoute(result) ? "no answer" : result });
     } catch {
       // The socket could not be created. Another check reports the cause.
     } finally {
@@ -92,7 +92,7 @@ export class Connections {
 }
 
 /** Combines ping and TCP results so that a host that drops pings is not reported as unreachable. */
-export function judged(paths: readonly PathSeen[], connections: Connections): PathSeen[] {
+export function classifyPaths(paths: readonly PathObservation[], connections: ConnectionProbes): PathObservation[] {
   const silent = paths.filter(({ silentMs }) => silentMs !== undefined);
   connections.keep(new Set(silent.map(({ endpoint }) => endpoint)));
   return paths.map((path) => {

@@ -3,7 +3,7 @@ import { type MesosDnsConfig, readMesosDnsConfig } from "../../dns/mesos/config.
 import type { Config } from "../../host/config.ts";
 import { NetError } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/text-file.ts";
-import { wordsOf } from "../../lib/words.ts";
+import { splitWords } from "../../lib/words.ts";
 
 /** Defaults based on the DC/OS configuration (gen/dcos-config.yaml). */
 const DCOS = {
@@ -44,5 +44,5 @@ export function agentMesosDns(config: Config, nowSeconds: number): MesosDnsConfi
 
 /** Converts URLs such as `http://10.0.0.5:5050` to `10.0.0.5:5050`. */
 function hostPorts(urls: string): string[] {
-  return wordsOf(urls).flatMap((url) => URL.parse(url)?.host ?? []);
+  return splitWords(urls).flatMap((url) => URL.parse(url)?.host ?? []);
 }

@@ -1,16 +1,16 @@
-import { DNS_ROWS, type DnsObservations, type DnsSeen } from "../../diagnosis/rows/dns.ts";
+import { DNS_RULES, type DnsObservations, type ObservedDns } from "../../diagnosis/rows/dns.ts";
 import type { DnsReport } from "../../dns/report.ts";
 import type { FeatureFindings, HostObservations } from "../feature.ts";
 
 export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
-  rows: DNS_ROWS,
+  rows: DNS_RULES,
   observe(state, host) {
     const report = state.dns()?.report();
     return report === undefined ? {} : { dns: dnsSeen(report, host) };
   },
 };
 
-function dnsSeen({ waiting, problems, forwarding }: DnsReport, host: HostObservations): DnsSeen {
+function dnsSeen({ waiting, problems, forwarding }: DnsReport, host: HostObservations): ObservedDns {
   const hasOutside = host.hasDefaultRoute;
   return {
     hasOutside,

@@ -15,7 +15,7 @@ import type { Log } from "../../lib/log.ts";
 const READY_MS = 15_000;
 const POLL_INTERVAL_MS = 5;
 /** Number of records per write. */
-const RECORDS_AT_ONCE = 2000;
+const RECORDS_PER_WRITE = 2000;
 
 /** The first JSON line of a handover, with endpoints as strings. */
 interface HandoverLine extends Omit<Handover, "listen" | "forwardZones"> {
@@ -74,7 +74,7 @@ export async function writeHandover(
     for (const { name, ttl, data: content } of data.sets.flatMap(({ records }) => records)) {
       lines.push(`${JSON.stringify({ name, ttl, data: content })}\n`);
     }
-    if (lines.length < RECORDS_AT_ONCE) continue;
+    if (lines.length < RECORDS_PER_WRITE) continue;
     await write(lines.join(""));
     lines = [];
   }

@@ -23,7 +23,7 @@ import { ownAddresses } from "./own-addresses.ts";
  * Delay between a change notification and the refresh. It batches changes and gives the masters time to receive updates
  * from the Mesos agents.
  */
-const NEWS_WAIT_MS = 5000;
+const REFRESH_DELAY_MS = 5000;
 
 export interface MesosDnsOptions {
   readonly config: MesosDnsConfig;
@@ -50,8 +50,8 @@ export class MesosDns {
   readonly #api: MesosDnsApi;
   readonly #served: ServedNames;
   #loop: Loop | undefined;
-  #news: Cancel | undefined;
-  #made: MesosRecords | undefined;
+  #cancelRefresh: Cancel | undefined;
+  #generated: MesosRecords | undefined;
   #http: { stop(): unknown } | undefined;
 
   /** Throws a NetError `invalid` if the configuration is invalid. */
@@ -62,7 +62,7 @@ export class MesosDns {
     this.zone = mesosZone(config, config.SOASerial);
     this.#served = new ServedNames(config);
     const { serial } = this.zone.soa;
-    this.#api = new MesosDnsApi(() => ({ config, made: this.#made, serial, version: VERSION }));
+    this.#api = new MesosDnsApi(() => ({ config, made: this.#generated, serial, version: VERSION }));
   }
 
   /** Starts polling. As in Mesos-DNS, the HTTP API (if enabled) starts after the first successful refresh. */
@@ -92,14 +92,14 @@ export class MesosDns {
 
   /** Schedules a refresh after a short delay, ahead of the regular interval. */
   refreshSoon(): void {
-    this.#news ??= systemClock.schedule(NEWS_WAIT_MS, () => {
-      this.#news = undefined;
+    this.#cancelRefresh ??= systemClock.schedule(REFRESH_DELAY_MS, () => {
+      this.#cancelRefresh = undefined;
       this.#loop?.request();
     });
   }
 
   async stop(): Promise<void> {
-    this.#news?.();
+    this.#cancelRefresh?.();
     this.#http?.stop();
     await this.#masters.stop();
     await this.#loop?.stop();
@@ -110,9 +110,9 @@ export class MesosDns {
     const onSkipped = (what: string): void => log.warn("left out of the state", { what });
     const masters = await this.#masters.list();
     const state = await fetchState({ config, masters, caller, onSkipped });
-    this.#made = await mesosRecords(state, await this.#recordOptions(masters, state));
-    log.debug("state read", { records: this.#made.records.length });
-    await this.#served.take(this.#made.records, onName);
+    this.#generated = await mesosRecords(state, await this.#recordOptions(masters, state));
+    log.debug("state read", { records: this.#generated.records.length });
+    await this.#served.take(this.#generated.records, onName);
     onRead();
     this.#options.onProblem?.(undefined);
     if (config.HttpOn) this.#http ??= this.#serve();

@@ -24,13 +24,13 @@ export interface MesosMasters {
  */
 export function mesosMasters(config: MesosDnsConfig, files: Files): MesosMasters {
   const listed = (config.Masters ?? []).flatMap((master) => parseHostPort(master) ?? []);
-  const place = placeOf(config.Zk.trim(), files);
-  const master = parseHostPort(place);
-  if (place === "" || master !== undefined) return fixed(master === undefined ? listed : [master]);
-  return elected(place, config.MesosHTTPSOn ? "https" : "http", listed);
+  const location = resolveZkSetting(config.Zk.trim(), files);
+  const master = parseHostPort(location);
+  if (location === "" || master !== undefined) return fixed(master === undefined ? listed : [master]);
+  return elected(location, config.MesosHTTPSOn ? "https" : "http", listed);
 }
 
-function placeOf(zk: string, files: Files): string {
+function resolveZkSetting(zk: string, files: Files): string {
   if (!zk.startsWith("file://")) return zk;
   const path = zk.slice("file://".length);
   const bytes = files.read(path);

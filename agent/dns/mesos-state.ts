@@ -1,6 +1,6 @@
 import type { MesosDnsConfig } from "../../dns/mesos/config.ts";
 import { type HostPort, type MesosState, readState } from "../../dns/mesos/state.ts";
-import { ask, type Caller, networkHttp, readBody, refusalOf } from "../../facts/sources/mesos-http.ts";
+import { type Caller, networkHttp, readBody, readHttpError, sendRequest } from "../../facts/sources/mesos-http.ts";
 import { redirectTarget } from "../../facts/sources/mesos-leader.ts";
 import { basicLogin } from "../../facts/sources/mesos-login.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
@@ -50,12 +50,12 @@ async function stateOf({ host, port }: HostPort, options: FetchOptions): Promise
   const timeoutMs = config.StateTimeoutSeconds * 1000;
   const signal = AbortSignal.timeout(timeoutMs);
   for (let redirects = 0; ; redirects++) {
-    const answer = await ask(caller, { method: "GET", url, signal, timeoutMs });
+    const answer = await sendRequest(caller, { method: "GET", url, signal, timeoutMs });
     if (answer.status === 200) {
       return await readState(await parseLargeJson(await readBody(answer, url, STATE_BYTES)), onSkipped);
     }
     const target = redirects < REDIRECTS ? redirectTarget(url, answer.status, answer.header("location")) : undefined;
-    if (target === undefined) throw await refusalOf(answer, url);
+    if (target === undefined) throw await readHttpError(answer, url);
     url = target;
   }
 }

@@ -1,8 +1,8 @@
-import { DnsKeeper } from "../../dns/apply.ts";
+import { DnsReconciler } from "../../dns/apply.ts";
 import { dnsSettings } from "../../dns/settings.ts";
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
-import { endProcesses, isAlive } from "../../host/process.ts";
+import { isAlive, terminateProcesses } from "../../host/process.ts";
 import { findStandby } from "../../host/standby.ts";
 import { NetError } from "../../lib/error.ts";
 import { resolvConfResources } from "./resolv-conf.ts";
@@ -14,12 +14,12 @@ const GRACE_MS = 5000;
 export function dnsResources(host: Host): ManagedResource[] {
   const { config, kernel } = host;
   const { device, port, addresses, untracked } = dnsSettings(config);
-  const keeper = new DnsKeeper({ kernel, device, addresses, untracked, port });
-  const kept = keeper.remains();
+  const reconciler = new DnsReconciler({ kernel, device, addresses, untracked, port });
+  const kept = reconciler.listResources();
   return [
     ...resolvConfResources(config, host.files),
     ...standbyResources(host),
-    ...(kept.length === 0 ? [] : [{ what: kept.join(" and "), remove: () => void keeper.remove() }]),
+    ...(kept.length === 0 ? [] : [{ what: kept.join(" and "), remove: () => void reconciler.remove() }]),
   ];
 }
 
@@ -31,7 +31,7 @@ function standbyResources({ config: { run_dir: runDir }, files }: Host): Managed
   const running = () => (isAlive(process) ? [process] : []);
   const what = `DNS standby process ${process.pid}`;
   const remove = async () => {
-    if (await endProcesses(running, GRACE_MS)) return;
+    if (await terminateProcesses(running, GRACE_MS)) return;
     throw new NetError("busy", { tried: `stop ${what}`, said: "the process is still running", remedy: "try again" });
   };
   return [{ what, remove }];

@@ -6,7 +6,7 @@ import { listenOf, type MesosDnsConfig } from "../../dns/mesos/config.ts";
 import { dnsSettings } from "../../dns/settings.ts";
 import type { NodeFact } from "../../facts/fact.ts";
 import type { Config } from "../../host/config.ts";
-import { endStandby, findStandby } from "../../host/standby.ts";
+import { findStandby, stopStandby } from "../../host/standby.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { vipRanges, vipSettings } from "../../l4lb/settings.ts";
 import { formatPrefix } from "../../lib/address.ts";
@@ -32,7 +32,7 @@ export interface DnsParts {
 }
 
 /** Timeout for each step of the takeover from the standby responder. */
-const NAMED_MS = 5000;
+const TAKEOVER_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 5;
 
 /** Runs the agent's DNS server and coordinates handovers with the standby responder. */
@@ -78,7 +78,7 @@ export class RunningDns implements RunningFeature {
     if (mesosDns === undefined) this.#mesosNamed.resolve();
     // Refresh ahead of the polling interval when gossip reports a leader or task change.
     this.#unsubscribe = view.subscribe(({ tasks, nodes }) => {
-      if (nodes.changed.some(({ before, after }) => isLedElsewhere(before.fact, after.fact))) mesosDns?.refresh();
+      if (nodes.changed.some(({ before, after }) => hasLeaderChanged(before.fact, after.fact))) mesosDns?.refresh();
       if (tasks.added.length + tasks.changed.length + tasks.removed.length > 0) mesosDns?.refreshSoon();
     });
   }
@@ -89,7 +89,7 @@ export class RunningDns implements RunningFeature {
     const text = ranges.map(formatPrefix).join();
     if (text === this.#overlays) return;
     this.#overlays = text;
-    this.dns.takeOverlays(ranges);
+    this.dns.setOverlayRanges(ranges);
   }
 
   /** Delays the takeover from the standby until another feature has published its names. Call before `ready`. */
@@ -106,14 +106,14 @@ export class RunningDns implements RunningFeature {
     const { files, config } = this.#parts;
     const hasStandby = findStandby(files, config.run_dir) !== undefined;
     const all = Promise.all(this.#expectedNames);
-    if (hasStandby) await waitAtMost(NAMED_MS, Promise.race([all, this.#ending.promise]));
+    if (hasStandby) await waitAtMost(TAKEOVER_TIMEOUT_MS, Promise.race([all, this.#ending.promise]));
     if (this.#hasEnded) return;
     this.dns.listen();
     if (!hasStandby) return;
-    const deadline = systemClock.monotonic() + NAMED_MS;
+    const deadline = systemClock.monotonic() + TAKEOVER_TIMEOUT_MS;
     while (!this.#hasEnded && !this.dns.isListening() && systemClock.monotonic() < deadline)
       await Bun.sleep(POLL_INTERVAL_MS);
-    if (!this.#hasEnded) endStandby(files, config.run_dir);
+    if (!this.#hasEnded) stopStandby(files, config.run_dir);
   }
 
   /** On a restart, starts a standby that serves until the next agent does. */
@@ -127,7 +127,7 @@ export class RunningDns implements RunningFeature {
     // If this agent never started serving, leave the existing standby running.
     const isAnswering = findStandby(files, runDir) === undefined || this.dns.isListening();
     const { zones } = this.dns.names;
-    if (reason === "leave" || isAnswering) endStandby(files, runDir);
+    if (reason === "leave" || isAnswering) stopStandby(files, runDir);
     if (reason === "restart" && isAnswering)
       await startStandby({ handover: this.dns.handover(), zones, runDir, files, log });
     await this.dns.stop();
@@ -142,7 +142,7 @@ export class RunningDns implements RunningFeature {
       log,
       caller: agentCaller(config, mesosCaller(this.#parts.config, files, systemClock)),
       onProblem: (problem) => this.dns.noteProblem("Mesos-DNS", problem),
-      onName: (name, records) => this.dns.takeMesosName(name, records),
+      onName: (name, records) => this.dns.setMesosName(name, records),
       onRead: () => {
         this.dns.completeMesosNames();
         this.#mesosNamed.resolve();
@@ -152,6 +152,6 @@ export class RunningDns implements RunningFeature {
 }
 
 /** Returns true if the node now reports a different Mesos leader. */
-function isLedElsewhere(before: NodeFact, after: NodeFact): boolean {
+function hasLeaderChanged(before: NodeFact, after: NodeFact): boolean {
   return before.body.speaks.leading?.address !== after.body.speaks.leading?.address;
 }

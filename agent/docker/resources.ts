@@ -21,8 +21,8 @@ export async function dockerResources(
   if (files.stat(stateDir) === undefined) return [];
   const driver = new DockerDriver({ kernel, files, clock: systemClock, log, stateDir, dataDir, bootId: bootId() });
   const engine = dockerEngine(socket);
-  const asked = await networksOf(engine);
-  const known = typeof asked === "string" ? [] : asked.filter((network) => network.driver === DRIVER);
+  const listed = await listNetworks(engine);
+  const known = typeof listed === "string" ? [] : listed.filter((network) => network.driver === DRIVER);
   const records = driver.store.networks().filter(({ id }) => known.every((network) => network.id !== id));
   return [
     ...known.map((network) => ({
@@ -32,7 +32,7 @@ export async function dockerResources(
     ...records.map(
       ({ id, overlay }): ManagedResource => ({
         what: `record of Docker network ${id.slice(0, 12)} of overlay ${overlay}`,
-        ...(typeof asked === "string" ? { inUse: `the network may still exist in Docker: ${asked}` } : {}),
+        ...(typeof listed === "string" ? { inUse: `the network may still exist in Docker: ${listed}` } : {}),
         remove: () => void driver.network.deleteNetwork({ at: "", fields: { NetworkID: id } }),
       }),
     ),
@@ -40,7 +40,7 @@ export async function dockerResources(
 }
 
 /** Returns an error message if the engine cannot list its networks. */
-async function networksOf(engine: Engine): Promise<readonly EngineNetwork[] | string> {
+async function listNetworks(engine: Engine): Promise<readonly EngineNetwork[] | string> {
   try {
     return await engine.networks();
   } catch (error) {

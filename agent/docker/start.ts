@@ -11,8 +11,8 @@ import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import type { Retries } from "../../lib/retries.ts";
-import { waitingSockets } from "../diagnosis/containers.ts";
-import { holderOf } from "../diagnosis/port-holder.ts";
+import { listListeningSockets } from "../diagnosis/containers.ts";
+import { findPortHolder } from "../diagnosis/port-holder.ts";
 import type { AppliedOverlay, RunningFeature } from "../feature.ts";
 import { dockerOverlays } from "./overlays.ts";
 
@@ -53,7 +53,7 @@ export async function startDocker(parts: DockerParts): Promise<DockerService> {
     stateDir,
     dataDir: config.data_dir,
     bootId,
-    listeners: () => kernel.enter(waitingSockets),
+    listeners: () => kernel.enter(listListeningSockets),
     portHolder,
   });
   files.makeDirectory(config.docker_plugin_socket.replace(/\/[^/]*$/, "") || "/");
@@ -63,7 +63,7 @@ export async function startDocker(parts: DockerParts): Promise<DockerService> {
 }
 
 function portHolder(address: string, port: number): string | undefined {
-  const holder = holderOf(address, port);
+  const holder = findPortHolder(address, port);
   return holder && `${holder.program} (process ${holder.pid})`;
 }
 
@@ -85,12 +85,12 @@ class Service implements DockerService {
     const repairer = new Repairer({ kernel, files, log, driver });
     const reconciler = new Reconciler(dockerEngine(config.docker_socket), driver, log);
     this.#loops = [
-      loopOf(clock, retries, "reconcile the kernel state of Docker networks", async () => {
+      startReconcileLoop(clock, retries, "reconcile the kernel state of Docker networks", async () => {
         const overlays = driver.overlays.current();
         if (overlays !== undefined) repairer.pass(overlays);
         return undefined;
       }),
-      loopOf(clock, retries, "reconcile networks with Docker", async () => {
+      startReconcileLoop(clock, retries, "reconcile networks with Docker", async () => {
         const overlays = driver.overlays.current();
         if (overlays !== undefined) await reconciler.pass(overlays, clock.now());
         return reconciler.conflicts;
@@ -116,7 +116,12 @@ class Service implements DockerService {
 }
 
 /** Runs `pass` periodically. Any problem that it returns or throws is reported under the operation name `what`. */
-function loopOf(clock: Clock, retries: Retries, what: string, pass: () => Promise<string | undefined>): Loop {
+function startReconcileLoop(
+  clock: Clock,
+  retries: Retries,
+  what: string,
+  pass: () => Promise<string | undefined>,
+): Loop {
   return startLoop({
     run: async () => retries.note(what, await pass()),
     clock,

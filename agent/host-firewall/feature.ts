@@ -11,7 +11,7 @@ export const hostFirewallFeature: Feature = {
     const { config, files } = context;
     const { source } = context.get(clusterFeature);
     const docker = context.find(dockerFeature);
-    const { keepHostFirewallOpen } = await import("./start.ts");
+    const { startHostFirewall: keepHostFirewallOpen } = await import("./start.ts");
     const firewall = keepHostFirewallOpen({
       ...context,
       otherBridges: () => [...(docker?.bridges() ?? []), ...mappedBridges(files, config.cni_dir)],

@@ -10,16 +10,16 @@ const LINK = /^[\w.-]{1,15}$/;
  * Lists the bridges of CNI networks that use the Mesos port mapper. DC/OS has one such bridge, `ucr-br0`, which relied
  * on the DC/OS daemon allowing all forwarded traffic through the host firewall.
  */
-export function mappedBridges(files: Files, folder: string): string[] {
-  return files.list(folder).flatMap((name) => {
-    const { type, delegate } = configurationIn(files, `${folder}/${name}`);
+export function mappedBridges(files: Files, directory: string): string[] {
+  return files.list(directory).flatMap((name) => {
+    const { type, delegate } = readCniConfig(files, `${directory}/${name}`);
     const bridge = isObject(delegate) ? delegate["bridge"] : undefined;
     return type === PORT_MAPPER && typeof bridge === "string" && LINK.test(bridge) ? bridge : [];
   });
 }
 
 /** Returns an empty object for an invalid file. Mesos reports such files itself. */
-function configurationIn(files: Files, path: string): Readonly<Record<string, unknown>> {
+function readCniConfig(files: Files, path: string): Readonly<Record<string, unknown>> {
   try {
     const value: unknown = JSON.parse(new TextDecoder().decode(files.read(path, MAX_FILE)));
     return isObject(value) ? value : {};

@@ -1,4 +1,9 @@
-import { closeFirewalld, firewalldEntries, firewalldNotes, podmanNotes } from "../../firewall/host/firewalld.ts";
+import {
+  closeFirewalld,
+  firewalldEntries,
+  firewalldMarkerDir,
+  podmanMarkerDir,
+} from "../../firewall/host/firewalld.ts";
 import { iptablesRemovals } from "../../firewall/host/iptables.ts";
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
@@ -6,7 +11,7 @@ import { openDBus } from "../../lib/dbus.ts";
 
 /** Lists the managed host firewall rules. Running containers need them, so remove container links first. */
 export function firewallResources({ config, kernel, files }: Host): ManagedResource[] {
-  const notes = [firewalldNotes(config.state_dir), podmanNotes(config.state_dir)];
+  const notes = [firewalldMarkerDir(config.state_dir), podmanMarkerDir(config.state_dir)];
   const entries = notes.flatMap((directory) => firewalldEntries(files, directory));
   return [
     ...(["ip", "ip6"] as const).flatMap((family) => {

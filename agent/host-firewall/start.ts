@@ -1,4 +1,4 @@
-import { firewalldNotes, hasFirewalld, openFirewalld } from "../../firewall/host/firewalld.ts";
+import { firewalldMarkerDir, hasFirewalld, openFirewalld } from "../../firewall/host/firewalld.ts";
 import { openIptables } from "../../firewall/host/iptables.ts";
 import type { Opening } from "../../firewall/host/opening.ts";
 import type { Config } from "../../host/config.ts";
@@ -37,7 +37,7 @@ export interface HostFirewall {
   stop(): Promise<void>;
 }
 
-export function keepHostFirewallOpen(parts: HostFirewallParts): HostFirewall {
+export function startHostFirewall(parts: HostFirewallParts): HostFirewall {
   const { config, kernel, files, log, clock = systemClock, otherBridges } = parts;
   let known: Parameters<HostFirewall["update"]> | undefined;
   const bridges = new BridgesInUse(kernel);
@@ -45,11 +45,11 @@ export function keepHostFirewallOpen(parts: HostFirewallParts): HostFirewall {
   let settled = "";
   const pass = async (): Promise<void> => {
     if (known === undefined) return;
-    const opening = openingOf(config, kernel, known, [...otherBridges(), ...bridges.look()]);
+    const opening = openingOf(config, kernel, known, [...otherBridges(), ...bridges.scan()]);
     const state = () => `${kernel.nftables.generation()} ${JSON.stringify(opening)}`;
     if (state() === settled) return;
     if (openIptables(kernel, opening)) log.info("iptables opened for the overlays", { links: opening.links });
-    if (hasFirewalld(kernel)) await passFirewalld(files, log, firewalldNotes(config.state_dir), opening);
+    if (hasFirewalld(kernel)) await reconcileFirewalld(files, log, firewalldMarkerDir(config.state_dir), opening);
     settled = state();
   };
   const loop = startLoop({
@@ -75,7 +75,7 @@ export function keepHostFirewallOpen(parts: HostFirewallParts): HostFirewall {
   };
 }
 
-async function passFirewalld(files: Files, log: Log, notes: string, opening: Opening): Promise<void> {
+async function reconcileFirewalld(files: Files, log: Log, notes: string, opening: Opening): Promise<void> {
   const bus = await openDBus();
   if (bus === undefined) return;
   try {
@@ -118,7 +118,7 @@ class BridgesInUse {
     this.#kernel = kernel;
   }
 
-  look(): readonly string[] {
+  scan(): readonly string[] {
     const links = this.#kernel.links();
     const masters = new Set(
       links.flatMap(({ alias, master }) => (alias?.startsWith("dcos-net ") ? master : undefined)),

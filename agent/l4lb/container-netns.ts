@@ -1,18 +1,18 @@
-import { inhabitedNetns } from "../../host/process.ts";
+import { listActiveNetns } from "../../host/process.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { linkLeadsTo } from "../../kernel/link-netns.ts";
+import { isPeerInNetns } from "../../kernel/link-netns.ts";
 import { NetError } from "../../lib/error.ts";
 
 /**
  * Opens a container's network namespace by path, process ID or CNI container ID. The caller must close the result.
  * Throws a `not-found` NetError if nothing matches.
  */
-export function containerKernel(kernel: Kernel, container: string): Kernel {
+export function openContainerKernel(kernel: Kernel, container: string): Kernel {
   const path = container.startsWith("/")
     ? container
     : /^\d+$/.test(container)
       ? `/proc/${container}/ns/net`
-      : pathOfAttached(kernel, container);
+      : findAttachedNetns(kernel, container);
   const netns = path === undefined ? undefined : kernel.openNetns(path);
   if (netns !== undefined) return kernel.within(netns);
   throw new NetError("not-found", {
@@ -26,10 +26,10 @@ export function containerKernel(kernel: Kernel, container: string): Kernel {
  * Finds the container's host veth by its alias, `dcos-net <overlay> <container> <interface>`, and returns the path of
  * the namespace that holds the peer.
  */
-function pathOfAttached(kernel: Kernel, container: string): string | undefined {
+function findAttachedNetns(kernel: Kernel, container: string): string | undefined {
   const link = kernel.links().find(({ alias }) => alias?.split(" ")[2] === container);
   if (link?.peer === undefined) return undefined;
-  for (const { path } of inhabitedNetns()) {
+  for (const { path } of listActiveNetns()) {
     if (hasLink(kernel, path, link.peer, link.index)) return path;
   }
   return undefined;
@@ -41,7 +41,7 @@ function hasLink(kernel: Kernel, path: string, index: number, peer: number): boo
   const inside = kernel.within(netns);
   const home = kernel.netns();
   try {
-    return inside.linkAt(index)?.peer === peer && inside.enter(() => linkLeadsTo(index, home));
+    return inside.linkAt(index)?.peer === peer && inside.enter(() => isPeerInNetns(index, home));
   } finally {
     inside.close();
     netns.close();

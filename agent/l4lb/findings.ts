@@ -1,4 +1,4 @@
-import { type IdleSeen, VIP_ROWS, type VipObservations, type VipsSeen } from "../../diagnosis/rows/vips.ts";
+import { type IdleVip, type ObservedVips, VIP_RULES, type VipObservations } from "../../diagnosis/rows/vips.ts";
 import type { VipState } from "../../l4lb/report.ts";
 import type { VipRow } from "../../l4lb/row.ts";
 import type { FeatureFindings } from "../feature.ts";
@@ -7,24 +7,24 @@ const MAX_LABEL_PROBLEMS = 5;
 const MAX_IDLE_VIPS = 20;
 
 export const VIP_FINDINGS: FeatureFindings<VipObservations> = {
-  rows: VIP_ROWS,
+  rows: VIP_RULES,
   observe(state) {
     const vips = state.vips();
-    return vips === undefined ? {} : { vips: vipsSeen(vips) };
+    return vips === undefined ? {} : { vips: observeVips(vips) };
   },
 };
 
-function vipsSeen(vips: VipState): VipsSeen {
+function observeVips(vips: VipState): ObservedVips {
   const problem = vips.problem();
   const report = vips.current();
   return {
     ...(problem !== undefined && { problem }),
     labels: report === undefined ? [] : [...report.problems().take(MAX_LABEL_PROBLEMS)],
-    idle: report?.isSettled === true ? [...idleIn(report.rows())].slice(0, MAX_IDLE_VIPS) : [],
+    idle: report?.isSettled === true ? [...findIdleVips(report.rows())].slice(0, MAX_IDLE_VIPS) : [],
   };
 }
 
-function* idleIn(rows: Iterable<VipRow>): Generator<IdleSeen> {
+function* findIdleVips(rows: Iterable<VipRow>): Generator<IdleVip> {
   for (const { vip, service, members, lost } of rows) {
     if (!lost && service.backends.some(({ weight }) => weight > 0)) continue;
     const { place, port } = vip;

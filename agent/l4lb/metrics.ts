@@ -7,7 +7,7 @@ import { serviceName } from "../../l4lb/service.ts";
 const DATAPLANES = ["nftables", "socket", "ipvs"] as const;
 const CAUSES = ["killing", "unhealthy", "drained"] as const;
 /** Connection counts cover only the busiest virtual IPs, to bound the number of series. */
-const VIPS_TOLD = 100;
+const MAX_VIP_SERIES = 100;
 
 /** Layer 4 load balancer metrics. They report zero if the load balancer is disabled. */
 export const VIP_METRICS: readonly Metric[] = [
@@ -28,22 +28,22 @@ export const VIP_METRICS: readonly Metric[] = [
   gauge(
     "dcos_net_l4lb_vips",
     "Number of services (combinations of virtual IP address, protocol and port).",
-    own(({ serviceCount }) => serviceCount),
+    fromReport(({ serviceCount }) => serviceCount),
   ),
   gauge(
     "dcos_net_l4lb_backends",
     "Number of backends across all services.",
-    own((vips) => sum(vips, ({ service }) => service.backends.length)),
+    fromReport((vips) => sum(vips, ({ service }) => service.backends.length)),
   ),
   gauge(
     "dcos_net_l4lb_unreachable_vips",
     "Number of services that keep their last known backends because all backend nodes are unreachable.",
-    own((vips) => sum(vips, ({ lost }) => (lost ? 1 : 0))),
+    fromReport((vips) => sum(vips, ({ lost }) => (lost ? 1 : 0))),
   ),
   gauge(
     "dcos_net_l4lb_idle_vips",
     "Number of services with no backend available for new connections.",
-    own((vips) => sum(vips, ({ service }) => (service.backends.some(({ weight }) => weight > 0) ? 0 : 1))),
+    fromReport((vips) => sum(vips, ({ service }) => (service.backends.some(({ weight }) => weight > 0) ? 0 : 1))),
   ),
   gauge(
     "dcos_net_l4lb_unreachable_nodes",
@@ -53,7 +53,7 @@ export const VIP_METRICS: readonly Metric[] = [
   gauge("dcos_net_l4lb_local_backends", "Number of backends that run on this node.", (sources) => {
     const self = sources.state.self.id;
     const isHere = ({ members }: Pick<VipRow, "members">): boolean => members.some(({ fact }) => fact.owner === self);
-    return own((vips) => sum(vips, (row) => (isHere(row) ? backendsOf(row).filter(isHere).length : 0)))(sources);
+    return fromReport((vips) => sum(vips, (row) => (isHere(row) ? backendsOf(row).filter(isHere).length : 0)))(sources);
   }),
   labelled("gauge", "dcos_net_l4lb_drained_backends", "cause", "Number of drained backends.", ({ state }) => {
     const vips = state.vips()?.current();
@@ -66,86 +66,86 @@ export const VIP_METRICS: readonly Metric[] = [
   gauge(
     "dcos_net_l4lb_problems",
     "Number of invalid or conflicting virtual IP labels.",
-    own((vips) => [...vips.problems()].length),
+    fromReport((vips) => [...vips.problems()].length),
   ),
   counter(
     "dcos_net_l4lb_passes_total",
     "Number of virtual IP reconciliation passes.",
-    measured(({ passes }) => passes),
+    fromMetrics(({ passes }) => passes),
   ),
   counter(
     "dcos_net_l4lb_failed_passes_total",
     "Number of virtual IP reconciliation passes that failed.",
-    measured(({ failedPasses }) => failedPasses),
+    fromMetrics(({ failedPasses }) => failedPasses),
   ),
   counter(
     "dcos_net_l4lb_changes_total",
     "Number of service changes applied to the kernel.",
-    measured(({ changes }) => changes),
+    fromMetrics(({ changes }) => changes),
   ),
   counter(
     "dcos_net_l4lb_repairs_total",
     "Number of virtual IP resources restored after another program changed them.",
-    measured(({ repairs }) => repairs),
+    fromMetrics(({ repairs }) => repairs),
   ),
   counter(
     "dcos_net_l4lb_refusals_total",
     "Number of service changes rejected by the kernel.",
-    measured(({ refusals }) => refusals),
+    fromMetrics(({ refusals }) => refusals),
   ),
   gauge(
     "dcos_net_l4lb_pending",
     "Number of services that are out of sync because the kernel rejected a change.",
-    measured(({ pending }) => pending),
+    fromMetrics(({ pending }) => pending),
   ),
   gauge(
     "dcos_net_l4lb_waiting",
     "Number of service changes waiting to be applied to the kernel.",
-    own(({ waiting }) => waiting),
+    fromReport(({ waiting }) => waiting),
   ),
   gauge(
     "dcos_net_l4lb_last_pass_seconds",
     "Duration of the last virtual IP reconciliation pass.",
-    measured(({ lastPassMs }) => lastPassMs / 1000),
+    fromMetrics(({ lastPassMs }) => lastPassMs / 1000),
   ),
   gauge(
     "dcos_net_l4lb_last_change_seconds",
     "Time taken to apply the last batch of service changes to the kernel.",
-    measured(({ lastChangeMs }) => lastChangeMs / 1000),
+    fromMetrics(({ lastChangeMs }) => lastChangeMs / 1000),
   ),
   gauge(
     "dcos_net_l4lb_last_delay_seconds",
     "Delay between receiving the last update and applying it to the kernel.",
-    measured(({ lastDelayMs }) => lastDelayMs / 1000),
+    fromMetrics(({ lastDelayMs }) => lastDelayMs / 1000),
   ),
   gauge(
     "dcos_net_l4lb_longest_delay_seconds",
     "Longest delay between receiving an update and applying it to the kernel since the agent started.",
-    measured(({ longestDelayMs }) => longestDelayMs / 1000),
+    fromMetrics(({ longestDelayMs }) => longestDelayMs / 1000),
   ),
   gauge(
     "dcos_net_l4lb_last_success_timestamp_seconds",
     "Unix time of the last successful virtual IP reconciliation, or 0 if none has succeeded.",
-    own((vips) => (vips.lastSuccess ?? 0) / 1000),
+    fromReport((vips) => (vips.lastSuccess ?? 0) / 1000),
   ),
   labelled(
     "gauge",
     "dcos_net_l4lb_connections",
     "vip",
-    `Number of active connections for each of the ${VIPS_TOLD} busiest services.`,
+    `Number of active connections for each of the ${MAX_VIP_SERIES} busiest services.`,
     connections,
   ),
 ];
 
-function own(value: (vips: VipReport) => number) {
+function fromReport(value: (vips: VipReport) => number) {
   return ({ state }: MetricSources): number => {
     const vips = state.vips()?.current();
     return vips === undefined ? 0 : value(vips);
   };
 }
 
-function measured(value: (metrics: VipMetrics) => number) {
-  return own(({ metrics }) => value(metrics));
+function fromMetrics(value: (metrics: VipMetrics) => number) {
+  return fromReport(({ metrics }) => value(metrics));
 }
 
 function sum(vips: VipReport, value: (row: VipRow) => number): number {
@@ -157,8 +157,8 @@ function sum(vips: VipReport, value: (row: VipRow) => number): number {
 function connections({ state }: MetricSources): [string, number][] {
   const vips = state.vips()?.current();
   if (vips === undefined || !vips.isSettled) return [];
-  const all = vips.carried().map(({ key, backends }): [string, number] => {
+  const all = vips.cachedCounters().map(({ key, backends }): [string, number] => {
     return [serviceName(key), backends.reduce((total, { active = 0 }) => total + active, 0)];
   });
-  return all.sort((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1)).slice(0, VIPS_TOLD);
+  return all.sort((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1)).slice(0, MAX_VIP_SERIES);
 }

@@ -6,7 +6,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { chooseDataplane } from "../../l4lb/choose-dataplane.ts";
 import type { DataplaneKind } from "../../l4lb/dataplane.ts";
 import { openersOf } from "../../l4lb/dataplanes/openers.ts";
-import type { ClaimWord } from "../../l4lb/own-claims.ts";
+import type { ClaimUpdate } from "../../l4lb/own-claims.ts";
 import type { PublishedName } from "../../l4lb/published.ts";
 import type { VipState } from "../../l4lb/report.ts";
 import { type VipSettings, vipSettings } from "../../l4lb/settings.ts";
@@ -20,12 +20,12 @@ import type { Log } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
 import type { RunningDns } from "../dns/start.ts";
 import { bpfDirHistory, releaseBpfDirs, removeDataplane } from "./remove-dataplane.ts";
-import { withTrial } from "./trial.ts";
+import { withSelfTest } from "./trial.ts";
 
 /** Retry interval if no data plane is available. A missing kernel module may be loaded later. */
 const RETRY_MS = 10_000;
 
-export interface VipParts {
+export interface VipDependencies {
   readonly config: Config;
   readonly kernel: Kernel;
   readonly files: Files;
@@ -36,17 +36,17 @@ export interface VipParts {
   readonly dns: RunningDns | undefined;
 }
 
-type RemovalParts = Omit<VipParts, "source" | "dns">;
+type RemovalDependencies = Omit<VipDependencies, "source" | "dns">;
 
 /** Removes the kernel objects of all recorded data planes when virtual IPs are disabled. */
-export function removeVips(parts: RemovalParts): void {
+export function removeVips(parts: RemovalDependencies): void {
   removeOthers(parts, new UsedDataplanes(parts.files, parts.config.state_dir), undefined);
 }
 
 /** Runs the agent's virtual IPs. Retries periodically until a data plane is available. */
 export class RunningVips implements VipState {
   readonly #settings: VipSettings;
-  readonly #parts: VipParts;
+  readonly #parts: VipDependencies;
   readonly #used: UsedDataplanes;
   #vips: Vips | undefined;
   #problem: string | undefined;
@@ -55,11 +55,11 @@ export class RunningVips implements VipState {
   #onChange = () => {};
 
   /** Throws an `invalid` NetError if a setting is invalid. */
-  constructor(parts: VipParts) {
+  constructor(parts: VipDependencies) {
     this.#parts = parts;
     this.#settings = vipSettings(parts.config);
     this.#used = new UsedDataplanes(parts.files, parts.config.state_dir);
-    this.#try();
+    this.#tryStart();
   }
 
   /** Resolves once all virtual IP names are published, or when startup fails. */
@@ -85,7 +85,7 @@ export class RunningVips implements VipState {
     await this.#vips?.stop();
   }
 
-  #try(): void {
+  #tryStart(): void {
     const { log } = this.#parts;
     try {
       this.#vips = this.#start();
@@ -95,7 +95,7 @@ export class RunningVips implements VipState {
       if (problem !== this.#problem) log.error("no virtual IPs", { problem });
       this.#problem = problem;
       this.#named.resolve();
-      this.#retry = systemClock.schedule(RETRY_MS, () => this.#try());
+      this.#retry = systemClock.schedule(RETRY_MS, () => this.#tryStart());
     }
     this.#onChange();
   }
@@ -104,7 +104,7 @@ export class RunningVips implements VipState {
     const { config, kernel, log, source, dns, retries } = this.#parts;
     // Skip the self-test if nftables has worked on this node before. The test would delay every restart.
     const isNew = config.l4lb === "auto" && !this.#used.others(undefined).includes("nftables");
-    const openers = isNew ? withTrial(openersOf(config)) : openersOf(config);
+    const openers = isNew ? withSelfTest(openersOf(config)) : openersOf(config);
     const chosen = chooseDataplane(openers, kernel, config.l4lb === "off" ? "auto" : config.l4lb);
     const { kind } = chosen.dataplane;
     this.#used.add(kind);
@@ -120,8 +120,8 @@ export class RunningVips implements VipState {
       view: source.facts.view,
       log,
       isComplete: () => source.isSettled,
-      publish: (words) => publish(source.facts, words, log),
-      name: (names) => tellDns(dns, names),
+      publish: (updates) => publish(source.facts, updates, log),
+      name: (names) => publishNames(dns, names),
       onSettled: () => {
         this.#named.resolve();
         void retries.attempt("clean up the previous l4lb_bpf_dir", () =>
@@ -137,7 +137,7 @@ export class RunningVips implements VipState {
 }
 
 /** Removes all recorded data planes except `kept`. Returns true if there were any. */
-function removeOthers(parts: RemovalParts, used: UsedDataplanes, kept: DataplaneKind | undefined): boolean {
+function removeOthers(parts: RemovalDependencies, used: UsedDataplanes, kept: DataplaneKind | undefined): boolean {
   const { log, retries } = parts;
   const others = used.others(kept);
   for (const kind of others) {
@@ -150,11 +150,11 @@ function removeOthers(parts: RemovalParts, used: UsedDataplanes, kept: Dataplane
   return others.length > 0;
 }
 
-function publish({ publisher }: NodeFacts, words: readonly ClaimWord[], log: Log): void {
-  for (const { key, claim } of words) {
+function publish({ publisher }: NodeFacts, updates: readonly ClaimUpdate[], log: Log): void {
+  for (const { key, claim } of updates) {
     const { name, family } = key;
     try {
-      if (claim === undefined) publisher.take({ kind: "vip", key: `${family}/${name}` });
+      if (claim === undefined) publisher.remove({ kind: "vip", key: `${family}/${name}` });
       else {
         const body = { name, address: formatIp(claim.address), since: claim.since };
         publisher.put({ kind: "vip", key: vipKey(body), body });
@@ -166,7 +166,7 @@ function publish({ publisher }: NodeFacts, words: readonly ClaimWord[], log: Log
   publisher.flush();
 }
 
-function tellDns(running: RunningDns | undefined, names: readonly PublishedName[]): void {
+function publishNames(running: RunningDns | undefined, names: readonly PublishedName[]): void {
   if (running === undefined || names.length === 0) return;
   running.dns.names.vips(
     names.map(({ name, addresses }) => {

@@ -1,7 +1,7 @@
 import type { VipStatus } from "../../host/status-file.ts";
 import type { VipState } from "../../l4lb/report.ts";
 
-const PROBLEMS_SHOWN = 20;
+const MAX_PROBLEMS = 20;
 
 /** Builds the virtual IP section of the agent status. */
 export function vipStatusOf(state: VipState): VipStatus {
@@ -12,7 +12,7 @@ export function vipStatusOf(state: VipState): VipStatus {
     ...(vips === undefined ? {} : { dataplane: vips.dataplane }),
     ...(failure === undefined ? {} : { failure }),
     services: vips?.serviceCount ?? 0,
-    problems: vips === undefined ? [] : [...vips.problems().take(PROBLEMS_SHOWN)],
+    problems: vips === undefined ? [] : [...vips.problems().take(MAX_PROBLEMS)],
     changes,
     repairs,
     repaired: (vips?.repairs ?? []).map(({ at, objects }) => ({ at: new Date(at).toISOString(), objects })),

@@ -1,4 +1,4 @@
-import { Scratch, TrialNetwork } from "../../host/trial-network.ts";
+import { ScratchNamespaces, TrialNetwork } from "../../host/trial-network.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { Openers } from "../../l4lb/choose-dataplane.ts";
 
@@ -7,18 +7,18 @@ import type { Openers } from "../../l4lb/choose-dataplane.ts";
  * plane if the test fails. The other data planes cannot be tested in isolation because they affect the cgroup and
  * containers.
  */
-export function withTrial(openers: Openers): Openers {
+export function withSelfTest(openers: Openers): Openers {
   const open = openers.get("nftables");
   if (open === undefined) return openers;
   return new Map(openers).set("nftables", (kernel: Kernel) => {
-    using scratch = new Scratch(kernel);
-    networkIn(scratch)?.balance(open);
+    using scratch = new ScratchNamespaces(kernel);
+    tryCreateNetwork(scratch)?.balance(open);
     return open(kernel);
   });
 }
 
 /** Returns undefined if the agent cannot create namespaces. The data plane may still work. */
-function networkIn(scratch: Scratch): TrialNetwork | undefined {
+function tryCreateNetwork(scratch: ScratchNamespaces): TrialNetwork | undefined {
   try {
     return new TrialNetwork(scratch);
   } catch {

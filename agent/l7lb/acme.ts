@@ -1,7 +1,7 @@
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { Config } from "../../host/config.ts";
 import { AcmeClient, type AcmeOptions, newAccountKey } from "../../l7lb/acme/client.ts";
-import { AcmeKeeper } from "../../l7lb/acme/keeper.ts";
+import { AcmeManager } from "../../l7lb/acme/keeper.ts";
 import { parsePeerRequest } from "../../l7lb/acme/peer-request.ts";
 import { isCertificate, pemBlocks } from "../../l7lb/tls/pem.ts";
 import { systemClock } from "../../lib/clock.ts";
@@ -16,8 +16,8 @@ const DIRECTORIES: Readonly<Record<string, string>> = {
   letsencrypt: "https://acme-v02.api.letsencrypt.org/directory",
   staging: "https://acme-staging-v02.api.letsencrypt.org/directory",
 };
-const ANSWER_MS = 30_000;
-const POLL_INTERVAL_MS = 2000;
+const REQUEST_TIMEOUT_MS = 30_000;
+const PROBE_TIMEOUT_MS = 2000;
 const NAME = /^[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})+$/;
 
 export interface AcmeParts {
@@ -34,7 +34,7 @@ export class RunningAcme {
   /** The directory of issued certificates, stored in the same format as operator-supplied ones. */
   readonly folder: string;
   readonly #parts: AcmeParts;
-  readonly #keeper: AcmeKeeper;
+  readonly #manager: AcmeManager;
 
   /** Throws a NetError `invalid` if a setting is invalid. */
   constructor(parts: AcmeParts) {
@@ -46,11 +46,11 @@ export class RunningAcme {
     this.folder = `${folder}/certificates`;
     files.makeDirectory(this.folder, 0o700);
     const store = {
-      read: (name: string) => textOf(files, `${this.folder}/${name}.pem`),
+      read: (name: string) => readTextIfExists(files, `${this.folder}/${name}.pem`),
       write: (name: string, pem: string) => files.replace(`${this.folder}/${name}.pem`, pem, 0o600),
     };
     let client: AcmeClient | undefined;
-    this.#keeper = new AcmeKeeper({
+    this.#manager = new AcmeManager({
       self: source.self.id,
       server,
       store,
@@ -64,16 +64,16 @@ export class RunningAcme {
           directory,
           email: config.l7_acme_email,
           clock: systemClock,
-          accountKey: accountKeyIn(files, `${folder}/account.pem`),
-          ask: askWith(files, config.l7_acme_authorities),
+          accountKey: loadAccountKey(files, `${folder}/account.pem`),
+          sendRequest: createTransport(files, config.l7_acme_authorities),
         });
         return client.obtain(name, publish);
       },
-      fetch: (node, name) => source.whispers.ask(node, JSON.stringify({ node: source.self.id, certificate: name })),
+      fetch: (node, name) => source.peerRpc.ask(node, JSON.stringify({ node: source.self.id, certificate: name })),
       isServed: (address, name, token, answer) => isServed(address, portOf(config), name, token, answer),
     });
-    source.whispers.listen((question) => {
-      const { node, certificate: name } = parsePeerRequest(question);
+    source.peerRpc.listen((request) => {
+      const { node, certificate: name } = parsePeerRequest(request);
       if (!NAME.test(name)) return undefined;
       // Send the private key only to a node that serves this hostname.
       const isBalancer = source.facts.view.snapshot().certificates.get(`${node}/${name}`) !== undefined;
@@ -83,23 +83,23 @@ export class RunningAcme {
   }
 
   /** Maintains certificates for the exact names in `l7_acme_names` and for the `hosts` that match its wildcards. */
-  want(hosts: Iterable<string>): void {
+  setHostnames(hosts: Iterable<string>): void {
     const { config, source, isCovered } = this.#parts;
     const allowed = config.l7_acme_names.split(/[\s,]+/).map((name) => name.toLowerCase());
     const below = allowed.flatMap((name) => (name.startsWith("*.") ? [name.slice(1)] : []));
     const used = [...hosts].filter((host) => below.some((end) => host.endsWith(end)));
     const names = [...allowed, ...used].filter((name) => NAME.test(name) && !isCovered(name));
-    this.#keeper.want(new Set(names));
+    this.#manager.setHostnames(new Set(names));
     // Withdraw certificate facts left over from the agent's previous run.
-    source.facts.forgetUnsaid(["certificate"]);
+    source.facts.withdrawStale(["certificate"]);
   }
 
   problems(): Iterable<{ readonly name: string; readonly said: string }> {
-    return this.#keeper.problems();
+    return this.#manager.problems();
   }
 
   stop(): Promise<void> {
-    return this.#keeper.stop();
+    return this.#manager.stop();
   }
 }
 
@@ -114,8 +114,8 @@ function directoryOf(text: string): string {
 }
 
 /** Loads or creates the account key. The key grants full access to the account, so it never leaves this node. */
-function accountKeyIn(files: Files, path: string): string {
-  const known = textOf(files, path);
+function loadAccountKey(files: Files, path: string): string {
+  const known = readTextIfExists(files, path);
   if (known !== undefined) return known;
   const made = newAccountKey();
   files.replace(path, made, 0o600);
@@ -123,28 +123,29 @@ function accountKeyIn(files: Files, path: string): string {
 }
 
 /** `authorities` is the CA file that verifies the ACME server. If empty, the default trust store is used. */
-function askWith(files: Files, authorities: string): AcmeOptions["ask"] {
-  return async (method, url, content, most) => {
+function createTransport(files: Files, authorities: string): AcmeOptions["sendRequest"] {
+  return async (method, url, content, maxBytes) => {
     if (URL.parse(url)?.protocol !== "https:") {
       throw new NetError("invalid", { tried: `request ${url.slice(0, 200)}`, said: "ACME requires HTTPS" });
     }
-    const ca = authorities === "" ? undefined : pemBlocks(textOf(files, authorities) ?? "").filter(isCertificate);
+    const ca =
+      authorities === "" ? undefined : pemBlocks(readTextIfExists(files, authorities) ?? "").filter(isCertificate);
     const response = await fetch(url, {
       method,
       redirect: "manual",
-      signal: AbortSignal.timeout(ANSWER_MS),
+      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
       headers: { "user-agent": `dcos-net/${VERSION}`, "content-type": "application/jose+json" },
       ...(method === "POST" && { body: content }),
       ...(ca !== undefined && { tls: { ca: ca.map(({ text }) => text) } }),
     });
-    return { status: response.status, headers: response.headers, body: await bodyOf(response, most) };
+    return { status: response.status, headers: response.headers, body: await readBody(response, maxBytes) };
   };
 }
 
-async function bodyOf({ body }: Response, most: number): Promise<string> {
-  const whole = await readWhole(body, most);
+async function readBody({ body }: Response, maxBytes: number): Promise<string> {
+  const whole = await readWhole(body, maxBytes);
   if (whole !== undefined) return new TextDecoder().decode(whole);
-  throw new NetError("invalid", { tried: "read an ACME response", said: `the body exceeds ${most} bytes` });
+  throw new NetError("invalid", { tried: "read an ACME response", said: `the body exceeds ${maxBytes} bytes` });
 }
 
 /** Checks that a load balancer serves the HTTP-01 challenge response. */
@@ -155,9 +156,9 @@ async function isServed(address: string, port: number, name: string, token: stri
     const options = {
       headers: { Host: name },
       redirect: "manual",
-      signal: AbortSignal.timeout(POLL_INTERVAL_MS),
+      signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
     } as const;
-    return (await bodyOf(await fetch(url, options), answer.length)) === answer;
+    return (await readBody(await fetch(url, options), answer.length)) === answer;
   } catch {
     return false;
   }
@@ -167,7 +168,7 @@ function portOf(config: Config): number {
   return config.l7 === "on" ? config.l7_http_port : config.l7_admin_router_http_port;
 }
 
-function textOf(files: Files, path: string): string | undefined {
+function readTextIfExists(files: Files, path: string): string | undefined {
   const bytes = files.read(path);
   return bytes && new TextDecoder().decode(bytes);
 }

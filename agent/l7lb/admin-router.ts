@@ -11,14 +11,14 @@ import {
 } from "../../l7lb/admin-router.ts";
 import type { Balancer } from "../../l7lb/balancer.ts";
 import { isCertificate, pemBlocks } from "../../l7lb/tls/pem.ts";
-import type { Shelf } from "../../l7lb/tls/shelf.ts";
+import type { CertificateStore } from "../../l7lb/tls/shelf.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import { keepPool } from "./keep.ts";
+import { startBalancer } from "./keep.ts";
 
 const WAIT_MS = 500;
 
@@ -27,7 +27,7 @@ export interface AdminRouterParts {
   readonly files: Files;
   readonly log: Log;
   readonly source: ClusterSource;
-  readonly shelf: Shelf;
+  readonly certificateStore: CertificateStore;
   /** True once the cluster view is complete and obsolete load balancers have released their ports. */
   readonly canStart: () => boolean;
 }
@@ -50,11 +50,11 @@ export class RunningAdminRouter {
       throw new NetError("invalid", { tried: "use the setting l7_admin_router_address", said });
     }
     this.#waiting = every(systemClock, WAIT_MS, () => {
-      if (!parts.canStart() || parts.shelf.lines.length === 0) return;
-      this.#problem = this.#missing();
+      if (!parts.canStart() || parts.certificateStore.lines.length === 0) return;
+      this.#problem = this.#checkCaFile();
       if (this.#problem !== undefined) return;
       this.#waiting();
-      this.#begin();
+      this.#start();
     });
   }
 
@@ -76,7 +76,7 @@ export class RunningAdminRouter {
   }
 
   /** Checks the CA file, which HAProxy needs in order to start. */
-  #missing(): string | undefined {
+  #checkCaFile(): string | undefined {
     const { config, files, log } = this.#parts;
     const path = config.l7_admin_router_authorities;
     const text = new TextDecoder().decode(files.read(path) ?? new Uint8Array(0));
@@ -87,8 +87,8 @@ export class RunningAdminRouter {
     return problem;
   }
 
-  #begin(): void {
-    const { config, files, log, source, shelf } = this.#parts;
+  #start(): void {
+    const { config, files, log, source, certificateStore } = this.#parts;
     const { view } = source.facts;
     this.#masters = mastersOf(view.snapshot());
     const options = (): AdminRouterOptions => ({
@@ -98,13 +98,13 @@ export class RunningAdminRouter {
       masterPort: config.l7_admin_router_master_port,
       authorities: config.l7_admin_router_authorities,
       masterName: config.l7_admin_router_master_name,
-      tls: { list: shelf.list, revision: shelf.revision },
+      tls: { list: certificateStore.list, revision: certificateStore.revision },
     });
-    const balancer = keepPool({
+    const balancer = startBalancer({
       config,
       files,
       log,
-      shelf,
+      certificateStore,
       name: ADMIN_ROUTER,
       source: {
         pool: () => ({ ...adminRouterPool(options(), this.#masters), challenges: challengesIn(view.snapshot()) }),

@@ -3,51 +3,54 @@ import type { FileContent } from "../../l7lb/tls/identities.ts";
 import { messageOf } from "../../lib/error.ts";
 
 /** Common certificate and key extensions, including the ones used by certbot, lego, dehydrated and acme.sh. */
-const ENDING = /\.(?:pem|crt|cer|cert|key|chain|bundle)$/i;
+const EXTENSION = /\.(?:pem|crt|cer|cert|key|chain|bundle)$/i;
 const MAX_FILE = 1 << 20;
 const MAX_FILES = 5000;
 
 /** The result of a directory scan: a change signature for each file, keyed by relative path. */
 export interface CertificateFiles {
-  readonly signs: ReadonlyMap<string, string>;
+  readonly signatures: ReadonlyMap<string, string>;
   /** The scanned directory and its immediate subdirectories. */
-  readonly folders: readonly string[];
+  readonly directories: readonly string[];
 }
 
 /** Scans a directory without opening files. Follows symlinks, because certbot's directory contains only symlinks. */
-export function lookAt(folder: string): CertificateFiles {
-  const signs = new Map<string, string>();
-  const folders = [folder];
+export function scanDirectory(directory: string): CertificateFiles {
+  const signatures = new Map<string, string>();
+  const directories = [directory];
   const visit = (below: string, deep: boolean): void => {
-    for (const name of namesIn(`${folder}/${below}`)) {
+    for (const name of namesIn(`${directory}/${below}`)) {
       const path = `${below}${name}`;
-      const isNamed = ENDING.test(name);
-      if (signs.size >= MAX_FILES || (!isNamed && !deep)) continue;
-      const stat = statOf(`${folder}/${path}`);
+      const isNamed = EXTENSION.test(name);
+      if (signatures.size >= MAX_FILES || (!isNamed && !deep)) continue;
+      const stat = statOf(`${directory}/${path}`);
       if (stat?.isDirectory() === true) {
         if (!deep) continue;
-        folders.push(`${folder}/${path}`);
+        directories.push(`${directory}/${path}`);
         visit(`${path}/`, false);
-      } else if (isNamed) signs.set(path, signIn(stat));
+      } else if (isNamed) signatures.set(path, statSignature(stat));
     }
   };
   visit("", true);
-  return { signs, folders };
+  return { signatures, directories };
 }
 
 /** Reads certificate files and caches them until they change. */
 export class CertificateReader {
-  readonly #folder: string;
+  readonly #directory: string;
   #known: ReadonlyMap<string, { readonly sign: string; readonly content: FileContent }> = new Map();
 
-  constructor(folder: string) {
-    this.#folder = folder;
+  constructor(directory: string) {
+    this.#directory = directory;
   }
 
-  read({ signs }: CertificateFiles): Map<string, FileContent> {
-    const known = [...signs].map(([path, sign]) => {
+  read({ signatures }: CertificateFiles): Map<string, FileContent> {
+    const known = [...signatures].map(([path, sign]) => {
       const before = this.#known.get(path);
-      return [path, before?.sign === sign ? before : { sign, content: contentOf(`${this.#folder}/${path}`) }] as const;
+      return [
+        path,
+        before?.sign === sign ? before : { sign, content: readContent(`${this.#directory}/${path}`) },
+      ] as const;
     });
     this.#known = new Map(known);
     return new Map(known.map(([path, { content }]) => [path, content]));
@@ -55,11 +58,11 @@ export class CertificateReader {
 }
 
 /** Returns a signature that changes whenever the file does. */
-export function signOf(path: string): string {
-  return signIn(statOf(path));
+export function fileSignature(path: string): string {
+  return statSignature(statOf(path));
 }
 
-function signIn(stat: Stats | undefined): string {
+function statSignature(stat: Stats | undefined): string {
   return stat === undefined ? "gone" : `${stat.ino} ${stat.size} ${stat.mtimeMs}`;
 }
 
@@ -68,7 +71,7 @@ function statOf(path: string): Stats | undefined {
   return statSync(path, { throwIfNoEntry: false });
 }
 
-export function contentOf(path: string): FileContent {
+export function readContent(path: string): FileContent {
   try {
     if (statSync(path).size > MAX_FILE) return { problem: "the file is larger than 1 MiB" };
     return { text: readFileSync(path, "latin1") };
@@ -77,9 +80,9 @@ export function contentOf(path: string): FileContent {
   }
 }
 
-function namesIn(folder: string): string[] {
+function namesIn(directory: string): string[] {
   try {
-    return readdirSync(folder)
+    return readdirSync(directory)
       .filter((name) => !name.startsWith("."))
       .sort();
   } catch {

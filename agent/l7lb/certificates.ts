@@ -1,31 +1,31 @@
 import { readFileSync } from "node:fs";
 import { watchDirectory } from "../../facts/sources/file-watch.ts";
-import { FROM_ACME } from "../../l7lb/tls/choice.ts";
+import { ACME_PREFIX } from "../../l7lb/tls/choice.ts";
 import type { FileProblem } from "../../l7lb/tls/identities.ts";
-import { Shelf } from "../../l7lb/tls/shelf.ts";
+import { CertificateStore } from "../../l7lb/tls/shelf.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
-import { CertificateReader, contentOf, lookAt, signOf } from "./certificate-files.ts";
-import { refusalOf } from "./haproxy.ts";
+import { CertificateReader, fileSignature, readContent, scanDirectory } from "./certificate-files.ts";
+import { checkConfigFile } from "./haproxy.ts";
 
 /** Files written within this interval are loaded together. */
-const GATHER_MS = 50;
+const DEBOUNCE_MS = 50;
 /** Minimum time between directory scans. Slow scans lengthen the interval. */
 const POLL_INTERVAL_MS = 500;
-const GAP_PER_LOOK = 50;
+const SCAN_INTERVAL_FACTOR = 50;
 const MAX_WATCHES = 1000;
 /** Certificates are rechecked periodically, because they expire without any file changing. */
-const JUDGE_MS = 600_000;
+const RECHECK_INTERVAL_MS = 600_000;
 const DAY_MS = 86_400_000;
 
 export interface CertificateOptions {
   /** The directory of operator-supplied certificates. */
-  readonly folder: string;
+  readonly directory: string;
   /** The directory of ACME certificates. Undefined if ACME is disabled. */
-  readonly acmeFolder: string | undefined;
+  readonly acmeDirectory: string | undefined;
   /** The CA file for client certificates, or an empty string. */
   readonly clientAuthorities: string;
   /** The load balancers' state directory, such as `/var/lib/dcos-net/l7`. */
@@ -38,51 +38,52 @@ export interface CertificateOptions {
 }
 
 /** A certificate directory. Its file names are reported with `prefix` prepended. */
-interface Place {
-  readonly folder: string;
+interface CertificateSource {
+  readonly directory: string;
   readonly prefix: string;
   readonly reader: CertificateReader;
 }
 
 /** Watches the certificate directories and keeps the certificate store up to date. */
 export class RunningCertificates {
-  readonly shelf: Shelf;
+  readonly certificateStore: CertificateStore;
   readonly #options: CertificateOptions;
-  readonly #places: readonly Place[];
+  readonly #sources: readonly CertificateSource[];
   readonly #loop: Loop;
   /** Functions that cancel the watches, keyed by directory. */
   readonly #watched = new Map<string, () => void>();
   #cancel: Cancel;
   #signature: string | undefined;
-  #judgedAt = 0;
+  #checkedAt = 0;
   #isReady = false;
   #failure: FileProblem | undefined;
   /** The problems already logged. Logging waits for a stable scan, because a partly written file looks invalid. */
-  #named: readonly string[] = [];
+  #logged: readonly string[] = [];
   /** The hostnames of operator-supplied certificates, cached for one version of the store's reports. */
   #own: { readonly of: unknown; readonly names: ReadonlySet<string> } = { of: undefined, names: new Set() };
 
   constructor(options: CertificateOptions) {
-    const { files, stateDir, haproxy, log, folder, acmeFolder } = options;
+    const { files, stateDir, haproxy, log, directory, acmeDirectory } = options;
     this.#options = options;
     const places = [
-      { folder, prefix: "" },
-      ...(acmeFolder === undefined ? [] : [{ folder: acmeFolder, prefix: FROM_ACME }]),
+      { directory, prefix: "" },
+      ...(acmeDirectory === undefined ? [] : [{ directory: acmeDirectory, prefix: ACME_PREFIX }]),
     ];
-    this.#places = places.map((place) => ({ ...place, reader: new CertificateReader(place.folder) }));
-    this.shelf = new Shelf({
-      folder: `${stateDir}/certificates`,
+    this.#sources = places.map((place) => ({ ...place, reader: new CertificateReader(place.directory) }));
+    this.certificateStore = new CertificateStore({
+      directory: `${stateDir}/certificates`,
       files,
       clock: systemClock,
-      check: (file) => refusalOf(haproxy, file),
-      isUsed: (path) => files.list(stateDir).some((pool) => textOf(`${stateDir}/${pool}/haproxy.cfg`).includes(path)),
+      check: (file) => checkConfigFile(haproxy, file),
+      isUsed: (path) =>
+        files.list(stateDir).some((pool) => readTextOrEmpty(`${stateDir}/${pool}/haproxy.cfg`).includes(path)),
     });
     this.#loop = startLoop({
-      run: () => this.#take(),
+      run: () => this.#load(),
       clock: systemClock,
       random: Math.random,
-      minGapMs: GATHER_MS,
-      maxGapMs: JUDGE_MS,
+      minGapMs: DEBOUNCE_MS,
+      maxGapMs: RECHECK_INTERVAL_MS,
       firstRetryMs: 1000,
       maxRetryMs: 30_000,
       onFailure: (error) => {
@@ -91,10 +92,10 @@ export class RunningCertificates {
           log.error("certificates not taken", { problem: messageOf(error) });
         }
         const remedy = (error instanceof NetError && error.remedy) || "see the agent's log";
-        this.#failure = { file: folder, problem: messageOf(error), remedy };
+        this.#failure = { file: directory, problem: messageOf(error), remedy };
       },
     });
-    this.#cancel = systemClock.schedule(POLL_INTERVAL_MS, () => this.#look());
+    this.#cancel = systemClock.schedule(POLL_INTERVAL_MS, () => this.#poll());
   }
 
   /** True once the store has a certificate to serve. */
@@ -103,15 +104,15 @@ export class RunningCertificates {
   }
 
   problems(): readonly FileProblem[] {
-    return [...(this.#failure === undefined ? [] : [this.#failure]), ...this.shelf.problems];
+    return [...(this.#failure === undefined ? [] : [this.#failure]), ...this.certificateStore.problems];
   }
 
   /** Returns true if an operator-supplied certificate covers the hostname for at least another day. */
   hasOwn(name: string): boolean {
-    const { reports } = this.shelf;
+    const { reports } = this.certificateStore;
     if (this.#own.of !== reports) {
       const soon = systemClock.now() + DAY_MS;
-      const good = reports.filter(({ file, until }) => !file.startsWith(FROM_ACME) && until > soon);
+      const good = reports.filter(({ file, until }) => !file.startsWith(ACME_PREFIX) && until > soon);
       this.#own = { of: reports, names: new Set(good.flatMap(({ names }) => names)) };
     }
     return this.#own.names.has(name) || this.#own.names.has(name.replace(/^[^.]*/, "*"));
@@ -124,49 +125,50 @@ export class RunningCertificates {
   }
 
   /** Polls for changes that watches miss: symlink targets and newly created directories. */
-  #look(): void {
+  #poll(): void {
     const startedAt = systemClock.monotonic();
-    const { signature } = this.#seen();
-    if (signature !== this.#signature || systemClock.now() - this.#judgedAt > JUDGE_MS) this.#loop.request();
-    else this.#nameProblems();
+    const { signature } = this.#scan();
+    if (signature !== this.#signature || systemClock.now() - this.#checkedAt > RECHECK_INTERVAL_MS)
+      this.#loop.request();
+    else this.#logProblems();
     const tookMs = systemClock.monotonic() - startedAt;
-    this.#cancel = systemClock.schedule(Math.max(POLL_INTERVAL_MS, GAP_PER_LOOK * tookMs), () => this.#look());
+    this.#cancel = systemClock.schedule(Math.max(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR * tookMs), () => this.#poll());
   }
 
-  #seen() {
+  #scan() {
     const { clientAuthorities: clients } = this.#options;
-    const looks = this.#places.map((place) => ({ ...place, found: lookAt(place.folder) }));
-    const signs = looks.map(({ found }) => [...found.signs].join("\n"));
-    return { looks, signature: [...signs, clients === "" ? "" : signOf(clients)].join("\n\n") };
+    const looks = this.#sources.map((place) => ({ ...place, found: scanDirectory(place.directory) }));
+    const signs = looks.map(({ found }) => [...found.signatures].join("\n"));
+    return { looks, signature: [...signs, clients === "" ? "" : fileSignature(clients)].join("\n\n") };
   }
 
-  async #take(): Promise<void> {
+  async #load(): Promise<void> {
     const { clientAuthorities: clients, onChange } = this.#options;
-    const { looks, signature } = this.#seen();
-    this.#watch(looks.flatMap(({ found }) => found.folders));
+    const { looks, signature } = this.#scan();
+    this.#watch(looks.flatMap(({ found }) => found.directories));
     const contents = looks.flatMap(({ prefix, reader, found }) =>
       [...reader.read(found)].map(([path, content]) => [`${prefix}${path}`, content] as const),
     );
-    await this.shelf.take(new Map(contents), clients === "" ? undefined : contentOf(clients));
+    await this.certificateStore.update(new Map(contents), clients === "" ? undefined : readContent(clients));
     this.#signature = signature;
-    this.#judgedAt = systemClock.now();
+    this.#checkedAt = systemClock.now();
     this.#isReady = true;
     this.#failure = undefined;
     onChange();
   }
 
   #watch(folders: readonly string[]): void {
-    for (const [folder, end] of this.#watched) {
-      if (folders.includes(folder)) continue;
+    for (const [directory, end] of this.#watched) {
+      if (folders.includes(directory)) continue;
       end();
-      this.#watched.delete(folder);
+      this.#watched.delete(directory);
     }
-    for (const folder of folders.slice(0, MAX_WATCHES)) {
-      if (this.#watched.has(folder)) continue;
+    for (const directory of folders.slice(0, MAX_WATCHES)) {
+      if (this.#watched.has(directory)) continue;
       try {
         this.#watched.set(
-          folder,
-          watchDirectory(folder, () => this.#loop.request()),
+          directory,
+          watchDirectory(directory, () => this.#loop.request()),
         );
       } catch {
         // The directory does not exist yet, or the inotify limit is reached. Polling covers both cases.
@@ -174,18 +176,18 @@ export class RunningCertificates {
     }
   }
 
-  #nameProblems(): void {
-    const { problems } = this.shelf;
+  #logProblems(): void {
+    const { problems } = this.certificateStore;
     const texts = problems.map(({ file, problem }) => `${file} ${problem}`);
     for (const [index, { file, problem, remedy }] of problems.entries()) {
-      if (this.#named.includes(texts[index] ?? "")) continue;
+      if (this.#logged.includes(texts[index] ?? "")) continue;
       this.#options.log.warn("certificate with a problem", { file, problem, remedy });
     }
-    this.#named = texts;
+    this.#logged = texts;
   }
 }
 
-function textOf(path: string): string {
+function readTextOrEmpty(path: string): string {
   try {
     return readFileSync(path, "utf8");
   } catch {

@@ -7,13 +7,13 @@ import type { CompileOptions } from "../../l7lb/edge-lb/compile.ts";
 import { readDocument } from "../../l7lb/edge-lb/document.ts";
 import { DocumentTable } from "../../l7lb/edge-lb/table.ts";
 import type { PoolProblem, PoolReport } from "../../l7lb/report.ts";
-import type { Shelf } from "../../l7lb/tls/shelf.ts";
+import type { CertificateStore } from "../../l7lb/tls/shelf.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import { keepPool } from "./keep.ts";
+import { startBalancer } from "./keep.ts";
 import { balancerResources } from "./resources.ts";
 
 /** Interval between DNS lookups of backend hostnames. */
@@ -24,7 +24,7 @@ export interface DocumentParts {
   readonly files: Files;
   readonly log: Log;
   readonly source: ClusterSource;
-  readonly shelf: Shelf;
+  readonly certificateStore: CertificateStore;
   /** The names of this node's built-in pools. They are reserved because they identify processes and files. */
   readonly taken: readonly string[];
   /** Called after the pools change. */
@@ -72,7 +72,7 @@ export class RunningDocuments {
           yield { object: `pool ${name}`, problem, remedy: "correct the pool definition with `dcos-net pool update`" };
         for (const { backend: object, ...refusal } of balancer?.refusals ?? []) yield { object, ...refusal };
       };
-      yield { name, pool: () => table?.pool() ?? NOTHING, balancer: () => balancer, problems };
+      yield { name, pool: () => table?.pool() ?? EMPTY_POOL, balancer: () => balancer, problems };
     }
   }
 
@@ -115,29 +115,29 @@ export class RunningDocuments {
     await this.#pools.get(name)?.balancer?.stop();
     this.#pools.delete(name);
     if (this.#parts.taken.includes(name)) {
-      if (document !== undefined) this.#pools.set(name, { at, problem: TAKEN });
+      if (document !== undefined) this.#pools.set(name, { at, problem: RESERVED_NAME });
       return;
     }
-    if (document === undefined) await this.#end(name);
-    else this.#pools.set(name, this.#begin(name, fact));
+    if (document === undefined) await this.#stopPool(name);
+    else this.#pools.set(name, this.#startPool(name, fact));
     this.#parts.log.info("pool", { name, state: document === undefined ? "deleted" : "served" });
   }
 
-  #begin(name: string, { body: { at, document = "" } }: PoolFact): RunningPool {
-    const { config, files, log, source, shelf } = this.#parts;
+  #startPool(name: string, { body: { at, document = "" } }: PoolFact): RunningPool {
+    const { config, files, log, source, certificateStore } = this.#parts;
     try {
       const table = new DocumentTable(readDocument(JSON.parse(document)), {
         addresses: source.self.addresses,
-        compile: () => compileOptions(shelf),
+        compile: () => compileOptions(certificateStore),
         addressOf: (host) => this.#addresses.get(host),
       });
       table.begin(source.facts.view.snapshot());
-      const balancer = keepPool({
+      const balancer = startBalancer({
         config,
         files,
         log,
         name,
-        shelf,
+        certificateStore,
         source: { pool: () => table.pool(), backend: (backend) => table.backend(backend) },
       });
       return { at, table, balancer };
@@ -149,7 +149,7 @@ export class RunningDocuments {
   }
 
   /** Stops the HAProxy of a deleted pool. */
-  async #end(name: string): Promise<void> {
+  async #stopPool(name: string): Promise<void> {
     const { config, log } = this.#parts;
     for (const { pool, remove } of balancerResources({ config })) {
       if (pool !== name) continue;
@@ -174,13 +174,14 @@ export class RunningDocuments {
   }
 }
 
-const TAKEN = "the pool name is reserved for this node's label or Admin Router load balancer; choose another name";
-const NOTHING = { frontends: [], backends: new Map(), routes: [], applications: new Map() };
+const RESERVED_NAME =
+  "the pool name is reserved for this node's label or Admin Router load balancer; choose another name";
+const EMPTY_POOL = { frontends: [], backends: new Map(), routes: [], applications: new Map() };
 
-export function compileOptions(shelf: Shelf): CompileOptions {
-  const { list, revision, clientAuthorities } = shelf;
+export function compileOptions(certificateStore: CertificateStore): CompileOptions {
+  const { list, revision, clientAuthorities } = certificateStore;
   return {
     tls: { list, revision, ...(clientAuthorities !== undefined && { clientAuthorities }) },
-    certificate: (name) => shelf.pathOf(name),
+    certificate: (name) => certificateStore.pathOf(name),
   };
 }

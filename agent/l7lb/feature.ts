@@ -13,7 +13,7 @@ export const l7lbFeature: Feature = {
   async start(context) {
     const { config, retries, log } = context;
     const { source } = context.get(clusterFeature);
-    if (config.l7_acme === "") source.facts.forgetUnsaid(["certificate"]);
+    if (config.l7_acme === "") source.facts.withdrawStale(["certificate"]);
     const { RunningL7 } = await import("./start.ts");
     const l7 = new RunningL7({
       ...context,
@@ -24,7 +24,7 @@ export const l7lbFeature: Feature = {
     return { state: { l7: () => l7, tls: () => l7.tls() }, stop: () => l7.stop() };
   },
   async disable(context) {
-    context.get(clusterFeature).source.facts.forgetUnsaid(["certificate"]);
+    context.get(clusterFeature).source.facts.withdrawStale(["certificate"]);
     await removeObsoleteBalancers(context, context.log, () => false);
   },
   resources: async (host) => balancerResources(host),

@@ -1,19 +1,19 @@
-import { BALANCER_ROWS, type BalancerObservations, type BalancerSeen } from "../../diagnosis/rows/balancers.ts";
-import { CERTIFICATE_ROWS, type TlsObservations } from "../../diagnosis/rows/certificates.ts";
+import { BALANCER_RULES, type BalancerObservations, type ObservedBalancer } from "../../diagnosis/rows/balancers.ts";
+import { CERTIFICATE_RULES, type TlsObservations } from "../../diagnosis/rows/certificates.ts";
 import type { PoolReport } from "../../l7lb/report.ts";
 import type { FeatureFindings } from "../feature.ts";
 
 const MAX_PROBLEMS_PER_POOL = 5;
 
 export const L7_FINDINGS: FeatureFindings<TlsObservations & BalancerObservations> = {
-  rows: [...CERTIFICATE_ROWS, ...BALANCER_ROWS],
+  rows: [...CERTIFICATE_RULES, ...BALANCER_RULES],
   observe(state) {
     const tls = state.tls();
     return { ...(tls && { tls }), balancers: [...(state.l7()?.pools() ?? [])].map(balancerSeen) };
   },
 };
 
-function balancerSeen({ name, balancer, problems }: PoolReport): BalancerSeen {
+function balancerSeen({ name, balancer, problems }: PoolReport): ObservedBalancer {
   const problem = balancer()?.failure;
   return {
     pool: name,

@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import type { PoolHost } from "../../l7lb/balancer.ts";
-import type { Places } from "../../l7lb/places.ts";
+import type { HaproxyEnvironment } from "../../l7lb/places.ts";
 import { NetError } from "../../lib/error.ts";
 import { readStart } from "../../lib/stream.ts";
 
@@ -18,11 +18,15 @@ export function workerUser(): string | undefined {
  * Launches a pool's HAProxy through systemd if `unit` is installed, or else as a daemon. In both cases HAProxy outlives
  * the agent.
  */
-export function haproxyOf(program: string, unit: string | undefined, places: Places): PoolHost {
+export function createHaproxyHost(
+  program: string,
+  unit: string | undefined,
+  environment: HaproxyEnvironment,
+): PoolHost {
   return {
-    check: (file) => refusalOf(program, file),
+    check: (file) => checkConfigFile(program, file),
     async start() {
-      mkdirSync(dirname(places.masterSocket), { recursive: true, mode: 0o700 });
+      mkdirSync(dirname(environment.masterSocket), { recursive: true, mode: 0o700 });
       if (unit !== undefined && (await hasUnit(unit))) {
         // Enable the unit, so that after a reboot HAProxy serves traffic before the agent is up.
         await run(["systemctl", "enable", unit]);
@@ -30,7 +34,7 @@ export function haproxyOf(program: string, unit: string | undefined, places: Pla
         if (status === 0) return;
         throw new NetError("unavailable", { tried: `start ${unit}`, said, remedy: `run \`systemctl status ${unit}\`` });
       }
-      const { config, masterSocket } = places;
+      const { config, masterSocket } = environment;
       const master = `${masterSocket},mode,600`;
       const pid = `${dirname(masterSocket)}/haproxy.pid`;
       const { status, said } = await run([program, "-W", "-D", "-f", config, "-S", master, "-p", pid]);
@@ -38,7 +42,7 @@ export function haproxyOf(program: string, unit: string | undefined, places: Pla
     },
     isFree(address, port) {
       try {
-        const hostname = address === "" ? (places.ipv6 ? ANY.ipv6 : ANY.ipv4) : address;
+        const hostname = address === "" ? (environment.ipv6 ? ANY.ipv6 : ANY.ipv4) : address;
         Bun.listen({ hostname, port, exclusive: true, socket: { data() {} } }).stop(true);
         return true;
       } catch {
@@ -61,13 +65,13 @@ async function hasUnit(unit: string): Promise<boolean> {
 }
 
 /** Runs `haproxy -c`. Returns the errors, or undefined if the configuration file is valid. */
-export async function refusalOf(program: string, file: string): Promise<string | undefined> {
+export async function checkConfigFile(program: string, file: string): Promise<string | undefined> {
   const { status, said } = await run([program, "-c", "-f", file]);
   return status === 0 ? undefined : said;
 }
 
 /** Extracts HAProxy's alerts. If there are none, returns the whole output. */
-function alertsOf(said: string): string {
+function extractAlerts(said: string): string {
   const alerts = [...said.matchAll(/^\[ALERT\]\s+\(\d+\) : (.*)$/gm)].map(([, alert = ""]) => alert);
   return alerts.length === 0 ? said.trim() : alerts.join("; ");
 }
@@ -76,7 +80,7 @@ async function run(command: readonly string[]) {
   try {
     const child = Bun.spawn([...command], { cwd: "/", stdio: ["ignore", "ignore", "pipe"] });
     const [said, status] = await Promise.all([readStart(child.stderr), child.exited]);
-    return { status, said: alertsOf(said) };
+    return { status, said: extractAlerts(said) };
   } catch (cause) {
     const [program = ""] = command;
     throw new NetError("unavailable", {

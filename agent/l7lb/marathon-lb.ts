@@ -73,33 +73,33 @@ export function startMarathonLb({ config: settings, files, log, options }: Marat
     async onApps(apps) {
       const all = apps as readonly MarathonApp[];
       const hosts = new Set(all.flatMap(({ tasks }) => (tasks ?? []).map(({ host }) => host)));
-      await Promise.all([...hosts].map((host) => learnAddress(host, addresses)));
+      await Promise.all([...hosts].map((host) => resolveHost(host, addresses)));
       sink.replace(all.flatMap((app) => tasksOf(app, addresses, log)));
     },
   });
 }
 
 /** Collects the certificates in one directory. Returns false if there are none. */
-export function gatherCertificates(folder: string, { texts, paths }: GivenCertificates): boolean {
+export function gatherCertificates(directory: string, { texts, paths }: GivenCertificates): boolean {
   // Discard the certificates from the previous run, which may no longer be configured.
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true, mode: 0o700 });
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
   for (const [name, text] of texts) {
     // Like marathon-lb's container, treat a literal `\n` in an environment variable as a line break.
-    writeFileSync(`${folder}/${name}`, text.replaceAll("\\n", "\n"), { mode: 0o600 });
+    writeFileSync(`${directory}/${name}`, text.replaceAll("\\n", "\n"), { mode: 0o600 });
   }
   const taken = new Set(texts.keys());
   for (const [index, path] of paths.entries()) {
     const name = taken.has(basename(path)) ? `${index}-${basename(path)}` : basename(path);
     taken.add(name);
     // Use a symlink, so that renewals take effect.
-    symlinkSync(resolve(path), `${folder}/${name}`);
+    symlinkSync(resolve(path), `${directory}/${name}`);
   }
   return taken.size > 0;
 }
 
 /** Keeps the last known address if the lookup fails. */
-async function learnAddress(host: string, addresses: Map<string, string>): Promise<void> {
+async function resolveHost(host: string, addresses: Map<string, string>): Promise<void> {
   const found = await lookup(host).catch(() => undefined);
   if (found !== undefined) addresses.set(host, found.address);
 }

@@ -19,7 +19,7 @@ export interface MarathonParts {
  * Starts watching Marathon's applications with the Mesos credentials. Returns undefined if `l7_marathon` is empty.
  * Throws a NetError `invalid` if a URL is invalid.
  */
-export function marathonOf({ config, files, log, onChange, onApps }: MarathonParts): Marathon | undefined {
+export function startMarathonClient({ config, files, log, onChange, onApps }: MarathonParts): Marathon | undefined {
   const urls = config.l7_marathon.split(/[\s,]+/).filter((url) => url !== "");
   if (urls.length === 0) return undefined;
   const bad = urls.find((url) => !/^https?:\/\//.test(url) || URL.parse(url) === null);
@@ -39,7 +39,7 @@ export function marathonOf({ config, files, log, onChange, onApps }: MarathonPar
     });
   }
   const caller = mesosCaller(config, files, systemClock);
-  const folder = `${config.state_dir}/l7`;
+  const directory = `${config.state_dir}/l7`;
   return new Marathon({
     urls,
     log,
@@ -52,10 +52,10 @@ export function marathonOf({ config, files, log, onChange, onApps }: MarathonPar
       const headers = { accept, ...(authorization !== undefined && { authorization }) };
       return caller.http({ method: "GET", url, headers, signal });
     },
-    saved: () => files.read(`${folder}/marathon.json`),
+    saved: () => files.read(`${directory}/marathon.json`),
     save(text) {
-      files.makeDirectory(folder, 0o755);
-      files.replace(`${folder}/marathon.json`, text, 0o600);
+      files.makeDirectory(directory, 0o755);
+      files.replace(`${directory}/marathon.json`, text, 0o600);
     },
   });
 }

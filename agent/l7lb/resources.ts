@@ -2,7 +2,7 @@ import { existsSync, readdirSync, rmSync } from "node:fs";
 import type { Host } from "../../host/cleanup/host.ts";
 import { type ManagedResource, removeUnused } from "../../host/cleanup/resource.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";
-import { endProcesses, type ProcessId, processOf } from "../../host/process.ts";
+import { type ProcessId, processOf, terminateProcesses } from "../../host/process.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { readText } from "../../lib/text-file.ts";
@@ -38,7 +38,7 @@ export function removeObsoleteBalancers(host: Host, log: Log, isDesired: (pool: 
 async function removeBalancer(config: Config, pool: string): Promise<void> {
   const run = `${config.run_dir}/l7`;
   if (config.run_dir === SCHEMA.run_dir.fallback) await disableUnit(`dcos-net-l7@${pool}`);
-  if (!(await endProcesses(() => findMaster(`${run}/${pool}/haproxy.pid`), GRACE_MS))) {
+  if (!(await terminateProcesses(() => findMaster(`${run}/${pool}/haproxy.pid`), GRACE_MS))) {
     throw new NetError("busy", { tried: `stop the HAProxy of pool ${pool}`, said: "the process did not exit" });
   }
   for (const name of GENERATED_FILES)

@@ -10,11 +10,11 @@ import type { SharedPorts } from "../../l7lb/marathon-lb/assemble.ts";
 import type { Marathon } from "../../l7lb/marathon-lb/marathon.ts";
 import { groupsOf } from "../../l7lb/marathon-lb/port.ts";
 import { LabelTable, type TableChange } from "../../l7lb/marathon-lb/table.ts";
-import type { Places } from "../../l7lb/places.ts";
+import type { HaproxyEnvironment } from "../../l7lb/places.ts";
 import type { Pool } from "../../l7lb/pool.ts";
 import type { L7State, PoolProblem, PoolReport } from "../../l7lb/report.ts";
 import type { TlsReport } from "../../l7lb/tls/report.ts";
-import type { Shelf } from "../../l7lb/tls/shelf.ts";
+import type { CertificateStore } from "../../l7lb/tls/shelf.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
@@ -25,8 +25,8 @@ import { RunningAcme } from "./acme.ts";
 import { RunningAdminRouter } from "./admin-router.ts";
 import { RunningCertificates } from "./certificates.ts";
 import { RunningDocuments } from "./documents.ts";
-import { keepPool } from "./keep.ts";
-import { marathonOf } from "./marathon.ts";
+import { startBalancer } from "./keep.ts";
+import { startMarathonClient } from "./marathon.ts";
 
 /** Interval between checks for completion of the initial sync. */
 const WAIT_MS = 100;
@@ -59,13 +59,13 @@ export class RunningL7 implements L7State {
   readonly #waiting: Cancel;
   #removing: Promise<void> | undefined;
   #arePortsReleased = false;
-  #hasBegun = false;
+  #hasStarted = false;
 
   /** Throws a NetError `invalid` if a setting is invalid. */
   constructor(parts: L7Parts) {
     const { config, source } = parts;
     this.#parts = parts;
-    const statistics = statisticsOf(config.l7_statistics);
+    const statistics = parseStatisticsAddress(config.l7_statistics);
     this.#published = publishingSink(source.facts.publisher, (error) => {
       parts.log.error("virtual IP of a pool not published", { problem: error.message });
     });
@@ -73,28 +73,32 @@ export class RunningL7 implements L7State {
       this.#acme = new RunningAcme({ ...parts, isCovered: (name) => this.#certificates.hasOwn(name) });
     }
     this.#certificates = new RunningCertificates({
-      folder: config.l7_certificates,
-      acmeFolder: this.#acme?.folder,
+      directory: config.l7_certificates,
+      acmeDirectory: this.#acme?.folder,
       clientAuthorities: config.l7_client_authorities,
       stateDir: `${config.state_dir}/l7`,
       haproxy: config.l7_haproxy,
       files: parts.files,
       log: parts.log,
-      onChange: () => this.#takeCertificates(),
+      onChange: () => this.#applyCertificates(),
     });
     this.#table = new LabelTable({
       groups: groupsOf(config.l7_groups),
       templates: config.l7_templates === "on",
       strict: config.l7_strict === "on",
       addresses: source.self.addresses,
-      shared: () => sharedPorts(config, statistics, this.#certificates.shelf),
-      certificate: (name) => this.#certificates.shelf.pathOf(name),
+      shared: () => sharedPorts(config, statistics, this.#certificates.certificateStore),
+      certificate: (name) => this.#certificates.certificateStore.pathOf(name),
       definitionOf: (application) => this.#marathon?.definitionOf(application),
     });
-    const { shelf } = this.#certificates;
+    const { certificateStore } = this.#certificates;
     if (config.l7_admin_router === "on")
-      this.#adminRouter = new RunningAdminRouter({ ...parts, shelf, canStart: () => this.#arePortsReleased });
-    this.#marathon = marathonOf({ ...parts, onChange: () => this.#take(this.#table.refresh()) });
+      this.#adminRouter = new RunningAdminRouter({
+        ...parts,
+        certificateStore,
+        canStart: () => this.#arePortsReleased,
+      });
+    this.#marathon = startMarathonClient({ ...parts, onChange: () => this.#applyChange(this.#table.refresh()) });
     const startedAt = systemClock.monotonic();
     // Leave HAProxy unchanged until the initial sync completes; a partial view would remove live backends.
     this.#waiting = every(systemClock, WAIT_MS, () => {
@@ -103,14 +107,14 @@ export class RunningL7 implements L7State {
       if (source.isSettled) this.#removing ??= this.#removeObsolete();
       if (!this.#arePortsReleased || !this.#certificates.isReady || !knowsApps) return;
       this.#waiting();
-      this.#hasBegun = true;
+      this.#hasStarted = true;
       if (config.l7 === "on") {
-        this.#begin(statistics);
-        const { shelf } = this.#certificates;
+        this.#startLabelPool(statistics);
+        const { certificateStore } = this.#certificates;
         const taken = [labelPoolName(config), ADMIN_ROUTER];
-        this.#documents = new RunningDocuments({ ...parts, shelf, taken, onChange: () => this.#publish() });
+        this.#documents = new RunningDocuments({ ...parts, certificateStore, taken, onChange: () => this.#publish() });
       }
-      this.#wantCertificates();
+      this.#updateAcmeHostnames();
     });
   }
 
@@ -126,7 +130,7 @@ export class RunningL7 implements L7State {
   }
 
   certificates(): ReadonlyMap<string, readonly string[]> {
-    return new Map(this.#certificates.shelf.reports.map(({ file, names }) => [file, names]));
+    return new Map(this.#certificates.certificateStore.reports.map(({ file, names }) => [file, names]));
   }
 
   *#problems(): Generator<PoolProblem> {
@@ -139,7 +143,7 @@ export class RunningL7 implements L7State {
 
   tls(): TlsReport {
     const problems = this.#certificates.problems();
-    const { reports: certificates } = this.#certificates.shelf;
+    const { reports: certificates } = this.#certificates.certificateStore;
     const adminRouter = this.#adminRouter?.problem;
     const refusals = [...(this.#acme?.problems() ?? [])];
     return { certificates, problems, refusals, ...(adminRouter !== undefined && { adminRouter }) };
@@ -178,47 +182,47 @@ export class RunningL7 implements L7State {
   }
 
   /** Reevaluates labels too, because they may refer to a certificate that was missing before. */
-  #takeCertificates(): void {
+  #applyCertificates(): void {
     const { backends } = this.#table.refresh();
     this.#balancer?.change(backends, true);
     this.#adminRouter?.change();
     this.#documents?.refresh();
-    this.#wantCertificates();
+    this.#updateAcmeHostnames();
   }
 
   /** Does nothing before the initial sync, when several nodes could order the same certificate. */
-  #wantCertificates(): void {
-    if (!this.#hasBegun) return;
-    if (this.#balancer === undefined) this.#acme?.want([]);
-    else this.#acme?.want(this.#table.assembled().pool.routes.map(({ host }) => host));
+  #updateAcmeHostnames(): void {
+    if (!this.#hasStarted) return;
+    if (this.#balancer === undefined) this.#acme?.setHostnames([]);
+    else this.#acme?.setHostnames(this.#table.assembled().pool.routes.map(({ host }) => host));
   }
 
-  #begin(statistics: Places["statistics"]): void {
+  #startLabelPool(statistics: HaproxyEnvironment["statistics"]): void {
     const { config, files, log, source } = this.#parts;
     const name = labelPoolName(config);
     const { view } = source.facts;
     this.#table.begin(view.snapshot());
-    this.#balancer = keepPool({
+    this.#balancer = startBalancer({
       config,
       files,
       log,
       name,
       statistics,
-      shelf: this.#certificates.shelf,
+      certificateStore: this.#certificates.certificateStore,
       source: {
         pool: () => ({ ...this.#table.assembled().pool, challenges: challengesIn(view.snapshot()) }),
         backend: (backend) => this.#table.backend(backend),
       },
     });
     this.#unsubscribe = view.subscribe((delta) => {
-      this.#take(this.#table.change(delta));
+      this.#applyChange(this.#table.change(delta));
       if (hasChallenges(delta)) this.#balancer?.change([], true);
     });
   }
 
-  #take({ backends, pool }: TableChange): void {
+  #applyChange({ backends, pool }: TableChange): void {
     if (pool || backends.size > 0) this.#balancer?.change(backends, pool);
-    if (pool) this.#wantCertificates();
+    if (pool) this.#updateAcmeHostnames();
     // Deferred, because view subscribers must not publish facts.
     if (pool) queueMicrotask(() => this.#publish());
   }
@@ -230,8 +234,12 @@ export function labelPoolName({ l7_groups: groups }: Config): string {
   return /^[a-z0-9][a-z0-9-]{0,62}$/.test(first) ? first : "all";
 }
 
-function sharedPorts(config: Config, statistics: Places["statistics"], shelf: Shelf): SharedPorts {
-  const { list, revision, clientAuthorities } = shelf;
+function sharedPorts(
+  config: Config,
+  statistics: HaproxyEnvironment["statistics"],
+  certificateStore: CertificateStore,
+): SharedPorts {
+  const { list, revision, clientAuthorities } = certificateStore;
   return {
     http: config.l7_http_port,
     https: config.l7_https_port,
@@ -241,7 +249,7 @@ function sharedPorts(config: Config, statistics: Places["statistics"], shelf: Sh
   };
 }
 
-function statisticsOf(text: string): Places["statistics"] {
+function parseStatisticsAddress(text: string): HaproxyEnvironment["statistics"] {
   if (text === "") return undefined;
   const [, host = "", digits = ""] = /^\[?(.+?)\]?:(\d{1,5})$/.exec(text) ?? [];
   const [ip, port] = [tryParseIp(host), Number(digits)];

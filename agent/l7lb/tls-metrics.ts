@@ -1,7 +1,7 @@
 import { gauge, labelled, type Metric } from "../../api/metric.ts";
 
 /** Only the certificates that expire first are reported, to bound the number of series. */
-const CERTIFICATES_TOLD = 100;
+const MAX_CERTIFICATE_SERIES = 100;
 
 /** Certificate metrics for the layer 7 load balancers. */
 export const TLS_METRICS: readonly Metric[] = [
@@ -13,7 +13,7 @@ export const TLS_METRICS: readonly Metric[] = [
     ({ state }) =>
       [...(state.tls()?.certificates ?? [])]
         .sort((a, b) => a.until - b.until)
-        .slice(0, CERTIFICATES_TOLD)
+        .slice(0, MAX_CERTIFICATE_SERIES)
         .map(({ file, until }) => [file, until / 1000]),
   ),
   gauge(

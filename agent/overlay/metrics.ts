@@ -8,57 +8,57 @@ export const OVERLAY_METRICS: readonly Metric[] = [
   counter(
     "dcos_net_overlay_passes_total",
     "Number of overlay reconciliation passes.",
-    own(({ passes }) => passes),
+    fromMetrics(({ passes }) => passes),
   ),
   counter(
     "dcos_net_overlay_failed_passes_total",
     "Number of overlay reconciliation passes that failed.",
-    own(({ failedPasses }) => failedPasses),
+    fromMetrics(({ failedPasses }) => failedPasses),
   ),
   counter(
     "dcos_net_overlay_quiet_passes_total",
     "Number of overlay reconciliation passes that required no changes.",
-    own(({ quietPasses }) => quietPasses),
+    fromMetrics(({ quietPasses }) => quietPasses),
   ),
   counter(
     "dcos_net_overlay_changes_total",
     "Number of overlay changes applied to the kernel.",
-    own(({ changes }) => changes),
+    fromMetrics(({ changes }) => changes),
   ),
   counter(
     "dcos_net_overlay_repairs_total",
     "Number of overlay changes that restored a resource modified by another program.",
-    own(({ repairs }) => repairs),
+    fromMetrics(({ repairs }) => repairs),
   ),
   counter(
     "dcos_net_overlay_refusals_total",
     "Number of overlay changes rejected by the kernel.",
-    own(({ refusals }) => refusals),
+    fromMetrics(({ refusals }) => refusals),
   ),
   counter(
     "dcos_net_overlay_files_total",
     "Number of CNI configuration files written or removed.",
-    own(({ files }) => files),
+    fromMetrics(({ files }) => files),
   ),
   gauge(
     "dcos_net_overlay_peers",
     "Number of overlay peers configured in the kernel.",
-    own(({ peers }) => peers),
+    fromMetrics(({ peers }) => peers),
   ),
   gauge(
     "dcos_net_overlay_networks",
     "Number of overlays configured on this node.",
-    own(({ overlays }) => overlays),
+    fromMetrics(({ overlays }) => overlays),
   ),
   gauge(
     "dcos_net_overlay_mtu_bytes",
     "MTU of overlay bridges and container interfaces.",
-    own(({ mtu }) => mtu),
+    fromMetrics(({ mtu }) => mtu),
   ),
   gauge(
     "dcos_net_overlay_conflicts",
     "Number of third-party resources that conflict with the overlay.",
-    own(({ conflicts }) => conflicts),
+    fromMetrics(({ conflicts }) => conflicts),
   ),
   gauge(
     "dcos_net_overlay_failures_in_a_row",
@@ -120,7 +120,7 @@ export const LEADER_METRICS: readonly Metric[] = [
   ),
 ];
 
-function own(value: (metrics: ReturnType<MetricSources["state"]["overlay"]>["metrics"]) => number) {
+function fromMetrics(value: (metrics: ReturnType<MetricSources["state"]["overlay"]>["metrics"]) => number) {
   return ({ state }: MetricSources): number => value(state.overlay().metrics);
 }
 

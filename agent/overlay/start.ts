@@ -1,14 +1,14 @@
 import type { FeatureState, OwnOverlayState } from "../../api/state.ts";
 import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
-import { type Trouble, troubleOf } from "../../diagnosis/trouble.ts";
+import { type ErrorSummary, summarizeError } from "../../diagnosis/trouble.ts";
 import type { AgentStatus } from "../../host/status-file.ts";
 import { describeOperation } from "../../kernel/encode.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
-import { someOf } from "../../lib/log.ts";
+import { truncateList } from "../../lib/log.ts";
 import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
-import { type OverlayKeeper, type OverlayReport, overlayKeeper } from "../../overlay/apply.ts";
+import { createOverlayReconciler, type OverlayReconciler, type OverlayReport } from "../../overlay/apply.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 
@@ -53,13 +53,13 @@ export class RunningOverlay implements RunningFeature {
   readonly state: Pick<FeatureState, "overlay"> = { overlay: () => this.#progress() };
   readonly #parts: OverlayOptions;
   readonly #metrics: OverlayMetrics = newOverlayMetrics();
-  readonly #keeper: OverlayKeeper;
+  readonly #reconciler: OverlayReconciler;
   /** Starts only once the cluster is known, so that an empty pass cannot delay the first real one. */
   #loop: Loop | undefined;
   readonly #poll: Cancel;
   #pathMtus = (): ReadonlyMap<string, number> => NO_PATH_MTUS;
   #failure: string | undefined;
-  #trouble: Trouble | undefined;
+  #problem: ErrorSummary | undefined;
   #report: OverlayReport | undefined;
   /** The cluster that the last successful pass applied. */
   #settled: KnownCluster | undefined;
@@ -74,8 +74,14 @@ export class RunningOverlay implements RunningFeature {
     const { config, kernel, files, clock } = parts;
     this.#parts = parts;
     const cni = { dir: config.cni_dir, dataDir: config.data_dir };
-    this.#keeper = overlayKeeper({ kernel, files, metrics: this.#metrics, cni, narrow: () => this.#pathMtus() });
-    this.#poll = every(clock, config.kernel_poll_ms, () => this.#lookAtKernel());
+    this.#reconciler = createOverlayReconciler({
+      kernel,
+      files,
+      metrics: this.#metrics,
+      cni,
+      narrow: () => this.#pathMtus(),
+    });
+    this.#poll = every(clock, config.kernel_poll_ms, () => this.#pollKernel());
     this.stateChanged();
   }
 
@@ -118,12 +124,12 @@ export class RunningOverlay implements RunningFeature {
   }
 
   #progress(): OwnOverlayState {
-    const told = this.#loop?.status() ?? NO_PASS_YET;
+    const loopStatus = this.#loop?.status() ?? NO_PASS_YET;
     // The status is written during a successful pass, before the loop has recorded the success.
     const isGood = this.#report !== undefined && this.#failure === undefined;
     const loop = isGood
-      ? { ...told, failuresInARow: 0, lastSuccess: told.lastSuccess ?? this.#parts.clock.now() }
-      : told;
+      ? { ...loopStatus, failuresInARow: 0, lastSuccess: loopStatus.lastSuccess ?? this.#parts.clock.now() }
+      : loopStatus;
     const { desired, conflicts = [] } = this.#report ?? {};
     return {
       attempts: this.#parts.source.attempts,
@@ -132,13 +138,13 @@ export class RunningOverlay implements RunningFeature {
       repaired: this.#repaired,
       repairedSysctls: this.#repairedSysctls,
       warnings: [...(desired?.omitted ?? []), ...conflicts],
-      ...(this.#trouble && { failure: this.#trouble }),
+      ...(this.#problem && { failure: this.#problem }),
     };
   }
 
   #startLoop(): Loop {
     return startLoop({
-      run: () => this.#pass(),
+      run: () => this.#reconcile(),
       clock: this.#parts.clock,
       random: this.#parts.random,
       minGapMs: MIN_GAP_MS,
@@ -149,18 +155,18 @@ export class RunningOverlay implements RunningFeature {
     });
   }
 
-  #pass(): void {
+  #reconcile(): void {
     const { source, log } = this.#parts;
     const known = source.current();
     if (known === undefined) throw new Error("cannot reconcile the overlay before the cluster is known");
     const { cluster, isComplete } = known;
-    const report = this.#keeper.reconcile(cluster, source.self.id, isComplete);
-    const objects = changesOf(report);
+    const report = this.#reconciler.reconcile(cluster, source.self.id, isComplete);
+    const objects = describeChanges(report);
     if (objects.length > 0)
-      log.info("overlay changed", { count: objects.length, objects: someOf(objects, OBJECTS_NAMED) });
+      log.info("overlay changed", { count: objects.length, objects: truncateList(objects, OBJECTS_NAMED) });
     // The desired state is unchanged since the last successful pass, so any change is a drift repair.
     if (this.#settled === known && this.#report?.desired === report.desired && objects.length > 0) {
-      const repair = { at: this.#now(), objects: someOf(objects, OBJECTS_NAMED) };
+      const repair = { at: this.#now(), objects: truncateList(objects, OBJECTS_NAMED) };
       for (const sysctl of report.plan.sysctls) this.#repairedSysctls.set(describeSysctl(sysctl), sysctl.path);
       this.#repairs += objects.length;
       this.#repaired = [repair, ...this.#repaired].slice(0, REPAIRS_KEPT);
@@ -169,27 +175,27 @@ export class RunningOverlay implements RunningFeature {
     this.#settled = known;
     this.#report = report;
     this.#failure = undefined;
-    this.#trouble = undefined;
+    this.#problem = undefined;
     this.#lastSuccess = this.#now();
-    source.passed({ cluster, failure: undefined });
+    source.recordPass({ cluster, failure: undefined });
     this.#parts.notifyOverlayApplied({ cluster, node: source.self.id, networks: report.desired.networks });
   }
 
   #failed(error: unknown, retryMs: number): void {
     this.#failure = messageOf(error);
-    this.#trouble = troubleOf(error);
+    this.#problem = summarizeError(error);
     this.#parts.log.error("overlay not as it should be", { problem: this.#failure, retryMs: Math.round(retryMs) });
     this.#parts.notifyStateChanged();
     const cluster = this.#parts.source.current()?.cluster;
-    if (cluster !== undefined) this.#parts.source.passed({ cluster, failure: this.#failure });
+    if (cluster !== undefined) this.#parts.source.recordPass({ cluster, failure: this.#failure });
   }
 
-  #lookAtKernel(): void {
+  #pollKernel(): void {
     const { config, kernel, log } = this.#parts;
     try {
       const isThorough = ++this.#polls * config.kernel_poll_ms >= READ_BACK_MS;
       if (isThorough) this.#polls = 0;
-      if (kernel.changed() || (isThorough && this.#keeper.disturbed())) this.#loop?.request();
+      if (kernel.changed() || (isThorough && this.#reconciler.hasDrift())) this.#loop?.request();
     } catch (error) {
       // A pass rereads all kernel state, so it covers any lost notifications.
       log.warn("can't ask the kernel for changes", { problem: messageOf(error) });
@@ -207,7 +213,7 @@ function describeSysctl({ path, value }: OverlayReport["plan"]["sysctls"][number
 }
 
 /** Returns a short description of each change that a pass made. */
-function changesOf({ plan, filesWritten, filesRemoved }: OverlayReport): string[] {
+function describeChanges({ plan, filesWritten, filesRemoved }: OverlayReport): string[] {
   return [
     ...(plan.isolation.length > 0 ? ["isolation table"] : []),
     ...[...plan.links, ...plan.local, ...plan.peers].map(describeOperation),

@@ -5,17 +5,17 @@ import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import { listNodes } from "./nodes.ts";
 import { type Overlay, overlaysOf } from "./overlays.ts";
-import type { NetworkRow, NetworksView, NetworkView, PartRow } from "./shape.ts";
-import { taskBoard } from "./task-board.ts";
+import type { NetworkRow, NetworksView, NetworkView, SubnetRow } from "./shape.ts";
+import { getTaskIndex } from "./task-board.ts";
 import { byText, hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
 
 /** Each half of a node's subnet reserves the network, gateway and broadcast addresses. */
-const NOT_FOR_CONTAINERS = 3;
+const RESERVED_ADDRESSES = 3;
 
 /** Lists all networks that nodes or tasks use, overlays first. */
 export function networkRows(state: ApiState): readonly NetworkRow[] {
   const snapshot = state.facts();
-  const tasks = taskBoard(state).networks;
+  const tasks = getTaskIndex(state).networks;
   const overlays = overlaysOf(snapshot.assignments);
   const own = new Set(overlays.map(({ name }) => name));
   const others = [...tasks].filter(([name]) => !own.has(name)).sort(([a], [b]) => byText(a, b));
@@ -61,7 +61,7 @@ export function networkView(state: ApiState, query: URLSearchParams): NetworkVie
   const network = networkRows(state).find(({ name }) => name === given.name);
   const parts = overlaysOf(snapshot.assignments).find(({ name }) => name === given.name)?.parts ?? [];
   const nodes = new Map(listNodes(state).map((node) => [node.id, node]));
-  const all = parts.map(({ fact, overlay }): PartRow => {
+  const all = parts.map(({ fact, overlay }): SubnetRow => {
     const node = nodes.get(fact.key);
     const status = snapshot.statuses.get(`${fact.key}/${overlay.name}`)?.body;
     const error = overlay.refusal ?? status?.error;
@@ -78,7 +78,7 @@ export function networkView(state: ApiState, query: URLSearchParams): NetworkVie
       fact: sourceOf(fact, snapshot),
     };
   });
-  const rank = ({ error, state: is }: PartRow): number => Number(error === undefined) + Number(is === "alive");
+  const rank = ({ error, state: is }: SubnetRow): number => Number(error === undefined) + Number(is === "alive");
   const found = all
     .filter((row) => hasWords(window.words, [row.node, row.nodeId, ...row.subnets]))
     .sort((a, b) => rank(a) - rank(b) || byText(a.node, b.node));
@@ -89,5 +89,5 @@ export function networkView(state: ApiState, query: URLSearchParams): NetworkVie
 function sizeOf({ subnet, mesosBridge, dockerBridge }: OverlayAssignment): number | undefined {
   if (subnet === undefined) return undefined;
   const half = 2 ** (31 - parsePrefix(subnet).length);
-  return (Number(mesosBridge) + Number(dockerBridge)) * Math.max(0, half - NOT_FOR_CONTAINERS);
+  return (Number(mesosBridge) + Number(dockerBridge)) * Math.max(0, half - RESERVED_ADDRESSES);
 }

@@ -1,11 +1,11 @@
-import type { PathSeen } from "../../diagnosis/observations.ts";
+import type { PathObservation } from "../../diagnosis/observations.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { leaderOf } from "../nodes.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState, MemberState } from "../state.ts";
 import type { NodePath, NodeRow, NodeState, NodesView, NodeView } from "./shape.ts";
-import { taskBoard } from "./task-board.ts";
-import { drainOf, placesOfNode } from "./tasks.ts";
+import { getTaskIndex } from "./task-board.ts";
+import { drainOf, nodeKeys } from "./tasks.ts";
 import { byText, hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
 
 /** Sort order, most urgent first. */
@@ -71,12 +71,12 @@ export function nodesView(state: ApiState, query: URLSearchParams): NodesView {
   const all = listNodes(state);
   const snapshot = state.facts();
   const found =
-    window.words.length === 0 ? all : all.filter((node) => hasWords(window.words, wordsOfNode(node, snapshot)));
+    window.words.length === 0 ? all : all.filter((node) => hasWords(window.words, nodeSearchTerms(node, snapshot)));
   return { states: countStates(all), ...rowsOf(found, window, rowMaker(state)) };
 }
 
 /** Returns a node's search terms. */
-export function wordsOfNode({ id, name, state }: ListedNode, { nodes, assignments }: Snapshot): string[] {
+export function nodeSearchTerms({ id, name, state }: ListedNode, { nodes, assignments }: Snapshot): string[] {
   const body = nodes.get(id)?.fact.body;
   const subnets = (assignments.get(id)?.body.overlays ?? []).flatMap(({ subnet }) => subnet ?? []);
   return [name, id, state, body?.role ?? "", ...(body?.addresses ?? []), ...subnets];
@@ -112,7 +112,7 @@ export function nodeView(state: ApiState, query: URLSearchParams): NodeView {
 /** Returns a function that builds node rows from the current state. */
 export function rowMaker(state: ApiState): (node: ListedNode) => NodeRow {
   const snapshot = state.facts();
-  const board = taskBoard(state);
+  const board = getTaskIndex(state);
   const members = membersOf(state);
   const leader = leaderOf(state)?.id;
   const paths = new Map(state.paths().map((path) => [path.node, path]));
@@ -132,7 +132,7 @@ export function rowMaker(state: ApiState): (node: ListedNode) => NodeRow {
       address: fact?.body.addresses[0] ?? "",
       subnets: overlays.flatMap(({ subnet, subnet6 }) => [subnet, subnet6].flatMap((each) => each ?? [])),
       ...(vtep && { tunnel: vtep.ip }),
-      tasks: board.onPlaces(placesOfNode(id, fact)),
+      tasks: board.countOnNodes(nodeKeys(id, fact)),
       version: fact?.body.versions["dcos-net"] ?? "",
       ...(drained !== undefined && { drained }),
       ...(id === leader && { leader: true }),
@@ -145,7 +145,7 @@ export function rowMaker(state: ApiState): (node: ListedNode) => NodeRow {
   };
 }
 
-function pathOf({ sent, lost, delayMs, silentMs, full }: PathSeen, now: number): NodePath {
+function pathOf({ sent, lost, delayMs, silentMs, full }: PathObservation, now: number): NodePath {
   const isNarrow = full?.passes === false;
   const condition = silentMs !== undefined ? "failing" : lost > 0 || isNarrow ? "degraded" : "ok";
   return {

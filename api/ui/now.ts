@@ -6,12 +6,12 @@ import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import { networkRows } from "./networks.ts";
 import { countStates, type ListedNode, listNodes } from "./nodes.ts";
-import type { Condition, Frame, Need, NodeState, NowView } from "./shape.ts";
-import { type TaskBoard, taskBoard } from "./task-board.ts";
-import { placesOfNode } from "./tasks.ts";
+import type { AttentionItem, Condition, Frame, NodeState, OverviewView } from "./shape.ts";
+import { getTaskIndex, type TaskIndex } from "./task-board.ts";
+import { nodeKeys } from "./tasks.ts";
 import { countConditions, type ListedVip, listVips } from "./vips.ts";
 
-const NEEDS_SHOWN = 20;
+const MAX_ATTENTION_ITEMS = 20;
 const CHANGES_SHOWN = 12;
 
 /** Returns the header and footer data that all views share. */
@@ -30,10 +30,10 @@ export function frame(state: ApiState, query: URLSearchParams): Frame {
 }
 
 /** Returns the overview: findings, totals and recent changes. */
-export function nowView(state: ApiState, query: URLSearchParams): NowView {
+export function overviewView(state: ApiState, query: URLSearchParams): OverviewView {
   readQuery(query, []);
   const nodes = listNodes(state);
-  const board = taskBoard(state);
+  const board = getTaskIndex(state);
   const leader = leaderOf(state);
   const vips = state.vips()?.current();
   const served = vips === undefined ? [] : listVips(vips);
@@ -43,7 +43,7 @@ export function nowView(state: ApiState, query: URLSearchParams): NowView {
   return {
     problems: state.findings(),
     nodes: countStates(nodes),
-    needs: [...needsOf(state, nodes, served)].slice(0, NEEDS_SHOWN),
+    needs: [...findAttentionItems(state, nodes, served)].slice(0, MAX_ATTENTION_ITEMS),
     ...(leader && { leader }),
     tasks: { running: board.in("ok"), unhealthy: board.in("failing"), lost: board.in("unknown") },
     ...(vips && { vips: countConditions(served) }),
@@ -52,31 +52,35 @@ export function nowView(state: ApiState, query: URLSearchParams): NowView {
     sources: Array.from(state.sources(), ({ name, tasks, problem }) => {
       return { name, tasks, ...(problem !== undefined && { problem }) };
     }),
-    ...(history.newsAt !== undefined && { newsAt: history.newsAt }),
+    ...(history.updatedAt !== undefined && { newsAt: history.updatedAt }),
     recent: entries,
   };
 }
 
 /** Yields the nodes, virtual IPs and tasks that need attention and are not already covered by a finding. */
-function* needsOf(state: ApiState, nodes: readonly ListedNode[], vips: readonly ListedVip[]): Generator<Need> {
+function* findAttentionItems(
+  state: ApiState,
+  nodes: readonly ListedNode[],
+  vips: readonly ListedVip[],
+): Generator<AttentionItem> {
   const snapshot = state.facts();
-  const board = taskBoard(state);
+  const board = getTaskIndex(state);
   const findings = state.findings();
-  const isTold = (id: string, name: string): boolean =>
+  const hasFinding = (id: string, name: string): boolean =>
     findings.some(({ owner, object, cause }) => owner === id || `${object} ${cause}`.includes(name));
   for (const node of nodes) {
-    const tasks = board.onPlaces(placesOfNode(node.id, snapshot.nodes.get(node.id)?.fact));
-    const need = needOfNode(node, tasks);
-    if (need !== undefined && !isTold(node.id, node.name)) yield need;
+    const tasks = board.countOnNodes(nodeKeys(node.id, snapshot.nodes.get(node.id)?.fact));
+    const need = nodeAttentionItem(node, tasks);
+    if (need !== undefined && !hasFinding(node.id, node.name)) yield need;
   }
-  const ill = vips.filter(({ condition }) => condition === "failing" || condition === "degraded");
-  for (const { name: vip, protocol, condition, state: text } of ill) {
+  const impaired = vips.filter(({ condition }) => condition === "failing" || condition === "degraded");
+  for (const { name: vip, protocol, condition, state: text } of impaired) {
     const [name = vip] = vip.split(`.${VIP_ZONE}`);
     const link = `vips/${encodeURIComponent(vip)}/${protocol}`;
-    if (!isTold(vip, name)) yield { kind: "vip", condition, object: name, text, link };
+    if (!hasFinding(vip, name)) yield { kind: "vip", condition, object: name, text, link };
   }
   for (const need of unhealthyTasks(board))
-    if (!isTold(need.object, need.object) && !ill.some(({ name }) => name.startsWith(need.object))) yield need;
+    if (!hasFinding(need.object, need.object) && !impaired.some(({ name }) => name.startsWith(need.object))) yield need;
 }
 
 const NODE_CONDITION: Readonly<Record<NodeState, Condition>> = {
@@ -87,7 +91,7 @@ const NODE_CONDITION: Readonly<Record<NodeState, Condition>> = {
   unknown: "unknown",
 };
 
-function needOfNode({ id, name, state, trouble }: ListedNode, tasks: number): Need | undefined {
+function nodeAttentionItem({ id, name, state, trouble }: ListedNode, tasks: number): AttentionItem | undefined {
   if (state === "alive" && trouble === undefined) return undefined;
   const text = trouble ?? (tasks === 0 ? state : `${state}, with ${count(tasks, "task")}`);
   return {
@@ -100,7 +104,7 @@ function needOfNode({ id, name, state, trouble }: ListedNode, tasks: number): Ne
 }
 
 /** Groups unhealthy tasks by name, because instances of an application often fail together. */
-function* unhealthyTasks({ sorted }: TaskBoard): Generator<Need> {
+function* unhealthyTasks({ sorted }: TaskIndex): Generator<AttentionItem> {
   const names = new Map<string, number>();
   for (const { fact, condition } of sorted) {
     if (condition !== "failing") break;

@@ -1,7 +1,7 @@
 import type { AssignmentFact, OverlayAssignment, TaskFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { contains, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
-import { once } from "../page.ts";
+import { memoByObject } from "../page.ts";
 import { byText } from "./window.ts";
 
 /** An overlay and its per-node assignments. */
@@ -12,7 +12,7 @@ export interface Overlay {
   readonly parts: readonly { readonly fact: AssignmentFact; readonly overlay: OverlayAssignment }[];
 }
 
-export const overlaysOf = once((assignments: Snapshot["assignments"]): readonly Overlay[] => {
+export const overlaysOf = memoByObject((assignments: Snapshot["assignments"]): readonly Overlay[] => {
   const parts = new Map<string, Overlay["parts"][number][]>();
   for (const fact of assignments.values())
     for (const overlay of fact.body.overlays) {

@@ -1,6 +1,6 @@
 import { NetError } from "../../lib/error.ts";
 import { readQuery } from "../query.ts";
-import type { Answer, Question, Route } from "../route.ts";
+import type { Route, RouteRequest, RouteResponse } from "../route.ts";
 import type { ApiState } from "../state.ts";
 import { viewBody } from "./views.ts";
 
@@ -44,7 +44,7 @@ export function pageRoutes(state: ApiState): Route[] {
 }
 
 /** Reads the asset on each request, so that an unused web UI consumes no memory. */
-async function fileAnswer({ name, query, acceptsGzip }: Question): Promise<Answer> {
+async function fileAnswer({ name, query, acceptsGzip }: RouteRequest): Promise<RouteResponse> {
   readQuery(query, []);
   const { PAGE_FILES } = await import("./files.ts");
   const file = PAGE_FILES.get(name);

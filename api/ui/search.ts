@@ -1,15 +1,15 @@
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import { networkRows } from "./networks.ts";
-import { listNodes, wordsOfNode } from "./nodes.ts";
-import type { Found, SearchView } from "./shape.ts";
-import { taskBoard } from "./task-board.ts";
-import { wordsOf } from "./tasks.ts";
+import { listNodes, nodeSearchTerms } from "./nodes.ts";
+import type { SearchResult, SearchView } from "./shape.ts";
+import { getTaskIndex } from "./task-board.ts";
+import { taskSearchTerms } from "./tasks.ts";
 import { addressesOf, listVips } from "./vips.ts";
 import { hasWords, readWindow, WINDOW_KEYS } from "./window.ts";
 
 /** A possible result and its search terms. */
-interface Candidate extends Found {
+interface Candidate extends SearchResult {
   readonly words: readonly string[];
 }
 
@@ -20,7 +20,7 @@ interface Candidate extends Found {
 export function searchView(state: ApiState, query: URLSearchParams): SearchView {
   const { words, limit } = readWindow(readQuery(query, WINDOW_KEYS));
   if (words.length === 0) return { found: [], total: 0 };
-  const ranked: (readonly [rank: number, found: Found])[] = [];
+  const ranked: (readonly [rank: number, found: SearchResult])[] = [];
   for (const { words: texts, ...found } of candidates(state)) {
     if (hasWords(words, texts)) ranked.push([rankOf(words, texts), found]);
   }
@@ -40,7 +40,7 @@ function* candidates(state: ApiState): Generator<Candidate> {
     const { id, name, state: is } = node;
     const address = snapshot.nodes.get(id)?.fact.body.addresses[0] ?? id;
     const link = `nodes/${encodeURIComponent(id)}`;
-    yield { kind: "node", name, text: `${address}, ${is}`, link, words: wordsOfNode(node, snapshot) };
+    yield { kind: "node", name, text: `${address}, ${is}`, link, words: nodeSearchTerms(node, snapshot) };
   }
   for (const { name, ranges, tasks } of networkRows(state)) {
     const link = `networks/${encodeURIComponent(name)}`;
@@ -53,10 +53,10 @@ function* candidates(state: ApiState): Generator<Candidate> {
     const link = `vips/${encodeURIComponent(vip)}/${protocol}`;
     yield { kind: "vip", name: vip, text: `${addresses.join(" ")}, ${is}`, link, words: [vip, ...addresses] };
   }
-  for (const { fact, lost } of taskBoard(state).sorted) {
+  for (const { fact, lost } of getTaskIndex(state).sorted) {
     const { name, addresses, state: is } = fact.body;
     const link = `tasks/${encodeURIComponent(fact.key)}`;
     const text = `${addresses[0]?.address ?? "host network"}, ${lost ? "unreachable" : is}`;
-    yield { kind: "task", name, text, link, words: wordsOf(fact.body) };
+    yield { kind: "task", name, text, link, words: taskSearchTerms(fact.body) };
   }
 }

@@ -47,11 +47,11 @@ export interface Problem {
   readonly impact?: string;
 }
 
-export interface NowView {
+export interface OverviewView {
   readonly problems: readonly Problem[];
   readonly nodes: Readonly<Record<NodeState, number>>;
   /** The most urgent unhealthy objects that no finding covers. */
-  readonly needs: readonly Need[];
+  readonly needs: readonly AttentionItem[];
   readonly leader?: { readonly id: string; readonly name: string; readonly address: string };
   readonly tasks: { readonly running: number; readonly unhealthy: number; readonly lost: number };
   /** Omitted if virtual IPs are disabled. */
@@ -66,7 +66,7 @@ export interface NowView {
 }
 
 /** An object that needs attention. It also sorts first in its own list. */
-export interface Need {
+export interface AttentionItem {
   readonly condition: Condition;
   readonly kind: "node" | "vip" | "task";
   readonly object: string;
@@ -170,7 +170,7 @@ export interface NetworksView {
 }
 
 /** One node's subnets in an overlay. */
-export interface PartRow {
+export interface SubnetRow {
   readonly node: string;
   readonly nodeId: string;
   readonly state: NodeState;
@@ -183,7 +183,7 @@ export interface PartRow {
   readonly fact?: FactSource;
 }
 
-export interface NetworkView extends Rows<PartRow> {
+export interface NetworkView extends Rows<SubnetRow> {
   readonly network?: NetworkRow;
 }
 
@@ -282,7 +282,7 @@ export interface HistoryView {
   readonly omitted: number;
 }
 
-export interface Found {
+export interface SearchResult {
   readonly kind: "node" | "task" | "vip" | "network";
   readonly name: string;
   /** Details that distinguish this result from others. */
@@ -291,7 +291,7 @@ export interface Found {
 }
 
 export interface SearchView {
-  readonly found: readonly Found[];
+  readonly found: readonly SearchResult[];
   readonly total: number;
 }
 
@@ -368,7 +368,7 @@ export interface L7View extends Rows<L7Row> {
 /** The response type of each `/ui/data/<name>` route. */
 export interface Views {
   readonly frame: Frame;
-  readonly now: NowView;
+  readonly now: OverviewView;
   readonly nodes: NodesView;
   readonly node: NodeView;
   readonly tasks: Rows<TaskRow>;

@@ -7,7 +7,7 @@ import type { Condition } from "./shape.ts";
 import { byText } from "./window.ts";
 
 /** A task with the fields needed for sorting and filtering. */
-export interface PlacedTask {
+export interface IndexedTask {
   readonly fact: TaskFact;
   /** True if the task's node is unreachable. */
   readonly lost: boolean;
@@ -17,28 +17,28 @@ export interface PlacedTask {
   readonly networks: readonly string[];
 }
 
-const NEED: Readonly<Record<Condition, number>> = { failing: 0, unknown: 1, degraded: 2, ok: 3 };
+const SORT_RANK: Readonly<Record<Condition, number>> = { failing: 0, unknown: 1, degraded: 2, ok: 3 };
 
 /**
  * A sorted task list with counts by node, network and condition. Updates are incremental, so a change does not require
  * reprocessing every task.
  */
-export class TaskBoard {
+export class TaskIndex {
   /** Sorted by urgency, then by name. */
-  readonly sorted: PlacedTask[] = [];
-  readonly #placed = new Map<string, PlacedTask>();
+  readonly sorted: IndexedTask[] = [];
+  readonly #placed = new Map<string, IndexedTask>();
   readonly #onPlace = new Map<string, number>();
   readonly #onNetwork = new Map<string, number>();
   readonly #inCondition = new Map<string, number>();
   #snapshot: Pick<Snapshot, "tasks" | "lostTasks"> | undefined;
   #ranges = "";
 
-  follow(snapshot: Snapshot): void {
+  update(snapshot: Snapshot): void {
     const ranges = overlaysOf(snapshot.assignments)
       .map(({ name, any }) => `${name} ${any.range?.subnet} ${any.range6?.subnet}`)
       .join();
     // Rebuild if the overlay ranges changed, because they determine each task's networks.
-    if (this.#snapshot === undefined || ranges !== this.#ranges) this.#begin(snapshot, ranges);
+    if (this.#snapshot === undefined || ranges !== this.#ranges) this.#rebuild(snapshot, ranges);
     else {
       for (const { key } of snapshot.tasks.since(this.#snapshot.tasks)) this.#put(key, snapshot);
       for (const { key } of snapshot.lostTasks.since(this.#snapshot.lostTasks)) this.#put(key, snapshot);
@@ -47,7 +47,7 @@ export class TaskBoard {
     this.#snapshot = { tasks: snapshot.tasks, lostTasks: snapshot.lostTasks };
   }
 
-  onPlaces(places: Iterable<string>): number {
+  countOnNodes(places: Iterable<string>): number {
     let tasks = 0;
     for (const place of new Set(places)) tasks += this.#onPlace.get(place) ?? 0;
     return tasks;
@@ -61,7 +61,7 @@ export class TaskBoard {
     return this.#inCondition.get(condition) ?? 0;
   }
 
-  #begin(snapshot: Snapshot, ranges: string): void {
+  #rebuild(snapshot: Snapshot, ranges: string): void {
     this.#ranges = ranges;
     for (const map of [this.#placed, this.#onPlace, this.#onNetwork, this.#inCondition]) map.clear();
     for (const [key, fact] of snapshot.tasks) this.#place(key, fact, false, snapshot);
@@ -83,22 +83,22 @@ export class TaskBoard {
     this.sorted.splice(this.#indexOf(task), 0, task);
   }
 
-  #place(key: string, fact: TaskFact, lost: boolean, snapshot: Pick<Snapshot, "assignments">): PlacedTask {
+  #place(key: string, fact: TaskFact, lost: boolean, snapshot: Pick<Snapshot, "assignments">): IndexedTask {
     const condition = conditionOf(fact.body, lost);
-    const task = { fact, lost, condition, place: placeOf(fact), networks: networkNames(fact, snapshot) };
+    const task = { fact, lost, condition, place: nodeKeyOf(fact), networks: networkNames(fact, snapshot) };
     this.#placed.set(key, task);
     this.#count(task, 1);
     return task;
   }
 
-  #count({ place, networks, condition }: PlacedTask, by: number): void {
+  #count({ place, networks, condition }: IndexedTask, by: number): void {
     add(this.#onPlace, place, by);
     add(this.#inCondition, condition, by);
     for (const network of networks) add(this.#onNetwork, network, by);
   }
 
   /** Returns the task's position or insertion point, using binary search. */
-  #indexOf(task: PlacedTask): number {
+  #indexOf(task: IndexedTask): number {
     let [low, high] = [0, this.sorted.length];
     while (low < high) {
       const middle = (low + high) >> 1;
@@ -116,9 +116,9 @@ function add(counts: Map<string, number>, key: string, by: number): void {
   else counts.set(key, count);
 }
 
-function compare(a: PlacedTask, b: PlacedTask): number {
+function compare(a: IndexedTask, b: IndexedTask): number {
   return (
-    NEED[a.condition] - NEED[b.condition] ||
+    SORT_RANK[a.condition] - SORT_RANK[b.condition] ||
     byText(a.fact.body.name, b.fact.body.name) ||
     byText(a.fact.key, b.fact.key)
   );
@@ -130,20 +130,20 @@ function conditionOf({ health, state }: Task, lost: boolean): Condition {
   return state === "running" ? "ok" : "degraded";
 }
 
-function placeOf({ owner, body: { agent, observer } }: TaskFact): string {
+function nodeKeyOf({ owner, body: { agent, observer } }: TaskFact): string {
   return observer === "node" ? owner : (agent.addresses[0] ?? agent.id);
 }
 
 /** One index per agent, kept only while the web UI is in use. */
-const boards = new WeakMap<ApiState["facts"], TaskBoard>();
+const boards = new WeakMap<ApiState["facts"], TaskIndex>();
 
-export function taskBoard({ facts }: Pick<ApiState, "facts">): TaskBoard {
-  const board = boards.get(facts) ?? new TaskBoard();
+export function getTaskIndex({ facts }: Pick<ApiState, "facts">): TaskIndex {
+  const board = boards.get(facts) ?? new TaskIndex();
   boards.set(facts, board);
-  board.follow(facts());
+  board.update(facts());
   return board;
 }
 
-export function forgetTaskBoard({ facts }: Pick<ApiState, "facts">): void {
+export function releaseTaskIndex({ facts }: Pick<ApiState, "facts">): void {
   boards.delete(facts);
 }

@@ -1,29 +1,29 @@
 import type { DrainFact, NodeFact, TaskFact } from "../../facts/fact.ts";
 import type { Task, TaskPort } from "../../facts/task.ts";
 import type { Snapshot } from "../../facts/view.ts";
-import { once } from "../page.ts";
+import { memoByObject } from "../page.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import type { Rows, TaskRow } from "./shape.ts";
-import { type PlacedTask, taskBoard } from "./task-board.ts";
+import { getTaskIndex, type IndexedTask } from "./task-board.ts";
 import { hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
 
 /** Maps node IDs, Mesos agent IDs and addresses to node IDs. */
-const nodesByPlace = once((nodes: Snapshot["nodes"]): ReadonlyMap<string, string> => {
+const nodesByKey = memoByObject((nodes: Snapshot["nodes"]): ReadonlyMap<string, string> => {
   const places = new Map<string, string>();
-  for (const [id, { fact }] of nodes) for (const place of placesOfNode(id, fact)) places.set(place, id);
+  for (const [id, { fact }] of nodes) for (const place of nodeKeys(id, fact)) places.set(place, id);
   return places;
 });
 
 /** Returns all identifiers by which a task may refer to the node. */
-export function placesOfNode(id: string, fact: NodeFact | undefined): readonly string[] {
+export function nodeKeys(id: string, fact: NodeFact | undefined): readonly string[] {
   return fact === undefined ? [id] : [id, ...fact.body.speaks.agents, ...fact.body.addresses];
 }
 
 /** Returns the ID of the task's node, or the Mesos agent ID if no node matches. */
 export function nodeOfTask({ owner, body: { agent, observer } }: TaskFact, nodes: Snapshot["nodes"]): string {
   if (observer === "node") return owner;
-  const places = nodesByPlace(nodes);
+  const places = nodesByKey(nodes);
   return [agent.id, ...agent.addresses].flatMap((place) => places.get(place) ?? [])[0] ?? agent.id;
 }
 
@@ -33,19 +33,19 @@ export function tasksView(state: ApiState, query: URLSearchParams): Rows<TaskRow
   const window = readWindow(given);
   const snapshot = state.facts();
   const { key, network, node } = given;
-  const places = node === undefined ? undefined : placesOfNode(node, snapshot.nodes.get(node)?.fact);
-  const { sorted } = taskBoard(state);
-  const isWanted = ({ fact, place, networks }: PlacedTask): boolean =>
+  const places = node === undefined ? undefined : nodeKeys(node, snapshot.nodes.get(node)?.fact);
+  const { sorted } = getTaskIndex(state);
+  const isWanted = ({ fact, place, networks }: IndexedTask): boolean =>
     (key === undefined || fact.key === key) &&
     (places === undefined || places.includes(place)) &&
     (network === undefined || networks.includes(network)) &&
-    (window.words.length === 0 || hasWords(window.words, wordsOf(fact.body)));
+    (window.words.length === 0 || hasWords(window.words, taskSearchTerms(fact.body)));
   const isAll = [key, node, network].every((each) => each === undefined) && window.words.length === 0;
   return rowsOf(isAll ? sorted : sorted.filter(isWanted), window, (task) => rowOf(task, snapshot));
 }
 
 /** Returns a task's search terms. */
-export function wordsOf({ name, id, framework, addresses, ports }: Task): string[] {
+export function taskSearchTerms({ name, id, framework, addresses, ports }: Task): string[] {
   return [
     ...[name, id, framework.name],
     ...addresses.map(({ address }) => address),
@@ -53,7 +53,7 @@ export function wordsOf({ name, id, framework, addresses, ports }: Task): string
   ];
 }
 
-function rowOf({ fact, lost, condition, networks }: PlacedTask, snapshot: Snapshot): TaskRow {
+function rowOf({ fact, lost, condition, networks }: IndexedTask, snapshot: Snapshot): TaskRow {
   const node = nodeOfTask(fact, snapshot.nodes);
   const { name, framework, state, health, addresses, ports } = fact.body;
   const drained = drainOf(`task/${fact.key}`, snapshot) ?? drainOf(`node/${node}`, snapshot);
@@ -77,7 +77,7 @@ function rowOf({ fact, lost, condition, networks }: PlacedTask, snapshot: Snapsh
 }
 
 /** Indexes drains by target: `node/<id>` or `task/<key>`. */
-const drainsByTarget = once(
+const drainsByTarget = memoByObject(
   (drains: Snapshot["drains"]): ReadonlyMap<string, DrainFact> => new Map([...drains.values()].map((d) => [d.key, d])),
 );
 

@@ -5,7 +5,7 @@ import { l7View } from "./l7.ts";
 import { namesView, nameView } from "./names.ts";
 import { networksView, networkView } from "./networks.ts";
 import { nodesView, nodeView } from "./nodes.ts";
-import { frame, nowView } from "./now.ts";
+import { frame, overviewView } from "./now.ts";
 import { searchView } from "./search.ts";
 import type { HistoryView, Views } from "./shape.ts";
 import { tasksView } from "./tasks.ts";
@@ -17,7 +17,7 @@ type View<T> = (state: ApiState, query: URLSearchParams) => T | Promise<T>;
 /** The handler for each `/ui/data/<name>` route. */
 const VIEWS: { readonly [Name in keyof Views]: View<Views[Name]> } = {
   frame,
-  now: nowView,
+  now: overviewView,
   nodes: nodesView,
   node: nodeView,
   tasks: tasksView,

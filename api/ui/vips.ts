@@ -14,7 +14,7 @@ import { nodeOfTask } from "./tasks.ts";
 import { byText, hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
 
 /** Connection counters, keyed by service and backend. */
-type Carried = ReadonlyMap<string, BackendCounters>;
+type CounterMap = ReadonlyMap<string, BackendCounters>;
 
 /** A virtual IP with one row per address. */
 interface Group {
@@ -45,7 +45,7 @@ export interface ListedVip extends Group {
 export function listVips(vips: VipReport): ListedVip[] {
   return groupsOf(vips)
     .map((group) => {
-      const [condition, state] = judge(group.rows, vips);
+      const [condition, state] = assessVip(group.rows, vips);
       return { ...group, condition, state };
     })
     .sort((a, b) => CONDITIONS.indexOf(a.condition) - CONDITIONS.indexOf(b.condition) || byText(a.name, b.name));
@@ -67,7 +67,7 @@ export function vipsView(state: ApiState, query: URLSearchParams): VipsView {
   const all = listVips(vips);
   const wordsOf = (vip: ListedVip): string[] => [vip.name, vip.protocol, vip.state, ...addressesOf(vip)];
   const found = window.words.length === 0 ? all : all.filter((vip) => hasWords(window.words, wordsOf(vip)));
-  const carried = carriedOf(vips);
+  const carried = readCounters(vips);
   const { kind, reason } = vips.dataplane;
   return {
     conditions: countConditions(all),
@@ -85,7 +85,7 @@ export function vipView(state: ApiState, query: URLSearchParams): VipView {
   const question = new URLSearchParams({ name, port: String(port), protocol });
   const { hops } = vipTraceBody(state, question);
   const service = group?.rows[0]?.service;
-  const carried = carriedOf(vips);
+  const carried = readCounters(vips);
   return {
     ...(group && { vip: rowOf(group, carried) }),
     scheduler: service?.scheduler ?? "",
@@ -96,21 +96,23 @@ export function vipView(state: ApiState, query: URLSearchParams): VipView {
       ...vips.stateOf(row.service),
       ...(row.vip.place.kind === "name" && { inDns: vips.isNamed(row.vip.place.name, row.service.ip) }),
     })),
-    backends: (group?.rows ?? []).flatMap((row) => placesOf(row).map((each) => backendOf(each, row, state, carried))),
+    backends: (group?.rows ?? []).flatMap((row) =>
+      listEndpoints(row).map((each) => backendOf(each, row, state, carried)),
+    ),
     hops,
   };
 }
 
-function carriedOf(vips: VipReport): Carried {
+function readCounters(vips: VipReport): CounterMap {
   return new Map(
     vips
-      .carried()
+      .cachedCounters()
       .flatMap(({ key, backends }) => backends.map((each) => [`${serviceName(key)} ${backendName(each)}`, each])),
   );
 }
 
 /** Returns the row's backends, plus task endpoints that are currently excluded from load balancing. */
-function placesOf(row: VipRow): readonly VipBackend[] {
+function listEndpoints(row: VipRow): readonly VipBackend[] {
   const { members, service } = row;
   const places = new Map(backendsOf(row).map((backend) => [backendName(backend), backend]));
   for (const member of members)
@@ -123,12 +125,12 @@ function placesOf(row: VipRow): readonly VipBackend[] {
   return [...places.values()];
 }
 
-function activeOf({ service }: VipRow, backend: VipBackend, carried: Carried): number | undefined {
+function activeOf({ service }: VipRow, backend: VipBackend, carried: CounterMap): number | undefined {
   return carried.get(`${serviceName(service)} ${backendName(backend)}`)?.active;
 }
 
-function rowOf({ name, protocol, rows, condition, state }: ListedVip, carried: Carried): VipRowView {
-  const backends = rows.flatMap((row) => placesOf(row).map((backend) => ({ row, backend })));
+function rowOf({ name, protocol, rows, condition, state }: ListedVip, carried: CounterMap): VipRowView {
+  const backends = rows.flatMap((row) => listEndpoints(row).map((backend) => ({ row, backend })));
   const connections = backends.flatMap(({ row, backend }) => activeOf(row, backend, carried) ?? []);
   return {
     vip: name,
@@ -143,7 +145,7 @@ function rowOf({ name, protocol, rows, condition, state }: ListedVip, carried: C
 }
 
 /** Returns the worst condition among a virtual IP's addresses, with a short description. */
-function judge(rows: readonly VipRow[], vips: VipReport): readonly [Condition, string] {
+function assessVip(rows: readonly VipRow[], vips: VipReport): readonly [Condition, string] {
   const kernel = rows.map(({ service }) => vips.stateOf(service).kernel);
   const found = (["refused", "missing", "differs"] as const).find((each) => kernel.includes(each));
   const members = rows.flatMap((row) => row.members);
@@ -168,7 +170,7 @@ function isUnhealthy({ drain }: Member): boolean {
   return drain?.cause === "unhealthy";
 }
 
-function backendOf(backend: VipBackend, row: VipRow, state: ApiState, carried: Carried): BackendRow {
+function backendOf(backend: VipBackend, row: VipRow, state: ApiState, carried: CounterMap): BackendRow {
   const snapshot = state.facts();
   const connections = activeOf(row, backend, carried);
   return {

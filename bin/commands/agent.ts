@@ -43,7 +43,7 @@ overlay configuration. The nodes file is also reloaded automatically when it cha
 
 async function run(app: App, options: Options): Promise<void> {
   requireRoot("start the agent");
-  const { config: settings, oddities } = app.settings();
+  const { config: settings, warnings: oddities } = app.settings();
   const config = withOptions(settings, options);
   const log = jsonLog(
     "agent",

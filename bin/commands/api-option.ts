@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { type ApiAddress, askApi, askPages } from "../../api/client.ts";
+import { type ApiAddress, requestAllPages, requestApi } from "../../api/client.ts";
 import { classifyApiError } from "../../api/error-cause.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
@@ -18,27 +18,27 @@ export function withApi(command: Command): Command {
     .option("--json", "print JSON");
 }
 
-/** Sends a request to the selected agent; see {@link askApi}. A request rejected as invalid is a usage error. */
-export function askAgent(app: App, options: ApiOptions, path: string, body?: object): Promise<unknown> {
-  return askApi(apiMeant(app, options), path, body).catch((error: unknown) => {
-    throw inWordsOfCommands(error);
+/** Sends a request to the selected agent; see {@link requestApi}. A request rejected as invalid is a usage error. */
+export function queryAgent(app: App, options: ApiOptions, path: string, body?: object): Promise<unknown> {
+  return requestApi(resolveApiAddress(app, options), path, body).catch((error: unknown) => {
+    throw toCliError(error);
   });
 }
 
-/** Fetches a paginated list from the selected agent; see {@link askPages}. */
-export function askAgentPages<P extends { readonly next?: string }, T>(
+/** Fetches a paginated list from the selected agent; see {@link requestAllPages}. */
+export function queryAgentPages<P extends { readonly next?: string }, T>(
   app: App,
   options: ApiOptions,
   path: string,
   filters: Readonly<Record<string, string | undefined>>,
   entriesOf: (page: P) => readonly T[],
 ): Promise<T[]> {
-  return askPages(apiMeant(app, options), path, filters, entriesOf).catch((error: unknown) => {
-    throw inWordsOfCommands(error);
+  return requestAllPages(resolveApiAddress(app, options), path, filters, entriesOf).catch((error: unknown) => {
+    throw toCliError(error);
   });
 }
 
-function inWordsOfCommands(error: unknown): unknown {
+function toCliError(error: unknown): unknown {
   if (!(error instanceof NetError)) return error;
   const { code, tried, said, remedy } = error;
   if (code === "invalid") return new UsageError(code, { tried, ...(said && { said }), ...(remedy && { remedy }) });
@@ -51,7 +51,7 @@ function inWordsOfCommands(error: unknown): unknown {
 }
 
 /** Returns the `--api` address, or else the local agent's. Throws a NetError if the local API is disabled. */
-export function apiMeant(app: App, { api }: ApiOptions): ApiAddress {
+export function resolveApiAddress(app: App, { api }: ApiOptions): ApiAddress {
   if (api !== undefined) return api;
   const { api_address, api_port } = app.settings().config;
   if (api_address !== "") return { address: api_address, port: api_port };

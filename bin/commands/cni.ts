@@ -14,9 +14,9 @@ import { type Prefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { nearest } from "../../lib/nearest.ts";
 import type { App } from "../app.ts";
-import { checked, many } from "../checked.ts";
+import { checked, repeatable } from "../checked.ts";
 import { CONSUMERS, type Consumer, sampleConfig } from "../cni-samples.ts";
-import { freeSubnet, sharedSubnets } from "../cni-subnet.ts";
+import { findFreeSubnet, findSubnetConflicts } from "../cni-subnet.ts";
 
 interface InstallOptions {
   readonly dir: string;
@@ -64,14 +64,14 @@ function addConfig(cni: Command, app: App): void {
     .option(
       "--subnet <prefix>",
       "container subnet; repeat for IPv4 and IPv6 (default: an unused subnet)",
-      many(parsePrefix),
+      repeatable(parsePrefix),
     )
     .option("--json", "print the configuration and its path as JSON")
     .action((consumer: Consumer, { name, subnet, json = false }: ConfigOptions) => {
       const { files, kernel } = app;
-      const place = { files, kernel, cniDir: app.judgedSettings().config.cni_dir };
-      const sample = sampleConfig(consumer, name, subnet ?? [freeSubnet(name, place)]);
-      for (const problem of sharedSubnets(name, subnet ?? [], place)) app.out.note(`! ${problem}`);
+      const context = { files, kernel, cniDir: app.inspectSettings().config.cni_dir };
+      const sample = sampleConfig(consumer, name, subnet ?? [findFreeSubnet(name, context)]);
+      for (const problem of findSubnetConflicts(name, subnet ?? [], context)) app.out.note(`! ${problem}`);
       // Standard output contains only the configuration, so that it can be redirected to a file.
       if (!json) app.out.note(`save as ${sample.path}`);
       show(app.out, json, sample, ({ text }) => [text]);
@@ -91,11 +91,11 @@ function referenceNames(list: string): string[] {
   const names = list.split(",").map((name) => name.trim());
   for (const name of names) {
     if (REFERENCE_PLUGINS.some((known) => known === name)) continue;
-    const meant = nearest(name, REFERENCE_PLUGINS);
+    const suggestion = nearest(name, REFERENCE_PLUGINS);
     throw new NetError("invalid", {
       tried: `install as ${JSON.stringify(name.slice(0, 60))}`,
       said: `the supported names are ${REFERENCE_PLUGINS.join(", ")}`,
-      remedy: meant === undefined ? "use a supported name" : `did you mean "${meant}"?`,
+      remedy: suggestion === undefined ? "use a supported name" : `did you mean "${suggestion}"?`,
     });
   }
   return names;

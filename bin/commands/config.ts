@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { hint, isKey, KEYS, type Key, SCHEMA, variableOf } from "../../host/config.ts";
+import { isKey, KEYS, type Key, SCHEMA, suggestKey, variableOf } from "../../host/config.ts";
 import { show, table } from "../../host/output.ts";
 import { withoutPasswords } from "../../lib/zookeeper-url.ts";
 import { type App, EXIT } from "../app.ts";
@@ -13,7 +13,7 @@ export function addConfig(program: Command, app: App): void {
     .option("--json", "print JSON")
     .action(({ json = false }: { json?: boolean }) => {
       // Tolerate invalid settings, because users run this command to diagnose them.
-      const { config: values, origins, problems, oddities } = app.judgedSettings();
+      const { config: values, origins, problems, warnings: oddities } = app.inspectSettings();
       for (const problem of [...problems, ...oddities]) app.out.note(`! ${problem}`);
       const settings = KEYS.map((key) => ({
         key,
@@ -38,7 +38,7 @@ export function addConfig(program: Command, app: App): void {
       if (!isKey(key)) {
         throw new UsageError("not-found", {
           tried: `explain ${JSON.stringify(key)}`,
-          said: `unknown setting${hint(key)}`,
+          said: `unknown setting${suggestKey(key)}`,
           remedy: "run `dcos-net config show` to list the settings",
         });
       }
@@ -69,11 +69,11 @@ function unitText(unit: string | undefined): string {
 /** Formats the raw value followed by a readable equivalent: `300000 ms (5 min)`. */
 function valueText(value: string | number, unit: string | undefined): string {
   if (value === "") return "(empty)";
-  const said = typeof value === "number" ? inWords(value, unit) : undefined;
+  const said = typeof value === "number" ? toLargerUnit(value, unit) : undefined;
   return `${value}${unitText(unit)}${said === undefined ? "" : ` (${said})`}`;
 }
 
-const LARGER: Readonly<Record<string, readonly (readonly [size: number, name: string])[]>> = {
+const LARGER_UNITS: Readonly<Record<string, readonly (readonly [size: number, name: string])[]>> = {
   ms: [
     [3_600_000, "h"],
     [60_000, "min"],
@@ -86,7 +86,7 @@ const LARGER: Readonly<Record<string, readonly (readonly [size: number, name: st
 };
 
 /** Converts to the largest unit that gives an integer. Returns undefined if no larger unit does. */
-function inWords(value: number, unit = ""): string | undefined {
-  const larger = LARGER[unit]?.find(([size]) => value >= size && value % size === 0);
+function toLargerUnit(value: number, unit = ""): string | undefined {
+  const larger = LARGER_UNITS[unit]?.find(([size]) => value >= size && value % size === 0);
   return larger && `${value / larger[0]} ${larger[1]}`;
 }

@@ -13,7 +13,7 @@ export function daemonLog(app: App, component: string): Log {
 }
 
 /** Resolves on SIGTERM or SIGINT. */
-export function endSignal(): Promise<void> {
+export function waitForShutdownSignal(): Promise<void> {
   return new Promise((end) => {
     process.once("SIGTERM", () => end());
     process.once("SIGINT", () => end());

@@ -10,7 +10,7 @@ import { findStandby, standbyPath } from "../../host/standby.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 import type { App } from "../app.ts";
-import { daemonLog, endSignal } from "./daemon.ts";
+import { daemonLog, waitForShutdownSignal } from "./daemon.ts";
 
 /** How long to serve without an agent. After that, the records are too stale. */
 const LINGER_MS = 30_000;
@@ -51,7 +51,7 @@ async function linger(app: App, runDir: string): Promise<void> {
   const deadline = performance.now() + BIND_MS;
   while (server.bound().length < listen.length && performance.now() < deadline) await Bun.sleep(POLL_INTERVAL_MS);
   const path = standbyPath(runDir);
-  const ended = endSignal();
+  const ended = waitForShutdownSignal();
   app.files.replace(path, `${JSON.stringify(processOf(process.pid))}\n`, 0o644);
   await waitAtMost(LINGER_MS, ended);
   // A newer standby may have replaced the file.

@@ -1,10 +1,10 @@
 import type { Command } from "commander";
 import type { OriginEntry, QueryBody, TracedEntry, ZonesBody } from "../../api/dns.ts";
-import type { Explained } from "../../dns/forward/forwarder.ts";
+import type { ForwardExplanation } from "../../dns/forward/forwarder.ts";
 import type { UpstreamStatus } from "../../dns/forward/upstream.ts";
 import { age, count, show, table } from "../../host/output.ts";
 import { type App, EXIT } from "../app.ts";
-import { type ApiOptions, askAgent, withApi } from "./api-option.ts";
+import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
 /** Registers `dns query` and `dns zones`. */
 export function addDnsQueries(dns: Command, app: App): void {
@@ -20,7 +20,7 @@ export function addDnsQueries(dns: Command, app: App): void {
 
 async function query(app: App, name: string, type: string, options: ApiOptions): Promise<void> {
   const asked = new URLSearchParams({ name, type });
-  const body = (await askAgent(app, options, `/v1/dns/query?${asked}`)) as QueryBody;
+  const body = (await queryAgent(app, options, `/v1/dns/query?${asked}`)) as QueryBody;
   show(app.out, options.json === true, body, queryLines);
   if (body.records.length === 0 && body.forwarded === undefined) app.exitCode = EXIT.bad;
 }
@@ -35,7 +35,7 @@ function queryLines({ asked, name, type, status, zone, records, reason, forwarde
   ];
 }
 
-function forwardedLines({ zone, kept, upstreams }: Explained): string[] {
+function forwardedLines({ zone, kept, upstreams }: ForwardExplanation): string[] {
   const state = kept?.expired === true ? "expired, served only if no upstream responds" : "cached";
   return [
     `  forwarded to the upstreams for zone ${zone === "" ? "." : zone}`,
@@ -74,7 +74,7 @@ function originText({ rule, form, of, fact }: OriginEntry): string {
 }
 
 async function zones(app: App, options: ApiOptions): Promise<void> {
-  const body = (await askAgent(app, options, "/v1/dns/zones")) as ZonesBody;
+  const body = (await queryAgent(app, options, "/v1/dns/zones")) as ZonesBody;
   show(app.out, options.json === true, body, zonesLines);
   if (body.waiting.length + body.problems.length > 0) app.exitCode = EXIT.bad;
 }

@@ -16,8 +16,8 @@ import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";
 import type { App } from "../app.ts";
-import { checked, many, numberFrom } from "../checked.ts";
-import { daemonLog, endSignal } from "./daemon.ts";
+import { checked, integerInRange, repeatable } from "../checked.ts";
+import { daemonLog, waitForShutdownSignal } from "./daemon.ts";
 import { addDnsLinger } from "./dns-linger.ts";
 import { addDnsQueries } from "./dns-query.ts";
 import { addDnsHost } from "./dns-resolvconf.ts";
@@ -38,14 +38,22 @@ export function addDns(program: Command, app: App): void {
   dns
     .command("serve")
     .description("run a standalone DNS server for a directory of task files")
-    .requiredOption("--listen <ip:port>", "UDP and TCP listen address; repeatable", many(parseEndpoint))
+    .requiredOption("--listen <ip:port>", "UDP and TCP listen address; repeatable", repeatable(parseEndpoint))
     .requiredOption("--tasks <dir>", "directory of YAML and JSON task files")
     .option("--node <name>", "name of this node (default: the hostname)")
-    .option("--address <ip>", "address of this node; repeatable (default: the host's addresses)", many(parseAddress))
-    .option("--upstream <ip[:port]>", "upstream resolver for external names; repeatable", many(parseUpstream))
-    .option("--forward <zone=ip[:port],...>", "upstream resolvers for one zone; repeatable", many(parseForwardZone))
-    .option("--cache <MiB>", "cache size for upstream responses", numberFrom(0, 65_536), 64)
-    .option("--workers <n>", "number of UDP worker threads", numberFrom(1, 64), defaultWorkers())
+    .option(
+      "--address <ip>",
+      "address of this node; repeatable (default: the host's addresses)",
+      repeatable(parseAddress),
+    )
+    .option("--upstream <ip[:port]>", "upstream resolver for external names; repeatable", repeatable(parseUpstream))
+    .option(
+      "--forward <zone=ip[:port],...>",
+      "upstream resolvers for one zone; repeatable",
+      repeatable(parseForwardZone),
+    )
+    .option("--cache <MiB>", "cache size for upstream responses", integerInRange(0, 65_536), 64)
+    .option("--workers <n>", "number of UDP worker threads", integerInRange(1, 64), defaultWorkers())
     .addHelpText(
       "after",
       `
@@ -59,7 +67,7 @@ The server logs JSON lines to standard output and stops on SIGTERM or SIGINT.`,
 
 async function serve(app: App, options: Options): Promise<void> {
   const log = daemonLog(app, "dns");
-  const forwarder = forwarderOf(options, log);
+  const forwarder = createForwarder(options, log);
   const node = options.node ?? hostname();
   const addresses = options.address ?? ownAddresses();
   const names = new Names({ node, publicAddresses: [], custom: [], ranges: DCOS_RANGES, forwarded: [], zones: [] });
@@ -86,13 +94,13 @@ async function serve(app: App, options: Options): Promise<void> {
     names.change(delta, snapshot);
     server.publish();
   });
-  await endSignal();
+  await waitForShutdownSignal();
   await stop();
   await server.stop();
   forwarder?.stop();
 }
 
-function forwarderOf({ upstream, forward, cache, listen }: Options, log: Log): Forwarder | undefined {
+function createForwarder({ upstream, forward, cache, listen }: Options, log: Log): Forwarder | undefined {
   const rest = upstream === undefined ? [] : [{ zone: "", upstreams: upstream }];
   const zones = [...(forward ?? []), ...rest];
   return zones.length === 0 ? undefined : startForwarder({ zones, listen, cacheBytes: cache << 20, log });

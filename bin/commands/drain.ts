@@ -6,8 +6,8 @@ import { type TaskRef, taskKey } from "../../facts/task.ts";
 import { age, show, table } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
-import { type ApiOptions, askAgent, askAgentPages, withApi } from "./api-option.ts";
-import { idOf } from "./node.ts";
+import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "./api-option.ts";
+import { resolveNodeId } from "./node.ts";
 
 interface Options extends ApiOptions {
   readonly off?: boolean;
@@ -37,14 +37,14 @@ node where you requested it.`,
     .action((options: ApiOptions) => list(app, options));
 }
 
-async function drainNode(app: App, meant: string, options: Options): Promise<void> {
-  const nodes = (await askAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
-  await change(app, { target: "node", id: idOf(meant, nodes), drain: options.off !== true }, options);
+async function drainNode(app: App, selector: string, options: Options): Promise<void> {
+  const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
+  await change(app, { target: "node", id: resolveNodeId(selector, nodes), drain: options.off !== true }, options);
 }
 
-async function drainTask(app: App, meant: string, options: Options): Promise<void> {
-  const tasks = await askAgentPages(app, options, "/v1/tasks", {}, (page: TaskPage) => page.tasks);
-  await change(app, { target: "task", id: taskKey(taskMeant(meant, tasks)), drain: options.off !== true }, options);
+async function drainTask(app: App, selector: string, options: Options): Promise<void> {
+  const tasks = await queryAgentPages(app, options, "/v1/tasks", {}, (page: TaskPage) => page.tasks);
+  await change(app, { target: "task", id: taskKey(findTask(selector, tasks)), drain: options.off !== true }, options);
 }
 
 async function change(
@@ -52,14 +52,14 @@ async function change(
   body: { readonly target: string; readonly id: string; readonly drain: boolean },
   options: Options,
 ): Promise<void> {
-  const entry = (await askAgent(app, options, "/v1/drains", body)) as DrainEntry;
+  const entry = (await queryAgent(app, options, "/v1/drains", body)) as DrainEntry;
   show(app.out, options.json === true, entry, ({ target, id }) => [
     body.drain ? `${target} ${id} is drained` : `${target} ${id} is no longer drained`,
   ]);
 }
 
 async function list(app: App, options: ApiOptions): Promise<void> {
-  const drains = (await askAgent(app, options, "/v1/drains")) as readonly DrainEntry[];
+  const drains = (await queryAgent(app, options, "/v1/drains")) as readonly DrainEntry[];
   show(app.out, options.json === true, drains, (shown) => {
     const rows = shown.map(({ target, id, since, owner }) => [target, id, age(Date.now() - Date.parse(since)), owner]);
     return rows.length === 0 ? ["nothing is drained"] : table(["DRAINED", "ID", "AGE", "REQUESTED ON"], rows);
@@ -67,14 +67,14 @@ async function list(app: App, options: ApiOptions): Promise<void> {
 }
 
 /** Finds a task by ID. Throws a NetError `not-found` if the ID is unknown or exists in several frameworks. */
-function taskMeant(meant: string, tasks: readonly TaskEntry[]): TaskRef {
+function findTask(selector: string, tasks: readonly TaskEntry[]): TaskRef {
   const found = tasks.filter(
-    ({ id, framework }) => id === meant || taskKey({ frameworkId: framework.id, taskId: id }) === meant,
+    ({ id, framework }) => id === selector || taskKey({ frameworkId: framework.id, taskId: id }) === selector,
   );
   const [only] = found;
   if (only !== undefined && found.length === 1) return { frameworkId: only.framework.id, taskId: only.id };
   throw new NetError("not-found", {
-    tried: `find task ${JSON.stringify(meant.slice(0, 100))}`,
+    tried: `find task ${JSON.stringify(selector.slice(0, 100))}`,
     said: only === undefined ? "no task has this ID" : `${found.length} frameworks have a task with this ID`,
     remedy: "list the IDs with `dcos-net task ls --json`; use <framework id>/<task id> if an ID is ambiguous",
   });

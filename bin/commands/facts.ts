@@ -3,7 +3,7 @@ import type { FactPage } from "../../api/facts.ts";
 import { FACT_KINDS, type Fact, type FactKind } from "../../facts/fact.ts";
 import { age, count, show, table } from "../../host/output.ts";
 import type { App } from "../app.ts";
-import { type ApiOptions, askAgentPages, withApi } from "./api-option.ts";
+import { type ApiOptions, queryAgentPages, withApi } from "./api-option.ts";
 
 interface Options extends ApiOptions {
   readonly kind?: FactKind;
@@ -20,7 +20,7 @@ export function addFacts(program: Command, app: App): void {
 
 async function list(app: App, options: Options): Promise<void> {
   const { kind, owner } = options;
-  const facts = await askAgentPages(app, options, "/v1/facts", { kind, owner }, (page: FactPage) => page.facts);
+  const facts = await queryAgentPages(app, options, "/v1/facts", { kind, owner }, (page: FactPage) => page.facts);
   show(app.out, options.json === true, facts, (shown) => factLines(shown, Date.now()));
 }
 

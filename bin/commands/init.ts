@@ -2,12 +2,12 @@ import type { Command } from "commander";
 import { show } from "../../host/output.ts";
 import { parsePrefix } from "../../lib/address.ts";
 import type { App } from "../app.ts";
-import { many, numberFrom } from "../checked.ts";
-import { advertised, newcomer } from "../membership/newcomer.ts";
+import { integerInRange, repeatable } from "../checked.ts";
+import { checkNewHost, selectAdvertiseAddress } from "../membership/newcomer.ts";
 import { chooseRanges, overlayNetworkText, usedRanges } from "../membership/ranges.ts";
 import { type PlannedFile, planFile, planSettings } from "../membership/settings-file.ts";
-import { fileLines, offeredSettings, type SetUp, shownFiles, startMember } from "../membership/start.ts";
-import { invitationLines, invite, lifeOption } from "./token.ts";
+import { describeFiles, fileLines, offeredSettings, type SetupPlan, startMember } from "../membership/start.ts";
+import { createInvitation, invitationLines, ttlOption } from "./token.ts";
 
 interface Options {
   readonly advertiseAddr?: string;
@@ -26,10 +26,10 @@ export function addInit(program: Command, app: App): void {
     .option(
       "--avoid <subnets...>",
       "subnets that the cluster must not use, such as networks on other hosts",
-      many(parsePrefix),
+      repeatable(parsePrefix),
     )
-    .addOption(lifeOption("join token lifetime, such as 30m, 2h or 1d"))
-    .option("--uses <number>", "maximum number of token uses (default: unlimited)", numberFrom(1, 10_000))
+    .addOption(ttlOption("join token lifetime, such as 30m, 2h or 1d"))
+    .option("--uses <number>", "maximum number of token uses (default: unlimited)", integerInRange(1, 10_000))
     .option("--dry-run", "show the files without writing them")
     .option("--json", "print JSON")
     .addHelpText(
@@ -45,8 +45,8 @@ containers. Existing settings are kept, and conflicts are reported. To undo, run
 async function init(app: App, options: Options): Promise<void> {
   const { kernel, files, out } = app;
   const { json = false, dryRun = false } = options;
-  const host = newcomer(app, "create a cluster");
-  const address = advertised(kernel, options.advertiseAddr, "dcos-net init --advertise-addr");
+  const host = checkNewHost(app, "create a cluster");
+  const address = selectAdvertiseAddress(kernel, options.advertiseAddr, "dcos-net init --advertise-addr");
   const avoided = (options.avoid ?? []).map((prefix) => ({ prefix, by: "another host (--avoid)" }));
   const ranges = chooseRanges([...avoided, ...usedRanges(kernel)]);
   for (const reason of ranges.reasons) out.note(reason);
@@ -63,8 +63,8 @@ async function init(app: App, options: Options): Promise<void> {
     ...(overlay === undefined ? {} : { overlay_network_file: overlay.path }),
   };
   const settings = planSettings(files, host.configFile, needed, offeredSettings(host));
-  const setUp: SetUp = { settings, others: [secret, ...overlays] };
-  const shown = { address, ranges: ranges.reasons, files: shownFiles(setUp) };
+  const setUp: SetupPlan = { settings, others: [secret, ...overlays] };
+  const shown = { address, ranges: ranges.reasons, files: describeFiles(setUp) };
   if (dryRun) {
     show(out, json, shown, (plan) => fileLines(plan.files));
     return;
@@ -76,7 +76,7 @@ async function init(app: App, options: Options): Promise<void> {
     1,
     "check `dcos-net status`, or undo the setup with `dcos-net leave`",
   );
-  const invitation = invite(app, host.config, address, options.ttl, options.uses);
+  const invitation = createInvitation(app, host.config, address, options.ttl, options.uses);
   show(out, json, { node: status.node, ...shown, invitation }, () => [
     `${status.node} at ${address} is healthy and is the first node of a new cluster.`,
     ...invitationLines(invitation),

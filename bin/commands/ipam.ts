@@ -4,13 +4,13 @@ import { bootId } from "../../host/process.ts";
 import type { HeldLease } from "../../ipam/directory.ts";
 import { collectGarbage } from "../../ipam/gc.ts";
 import { formatHolders } from "../../ipam/holders.ts";
-import { leasesMeant, type Owner } from "../../ipam/lease.ts";
+import { leasesForInterface, type Owner } from "../../ipam/lease.ts";
 import { type RangeSet, rangeFor } from "../../ipam/range.ts";
 import { type LeaseStore, openStore } from "../../ipam/store.ts";
 import { networks, type Usage, usage } from "../../ipam/usage.ts";
 import { formatIp } from "../../lib/address.ts";
 import { readDocument, syntaxOf } from "../../lib/document.ts";
-import { Mistake } from "../../lib/encoding.ts";
+import { DocumentError } from "../../lib/encoding.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 import { type App, EXIT } from "../app.ts";
@@ -59,14 +59,14 @@ function withRanges(command: Command): Command {
 }
 
 /** A lease directory and the address ranges configured for its networks. */
-interface Place {
+interface LeaseDirectory {
   readonly dataDir: string;
   readonly ranges: ReadonlyMap<string, readonly RangeSet[]>;
   /** One error message per invalid configuration file. */
   readonly problems: readonly string[];
 }
 
-function placeOf(app: App, options: Options): Place {
+function placeOf(app: App, options: Options): LeaseDirectory {
   const { config } = app.settings();
   const dataDir = options.dataDir ?? config.data_dir;
   const { networks: all, problems } = configuredNetworks(app.files, options.cniDir ?? config.cni_dir);
@@ -79,7 +79,7 @@ function storeOf({ files }: App, dataDir: string, network: string): LeaseStore {
 }
 
 /** Returns all networks that have leases or a configuration, or just `only`. Throws if `only` is unknown. */
-function networksMeant(app: App, { dataDir, ranges }: Place, only: string | undefined): string[] {
+function selectNetworks(app: App, { dataDir, ranges }: LeaseDirectory, only: string | undefined): string[] {
   const all = [...new Set([...networks(app.files, dataDir), ...ranges.keys()])].sort();
   if (only === undefined) return all;
   if (all.includes(only)) return [only];
@@ -92,10 +92,10 @@ function networksMeant(app: App, { dataDir, ranges }: Place, only: string | unde
 }
 
 /** Inspects each network. An unreadable network is reported and skipped. */
-function ofEach<T>(app: App, names: readonly string[], look: (name: string) => T): T[] {
+function inspectEach<T>(app: App, names: readonly string[], inspect: (name: string) => T): T[] {
   return names.flatMap((name) => {
     try {
-      return [look(name)];
+      return [inspect(name)];
     } catch (error) {
       if (!(error instanceof NetError)) throw error;
       app.out.note(`skipped: network ${JSON.stringify(name)}: ${error.said ?? error.message}`);
@@ -105,10 +105,10 @@ function ofEach<T>(app: App, names: readonly string[], look: (name: string) => T
 }
 
 function showUsage(app: App, options: Options): void {
-  const place = placeOf(app, options);
-  for (const problem of place.problems) app.out.note(`skipped: ${problem}`);
-  const usages = ofEach(app, networksMeant(app, place, options.network), (name) =>
-    usage(storeOf(app, place.dataDir, name), place.ranges.get(name)),
+  const directory = placeOf(app, options);
+  for (const problem of directory.problems) app.out.note(`skipped: ${problem}`);
+  const usages = inspectEach(app, selectNetworks(app, directory, options.network), (name) =>
+    usage(storeOf(app, directory.dataDir, name), directory.ranges.get(name)),
   );
   show(app.out, options.json === true, usages.map(plainUsage), () => usageLines(usages));
 }
@@ -145,19 +145,19 @@ interface Finding {
 }
 
 function check(app: App, options: Options): void {
-  const place = placeOf(app, options);
-  const names = networksMeant(app, place, options.network);
-  const looked = ofEach(app, names, (name) => findingsOf(app, place, name));
-  const findings = looked.flat();
-  const every = looked.length < names.length ? "every readable lease" : "every lease";
+  const directory = placeOf(app, options);
+  const names = selectNetworks(app, directory, options.network);
+  const inspected = inspectEach(app, names, (name) => checkLeases(app, directory, name));
+  const findings = inspected.flat();
+  const every = inspected.length < names.length ? "every readable lease" : "every lease";
   show(app.out, options.json === true, findings, (rows) => [
     ...rows.map(({ network, address, problem }) => `${network} ${address}: ${problem}`),
     rows.length === 0 ? `${every} is valid` : `${count(rows.length, "problem")} with leases`,
   ]);
-  if (findings.length > 0 || looked.length < names.length) app.exitCode = EXIT.bad;
+  if (findings.length > 0 || inspected.length < names.length) app.exitCode = EXIT.bad;
 }
 
-function findingsOf(app: App, { dataDir, ranges }: Place, network: string): Finding[] {
+function checkLeases(app: App, { dataDir, ranges }: LeaseDirectory, network: string): Finding[] {
   const survey = storeOf(app, dataDir, network).survey();
   if (survey === undefined) return [];
   const sets = ranges.get(network);
@@ -198,7 +198,7 @@ function collect(app: App, options: GcOptions): void {
   const old = new Set(survey.earlierBoot);
   const unwanted = valid === undefined ? [] : survey.held.filter((lease) => !old.has(lease) && !isValid(lease, valid));
   const addresses = [...survey.empty, ...[...old, ...unwanted].map(({ ip }) => ip)].map(formatIp);
-  const failures = options.dryRun === true ? [] : giveBack(store, valid);
+  const failures = options.dryRun === true ? [] : releaseLeases(store, valid);
   show(app.out, options.json === true, { network: options.network, addresses, failures }, () => [
     ...addresses.map((address) => `${options.dryRun === true ? "would release" : "released"} ${address}`),
     ...failures.map((failure) => `failed: ${failure}`),
@@ -211,14 +211,14 @@ function collect(app: App, options: GcOptions): void {
  * Opening the store releases empty leases and leases from earlier boots. If `valid` is given, the leases of all other
  * attachments are released too.
  */
-function giveBack(store: LeaseStore, valid: readonly Owner[] | undefined): string[] {
+function releaseLeases(store: LeaseStore, valid: readonly Owner[] | undefined): string[] {
   if (valid !== undefined) return collectGarbage(store, valid).failures.map(messageOf);
   store.lockedIfPresent((leases) => leases.all());
   return [];
 }
 
 function isValid(lease: HeldLease, valid: readonly Owner[]): boolean {
-  return valid.some(({ id, ifname }) => id === lease.holder.id && leasesMeant([lease], ifname).length > 0);
+  return valid.some(({ id, ifname }) => id === lease.holder.id && leasesForInterface([lease], ifname).length > 0);
 }
 
 function readValid(path: string): Owner[] {
@@ -227,15 +227,15 @@ function readValid(path: string): Owner[] {
   const text = readTextFile(path);
   if (text === undefined) throw refuse("the file does not exist");
   try {
-    const { value: list, placeOf } = readDocument(text, syntaxOf(path));
+    const { value: list, positionOf: placeOf } = readDocument(text, syntaxOf(path));
     if (!Array.isArray(list)) throw refuse("expected a JSON list");
     return list.map((entry: unknown, index) => {
       const { containerID, ifname } = (entry ?? {}) as { containerID?: unknown; ifname?: unknown };
       if (typeof containerID === "string" && typeof ifname === "string") return { id: containerID, ifname };
       const said = `${JSON.stringify(entry).slice(0, 100)} must have containerID and ifname`;
-      throw new Mistake(said, placeOf(`[${index}]`));
+      throw new DocumentError(said, placeOf(`[${index}]`));
     });
   } catch (error) {
-    throw error instanceof Mistake ? refuse(error.message) : error;
+    throw error instanceof DocumentError ? refuse(error.message) : error;
   }
 }

@@ -1,8 +1,8 @@
 import { hostname } from "node:os";
 import type { Command } from "commander";
-import { askToJoin } from "../../cluster/join/ask.ts";
-import type { Welcome } from "../../cluster/join/conversation.ts";
-import { keyOfToken } from "../../cluster/join/token.ts";
+import { requestJoin } from "../../cluster/join/ask.ts";
+import type { JoinResponse } from "../../cluster/join/conversation.ts";
+import { deriveTokenKey } from "../../cluster/join/token.ts";
 import { secretFingerprint } from "../../cluster/join/welcome.ts";
 import { readSecret } from "../../cluster/secret.ts";
 import { parseSeeds } from "../../cluster/seeds.ts";
@@ -13,16 +13,16 @@ import { NetError } from "../../lib/error.ts";
 import { VERSION } from "../../lib/version.ts";
 import type { App } from "../app.ts";
 import { checkClock } from "../membership/clock.ts";
-import { advertised, type Newcomer, newcomer } from "../membership/newcomer.ts";
+import { checkNewHost, type NewHost, selectAdvertiseAddress } from "../membership/newcomer.ts";
 import { usedRanges } from "../membership/ranges.ts";
-import { type ClusterPorts, checkDatagrams, checkReach, firewallRemedy } from "../membership/reach.ts";
+import { type ClusterPorts, checkTcp, checkUdp, firewallRemedy } from "../membership/reach.ts";
 import { type PlannedFile, planSettings, type Settings } from "../membership/settings-file.ts";
 import { checkRanges, seedsText, sharedSettings } from "../membership/shared-settings.ts";
-import { fileLines, offeredSettings, type SetUp, shownFiles, startMember } from "../membership/start.ts";
-import { askForToken, hideArgument } from "../membership/token-input.ts";
+import { describeFiles, fileLines, offeredSettings, type SetupPlan, startMember } from "../membership/start.ts";
+import { hideArgument, promptForToken } from "../membership/token-input.ts";
 import { checkTunnel } from "../membership/tunnel.ts";
 
-const ASK_LIMIT_MS = 15_000;
+const REQUEST_TIMEOUT_MS = 15_000;
 
 interface Options {
   readonly token?: string;
@@ -58,40 +58,47 @@ async function join(app: App, address: string, options: Options): Promise<void> 
   if (options.token !== undefined) hideArgument(options.token);
   const { kernel, out } = app;
   const { json = false, dryRun = false, advertiseAddr } = options;
-  const host = newcomer(app, "join");
+  const host = checkNewHost(app, "join");
   const endpoint = memberEndpoint(app, address, host.config.gossip_port);
   const command = `dcos-net join ${address} --advertise-addr`;
-  const named = advertiseAddr === undefined ? {} : { advertise_address: advertised(kernel, advertiseAddr, command) };
+  const named =
+    advertiseAddr === undefined ? {} : { advertise_address: selectAdvertiseAddress(kernel, advertiseAddr, command) };
   const { port: gossip } = parseEndpoint(endpoint);
-  await checkReach(kernel, endpoint, { gossip, vxlan: host.config.vxlan_port });
-  const key = keyOfToken(options.token ?? (await askForToken(out)));
-  const ask = (trial: boolean): Promise<Welcome> => {
+  await checkTcp(kernel, endpoint, { gossip, vxlan: host.config.vxlan_port });
+  const key = deriveTokenKey(options.token ?? (await promptForToken(out)));
+  const sendRequest = (trial: boolean): Promise<JoinResponse> => {
     const id = app.files.read(`${host.config.state_dir}/node-id`);
     const known = id === undefined ? {} : { id: new TextDecoder().decode(id).trim() };
     const question = { release: VERSION, name: host.config.node || hostname(), ...known, trial };
-    return askToJoin({ endpoint, key, question, randomBytes, limitMs: ASK_LIMIT_MS });
+    return requestJoin({ endpoint, key, question, randomBytes, limitMs: REQUEST_TIMEOUT_MS });
   };
   // Start with a trial request, so that a failed check does not consume the token.
-  const offer = await ask(true);
-  const plan = await planned(app, host, endpoint, offer, named);
-  const shown = { member: offer.node, files: shownFiles(plan) };
+  const offer = await sendRequest(true);
+  const plan = await planJoin(app, host, endpoint, offer, named);
+  const shown = { member: offer.node, files: describeFiles(plan) };
   if (dryRun) {
     show(out, json, shown, ({ files }) => fileLines(files));
     return;
   }
-  const { secret } = await ask(false);
-  const { node, others } = await become(app, host, endpoint, offer, withSecret(plan, secret));
+  const { secret } = await sendRequest(false);
+  const { node, others } = await completeJoin(app, host, endpoint, offer, withSecret(plan, secret));
   show(out, json, { node, ...shown, others }, () => [
     `${node} is healthy and has joined the cluster through ${offer.node}. Peers: ${others.join(", ")}.`,
   ]);
 }
 
 /** Plans the files to write. Throws a NetError if the cluster's settings conflict with this host. */
-async function planned(app: App, host: Newcomer, endpoint: string, offer: Welcome, named: Settings): Promise<SetUp> {
+async function planJoin(
+  app: App,
+  host: NewHost,
+  endpoint: string,
+  offer: JoinResponse,
+  named: Settings,
+): Promise<SetupPlan> {
   checkClock(offer.time, Date.now(), parseEndpoint(endpoint).host);
   const shared = sharedSettings(offer);
   checkRanges(offer, shared, usedRanges(app.kernel));
-  await checkDatagrams(endpoint, portsOf(offer));
+  await checkUdp(endpoint, portsOf(offer));
   const path = `${host.dir}/secret`;
   const join = seedsText(endpoint, offer, shared.gossip_port);
   const needed = { role: "agent", cluster_secret_file: path, join, ...shared, ...named };
@@ -100,7 +107,7 @@ async function planned(app: App, host: Newcomer, endpoint: string, offer: Welcom
 }
 
 /** Starts this host as a cluster member. Returns its node ID and the IDs of its live peers. */
-async function become(app: App, host: Newcomer, endpoint: string, offer: Welcome, plan: SetUp) {
+async function completeJoin(app: App, host: NewHost, endpoint: string, offer: JoinResponse, plan: SetupPlan) {
   const ports = portsOf(offer);
   const remedy = firewallRemedy(`${parseEndpoint(endpoint).host} and on this host`, ports);
   const { node } = await startMember(app, host, plan, 2, remedy);
@@ -109,7 +116,7 @@ async function become(app: App, host: Newcomer, endpoint: string, offer: Welcome
   return { node, others };
 }
 
-function portsOf(offer: Welcome): ClusterPorts {
+function portsOf(offer: JoinResponse): ClusterPorts {
   const { gossip_port: gossip, vxlan_port: vxlan } = sharedSettings(offer);
   return { gossip, vxlan };
 }
@@ -135,7 +142,7 @@ function memberEndpoint({ kernel }: App, text: string, port: number): string {
 }
 
 /** Plans the secret file; {@link withSecret} adds the content. Throws a NetError if a different secret exists. */
-function secretFile({ files }: App, path: string, { fingerprint }: Welcome, identity: string): PlannedFile {
+function secretFile({ files }: App, path: string, { fingerprint }: JoinResponse, identity: string): PlannedFile {
   const isThere = files.stat(path) !== undefined;
   if (isThere && !isSame(readSecret(files, path), fingerprint, identity)) {
     throw new NetError("conflict", {
@@ -157,7 +164,7 @@ function isSame(secret: Uint8Array, fingerprint: string, identity: string): bool
   }
 }
 
-function withSecret({ settings, others }: SetUp, secret: string): SetUp {
+function withSecret({ settings, others }: SetupPlan, secret: string): SetupPlan {
   const content = Buffer.concat([Buffer.from(secret, "base64"), Buffer.from("\n")]);
   return { settings, others: others.map((file) => (file.isSecret === true ? { ...file, content } : file)) };
 }

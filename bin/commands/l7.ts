@@ -6,7 +6,7 @@ import { requireRoot } from "../../host/self.ts";
 import type { BackendEntry } from "../../l7lb/report.ts";
 import { jsonLog } from "../../lib/log.ts";
 import { type App, EXIT } from "../app.ts";
-import { type ApiOptions, askAgent, withApi } from "./api-option.ts";
+import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
 export function addL7(program: Command, app: App): void {
   const l7 = program.command("l7").description("inspect and run layer 7 load balancers");
@@ -25,7 +25,7 @@ interface RunOptions {
 }
 
 /** marathon-lb options that are accepted and ignored, because the behavior is always enabled or does not apply. */
-const READ_OVER = [
+const IGNORED_OPTIONS = [
   ...["-s, --sse", "-H, --health-check", "--haproxy-map", "--group-https-by-vhost", "--skip-validation"],
   ...["--skip-config-cleanup", "-c, --command <command>", "--haproxy-config <file>"],
   ...["--max-reload-retries <count>", "--reload-interval <seconds>", "--archive-versions <count>"],
@@ -43,12 +43,12 @@ function addRun(l7: Command, app: App): void {
     .option("--strict-mode", "serve only ports with a HAPROXY_<n>_ENABLED label")
     .option("--dont-bind-http-https", "do not listen on ports 80 and 443 for virtual hosts")
     .option("--ssl-certs <files>", "comma-separated PEM files, each with a certificate and key");
-  for (const option of READ_OVER) run.addOption(new Option(option).hideHelp());
-  run.action((_: string | undefined, options: RunOptions) => balance(app, options));
+  for (const option of IGNORED_OPTIONS) run.addOption(new Option(option).hideHelp());
+  run.action((_: string | undefined, options: RunOptions) => runMarathonLb(app, options));
 }
 
 /** Runs until SIGTERM or SIGINT. HAProxy then stops too, as it does in the marathon-lb container. */
-async function balance(app: App, options: RunOptions): Promise<void> {
+async function runMarathonLb(app: App, options: RunOptions): Promise<void> {
   const { marathon, group, strictMode, dontBindHttpHttps, sslCerts = "" } = options;
   requireRoot("start the load balancer");
   const { config } = app.settings();
@@ -79,7 +79,7 @@ async function balance(app: App, options: RunOptions): Promise<void> {
 }
 
 async function list(app: App, options: ApiOptions): Promise<void> {
-  const pools = (await askAgent(app, options, "/v1/l7")) as readonly PoolEntry[];
+  const pools = (await queryAgent(app, options, "/v1/l7")) as readonly PoolEntry[];
   show(app.out, options.json === true, pools, poolLines);
   if (!pools.every(isServed)) app.exitCode = EXIT.bad;
 }

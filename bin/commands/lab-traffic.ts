@@ -1,10 +1,10 @@
 import { type Command, InvalidArgumentError } from "commander";
-import { type Fetched, fetchedLine, fetchOnce, resolvedBy } from "../../lab/fetch.ts";
+import { type FetchResult, fetchedLine, fetchOnce, resolveUrl } from "../../lab/fetch.ts";
 import { serve } from "../../lab/serve.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import { readText } from "../../lib/text-file.ts";
 import { type App, EXIT } from "../app.ts";
-import { checked, numberFrom } from "../checked.ts";
+import { checked, integerInRange } from "../checked.ts";
 
 interface ServeOptions {
   readonly port: number;
@@ -26,7 +26,7 @@ export function addTrafficCommands(lab: Command, app: App): void {
   lab
     .command("serve")
     .description("run a test HTTP server: / identifies the server, and /bytes/N returns N bytes")
-    .option("--port <number>", "port to listen on, IPv4 and IPv6", numberFrom(0, 65_535), 80)
+    .option("--port <number>", "port to listen on, IPv4 and IPv6", integerInRange(0, 65_535), 80)
     .option("--text <text>", "first line of the response (default: the container's name)")
     .action(async ({ port, text }: ServeOptions) => {
       const server = serve({ port, text: text ?? app.env["DCOS_NET_CONTAINER"] ?? "dcos-net", out: app.out });
@@ -40,9 +40,9 @@ export function addTrafficCommands(lab: Command, app: App): void {
     .command("fetch")
     .description("request a URL and print status, size, time and rate; exits 1 unless all responses are 2xx")
     .argument("<url>", "http://HOST[:PORT]/PATH; enclose an IPv6 address in brackets", asUrl)
-    .option("--count <number>", "number of requests", numberFrom(1, 1_000_000), 1)
-    .option("--timeout <seconds>", "timeout per request", numberFrom(1, 3600), 10)
-    .option("--wait <seconds>", "how long to retry refused connections", numberFrom(0, 3600), 0)
+    .option("--count <number>", "number of requests", integerInRange(1, 1_000_000), 1)
+    .option("--timeout <seconds>", "timeout per request", integerInRange(1, 3600), 10)
+    .option("--wait <seconds>", "how long to retry refused connections", integerInRange(0, 3600), 0)
     .option("--resolver <address>", "DNS server to use instead of the system resolver", checked(asAddress))
     .option("--cacert <file>", "CA certificates to use instead of the system trust store", checked(asContent))
     .option("--json", "print one line of JSON per response")
@@ -52,14 +52,14 @@ export function addTrafficCommands(lab: Command, app: App): void {
 async function fetchAll(app: App, url: URL, options: FetchOptions): Promise<void> {
   const { count, timeout, wait, resolver, json = false } = options;
   for (let done = 0; done < count && app.out.isClosed?.() !== true; done++) {
-    const place = resolver === undefined ? url : await resolvedBy(resolver, url);
-    const fetched = await fetchOnce(place, timeout * 1000, wait * 1000, url.host, options.cacert);
+    const target = resolver === undefined ? url : await resolveUrl(resolver, url);
+    const fetched = await fetchOnce(target, timeout * 1000, wait * 1000, url.host, options.cacert);
     if (fetched.status < 200 || fetched.status > 299) app.exitCode = EXIT.bad;
     app.out.line(json ? JSON.stringify(fetched) : lines(fetched));
   }
 }
 
-function lines(fetched: Fetched): string {
+function lines(fetched: FetchResult): string {
   const text = fetched.text?.trimEnd();
   return text ? `${fetchedLine(fetched)}\n${text}` : fetchedLine(fetched);
 }

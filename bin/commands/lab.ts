@@ -15,7 +15,7 @@ import { type LabOverlay, MAX_NODES, parseOverlay, UNDERLAYS, type Underlay } fr
 import { labUp } from "../../lab/up.ts";
 import { NetError } from "../../lib/error.ts";
 import { type App, CONFIG_VARIABLE, EXIT } from "../app.ts";
-import { checked, many, numberFrom } from "../checked.ts";
+import { checked, integerInRange, repeatable } from "../checked.ts";
 import { addTrafficCommands } from "./lab-traffic.ts";
 
 const DEFAULT_LAB = "lab";
@@ -68,12 +68,12 @@ function addUp(lab: Command, app: App): void {
   lab
     .command("up")
     .description("start a lab and wait until every agent has converged")
-    .option("--nodes <count>", "number of hosts", numberFrom(1, MAX_NODES), 3)
+    .option("--nodes <count>", "number of hosts", integerInRange(1, MAX_NODES), 3)
     .option("--lab <name>", "lab name; several labs can run at once", labName, DEFAULT_LAB)
     .option(
       "--overlay <name=subnet,...>",
       "overlay as NAME=SUBNET[,SUBNET6][,isolated]; repeatable (default: dcos=9.0.0.0/8,fd01:b::/64)",
-      many(parseOverlay),
+      repeatable(parseOverlay),
     )
     .option("--ipv4-only", "disable IPv6")
     .addOption(
@@ -83,10 +83,10 @@ function addUp(lab: Command, app: App): void {
     .option(
       "--mtu <bytes>",
       "silently drop larger packets between hosts; their links still report MTU 1500",
-      numberFrom(1280, 1500),
+      integerInRange(1280, 1500),
     )
-    .option("--delay <ms>", "one-way delay between hosts; requires sch_netem", numberFrom(1, 1000))
-    .option("--masters <count>", "number of masters (default: 1, or 3 with --zk)", numberFrom(1, MAX_NODES))
+    .option("--delay <ms>", "one-way delay between hosts; requires sch_netem", integerInRange(1, 1000))
+    .option("--masters <count>", "number of masters (default: 1, or 3 with --zk)", integerInRange(1, MAX_NODES))
     .option("--zk", "start ZooKeeper to store the masters' allocations")
     .option("--static", "use a nodes file instead of gossip and masters")
     .option("--docker", "run a Docker engine on every host, for `lab exec --node HOST -- docker ...`")
@@ -140,14 +140,18 @@ function addRun(lab: Command, app: App): void {
     .requiredOption("--name <name>", "container name", containerName)
     .option("--lab <name>", "lab name", labName, DEFAULT_LAB)
     .option("--overlay <name>", "overlay to attach the container to", DEFAULT_OVERLAY)
-    .option("--publish <port>", "host port as [ADDRESS:]HOST:CONTAINER[/PROTOCOL]; repeatable", many(parsePublish))
+    .option(
+      "--publish <port>",
+      "host port as [ADDRESS:]HOST:CONTAINER[/PROTOCOL]; repeatable",
+      repeatable(parsePublish),
+    )
     .option(
       "--task <name>",
       "task name, which several containers can share (default: the container name)",
       containerName,
     )
-    .option("--vip <label>", "virtual IP as NAME:PORT; repeatable", many(parseVip))
-    .option("--label <name=value>", "layer 7 load balancer label; repeatable", many(parseLabel))
+    .option("--vip <label>", "virtual IP as NAME:PORT; repeatable", repeatable(parseVip))
+    .option("--label <name=value>", "layer 7 load balancer label; repeatable", repeatable(parseLabel))
     .option("--attach", "show the command's output and stop the container when it exits")
     .option("--json", "print JSON")
     .argument("<command...>", "command to run in the container, after --")
@@ -160,7 +164,7 @@ function addRun(lab: Command, app: App): void {
       const container = { name, task: options.task ?? name, node, overlay, command, publish, vips, labels, attach };
       const { record, exited } = await runContainer(context, opened, container);
       if (attach) {
-        app.exitCode = await untilEnd(exited);
+        app.exitCode = await waitForExit(exited);
         await stopContainer(context, opened, name);
         return;
       }
@@ -185,7 +189,7 @@ function parseLabel(text: string): readonly [name: string, value: string] {
 }
 
 /** Waits for a foreground command's exit status. Ignores Ctrl-C, so that this process survives to clean up. */
-async function untilEnd(exited: Promise<number>): Promise<number> {
+async function waitForExit(exited: Promise<number>): Promise<number> {
   const ignore = () => {};
   process.on("SIGINT", ignore);
   try {
@@ -214,9 +218,9 @@ function addExec(lab: Command, app: App): void {
       const context = contextOf(app);
       const opened = openLab(context.root, labName);
       const host = name === undefined ? nodeOf(opened, node ?? "") : undefined;
-      const place = host?.netns ?? containerOf(context.files, opened, name ?? "").attachment.netns;
+      const netnsPath = host?.netns ?? containerOf(context.files, opened, name ?? "").attachment.netns;
       const program = findProgram(command, opened.layout);
-      const child = await inNamespace(context.kernel, place, (inside) =>
+      const child = await inNamespace(context.kernel, netnsPath, (inside) =>
         inside.enter(() =>
           Bun.spawn([program, ...command.slice(1)], {
             env: {
@@ -229,7 +233,7 @@ function addExec(lab: Command, app: App): void {
           }),
         ),
       );
-      app.exitCode = await untilEnd(child.exited);
+      app.exitCode = await waitForExit(child.exited);
     });
 }
 
@@ -281,7 +285,7 @@ function addUi(lab: Command, app: App): void {
     .command("ui")
     .description("serve a lab host's web UI on this machine until interrupted")
     .option("--node <host>", "host number or name", "1")
-    .option("--port <number>", "loopback port to listen on; 0 selects a free port", numberFrom(0, 65_535), 0)
+    .option("--port <number>", "loopback port to listen on; 0 selects a free port", integerInRange(0, 65_535), 0)
     .option("--lab <name>", "lab name", labName, DEFAULT_LAB)
     .option("--json", "print JSON")
     .action(async ({ lab: labName, node, port, json = false }: UiOptions) => {

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { holdRunDir } from "../../agent/run-dir.ts";
-import { askApi } from "../../api/client.ts";
+import { requestApi } from "../../api/client.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
 import { type CleanupStep, isClean, stepLines } from "../../host/cleanup/resource.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
@@ -40,7 +40,7 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   const { kernel, files } = app;
   const { config } = app.settings();
   const membership = readMembership(files, config);
-  if (membership === undefined) throw notOurs(config, tried);
+  if (membership === undefined) throw noMembershipError(config, tried);
   const { cleanHost } = await import("../../agent/clean-host.ts");
   const options = { state: true, plugins: DEFAULT_PLUGIN_DIR, log: cleanupLog(app) };
   if (!force) {
@@ -77,7 +77,7 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
 async function refuseLastMaster(config: Config, tried: string): Promise<void> {
   if (config.role !== "master" || config.api_address === "") return;
   const api = { address: config.api_address, port: config.api_port };
-  const nodes = (await askApi(api, "/v1/nodes").catch(() => [])) as readonly NodeEntry[];
+  const nodes = (await requestApi(api, "/v1/nodes").catch(() => [])) as readonly NodeEntry[];
   const alive = nodes.filter(({ status }) => status === "alive");
   if (alive.length < 2 || alive.filter(({ role }) => role === "master").length > 1) return;
   throw new NetError("conflict", {
@@ -97,7 +97,7 @@ function refuseUsed(steps: readonly CleanupStep[], tried: string): void {
   });
 }
 
-function notOurs({ cluster_secret_file }: Config, tried: string): NetError {
+function noMembershipError({ cluster_secret_file }: Config, tried: string): NetError {
   if (cluster_secret_file === "") {
     return new NetError("not-found", { tried, said: "this host is not in a cluster", remedy: "no action is needed" });
   }

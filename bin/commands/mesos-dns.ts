@@ -19,7 +19,7 @@ import type { Log } from "../../lib/log.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 import type { App } from "../app.ts";
 import { UsageError } from "../checked.ts";
-import { daemonLog, endSignal } from "./daemon.ts";
+import { daemonLog, waitForShutdownSignal } from "./daemon.ts";
 
 /** The cache size for upstream responses. */
 const CACHE_BYTES = 64 << 20;
@@ -60,7 +60,7 @@ async function run(app: App, { ipSourceRule }: Options): Promise<void> {
   app.configFile = undefined;
   const log = daemonLog(app, "mesos-dns");
   const config = readConfigFile(file, log);
-  const forwarder = forwarderOf(config, app.files, log);
+  const forwarder = createForwarder(config, app.files, log);
   if (!config.SetTruncateBit) log.warn("SetTruncateBit is not heeded: an answer that was cut always says so");
   let server: DnsServer | undefined;
   const mesosDns = new MesosDns({
@@ -77,7 +77,7 @@ async function run(app: App, { ipSourceRule }: Options): Promise<void> {
   });
   const zones = new Zones([mesosDns.zone]);
   mesosDns.start();
-  await endSignal();
+  await waitForShutdownSignal();
   await mesosDns.stop();
   await server?.stop();
   forwarder?.stop();
@@ -95,7 +95,7 @@ function readConfigFile(file: string, log: Log): MesosDnsConfig {
 }
 
 /** Starts a forwarder for external names. Returns undefined if `DnsOn` or `ExternalOn` is false. */
-function forwarderOf(config: MesosDnsConfig, files: Files, log: Log): Forwarder | undefined {
+function createForwarder(config: MesosDnsConfig, files: Files, log: Log): Forwarder | undefined {
   if (!config.DnsOn || !config.ExternalOn) return undefined;
   const listen = listenOf(config);
   const resolvers = config.Resolvers.flatMap((text) => tryParseUpstream(text) ?? []);

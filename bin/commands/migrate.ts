@@ -4,7 +4,7 @@ import { DEFAULT_CONFIG_FILE } from "../../host/config.ts";
 import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
 import { NetError } from "../../lib/error.ts";
-import type { Place, Survey } from "../../migrate/survey.ts";
+import type { MigrationHost, Survey } from "../../migrate/survey.ts";
 import { type App, EXIT } from "../app.ts";
 import type { CheckResult } from "../preflight.ts";
 import { withoutPassword } from "./config.ts";
@@ -45,7 +45,7 @@ If a command is interrupted, run it again to resume.`,
 
 async function plan(app: App, options: Options): Promise<void> {
   requireRoot("inspect this host");
-  const { place, found } = await look(app, options);
+  const { place, found } = await surveyHost(app, options);
   const { planLines, planMigration } = await import("../../migrate/plan.ts");
   const made = planMigration(found, place);
   const settings = Object.fromEntries(
@@ -57,7 +57,7 @@ async function plan(app: App, options: Options): Promise<void> {
 
 async function apply(app: App, options: Options): Promise<void> {
   requireRoot("migrate this host");
-  const { place, found } = await look(app, options);
+  const { place, found } = await surveyHost(app, options);
   const { planMigration } = await import("../../migrate/plan.ts");
   const { obstacles } = planMigration(found, place);
   const [first] = obstacles;
@@ -75,12 +75,12 @@ async function apply(app: App, options: Options): Promise<void> {
   const begin = async () =>
     Journal.begin(app.files, config.state_dir, { links: living.links, vips: await namedVips(config), state });
   const journal = found.journal ?? (await begin());
-  await report(app, options, (tell) => applySteps({ place, found, journal }, tell));
+  await report(app, options, (onStep) => applySteps({ place, found, journal }, onStep));
 }
 
 async function undo(app: App, options: Options): Promise<void> {
   requireRoot("undo the migration");
-  const { place, found } = await look(app, options, false);
+  const { place, found } = await surveyHost(app, options, false);
   const { undoSteps } = await import("../../migrate/steps.ts");
   const { journal } = found;
   if (journal === undefined) {
@@ -90,14 +90,14 @@ async function undo(app: App, options: Options): Promise<void> {
       remedy: "no action is needed",
     });
   }
-  await report(app, options, (tell) => undoSteps({ place, found, journal }, tell));
+  await report(app, options, (onStep) => undoSteps({ place, found, journal }, onStep));
 }
 
 /** Prints each step as it completes. In JSON mode, prints all steps at the end. */
 async function report(
   { out }: App,
   { json = false }: Options,
-  run: (tell: (text: string) => void) => Promise<void>,
+  run: (onStep: (text: string) => void) => Promise<void>,
 ): Promise<void> {
   const done: string[] = [];
   await run((text) => {
@@ -109,7 +109,7 @@ async function report(
 }
 
 /** DC/OS supports older systems than dcos-net does. Migrating such a host would break its DNS and virtual IPs. */
-function lacking(results: readonly CheckResult[], alsoNeeded: string): { what: string; remedy: string }[] {
+function listMissingFeatures(results: readonly CheckResult[], alsoNeeded: string): { what: string; remedy: string }[] {
   return results
     .filter(({ works, required, name }) => !works && (required || name === alsoNeeded))
     .map(({ name, needed, problem = "", remedy }) => {
@@ -120,11 +120,15 @@ function lacking(results: readonly CheckResult[], alsoNeeded: string): { what: s
     });
 }
 
-async function look(app: App, { cniBinDir, state }: Options, isNew = true): Promise<{ place: Place; found: Survey }> {
+async function surveyHost(
+  app: App,
+  { cniBinDir, state }: Options,
+  isNew = true,
+): Promise<{ place: MigrationHost; found: Survey }> {
   const { preflight, CONDITIONS_OF_HOST_PORTS } = await import("../preflight.ts");
   const { systemdUnits } = await import("../../migrate/units.ts");
   const { survey } = await import("../../migrate/survey.ts");
-  const place: Place = {
+  const place: MigrationHost = {
     files: app.files,
     kernel: app.kernel,
     units: systemdUnits(app.files),
@@ -132,7 +136,7 @@ async function look(app: App, { cniBinDir, state }: Options, isNew = true): Prom
     configFile: app.configFile ?? DEFAULT_CONFIG_FILE,
     plugins: resolve(cniBinDir),
     state: state === undefined ? undefined : resolve(state),
-    lacks: () => lacking(preflight(app.kernel), CONDITIONS_OF_HOST_PORTS),
+    lacks: () => listMissingFeatures(preflight(app.kernel), CONDITIONS_OF_HOST_PORTS),
   };
   return { place, found: await survey(place, isNew) };
 }

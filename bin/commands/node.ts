@@ -4,7 +4,7 @@ import { age, fields, show, table } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 import { nearest } from "../../lib/nearest.ts";
 import type { App } from "../app.ts";
-import { type ApiOptions, askAgent, withApi } from "./api-option.ts";
+import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
 export function addNode(program: Command, app: App): void {
   const node = program.command("node").description("inspect and remove cluster nodes");
@@ -14,7 +14,7 @@ export function addNode(program: Command, app: App): void {
   withApi(node.command("show"))
     .description("show a node's addresses, versions and subnets, or list all nodes if none is given")
     .argument("[node]", "node ID or name")
-    .action((meant: string | undefined, options: ApiOptions) => showOne(app, meant, options));
+    .action((selector: string | undefined, options: ApiOptions) => showOne(app, selector, options));
   withApi(node.command("forget"))
     .description("remove a decommissioned node from the cluster and release its subnets")
     .argument("<id>", "node ID or name from `node ls`")
@@ -29,15 +29,15 @@ A node is removed automatically three days after it was last seen, but its subne
 }
 
 async function list(app: App, options: ApiOptions): Promise<void> {
-  const nodes = (await askAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
+  const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
   show(app.out, options.json === true, nodes, nodeLines);
 }
 
 /** The JSON output is a list, so that it has the same format as `node ls`. */
-async function showOne(app: App, meant: string | undefined, options: ApiOptions): Promise<void> {
-  if (meant === undefined) return list(app, options);
-  const nodes = (await askAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
-  const id = idOf(meant, nodes);
+async function showOne(app: App, selector: string | undefined, options: ApiOptions): Promise<void> {
+  if (selector === undefined) return list(app, options);
+  const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
+  const id = resolveNodeId(selector, nodes);
   const found = nodes.filter((node) => node.id === id);
   show(app.out, options.json === true, found, (shown) => shown.flatMap(detailLines));
 }
@@ -75,8 +75,8 @@ export function nodeLines(nodes: readonly NodeEntry[]): string[] {
       .flat()
       .join(" ") || "-",
   ]);
-  const ways = hasPaths ? ["DELAY"] : [];
-  const header = ["NODE", "ID", "ROLE", "ADDRESS", "STATUS", "TUNNEL", ...ways, "SUBNETS"];
+  const pathColumns = hasPaths ? ["DELAY"] : [];
+  const header = ["NODE", "ID", "ROLE", "ADDRESS", "STATUS", "TUNNEL", ...pathColumns, "SUBNETS"];
   return [...table(header, rows), ...nodes.flatMap(refusalLines)];
 }
 
@@ -95,10 +95,10 @@ function refusalLines({ hostname, id, refusal, refused = {} }: NodeEntry): strin
   ];
 }
 
-async function forget(app: App, meant: string, options: ApiOptions): Promise<void> {
-  const nodes = (await askAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
-  const id = idOf(meant, nodes);
-  const answer = (await askAgent(app, options, "/v1/nodes/forget", { nodes: [id] })) as {
+async function forget(app: App, selector: string, options: ApiOptions): Promise<void> {
+  const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
+  const id = resolveNodeId(selector, nodes);
+  const answer = (await queryAgent(app, options, "/v1/nodes/forget", { nodes: [id] })) as {
     readonly forgotten: readonly string[];
   };
   show(app.out, options.json === true, answer, ({ forgotten }) => forgotten.map((each) => `forgot ${each}`));
@@ -108,15 +108,15 @@ async function forget(app: App, meant: string, options: ApiOptions): Promise<voi
  * Resolves a node ID or name to an ID. Throws a NetError if the name is unknown or ambiguous. A reinstalled host has
  * the same name as its old node.
  */
-export function idOf(meant: string, nodes: readonly NodeEntry[]): string {
-  if (nodes.some(({ id }) => id === meant)) return meant;
-  const named = nodes.filter(({ hostname }) => hostname === meant).map(({ id }) => id);
+export function resolveNodeId(selector: string, nodes: readonly NodeEntry[]): string {
+  if (nodes.some(({ id }) => id === selector)) return selector;
+  const named = nodes.filter(({ hostname }) => hostname === selector).map(({ id }) => id);
   const [only] = named;
   if (only !== undefined && named.length === 1) return only;
-  const near = nearest(meant, new Set(nodes.flatMap(({ id, hostname }) => [id, hostname])));
+  const near = nearest(selector, new Set(nodes.flatMap(({ id, hostname }) => [id, hostname])));
   const hint = near === undefined ? "" : `, did you mean ${JSON.stringify(near)}?`;
   throw new NetError("not-found", {
-    tried: `find node ${JSON.stringify(meant)}`,
+    tried: `find node ${JSON.stringify(selector)}`,
     said: named.length > 1 ? `several nodes have this name: ${named.join(", ")}` : `no node has this ID or name${hint}`,
     remedy: "run `dcos-net node ls` to list the IDs",
   });

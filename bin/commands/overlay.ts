@@ -3,8 +3,8 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import type { FactPage } from "../../api/facts.ts";
 import { readCluster } from "../../cluster/nodes.ts";
-import { holdStateDir } from "../../cluster/prepare.ts";
-import { savedAllocations, savedCluster, toldCluster } from "../../cluster/saved-cluster.ts";
+import { lockStateDir } from "../../cluster/prepare.ts";
+import { clusterFromAgentFacts, savedAllocations, savedCluster } from "../../cluster/saved-cluster.ts";
 import { plainStore, storePath } from "../../cluster/store.ts";
 import type { Fact } from "../../facts/fact.ts";
 import { count, show, table } from "../../host/output.ts";
@@ -21,7 +21,7 @@ import { traceAddress } from "../../overlay/trace.ts";
 import { type App, EXIT } from "../app.ts";
 import { checked } from "../checked.ts";
 import { type OverlayView, overlayView, peerViews } from "../overlay-view.ts";
-import { askAgentPages } from "./api-option.ts";
+import { queryAgentPages } from "./api-option.ts";
 
 /** Bounds the wait if ZooKeeper is unavailable. */
 const RESTORE_LIMIT_MS = 30_000;
@@ -94,7 +94,7 @@ async function restore(app: App, file: string, { json = false }: Options): Promi
     throw new NetError("not-found", { tried: `read ${path}`, said: "the file does not exist", remedy });
   }
   const allocations = parseBackup(bytes, path);
-  const lock = holdStateDir(config, files);
+  const lock = lockStateDir(config, files);
   try {
     const { overlay_store: store, state_dir: dir } = config;
     const opened = plainStore({
@@ -113,12 +113,12 @@ async function restore(app: App, file: string, { json = false }: Options): Promi
   ]);
 }
 
-async function viewOf(app: App, options: Options): Promise<OverlayView> {
+async function loadView(app: App, options: Options): Promise<OverlayView> {
   const { config } = app.settings();
   if (options.nodes === undefined && config.cluster_secret_file !== "") {
-    const facts = await factsNow(app);
-    const told = facts && toldCluster(app.files, config, facts);
-    const { cluster, node } = told ?? savedCluster(app.files, config);
+    const facts = await fetchFacts(app);
+    const live = facts && clusterFromAgentFacts(app.files, config, facts);
+    const { cluster, node } = live ?? savedCluster(app.files, config);
     return overlayView(app.kernel, cluster, options.node ?? node);
   }
   const nodesFile = options.nodes === undefined ? config.nodes_file : resolve(options.nodes);
@@ -127,9 +127,9 @@ async function viewOf(app: App, options: Options): Promise<OverlayView> {
 }
 
 /** Fetches the current facts. Returns undefined if the agent is unreachable; the caller then uses the saved view. */
-async function factsNow(app: App): Promise<readonly Fact[] | undefined> {
+async function fetchFacts(app: App): Promise<readonly Fact[] | undefined> {
   const kinds = ["node", "assignment"].map((kind) =>
-    askAgentPages(app, {}, "/v1/facts", { kind }, (page: FactPage) => page.facts),
+    queryAgentPages(app, {}, "/v1/facts", { kind }, (page: FactPage) => page.facts),
   );
   return Promise.all(kinds).then(
     (lists) => lists.flat(),
@@ -138,7 +138,7 @@ async function factsNow(app: App): Promise<readonly Fact[] | undefined> {
 }
 
 async function showOverlay(app: App, options: Options): Promise<void> {
-  const view = await viewOf(app, options);
+  const view = await loadView(app, options);
   const { self, desired, plan, cluster } = view;
   const shown = {
     node: self.name,
@@ -187,7 +187,7 @@ function missingOf({ isolation, links, sysctls, local, peers }: Plan): string[] 
   ];
 }
 
-const MISSING_SHOWN = 20;
+const MAX_MISSING_SHOWN = 20;
 
 function overlayLines(shown: {
   readonly node: string;
@@ -207,10 +207,10 @@ function overlayLines(shown: {
     gateways.join(" "),
     isolated ? "yes" : "no",
   ]);
-  const more = missing.length - MISSING_SHOWN;
+  const more = missing.length - MAX_MISSING_SHOWN;
   return [
     ...conflicts.map((line) => `! ${line}`),
-    ...missing.slice(0, MISSING_SHOWN).map((line) => `! pending kernel change: ${line}`),
+    ...missing.slice(0, MAX_MISSING_SHOWN).map((line) => `! pending kernel change: ${line}`),
     ...(more > 0 ? [`! and ${more} more`] : []),
     `node    ${node}, ${count(peers, "peer")}`,
     ...(tunnel === undefined
@@ -222,7 +222,7 @@ function overlayLines(shown: {
 }
 
 async function showPeers(app: App, options: Options): Promise<void> {
-  const peers = peerViews(await viewOf(app, options));
+  const peers = peerViews(await loadView(app, options));
   show(app.out, options.json === true, peers, (views) =>
     table(
       ["NODE", "ADDRESS", "ENDPOINT", "MAC", "SUBNETS", "KERNEL"],
@@ -240,7 +240,7 @@ async function showPeers(app: App, options: Options): Promise<void> {
 }
 
 async function explain(app: App, address: Ip, options: Options): Promise<void> {
-  const trace = traceAddress(address, await viewOf(app, options));
+  const trace = traceAddress(address, await loadView(app, options));
   show(app.out, options.json === true, trace, ({ about, steps, missing }) => [
     about,
     ...steps.map(({ object, present }) => `  ${present ? "ok     " : "MISSING"}  ${object}`),

@@ -1,18 +1,18 @@
 import type { Command } from "commander";
-import { containerKernel } from "../../agent/l4lb/container-netns.ts";
+import { openContainerKernel } from "../../agent/l4lb/container-netns.ts";
 import type { TracedService, VipTraceBody } from "../../api/vip-trace.ts";
 import { show } from "../../host/output.ts";
-import { type Probed, probe } from "../../l4lb/probe.ts";
+import { type ProbeResult, probe } from "../../l4lb/probe.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { type App, EXIT } from "../app.ts";
-import { numberFrom } from "../checked.ts";
-import { type ApiOptions, askAgent, withApi } from "./api-option.ts";
+import { integerInRange } from "../checked.ts";
+import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 import { splitPort } from "./trace.ts";
 
-const LIMIT_MS = 2000;
-const GAP_MS = 200;
+const CONNECT_TIMEOUT_MS = 2000;
+const INTERVAL_MS = 200;
 
 interface Options extends ApiOptions {
   readonly count: number;
@@ -20,7 +20,7 @@ interface Options extends ApiOptions {
 }
 
 /** The result of one connection attempt. */
-interface Ping extends Probed {
+interface Ping extends ProbeResult {
   readonly ip: string;
   readonly port: number;
 }
@@ -29,22 +29,22 @@ export function addPing(program: Command, app: App): void {
   withApi(program.command("ping"))
     .description("test a TCP virtual IP by connecting repeatedly; exits 1 if any connection fails")
     .argument("<vip>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
-    .option("--count <number>", "number of connections per service", numberFrom(1, 1000), 5)
+    .option("--count <number>", "number of connections per service", integerInRange(1, 1000), 5)
     .option("--from <container>", "connect from a container, specified by PID, namespace path or CNI ID")
     .action((vip: string, options: Options) => ping(app, vip, options));
 }
 
-async function ping(app: App, meant: string, options: Options): Promise<void> {
-  const services = await servicesOf(app, meant, options);
-  const kernel = options.from === undefined ? app.kernel : containerKernel(app.kernel, options.from);
+async function ping(app: App, destination: string, options: Options): Promise<void> {
+  const services = await fetchServices(app, destination, options);
+  const kernel = options.from === undefined ? app.kernel : openContainerKernel(app.kernel, options.from);
   const pings: Ping[] = [];
   for (let round = 0; round < options.count && app.out.isClosed?.() !== true; round++) {
-    if (round > 0) await Bun.sleep(GAP_MS);
+    if (round > 0) await Bun.sleep(INTERVAL_MS);
     for (const { ip, port } of services) {
       const made = {
         ip: formatIp(parseIp(ip)),
         port,
-        ...(await probe({ kernel, clock: systemClock }, parseIp(ip), port, LIMIT_MS)),
+        ...(await probe({ kernel, clock: systemClock }, parseIp(ip), port, CONNECT_TIMEOUT_MS)),
       };
       pings.push(made);
       if (options.json !== true) app.out.line(pingLine(made));
@@ -57,13 +57,17 @@ async function ping(app: App, meant: string, options: Options): Promise<void> {
   if (good.length < pings.length) app.exitCode = EXIT.bad;
 }
 
-async function servicesOf(app: App, meant: string, options: Options): Promise<readonly TracedService[]> {
-  const { name, port } = splitPort(meant);
+async function fetchServices(app: App, destination: string, options: Options): Promise<readonly TracedService[]> {
+  const { name, port } = splitPort(destination);
   const query = new URLSearchParams({ name, protocol: "tcp", ...(port === undefined ? {} : { port }) });
-  const { hops, services } = (await askAgent(app, options, `/v1/vips/trace?${query}`)) as VipTraceBody;
+  const { hops, services } = (await queryAgent(app, options, `/v1/vips/trace?${query}`)) as VipTraceBody;
   if (services.length > 0) return services;
   const said = hops.find(({ ok }) => !ok)?.text ?? "no such TCP virtual IP";
-  throw new NetError("not-found", { tried: `ping ${meant.slice(0, 100)}`, said, remedy: "see `dcos-net vip ls`" });
+  throw new NetError("not-found", {
+    tried: `ping ${destination.slice(0, 100)}`,
+    said,
+    remedy: "see `dcos-net vip ls`",
+  });
 }
 
 function pingLine({ ip, port, result, milliseconds }: Ping): string {

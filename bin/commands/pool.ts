@@ -7,7 +7,7 @@ import { parseFileContent } from "../../lib/document.ts";
 import { NetError } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 import { type App, EXIT } from "../app.ts";
-import { type ApiOptions, askAgent, withApi } from "./api-option.ts";
+import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 import { poolLines } from "./l7.ts";
 
 interface WriteOptions extends ApiOptions {
@@ -21,14 +21,16 @@ export function addPool(program: Command, app: App): void {
       .description(description)
       .argument("<file>", "pool definition in JSON or YAML, or - for standard input")
       .option("--dry-run", "preview the changes and show which require a reload")
-      .action((file: string, options: WriteOptions) => write(app, options, { action: name, pool: documentIn(file) }));
+      .action((file: string, options: WriteOptions) =>
+        write(app, options, { action: name, pool: readDefinition(file) }),
+      );
   };
   written("create", "create a pool on all nodes that have l7 enabled");
   written("update", "replace a pool's definition");
   withApi(pool.command("diff"))
     .description("compare a definition with the current pool")
     .argument("<file>", "pool definition in JSON or YAML, or - for standard input")
-    .action((file: string, options: ApiOptions) => diff(app, options, documentIn(file)));
+    .action((file: string, options: ApiOptions) => diff(app, options, readDefinition(file)));
   withApi(pool.command("delete"))
     .description("delete a pool and stop its processes")
     .argument("<name>")
@@ -41,7 +43,7 @@ export function addPool(program: Command, app: App): void {
     .description("print a pool's definition as it was submitted")
     .argument("<name>")
     .action(async (name: string, options: ApiOptions) => {
-      const { pool: document } = await documentOf(app, options, name);
+      const { pool: document } = await fetchDefinition(app, options, name);
       app.out.line(JSON.stringify(document, null, 2));
     });
   withApi(pool.command("status"))
@@ -54,7 +56,7 @@ export function addPool(program: Command, app: App): void {
     .action((name: string, options: ApiOptions) => endpoints(app, options, name));
 }
 
-function documentIn(file: string): unknown {
+function readDefinition(file: string): unknown {
   const bytes = readTextFile(file === "-" ? "/dev/stdin" : file);
   if (bytes === undefined) throw new NetError("not-found", { tried: `read ${file}`, said: "the file does not exist" });
   // Standard input has no file extension, and the YAML reader also accepts JSON.
@@ -62,7 +64,7 @@ function documentIn(file: string): unknown {
 }
 
 async function write(app: App, { dryRun, ...options }: WriteOptions, body: object): Promise<void> {
-  const answer = await askAgent(app, options, "/v1/pools", { ...body, ...(dryRun && { dryRun }) });
+  const answer = await queryAgent(app, options, "/v1/pools", { ...body, ...(dryRun && { dryRun }) });
   show(app.out, options.json === true, answer as WrittenPool, writtenLines);
 }
 
@@ -79,14 +81,14 @@ function writtenLines({ name, did, live, reload }: WrittenPool): string[] {
 
 async function diff(app: App, options: ApiOptions, pool: unknown): Promise<void> {
   const name = typeof pool === "object" && pool !== null && "name" in pool ? pool.name : undefined;
-  const known = ((await askAgent(app, options, "/v1/pools")) as readonly DocumentEntry[]).some(
+  const known = ((await queryAgent(app, options, "/v1/pools")) as readonly DocumentEntry[]).some(
     (each) => each.name === name,
   );
   return write(app, { ...options, dryRun: true }, { action: known ? "update" : "create", pool });
 }
 
 async function list(app: App, options: ApiOptions): Promise<void> {
-  const pools = (await askAgent(app, options, "/v1/pools")) as readonly DocumentEntry[];
+  const pools = (await queryAgent(app, options, "/v1/pools")) as readonly DocumentEntry[];
   show(app.out, options.json === true, pools, (all) =>
     table(
       ["POOL", "WRITTEN"],
@@ -95,8 +97,8 @@ async function list(app: App, options: ApiOptions): Promise<void> {
   );
 }
 
-async function documentOf(app: App, options: ApiOptions, name: string): Promise<DocumentEntry> {
-  const pools = (await askAgent(app, options, "/v1/pools")) as readonly DocumentEntry[];
+async function fetchDefinition(app: App, options: ApiOptions, name: string): Promise<DocumentEntry> {
+  const pools = (await queryAgent(app, options, "/v1/pools")) as readonly DocumentEntry[];
   const found = pools.find((each) => each.name === name);
   if (found !== undefined) return found;
   const said = "the pool does not exist";
@@ -104,7 +106,7 @@ async function documentOf(app: App, options: ApiOptions, name: string): Promise<
 }
 
 async function status(app: App, options: ApiOptions, name: string): Promise<void> {
-  const pools = (await askAgent(app, options, "/v1/l7")) as readonly PoolEntry[];
+  const pools = (await queryAgent(app, options, "/v1/l7")) as readonly PoolEntry[];
   const found = pools.filter((each) => each.name === name);
   if (found.length === 0) {
     const remedy = "check `dcos-net pool list`, and make sure that l7 is enabled on this node";
@@ -116,7 +118,7 @@ async function status(app: App, options: ApiOptions, name: string): Promise<void
 
 async function endpoints(app: App, options: ApiOptions, name: string): Promise<void> {
   const query = new URLSearchParams({ framework: "dcos-net", name });
-  const { tasks } = (await askAgent(app, options, `/v1/tasks?${query}`)) as TaskPage;
+  const { tasks } = (await queryAgent(app, options, `/v1/tasks?${query}`)) as TaskPage;
   const ports = [...new Set(tasks.flatMap((task) => task.ports.flatMap(({ container }) => container ?? [])))];
   const found = ports.map((port) => ({
     port,

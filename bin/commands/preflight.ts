@@ -11,7 +11,7 @@ export function addPreflight(program: Command, app: App): void {
     .option("--json", "print JSON")
     .action(({ json = false }: { json?: boolean }) => {
       requireRoot("test the kernel's features");
-      const { config } = app.judgedSettings();
+      const { config } = app.inspectSettings();
       const results = [...preflight(app.kernel), checkFirewall(app.kernel, config.host_firewall === "on")];
       show(app.out, json, results, resultLines);
       if (results.some(({ works, required }) => required && !works)) app.exitCode = EXIT.bad;

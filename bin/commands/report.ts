@@ -12,7 +12,7 @@ import { COMMIT, VERSION } from "../../lib/version.ts";
 import type { App } from "../app.ts";
 import { collect } from "../report/collect.ts";
 import { redactor } from "../report/redact.ts";
-import { apiMeant, askAgent } from "./api-option.ts";
+import { queryAgent, resolveApiAddress } from "./api-option.ts";
 import { withoutPassword } from "./config.ts";
 import { statusLines } from "./status.ts";
 
@@ -40,10 +40,10 @@ export function addReport(program: Command, app: App): void {
 
 async function report(app: App, file: string | undefined, { full = false, json = false }: Options): Promise<void> {
   requireRoot("write a report");
-  const { config } = app.judgedSettings();
+  const { config } = app.inspectSettings();
   const now = new Date();
   const path = resolve(file ?? `dcos-net-report-${now.toISOString().slice(0, 19).replace(/[:-]/g, "")}.tar.gz`);
-  const api = config.api_address === "" ? undefined : apiMeant(app, {});
+  const api = config.api_address === "" ? undefined : resolveApiAddress(app, {});
   const status = readStatus(app.files, config.run_dir);
   const files: Record<string, string> = {
     "about.txt": `${ABOUT}\n${now.toISOString()}, dcos-net ${VERSION}, commit ${COMMIT}\n`,
@@ -51,7 +51,7 @@ async function report(app: App, file: string | undefined, { full = false, json =
     "settings.txt": KEYS.map((key) => `${key}  ${withoutPassword(config[key])}\n`).join(""),
     ...(await collect({ kernel: app.kernel, config, api, status })),
   };
-  const nodes = (await askAgent(app, {}, "/v1/nodes").catch(() => [])) as readonly NodeEntry[];
+  const nodes = (await queryAgent(app, {}, "/v1/nodes").catch(() => [])) as readonly NodeEntry[];
   const names = full ? [] : [hostname(), ...nodes.map((node) => node.hostname)];
   const clean = redactor({ names, ranges: full ? EVERYTHING : rangesOf(nodes, [config.l4lb_pool]) });
   const entries = Object.entries(files).map(([name, text]) => [`dcos-net-report/${name}`, clean(text)] as const);

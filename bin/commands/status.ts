@@ -1,8 +1,8 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
-import { descriptors, folderTroubles } from "../../agent/diagnosis/host.ts";
+import { descriptors, findUnwritableDirectories } from "../../agent/diagnosis/host.ts";
 import type { ClusterSummary } from "../../cluster/source.ts";
-import { type Finding, findingText } from "../../diagnosis/finding.ts";
+import { type Finding, formatFinding } from "../../diagnosis/finding.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { age, count, show } from "../../host/output.ts";
 import { type AgentHealth, type AgentStatus, healthOf, readStatus, type VipStatus } from "../../host/status-file.ts";
@@ -10,7 +10,7 @@ import { type App, EXIT } from "../app.ts";
 
 const REPAIRS_SHOWN = 5;
 
-interface Shown extends Omit<AgentHealth, "isReady"> {
+interface StatusOutput extends Omit<AgentHealth, "isReady"> {
   readonly agent: AgentStatus | undefined;
   /** Other container networks on this host. */
   readonly beside?: readonly string[];
@@ -27,7 +27,7 @@ export function addStatus(program: Command, app: App): void {
       const agent = readStatus(app.files, directory);
       // Check these from outside: an agent that cannot write files cannot report that in its status file.
       const open = agent && descriptors(agent.process.pid);
-      const host = { folders: folderTroubles([directory]), ...(open && { descriptors: open }) };
+      const host = { folders: findUnwritableDirectories([directory]), ...(open && { descriptors: open }) };
       const { isReady: _, ...health } = healthOf(agent, directory, Date.now(), { host });
       const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];
       show(app.out, json, { ...health, agent, beside }, (shown) => statusLines(shown, Date.now()));
@@ -36,7 +36,10 @@ export function addStatus(program: Command, app: App): void {
 }
 
 /** Formats the client impact, findings, current state and recent repairs. `now` is Unix time in milliseconds. */
-export function statusLines({ healthy, findings, agent, beside = [] }: Omit<Shown, "news">, now: number): string[] {
+export function statusLines(
+  { healthy, findings, agent, beside = [] }: Omit<StatusOutput, "news">,
+  now: number,
+): string[] {
   const [impact] = findings.flatMap((finding) => finding.impact ?? []);
   const lines = [
     healthy ? "healthy" : ["NOT HEALTHY", ...(impact === undefined ? [] : [impact])].join(": "),
@@ -64,7 +67,7 @@ function findingLines(finding: Finding, now: number): string[] {
   const { severity, remedy, since } = finding;
   const lasted = now - Date.parse(since);
   const time = lasted < 1000 ? "" : ` (for ${age(lasted)})`;
-  return [`  ${severity === "notice" ? "-" : "!"} ${findingText(finding)}${time}`, `      ${remedy}`];
+  return [`  ${severity === "notice" ? "-" : "!"} ${formatFinding(finding)}${time}`, `      ${remedy}`];
 }
 
 function repairsOf(number: number): string {

@@ -5,7 +5,7 @@ import { age, count, fields, show, table } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 import { nearest } from "../../lib/nearest.ts";
 import type { App } from "../app.ts";
-import { type ApiOptions, askAgentPages, withApi } from "./api-option.ts";
+import { type ApiOptions, queryAgentPages, withApi } from "./api-option.ts";
 
 interface Options extends ApiOptions {
   readonly framework?: string;
@@ -30,26 +30,29 @@ export function addTask(program: Command, app: App): void {
   withApi(task.command("show"))
     .description("show a task's ports, virtual IPs and reporting node, or list all tasks if none is given")
     .argument("[task]", "task ID or name")
-    .action((meant: string | undefined, options: ApiOptions) => showMeant(app, meant, options));
+    .action((selector: string | undefined, options: ApiOptions) => showTasks(app, selector, options));
 }
 
-async function showMeant(app: App, meant: string | undefined, options: ApiOptions): Promise<void> {
-  if (meant === undefined) return list(app, options);
-  const tasks = tasksMeant(meant, await askAgentPages(app, options, "/v1/tasks", {}, (page: TaskPage) => page.tasks));
+async function showTasks(app: App, selector: string | undefined, options: ApiOptions): Promise<void> {
+  if (selector === undefined) return list(app, options);
+  const tasks = findTasks(
+    selector,
+    await queryAgentPages(app, options, "/v1/tasks", {}, (page: TaskPage) => page.tasks),
+  );
   show(app.out, options.json === true, tasks, (shown) => shown.flatMap(detailLines));
 }
 
 /** Finds tasks by ID, or else by name. Throws a NetError `not-found` if none match. */
-function tasksMeant(meant: string, tasks: readonly TaskEntry[]): readonly TaskEntry[] {
+function findTasks(selector: string, tasks: readonly TaskEntry[]): readonly TaskEntry[] {
   const hasId = ({ id, framework }: TaskEntry): boolean =>
-    id === meant || taskKey({ frameworkId: framework.id, taskId: id }) === meant;
+    id === selector || taskKey({ frameworkId: framework.id, taskId: id }) === selector;
   const found = tasks.filter(hasId);
   if (found.length > 0) return found;
-  const named = tasks.filter((task) => task.name === meant || discoveryName(task) === meant);
+  const named = tasks.filter((task) => task.name === selector || discoveryName(task) === selector);
   if (named.length > 0) return named;
-  const near = nearest(meant, new Set(tasks.flatMap(({ id, name }) => [id, name])));
+  const near = nearest(selector, new Set(tasks.flatMap(({ id, name }) => [id, name])));
   throw new NetError("not-found", {
-    tried: `find task ${JSON.stringify(meant.slice(0, 100))}`,
+    tried: `find task ${JSON.stringify(selector.slice(0, 100))}`,
     said: `no task has this ID or name${near === undefined ? "" : `, did you mean ${JSON.stringify(near)}?`}`,
     remedy: "run `dcos-net task ls` to list the tasks",
   });
@@ -79,7 +82,7 @@ function stateText({ state, health }: TaskEntry): string {
 async function list(app: App, options: Options): Promise<void> {
   const { framework, name, node } = options;
   const filters = { framework, name, node };
-  const tasks = await askAgentPages(app, options, "/v1/tasks", filters, (page: TaskPage) => page.tasks);
+  const tasks = await queryAgentPages(app, options, "/v1/tasks", filters, (page: TaskPage) => page.tasks);
   show(app.out, options.json === true, tasks, taskLines);
   if (tasks.length === 0 && options.json !== true) app.out.note(SOURCES);
 }

@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { JoinTokens } from "../../cluster/join/tokens.ts";
 import { ownAddresses } from "../../cluster/own-address.ts";
-import { addressWish } from "../../cluster/prepare.ts";
+import { addressCriteria } from "../../cluster/prepare.ts";
 import { parseSeeds } from "../../cluster/seeds.ts";
 import type { Config } from "../../host/config.ts";
 import { age, show, table } from "../../host/output.ts";
@@ -9,7 +9,7 @@ import { requireRoot } from "../../host/self.ts";
 import { formatIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
-import { numberFrom } from "../checked.ts";
+import { integerInRange } from "../checked.ts";
 
 const HOUR_MS = 3_600_000;
 const MAX_LIFETIME_MS = 30 * 24 * HOUR_MS;
@@ -20,8 +20,8 @@ export function addToken(program: Command, app: App): void {
   token
     .command("create")
     .description("create a token and print the join command for the new host")
-    .addOption(lifeOption("token lifetime, such as 30m, 2h or 1d"))
-    .option("--uses <number>", "maximum number of token uses (default: unlimited)", numberFrom(1, 10_000))
+    .addOption(ttlOption("token lifetime, such as 30m, 2h or 1d"))
+    .option("--uses <number>", "maximum number of token uses (default: unlimited)", integerInRange(1, 10_000))
     .option("--json", "print JSON")
     .action((options: { ttl: number; uses?: number; json?: boolean }) => create(app, options));
   token
@@ -44,8 +44,8 @@ export function addToken(program: Command, app: App): void {
 }
 
 /** Defines `--ttl`. The parsed value is in milliseconds. */
-export function lifeOption(description: string): Option {
-  return new Option("--ttl <time>", description).argParser(parseLife).default(HOUR_MS, "1h");
+export function ttlOption(description: string): Option {
+  return new Option("--ttl <time>", description).argParser(parseTtl).default(HOUR_MS, "1h");
 }
 
 /** A new token and its join command. */
@@ -57,15 +57,15 @@ export interface Invitation {
 }
 
 /** Creates a token for joining through this node at `address`. */
-export function invite(
+export function createInvitation(
   app: App,
   config: Config,
   address: string,
-  lifeMs: number,
+  ttlMs: number,
   uses: number | undefined,
 ): Invitation {
   const tokens = new JoinTokens(app.files, config.state_dir, Date.now);
-  const { token, record } = tokens.create(lifeMs, uses, (count) => crypto.getRandomValues(new Uint8Array(count)));
+  const { token, record } = tokens.create(ttlMs, uses, (count) => crypto.getRandomValues(new Uint8Array(count)));
   const port = config.gossip_port === 62_501 ? "" : `:${config.gossip_port}`;
   const command = `dcos-net join ${address}${port} --token ${token}`;
   return { token, id: record.id, expires: record.expires, command };
@@ -79,8 +79,8 @@ export function invitationLines({ command, expires }: Invitation): string[] {
 async function create(app: App, { ttl, uses, json = false }: { ttl: number; uses?: number; json?: boolean }) {
   const config = memberConfig(app, "create a token");
   const seeds = parseSeeds(config.join, config.gossip_port);
-  const { address } = await ownAddresses(app.kernel, addressWish(config, seeds));
-  show(app.out, json, invite(app, config, formatIp(address), ttl, uses), invitationLines);
+  const { address } = await ownAddresses(app.kernel, addressCriteria(config, seeds));
+  show(app.out, json, createInvitation(app, config, formatIp(address), ttl, uses), invitationLines);
 }
 
 function list(app: App, json: boolean): void {
@@ -131,7 +131,7 @@ function whenText(expires: string): string {
 }
 
 /** Converts a duration such as `30m`, `2h` or `1d` to milliseconds. */
-function parseLife(text: string): number {
+function parseTtl(text: string): number {
   const [, digits, unit = ""] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
   const life = Number(digits) * (UNITS[unit] ?? 0);
   if (life > 0 && life <= MAX_LIFETIME_MS) return life;

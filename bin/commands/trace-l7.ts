@@ -7,11 +7,11 @@ import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { App } from "../app.ts";
 import { showHops } from "../trace/hop.ts";
-import { type ApiOptions, askAgent, withApi } from "./api-option.ts";
+import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
 /** The connection timeout per task. */
 const PROBE_MS = 2000;
-const TASKS_TRIED = 50;
+const MAX_PROBED_TASKS = 50;
 
 export function addTraceL7(trace: Command, app: App): void {
   withApi(trace.command("l7"))
@@ -25,13 +25,13 @@ export function addTraceL7(trace: Command, app: App): void {
 
 async function traceL7(app: App, url: string, options: ApiOptions): Promise<void> {
   const query = new URLSearchParams({ url });
-  const { hops, servers } = (await askAgent(app, options, `/v1/l7/trace?${query}`)) as L7Trace;
-  const tried = await Promise.all(servers.slice(0, TASKS_TRIED).map((server) => tryTask(app.kernel, server)));
+  const { hops, servers } = (await queryAgent(app, options, `/v1/l7/trace?${query}`)) as L7Trace;
+  const tried = await Promise.all(servers.slice(0, MAX_PROBED_TASKS).map((server) => probeTask(app.kernel, server)));
   showHops(app, options.json === true, [...hops, ...tried.flatMap((hop) => hop ?? [])]);
 }
 
 /** Returns a failed hop, or undefined if the task accepts connections. */
-async function tryTask(kernel: Kernel, server: L7Trace["servers"][number]): Promise<L7Hop | undefined> {
+async function probeTask(kernel: Kernel, server: L7Trace["servers"][number]): Promise<L7Hop | undefined> {
   const { result } = await probe({ kernel, clock: systemClock }, parseIp(server.ip), server.port, PROBE_MS);
   if (result === "connected") return undefined;
   const text = `task ${server.task} at ${endpointOf(server)} does not accept connections from this node: ${result}`;

@@ -3,11 +3,11 @@ import { classifyApiError } from "../../api/error-cause.ts";
 import type { VipTraceBody } from "../../api/vip-trace.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import type { App } from "../app.ts";
-import { traceAny, type Wanted } from "../trace/any.ts";
+import { type Destination, traceAny } from "../trace/any.ts";
 import { showHops } from "../trace/hop.ts";
-import { type Place, placeOf } from "../trace/place.ts";
+import { openOrigin, type TraceOrigin } from "../trace/place.ts";
 import { vipHops } from "../trace/vip.ts";
-import { type ApiOptions, askAgent, withApi } from "./api-option.ts";
+import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 import { addTraceL7 } from "./trace-l7.ts";
 
 interface Options extends ApiOptions {
@@ -33,8 +33,8 @@ Examples:
     .action(async (what: string | undefined, options: Options) => {
       if (what === undefined) trace.help({ error: true });
       else
-        await within(app, options, async (place) =>
-          showHops(app, options.json === true, await walk(app, what, options, place)),
+        await withOrigin(app, options, async (origin) =>
+          showHops(app, options.json === true, await traceDestination(app, what, options, origin)),
         );
     });
   withApi(trace.command("vip"))
@@ -45,46 +45,46 @@ Examples:
     .action((name: string, _: object, command: Command) => {
       // The parent command defines the same options, so commander stores their values there.
       const options = command.optsWithGlobals<Options>();
-      return within(app, options, async (place) => {
-        const body = await askVip(app, name, options);
-        showHops(app, options.json === true, await vipHops(app, options, place, body));
+      return withOrigin(app, options, async (origin) => {
+        const body = await fetchVipTrace(app, name, options);
+        showHops(app, options.json === true, await vipHops(app, options, origin, body));
       });
     });
   addTraceL7(trace, app);
 }
 
-async function within(app: App, { from }: Options, action: (place: Place) => Promise<void>): Promise<void> {
-  const place = placeOf(app, from);
+async function withOrigin(app: App, { from }: Options, action: (origin: TraceOrigin) => Promise<void>): Promise<void> {
+  const origin = openOrigin(app, from);
   try {
-    await action(place);
+    await action(origin);
   } finally {
-    place.close();
+    origin.close();
   }
 }
 
-async function walk(app: App, what: string, options: Options, place: Place) {
-  const wanted = readWanted(what);
-  if (wanted.url === undefined) {
-    const body = await askVip(app, what, options).catch((error: unknown) => {
+async function traceDestination(app: App, what: string, options: Options, origin: TraceOrigin) {
+  const destination = parseDestination(what);
+  if (destination.url === undefined) {
+    const body = await fetchVipTrace(app, what, options).catch((error: unknown) => {
       // Other destinations can still be traced if virtual IPs are unavailable.
       if (classifyApiError(error) === "l4lb-unavailable") return undefined;
       throw error;
     });
-    if (body !== undefined && body.services.length > 0) return vipHops(app, options, place, body);
+    if (body !== undefined && body.services.length > 0) return vipHops(app, options, origin, body);
   }
-  return traceAny(app, options, place, wanted);
+  return traceAny(app, options, origin, destination);
 }
 
-async function askVip(app: App, meant: string, options: Options): Promise<VipTraceBody> {
-  const { name, port } = splitPort(meant);
+async function fetchVipTrace(app: App, selector: string, options: Options): Promise<VipTraceBody> {
+  const { name, port } = splitPort(selector);
   const query = new URLSearchParams({ name });
   if (port !== undefined) query.set("port", port);
   if (options.protocol !== undefined) query.set("protocol", options.protocol);
-  return (await askAgent(app, options, `/v1/vips/trace?${query}`)) as VipTraceBody;
+  return (await queryAgent(app, options, `/v1/vips/trace?${query}`)) as VipTraceBody;
 }
 
 /** Parses a destination such as `https://example.org/`, `web.shop:80` or `9.0.1.7`. */
-function readWanted(text: string): Wanted {
+function parseDestination(text: string): Destination {
   const url = /^https?:\/\//.test(text) ? URL.parse(text) : null;
   if (url !== null) {
     const port = url.port === "" ? (url.protocol === "https:" ? 443 : 80) : Number(url.port);

@@ -1,9 +1,9 @@
 import { hostname } from "node:os";
 import type { Command } from "commander";
 import { show } from "../../host/output.ts";
-import { wordsOf } from "../../lib/words.ts";
+import { splitWords } from "../../lib/words.ts";
 import type { App } from "../app.ts";
-import { type ApiOptions, apiMeant, askAgent, withApi } from "./api-option.ts";
+import { type ApiOptions, queryAgent, resolveApiAddress, withApi } from "./api-option.ts";
 
 /** The ways to reach the web UI. */
 interface PageAddresses {
@@ -19,15 +19,15 @@ export function addUi(program: Command, app: App): void {
   withApi(program.command("ui"))
     .description("print the address of this node's web UI")
     .action(async (options: ApiOptions) => {
-      const { address, port } = apiMeant(app, options);
+      const { address, port } = resolveApiAddress(app, options);
       // Fail if the agent is not running, because the agent serves the UI.
-      await askAgent(app, options, "/v1/version");
+      await queryAgent(app, options, "/v1/version");
       const { api_names: names } = app.settings().config;
       const host = address.includes(":") ? `[${address}]` : address;
       const addresses: PageAddresses = {
         here: `http://${host}:${port}/ui/`,
         ssh: `ssh -N -L ${port}:${host}:${port} root@${hostname()}`,
-        proxied: wordsOf(names).map((name) => `https://${name}/net/ui/`),
+        proxied: splitWords(names).map((name) => `https://${name}/net/ui/`),
       };
       show(app.out, options.json === true, addresses, ({ here, ssh, proxied }) => [
         here,

@@ -4,7 +4,7 @@ import { formatEndpoint } from "../../gossip/endpoint.ts";
 import { age, show, table } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 import { type App, EXIT } from "../app.ts";
-import { type ApiOptions, askAgent, withApi } from "./api-option.ts";
+import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
 export function addVip(program: Command, app: App): void {
   const vip = program.command("vip").description("inspect virtual IPs and their state on this node");
@@ -18,14 +18,14 @@ export function addVip(program: Command, app: App): void {
 }
 
 async function list(app: App, options: ApiOptions): Promise<void> {
-  const vips = (await askAgent(app, options, "/v1/vips")) as readonly VipEntry[];
+  const vips = (await queryAgent(app, options, "/v1/vips")) as readonly VipEntry[];
   show(app.out, options.json === true, vips, vipLines);
   if (!vips.every(isServed)) app.exitCode = EXIT.bad;
 }
 
 async function showOne(app: App, name: string, options: ApiOptions): Promise<void> {
   const query = new URLSearchParams({ vip: name, counters: "yes" });
-  const vips = (await askAgent(app, options, `/v1/vips?${query}`)) as readonly VipEntry[];
+  const vips = (await queryAgent(app, options, `/v1/vips?${query}`)) as readonly VipEntry[];
   if (vips.length === 0) {
     throw new NetError("not-found", {
       tried: `show virtual IP ${JSON.stringify(name.slice(0, 100))}`,

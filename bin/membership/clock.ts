@@ -2,12 +2,12 @@ import { age } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 
 /** A larger skew makes fact ages, token expiry times and log timestamps misleading. */
-const MAX_MS = 60_000;
+const MAX_SKEW_MS = 60_000;
 
 /** Throws a NetError if the member's clock differs too much from this host's. Both are Unix time in milliseconds. */
 export function checkClock(theirs: number, own: number, host: string): void {
   const ahead = own - theirs;
-  if (Math.abs(ahead) <= MAX_MS) return;
+  if (Math.abs(ahead) <= MAX_SKEW_MS) return;
   const time = new Date(theirs).toISOString().slice(0, 19).replace("T", " ");
   throw new NetError("conflict", {
     tried: "join",

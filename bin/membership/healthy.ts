@@ -7,7 +7,7 @@ import type { Service } from "./service.ts";
 const LIMIT_MS = 120_000;
 const POLL_MS = 100;
 
-export interface Waiting {
+export interface WaitOptions {
   readonly files: Files;
   readonly runDir: string;
   readonly service: Service;
@@ -22,9 +22,16 @@ export interface Waiting {
  * Waits until the new agent is ready and has enough peers, and prints progress. Throws a NetError if the agent exits or
  * the wait times out. After a timeout, the agent keeps running.
  */
-export async function untilHealthy({ files, runDir, service, members, note, remedy }: Waiting): Promise<AgentStatus> {
+export async function waitUntilHealthy({
+  files,
+  runDir,
+  service,
+  members,
+  note,
+  remedy,
+}: WaitOptions): Promise<AgentStatus> {
   const start = performance.now();
-  let told = "";
+  let lastReported = "";
   for (;;) {
     const status = readStatus(files, runDir);
     const isOurs = status !== undefined && isAlive(status.process);
@@ -43,8 +50,8 @@ export async function untilHealthy({ files, runDir, service, members, note, reme
       const said = `still waiting after ${LIMIT_MS / 1000} s: ${waitsFor}; the agent keeps retrying`;
       throw new NetError("timeout", { tried: "complete the node setup", said, remedy });
     }
-    if (waitsFor !== told) note(`waiting: ${waitsFor}`);
-    told = waitsFor;
+    if (waitsFor !== lastReported) note(`waiting: ${waitsFor}`);
+    lastReported = waitsFor;
     await Bun.sleep(POLL_MS);
   }
 }

@@ -11,7 +11,7 @@ import { type App, CONFIG_VARIABLE } from "../app.ts";
 import { preflight } from "../preflight.ts";
 
 /** A host that is about to create or join a cluster. */
-export interface Newcomer {
+export interface NewHost {
   readonly config: Config;
   readonly configFile: string;
   /** The configuration directory, which also receives the secret, overlay definitions and task files. */
@@ -22,7 +22,7 @@ export interface Newcomer {
  * Checks that the user is root, the host is not in a cluster, and the kernel has all required features. Throws a
  * NetError for the operation `tried` at the first failed check.
  */
-export function newcomer(app: App, tried: string): Newcomer {
+export function checkNewHost(app: App, tried: string): NewHost {
   requireRoot(tried);
   const { config } = app.settings();
   const configFile = resolve(app.configFile ?? app.env[CONFIG_VARIABLE] ?? DEFAULT_CONFIG_FILE);
@@ -72,7 +72,7 @@ function checkMachine({ kernel, out }: App, tried: string): void {
  * Returns the address to advertise: `named`, or else the host's only address, preferring IPv4. Throws a NetError if
  * `named` is not local or the choice is ambiguous. `command` is quoted in the suggested fix.
  */
-export function advertised(kernel: Kernel, named: string | undefined, command: string): string {
+export function selectAdvertiseAddress(kernel: Kernel, named: string | undefined, command: string): string {
   const links = kernel.links();
   // Other hosts cannot reach the addresses on container bridges.
   const isInside = (dev: string): boolean =>

@@ -38,7 +38,7 @@ const MIN_LENGTH = 2;
 const SPACES = ["10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12"].map(parsePrefix);
 /** Prefix lengths to look for, the widest first. */
 const LENGTHS = { overlay: [12, 14, 16], pool: [16, 18, 20], endpoints: [20, 22] } as const;
-const USUAL = {
+const DEFAULT_RANGES = {
   overlay: parsePrefix(DEFAULT_NETWORK.overlays[0].subnet),
   pool: parsePrefix("11.0.0.0/8"),
   endpoints: parsePrefix(DEFAULT_NETWORK.vtep_subnet),
@@ -61,8 +61,8 @@ export function usedRanges(kernel: Pick<Kernel, "links" | "addresses" | "routes"
 export function chooseRanges(used: readonly UsedRange[]): ChosenRanges {
   const taken = [...used];
   const reasons: string[] = [];
-  const choose = (purpose: keyof typeof USUAL): Prefix => {
-    const usual = USUAL[purpose];
+  const choose = (purpose: keyof typeof DEFAULT_RANGES): Prefix => {
+    const usual = DEFAULT_RANGES[purpose];
     const user = taken.find(({ prefix }) => overlaps(prefix, usual));
     const chosen = user === undefined ? usual : freeRange(LENGTHS[purpose], taken);
     if (chosen === undefined) {
@@ -110,6 +110,6 @@ function freeRange(lengths: readonly number[], taken: readonly UsedRange[]): Pre
 }
 
 function poolText(pool: Prefix): string {
-  if (formatPrefix(pool) === formatPrefix(USUAL.pool)) return SCHEMA.l4lb_pool.fallback;
+  if (formatPrefix(pool) === formatPrefix(DEFAULT_RANGES.pool)) return SCHEMA.l4lb_pool.fallback;
   return `${formatIp(pool.ip)}-${formatIp(lastOf(pool))}`;
 }

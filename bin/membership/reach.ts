@@ -1,4 +1,4 @@
-import { datagramsPass } from "../../cluster/join/echo.ts";
+import { checkUdpConnectivity } from "../../cluster/join/echo.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { probe } from "../../l4lb/probe.ts";
@@ -15,7 +15,7 @@ export interface ClusterPorts {
 }
 
 /** Tests a TCP connection to a member. On failure, throws a NetError with the likely cause and fix. */
-export async function checkReach(kernel: Kernel, endpoint: string, ports: ClusterPorts): Promise<void> {
+export async function checkTcp(kernel: Kernel, endpoint: string, ports: ClusterPorts): Promise<void> {
   const { host, port } = parseEndpoint(endpoint);
   const { result } = await probe({ kernel, clock: systemClock }, parseIp(host), port, CONNECT_LIMIT_MS);
   if (result === "connected") return;
@@ -26,7 +26,7 @@ export async function checkReach(kernel: Kernel, endpoint: string, ports: Cluste
     case "ENETUNREACH":
       return refuse("unavailable", `this host has no route to ${host}`, routeRemedy(kernel, host));
     case "EHOSTUNREACH":
-      return isAway(kernel, host)
+      return isNeighborUnresolved(kernel, host)
         ? refuse("unavailable", `no host answers at ${host}`, "check the address, and that the host is running")
         : refuse("unavailable", "a firewall rejected the connection", firewallRemedy(host, ports));
     case "ECONNREFUSED":
@@ -47,10 +47,10 @@ export async function checkReach(kernel: Kernel, endpoint: string, ports: Cluste
 }
 
 /** Throws a NetError if UDP is blocked. Call this after the TCP check has passed. */
-export async function checkDatagrams(endpoint: string, ports: ClusterPorts): Promise<void> {
+export async function checkUdp(endpoint: string, ports: ClusterPorts): Promise<void> {
   let pass: boolean;
   try {
-    pass = await datagramsPass(endpoint, ports.gossip);
+    pass = await checkUdpConnectivity(endpoint, ports.gossip);
   } catch (cause) {
     throw new NetError("busy", {
       tried: `bind UDP port ${ports.gossip} on this host`,
@@ -83,7 +83,7 @@ export function firewallRemedy(host: string, { gossip, vxlan }: ClusterPorts): s
  * Returns true if the address is on a directly connected network and neighbor resolution failed. Any other EHOSTUNREACH
  * is attributed to a firewall reject rule.
  */
-function isAway(kernel: Kernel, host: string): boolean {
+function isNeighborUnresolved(kernel: Kernel, host: string): boolean {
   const ip = parseIp(host);
   const near = kernel.addresses().find(({ address }) => contains(address, ip));
   return near !== undefined && !kernel.neighbors(near.dev).some((neighbor) => equalIp(neighbor.ip, ip));

@@ -11,7 +11,7 @@ const UNIT = "dcos-net-agent";
 const SYSTEMD = "/run/systemd/system";
 const LOG = "/var/log/dcos-net/agent.log";
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-const END_LIMIT_MS = 30_000;
+const STOP_TIMEOUT_MS = 30_000;
 const POLL_MS = 50;
 
 /** An agent that was started. */
@@ -56,7 +56,7 @@ export async function startService(configFile: string): Promise<Service> {
 }
 
 /** Returns instructions for starting the agent at boot, or undefined if systemd already does so. */
-export function atBoot(service: Service): string | undefined {
+export function bootInstructions(service: Service): string | undefined {
   if (service.kind === "unit") return undefined;
   return "no systemd unit starts the agent at boot: configure your init system to run `dcos-net agent`";
 }
@@ -70,7 +70,7 @@ export async function stopService(agent: ProcessId | undefined): Promise<void> {
   if (isUnit) await systemctl("stop", UNIT);
   const start = performance.now();
   while (agent !== undefined && isAlive(agent)) {
-    if (performance.now() - start > END_LIMIT_MS) {
+    if (performance.now() - start > STOP_TIMEOUT_MS) {
       const remedy = `kill the process, then repeat this command: kill -KILL ${agent.pid}`;
       throw new NetError("busy", { tried: "stop the agent", said: `process ${agent.pid} did not exit`, remedy });
     }

@@ -1,4 +1,4 @@
-import type { Welcome } from "../../cluster/join/conversation.ts";
+import type { JoinResponse } from "../../cluster/join/conversation.ts";
 import { SHARED_SETTINGS } from "../../cluster/join/welcome.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { SCHEMA } from "../../host/config.ts";
@@ -13,7 +13,7 @@ type SharedSettings = { readonly [K in (typeof SHARED_SETTINGS)[number]]: (typeo
  * Validates the cluster-wide settings that a new node must adopt. Keys that an older member omits get their defaults.
  * Throws a NetError `unsupported` for a value that this release does not accept.
  */
-export function sharedSettings({ settings, release }: Welcome): SharedSettings {
+export function sharedSettings({ settings, release }: JoinResponse): SharedSettings {
   const entries = SHARED_SETTINGS.map((key) => {
     const value = settings[key] ?? SCHEMA[key].fallback;
     if (SCHEMA[key].accept(value) !== undefined) return [key, value];
@@ -27,13 +27,13 @@ export function sharedSettings({ settings, release }: Welcome): SharedSettings {
 }
 
 /** Builds the `join` setting: the contacted member first, then other seed nodes as fallbacks. */
-export function seedsText(asked: string, { seeds }: Welcome, port: number): string {
+export function seedsText(asked: string, { seeds }: JoinResponse, port: number): string {
   const plain = (seed: string): string => (parseEndpoint(seed).port === port ? parseEndpoint(seed).host : seed);
   return [...new Set([asked, ...seeds].map(plain))].join(",");
 }
 
 /** Throws a NetError `conflict` if this host uses addresses in one of the cluster's ranges. */
-export function checkRanges({ ranges }: Welcome, { l4lb_pool }: Settings, used: readonly UsedRange[]): void {
+export function checkRanges({ ranges }: JoinResponse, { l4lb_pool }: Settings, used: readonly UsedRange[]): void {
   const pool = poolPrefixes(String(l4lb_pool)).map((prefix) => ({ what: "virtual IPs", prefix }));
   const needed = [...ranges.map(({ what, prefix }) => ({ what, prefix: parsePrefix(prefix) })), ...pool];
   for (const { what, prefix } of needed) {

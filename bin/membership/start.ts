@@ -4,19 +4,19 @@ import { executable } from "../../host/self.ts";
 import type { AgentStatus } from "../../host/status-file.ts";
 import type { App } from "../app.ts";
 import { withoutPassword } from "../commands/config.ts";
-import { untilHealthy } from "./healthy.ts";
-import type { Newcomer } from "./newcomer.ts";
-import { atBoot, startService } from "./service.ts";
+import { waitUntilHealthy } from "./healthy.ts";
+import type { NewHost } from "./newcomer.ts";
+import { bootInstructions, startService } from "./service.ts";
 import { type PlannedFile, type Settings, type SettingsPlan, writeAll } from "./settings-file.ts";
 
 /** Returns the default task sources for a new node. Existing settings take precedence. */
-export function offeredSettings({ config, dir }: Newcomer): Settings {
+export function offeredSettings({ config, dir }: NewHost): Settings {
   const hasDocker = existsSync(config.docker_socket) || Bun.which("dockerd") !== null;
   return { task_dir: `${dir}/tasks`, ...(hasDocker ? { docker: "on", docker_tasks: "on" } : {}) };
 }
 
 /** All files that `init` or `join` will write. */
-export interface SetUp {
+export interface SetupPlan {
   readonly settings: SettingsPlan;
   readonly others: readonly PlannedFile[];
 }
@@ -24,8 +24,8 @@ export interface SetUp {
 /** Writes the planned files, starts the agent, and waits until it is healthy and `members` nodes are alive. */
 export async function startMember(
   { files, out }: App,
-  { config, configFile }: Newcomer,
-  { settings, others }: SetUp,
+  { config, configFile }: NewHost,
+  { settings, others }: SetupPlan,
   members: number,
   remedy: string,
 ): Promise<AgentStatus> {
@@ -39,14 +39,14 @@ export async function startMember(
   const service = await startService(configFile);
   out.note(`started the agent: ${service.how}`);
   const { run_dir: runDir } = config;
-  const status = await untilHealthy({ files, runDir, service, members, note: out.note, remedy });
-  const boot = atBoot(service);
+  const status = await waitUntilHealthy({ files, runDir, service, members, note: out.note, remedy });
+  const boot = bootInstructions(service);
   if (boot !== undefined) out.note(boot);
   return status;
 }
 
 /** Describes the planned files for text and JSON output, with secrets redacted. */
-export function shownFiles({ settings, others }: SetUp) {
+export function describeFiles({ settings, others }: SetupPlan) {
   return [...others, settings.file].map(({ path, content, mode, isSecret, isThere }) => ({
     path,
     mode: mode.toString(8).padStart(4, "0"),
@@ -55,7 +55,7 @@ export function shownFiles({ settings, others }: SetUp) {
   }));
 }
 
-export function fileLines(files: ReturnType<typeof shownFiles>): string[] {
+export function fileLines(files: ReturnType<typeof describeFiles>): string[] {
   return files.flatMap(({ path, mode, isNew, content }) => [
     `${path}, mode ${mode}, ${isNew ? "new or changed" : "unchanged"}:`,
     ...content

@@ -27,7 +27,7 @@ export function hideArgument(text: string): void {
  * Prompts for the token without echo on a terminal, or else reads the first line of standard input. Throws a NetError
  * `invalid` if no token is entered.
  */
-export async function askForToken({ note }: Output): Promise<string> {
+export async function promptForToken({ note }: Output): Promise<string> {
   const { stdin } = process;
   const isTerminal = stdin.isTTY === true;
   if (isTerminal) {
@@ -37,7 +37,7 @@ export async function askForToken({ note }: Output): Promise<string> {
   try {
     let typed = "";
     for await (const chunk of stdin) {
-      typed = edited(typed, String(chunk));
+      typed = applyKeystrokes(typed, String(chunk));
       if (/[\r\n]/.test(typed) || typed.length > MAX_LENGTH) break;
     }
     const [token = ""] = typed.split(/[\r\n]/);
@@ -50,7 +50,7 @@ export async function askForToken({ note }: Output): Promise<string> {
 }
 
 /** Applies keystrokes to a line. Backspace deletes one character; Ctrl-C and Ctrl-D submit an empty line. */
-function edited(line: string, keys: string): string {
+function applyKeystrokes(line: string, keys: string): string {
   let text = line;
   for (const key of keys) {
     if (key === "\u007f" || key === "\b") text = text.slice(0, -1);

@@ -1,4 +1,4 @@
-import { askApi } from "../../api/client.ts";
+import { requestApi } from "../../api/client.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
 import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
@@ -22,7 +22,7 @@ export async function checkTunnel(
   const api = { address: config.api_address, port: config.api_port };
   let nodes: readonly NodeEntry[] = [];
   for (let tries = 0; tries < TUNNEL_TRIES; tries++) {
-    nodes = (await askApi(api, "/v1/nodes")) as readonly NodeEntry[];
+    nodes = (await requestApi(api, "/v1/nodes")) as readonly NodeEntry[];
     const endpoint = nodes.find(({ id }) => id === member)?.vtep?.[0];
     if (endpoint === undefined) {
       await Bun.sleep(TUNNEL_LIMIT_MS);

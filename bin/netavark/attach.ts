@@ -4,7 +4,7 @@ import type { Config } from "../../host/config.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
-import { answer, pluginFor } from "../plugins.ts";
+import { executeCall, pluginFor } from "../plugins.ts";
 import { cniConfigOf, type PodmanNetwork } from "./network.ts";
 
 /** The input of netavark's `setup` and `teardown` calls. */
@@ -55,13 +55,13 @@ export function detach(app: App, config: Config, attachment: Attachment, netns: 
 }
 
 function callPlugin(verb: "ADD" | "DEL", app: App, config: Config, attachment: Attachment, netns: string): string {
-  const { container_id: container, network, network_options: wish } = attachment;
+  const { container_id: container, network, network_options: options } = attachment;
   const input = {
     ...cniConfigOf(network, app.files, config.cni_dir),
     runtimeConfig: {
       portMappings: (attachment.port_mappings ?? []).flatMap(mappingsOf),
-      ips: wish.static_ips ?? [],
-      ...(wish.static_mac ? { mac: wish.static_mac } : {}),
+      ips: options.static_ips ?? [],
+      ...(options.static_mac ? { mac: options.static_mac } : {}),
     },
   };
   let output = "";
@@ -70,7 +70,7 @@ function callPlugin(verb: "ADD" | "DEL", app: App, config: Config, attachment: A
       CNI_COMMAND: verb,
       CNI_CONTAINERID: container,
       CNI_NETNS: netns,
-      CNI_IFNAME: wish.interface_name,
+      CNI_IFNAME: options.interface_name,
       CNI_PATH: "/opt/cni/bin",
     },
     readStdin: () => new TextEncoder().encode(JSON.stringify(input)),
@@ -82,7 +82,7 @@ function callPlugin(verb: "ADD" | "DEL", app: App, config: Config, attachment: A
     files: app.files,
     clock: systemClock,
   };
-  const status = serve({ name: "dcos", load: () => ({ plugin: pluginFor("dcos"), answer }) }, host);
+  const status = serve({ name: "dcos", load: () => ({ plugin: pluginFor("dcos"), answer: executeCall }) }, host);
   if (status === 0) return output;
   const { msg, details } = JSON.parse(output) as { readonly msg: string; readonly details?: string };
   const tried = verb === "ADD" ? "connect the container to" : "disconnect the container from";

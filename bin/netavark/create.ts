@@ -1,11 +1,11 @@
-import { hasFirewalld, openFirewalld, podmanNotes } from "../../firewall/host/firewalld.ts";
+import { hasFirewalld, openFirewalld, podmanMarkerDir } from "../../firewall/host/firewalld.ts";
 import type { Config } from "../../host/config.ts";
 import { formatPrefix, overlaps, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { openDBus } from "../../lib/dbus.ts";
 import { NetError } from "../../lib/error.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
 import type { App } from "../app.ts";
-import { freeSubnet, sharedSubnets } from "../cni-subnet.ts";
+import { findFreeSubnet, findSubnetConflicts } from "../cni-subnet.ts";
 import {
   NETWORK_OPTIONS,
   overlayConfig,
@@ -24,14 +24,14 @@ const NETWORKS = "/etc/containers/networks";
  * Completes a `podman network create` request. The network uses the overlay given by the `overlay` option, or else the
  * overlay with the same name, or else a local bridge. Throws a NetError if the request cannot be met.
  */
-export async function createNetwork(app: App, config: Config, asked: PodmanNetwork): Promise<PodmanNetwork> {
-  checkOptions(asked);
-  const overlay = overlayOf(asked) ?? (overlayConfig(app.files, config.cni_dir, asked.name) && asked.name);
+export async function createNetwork(app: App, config: Config, request: PodmanNetwork): Promise<PodmanNetwork> {
+  checkOptions(request);
+  const overlay = overlayOf(request) ?? (overlayConfig(app.files, config.cni_dir, request.name) && request.name);
   const network =
-    overlay === undefined ? localNetwork(app, config, asked) : overlayNetwork(app, config, asked, overlay);
+    overlay === undefined ? localNetwork(app, config, request) : overlayNetwork(app, config, request, overlay);
   const bridge = network.network_interface;
-  if (bridge !== undefined && overlay === undefined) await trust(app, config, bridge);
-  return { ...network, ipam_options: { ...asked.ipam_options, driver: "host-local" } };
+  if (bridge !== undefined && overlay === undefined) await trustBridge(app, config, bridge);
+  return { ...network, ipam_options: { ...request.ipam_options, driver: "host-local" } };
 }
 
 function checkOptions({ name, options, ipam_options: ipam }: PodmanNetwork): void {
@@ -58,8 +58,8 @@ function checkOptions({ name, options, ipam_options: ipam }: PodmanNetwork): voi
   });
 }
 
-function overlayNetwork({ files }: App, config: Config, asked: PodmanNetwork, overlay: string): PodmanNetwork {
-  const tried = `create network ${asked.name} on overlay ${overlay}`;
+function overlayNetwork({ files }: App, config: Config, request: PodmanNetwork, overlay: string): PodmanNetwork {
+  const tried = `create network ${request.name} on overlay ${overlay}`;
   const cni = overlayConfig(files, config.cni_dir, overlay);
   if (cni === undefined) {
     const said = "this host has no such overlay";
@@ -67,24 +67,24 @@ function overlayNetwork({ files }: App, config: Config, asked: PodmanNetwork, ov
   }
   const subnets = subnetsOf(cni);
   const isOther = ({ subnet }: PodmanSubnet): boolean => subnets.every((own) => own.subnet !== subnet);
-  if (asked.subnets?.some(isOther) === true || asked.internal === true) {
+  if (request.subnets?.some(isOther) === true || request.internal === true) {
     const said = "the overlay determines the network's addresses and routes";
     throw new NetError("invalid", { tried, said, remedy: "omit --subnet, --gateway and --internal" });
   }
   return {
-    ...asked,
+    ...request,
     network_interface: String(cni["bridge"]),
     subnets,
     ipv6_enabled: subnets.some(({ subnet }) => subnet.includes(":")),
-    options: { ...asked.options, overlay },
+    options: { ...request.options, overlay },
   };
 }
 
-function localNetwork({ files, kernel }: App, config: Config, asked: PodmanNetwork): PodmanNetwork {
-  const { name } = asked;
-  const place = { files, kernel, cniDir: config.cni_dir, others: podmanSubnets(files, NETWORKS, name) };
-  const given = (asked.subnets ?? []).map(({ subnet }) => parsePrefix(subnet));
-  const [problem] = sharedSubnets(name, given, place);
+function localNetwork({ files, kernel }: App, config: Config, request: PodmanNetwork): PodmanNetwork {
+  const { name } = request;
+  const context = { files, kernel, cniDir: config.cni_dir, others: podmanSubnets(files, NETWORKS, name) };
+  const given = (request.subnets ?? []).map(({ subnet }) => parsePrefix(subnet));
+  const [problem] = findSubnetConflicts(name, given, context);
   if (problem !== undefined) {
     throw new NetError("conflict", {
       tried: `create network ${name}`,
@@ -92,12 +92,13 @@ function localNetwork({ files, kernel }: App, config: Config, asked: PodmanNetwo
       remedy: "choose another --subnet",
     });
   }
-  const missing = given.length > 0 ? [] : [freeSubnet(name, place)];
-  if (asked.ipv6_enabled === true && !given.some(({ ip }) => ip.family === 6)) missing.push(uniqueLocal(place.others));
-  const subnets = [...(asked.subnets ?? []), ...missing.map((subnet) => ({ subnet: formatPrefix(subnet) }))];
+  const missing = given.length > 0 ? [] : [findFreeSubnet(name, context)];
+  if (request.ipv6_enabled === true && !given.some(({ ip }) => ip.family === 6))
+    missing.push(uniqueLocal(context.others));
+  const subnets = [...(request.subnets ?? []), ...missing.map((subnet) => ({ subnet: formatPrefix(subnet) }))];
   return {
-    ...asked,
-    network_interface: asked.network_interface || bridgeName("p", name),
+    ...request,
+    network_interface: request.network_interface || bridgeName("p", name),
     subnets: subnets.map(withGateway),
     ipv6_enabled: subnets.some(({ subnet }) => subnet.includes(":")),
   };
@@ -113,13 +114,13 @@ function uniqueLocal(others: readonly Prefix[]): Prefix {
 }
 
 /** Registers the bridge with firewalld. A local network works without an agent, so the plugin must do this itself. */
-async function trust({ files, kernel }: App, config: Config, bridge: string): Promise<void> {
+async function trustBridge({ files, kernel }: App, config: Config, bridge: string): Promise<void> {
   if (config.host_firewall === "off" || !hasFirewalld(kernel)) return;
   const bus = await openDBus();
   if (bus === undefined) return;
   try {
     const opening = { links: [bridge], ports: [], uplinks: [] };
-    await openFirewalld(bus, files, podmanNotes(config.state_dir), opening, false);
+    await openFirewalld(bus, files, podmanMarkerDir(config.state_dir), opening, false);
   } finally {
     bus.close();
   }

@@ -4,7 +4,7 @@ import { readAll, writeAll } from "../../kernel/file.ts";
 import { formatIp } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { VERSION } from "../../lib/version.ts";
-import { wordsOf } from "../../lib/words.ts";
+import { splitWords } from "../../lib/words.ts";
 import { type App, createApp } from "../app.ts";
 import { type Attachment, attach, detach } from "./attach.ts";
 import { createNetwork } from "./create.ts";
@@ -62,7 +62,7 @@ export async function serveNetavark(verb: string, netns = ""): Promise<number> {
   const app = createApp(out, process.env);
   const print = (value: unknown) => writeAll(1, "standard output", `${JSON.stringify(value)}\n`);
   try {
-    const answer = await VERBS[verb]?.(app, app.judgedSettings().config, netns);
+    const answer = await VERBS[verb]?.(app, app.inspectSettings().config, netns);
     if (answer !== undefined) print(answer);
     return 0;
   } catch (error) {
@@ -86,5 +86,5 @@ function input<T extends object>(what: string): T {
 function nameServer({ kernel }: App, { dns, dns_addresses: addresses }: Config): string | undefined {
   if (dns === "off") return undefined;
   const present = new Set(kernel.addresses().map(({ address }) => formatIp(address.ip)));
-  return wordsOf(addresses).find((address) => present.has(address));
+  return splitWords(addresses).find((address) => present.has(address));
 }

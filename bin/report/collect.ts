@@ -29,14 +29,14 @@ export interface Sources {
 /** Returns the report's contents by file name. If an item cannot be collected, its file contains the error. */
 export async function collect({ kernel, config, api, status }: Sources): Promise<Record<string, string>> {
   const files: Record<string, string> = {
-    "agent/status.json": textOf(statusPath(config.run_dir)),
+    "agent/status.json": collectFile(statusPath(config.run_dir)),
     "agent/log.txt": await agentLog(status?.process.pid),
-    "agent/cni-log.txt": endOf(CNI_LOG),
-    "system/resolv.conf": textOf("/etc/resolv.conf"),
+    "agent/cni-log.txt": collectLogTail(CNI_LOG),
+    "system/resolv.conf": collectFile("/etc/resolv.conf"),
     "kernel/firewall.txt": attempt(() => kernel.enter(firewallText)),
     ...kernelFiles(kernel),
   };
-  for (const path of SYSTEM_FILES) files[`system/${path.split("/").at(-1)}`] = textOf(path);
+  for (const path of SYSTEM_FILES) files[`system/${path.split("/").at(-1)}`] = collectFile(path);
   if (api === undefined) return files;
   for (const path of API_PATHS) {
     files[`api/${path.replace(/[/?=]+/g, "-")}.json`] = await get(api, `/v1/${path}`);
@@ -57,12 +57,12 @@ function kernelFiles(kernel: Kernel): Record<string, string> {
     neighbors: () => kernel.links().flatMap(({ name }) => kernel.neighbors(name)),
   };
   return Object.fromEntries(
-    Object.entries(lists).map(([name, read]) => [`kernel/${name}.json`, attempt(() => linesOf(read()))]),
+    Object.entries(lists).map(([name, read]) => [`kernel/${name}.json`, attempt(() => toJsonLines(read()))]),
   );
 }
 
 /** Writes one object per line, so that reports can be compared with diff. */
-function linesOf(list: readonly unknown[]): string {
+function toJsonLines(list: readonly unknown[]): string {
   return list.map((each) => `${JSON.stringify(each, (_, value) => addressText(value))}\n`).join("");
 }
 
@@ -85,7 +85,7 @@ function firewallText(): string {
 /** Reads the agent's log from its output file or from the systemd journal. */
 async function agentLog(pid: number | undefined): Promise<string> {
   const output = attempt(() => readlinkSync(`/proc/${pid}/fd/1`));
-  if (output.startsWith("/") && !output.startsWith("/dev/")) return endOf(output);
+  if (output.startsWith("/") && !output.startsWith("/dev/")) return collectLogTail(output);
   if (Bun.which("journalctl") === null) return "(no log file or journal found)";
   const child = Bun.spawn(["journalctl", "-u", UNIT, "-n", String(LOG_LINES), "-o", "cat", "--no-pager"], {
     stdio: ["ignore", "pipe", "ignore"],
@@ -94,11 +94,11 @@ async function agentLog(pid: number | undefined): Promise<string> {
   return child.stdout.text();
 }
 
-function endOf(path: string): string {
+function collectLogTail(path: string): string {
   return attempt(() => readLastLines(path, LOG_LINES)?.join("\n") ?? MISSING);
 }
 
-function textOf(path: string): string {
+function collectFile(path: string): string {
   return attempt(() => readText(path) ?? MISSING);
 }
 

@@ -2,7 +2,7 @@ import { contains, formatIp, type Prefix, parsePrefix, tryParseIp } from "../../
 import { withoutPasswords } from "../../lib/zookeeper-url.ts";
 
 /** Ranges that do not identify a site: private, loopback, link-local, documentation and multicast (RFC 6890). */
-const HARMLESS = [
+const NON_PUBLIC_RANGES = [
   ...["0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.0.2.0/24"],
   ...["192.168.0.0/16", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "224.0.0.0/3"],
 ].map(parsePrefix);
@@ -31,9 +31,9 @@ export interface RedactOptions {
  * placeholder, so that files can still be correlated.
  */
 export function redactor({ names, ranges }: RedactOptions): (text: string) => string {
-  const shown = [...HARMLESS, ...ranges];
+  const shown = [...NON_PUBLIC_RANGES, ...ranges];
   const known = new Map<string, string>();
-  const wordFor = (address: string): string => {
+  const redactAddress = (address: string): string => {
     const ip = tryParseIp(address);
     if (ip === undefined) return address;
     const isShown = ip.family === 6 && !contains(GLOBAL6, ip);
@@ -58,7 +58,7 @@ export function redactor({ names, ranges }: RedactOptions): (text: string) => st
     withoutPasswords(text)
       .replace(PEM, "(removed)")
       .replace(SECRET, (_, key: string, value: string) => `${key}${/^["']/.test(value) ? '"(removed)"' : "(removed)"}`)
-      .replace(identifier, (match) => aliases.get(match) ?? wordFor(match));
+      .replace(identifier, (match) => aliases.get(match) ?? redactAddress(match));
 }
 
 function namePattern(name: string): string {

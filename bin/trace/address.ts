@@ -1,20 +1,20 @@
 import type { TaskEntry } from "../../api/tasks.ts";
 import { readForeignRules } from "../../diagnosis/firewall/read.ts";
 import type { Flow } from "../../diagnosis/firewall/ruleset.ts";
-import { verdictOf } from "../../diagnosis/firewall/verdict.ts";
+import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
-import { lookUpRoutes, type RouteTaken } from "../../kernel/route-lookup.ts";
+import { lookUpRoutes, type RouteLookupResult } from "../../kernel/route-lookup.ts";
 import { probe } from "../../l4lb/probe.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Hop } from "./hop.ts";
-import { type Pinged, pingAll } from "./ping.ts";
-import { gatewayFor, type Place } from "./place.ts";
-import { type Known, nodeWith, reasonFor } from "./reasons.ts";
+import { type PingResult, pingAll } from "./ping.ts";
+import { gatewayFor, type TraceOrigin } from "./place.ts";
+import { explainFailure, findNodeByAddress, type TraceContext } from "./reasons.ts";
 
 const CONNECT_MS = 2000;
 /** The tolerated fraction of lost pings. */
-const LOSS = 0.1;
+const MAX_LOSS = 0.1;
 
 export interface Target {
   readonly ip: Ip;
@@ -28,26 +28,26 @@ export interface Target {
  * Traces the path to an address: its owner, the route, other programs' firewall rules, small and full-size pings, and
  * TCP connections. Stops early if no route exists.
  */
-export async function walkTo(known: Known, place: Place, target: Target): Promise<Hop[]> {
+export async function traceTarget(context: TraceContext, origin: TraceOrigin, target: Target): Promise<Hop[]> {
   const address = formatIp(target.ip);
-  const hops: Hop[] = [whoseHop(known, target)];
-  const taken = place.kernel.enter(() => lookUpRoutes([{ to: target.ip }]))[0];
-  hops.push(routeHop(known, place, address, taken));
+  const hops: Hop[] = [ownerHop(context, target)];
+  const taken = origin.kernel.enter(() => lookUpRoutes([{ to: target.ip }]))[0];
+  hops.push(routeHop(context, origin, address, taken));
   if (taken === undefined) return hops;
-  hops.push(...firewallHops(known, place, target));
-  const full = place.kernel.linkAt(taken.link)?.mtu ?? 1280;
-  const connected = await Promise.all(target.ports.map((port) => connect(known, place, target.ip, port)));
+  hops.push(...firewallHops(context, origin, target));
+  const full = origin.kernel.linkAt(taken.link)?.mtu ?? 1280;
+  const connected = await Promise.all(target.ports.map((port) => connect(context, origin, target.ip, port)));
   const isReached = connected.some(({ ok }) => ok);
   if (target.ip.family === 4) {
-    const pinged = await pingAll(place.kernel, target.ip, Math.min(full, 9000));
-    hops.push(...pingHops(known, address, pinged, isReached));
+    const pinged = await pingAll(origin.kernel, target.ip, Math.min(full, 9000));
+    hops.push(...pingHops(context, address, pinged, isReached));
   }
   return [...hops, ...connected];
 }
 
-function whoseHop({ nodes, kernel }: Known, { ip, tasks }: Target): Hop {
+function ownerHop({ nodes, kernel }: TraceContext, { ip, tasks }: Target): Hop {
   const address = formatIp(ip);
-  const node = nodeWith(nodes, address);
+  const node = findNodeByAddress(nodes, address);
   const [task] = tasks;
   const on = node === undefined ? "" : node.self === true ? " on this node" : ` on ${node.hostname}`;
   if (task !== undefined)
@@ -61,42 +61,47 @@ function whoseHop({ nodes, kernel }: Known, { ip, tasks }: Target): Hop {
 }
 
 /** Returns this node's outgoing interface for an address. */
-function linkTo(kernel: Known["kernel"], to: Ip): string | undefined {
+function linkTo(kernel: TraceContext["kernel"], to: Ip): string | undefined {
   const [way] = kernel.enter(() => lookUpRoutes([{ to }]));
   return way && kernel.linkAt(way.link)?.name;
 }
 
-function routeHop(known: Known, place: Place, address: string, taken: RouteTaken | undefined): Hop {
+function routeHop(
+  context: TraceContext,
+  origin: TraceOrigin,
+  address: string,
+  taken: RouteLookupResult | undefined,
+): Hop {
   if (taken === undefined) {
-    const gateway = gatewayFor(known.kernel, place);
+    const gateway = gatewayFor(context.kernel, origin);
     const remedy =
       gateway === undefined
         ? "add a default route: `ip route add default via GATEWAY`"
         : `run \`ip route add default via ${gateway}\` in the container's network namespace`;
-    return { hop: "route", ok: false, text: `${place.name} has no route to ${address}`, remedy };
+    return { hop: "route", ok: false, text: `${origin.name} has no route to ${address}`, remedy };
   }
-  const detour = known.findings.find(({ kind }) => kind === "detour");
-  const reason = detour && reasonFor({ ...known, findings: [detour] }, address, undefined);
+  const detour = context.findings.find(({ kind }) => kind === "detour");
+  const reason = detour && explainFailure({ ...context, findings: [detour] }, address, undefined);
   if (reason !== undefined) return { hop: "route", ok: false, text: reason.cause, remedy: reason.remedy };
-  const name = place.kernel.linkAt(taken.link)?.name ?? `link ${taken.link}`;
-  return { hop: "route", ok: true, text: `packets from ${place.name} leave through ${name}` };
+  const name = origin.kernel.linkAt(taken.link)?.name ?? `link ${taken.link}`;
+  return { hop: "route", ok: true, text: `packets from ${origin.name} leave through ${name}` };
 }
 
 /** Evaluates other programs' firewall rules on this node for the target address and port. */
-function firewallHops({ kernel }: Known, place: Place, { ip, ports }: Target): Hop[] {
+function firewallHops({ kernel }: TraceContext, origin: TraceOrigin, { ip, ports }: Target): Hop[] {
   const [port] = ports;
   const outgoing = linkTo(kernel, ip);
-  const incoming = place.address && linkTo(kernel, place.address);
+  const incoming = origin.address && linkTo(kernel, origin.address);
   const flow: Flow = {
     hook: incoming === undefined ? "output" : "forward",
     to: formatIp(ip),
     protocol: "tcp",
     ...(incoming !== undefined && { incoming }),
     ...(outgoing !== undefined && { outgoing }),
-    ...(place.address && { from: formatIp(place.address) }),
+    ...(origin.address && { from: formatIp(origin.address) }),
     ...(port !== undefined && { port }),
   };
-  const { dropper } = verdictOf(kernel.enter(readForeignRules), flow);
+  const { dropper } = evaluateRuleset(kernel.enter(readForeignRules), flow);
   if (dropper === undefined) return [];
   const { family, table, chain, text } = dropper;
   return [
@@ -109,10 +114,10 @@ function firewallHops({ kernel }: Known, place: Place, { ip, ports }: Target): H
   ];
 }
 
-function pingHops(known: Known, address: string, pinged: Pinged, isReached: boolean): Hop[] {
+function pingHops(context: TraceContext, address: string, pinged: PingResult, isReached: boolean): Hop[] {
   const { sent, answered, full, delayMs = 0 } = pinged;
   const broken = (text: string): Hop => {
-    const reason = reasonFor(known, address, undefined);
+    const reason = explainFailure(context, address, undefined);
     const why = reason === undefined ? "" : `: ${reason.cause}`;
     return { hop: "ping", ok: false, text: `${text}${why}`, ...(reason && { remedy: reason.remedy }) };
   };
@@ -120,22 +125,22 @@ function pingHops(known: Known, address: string, pinged: Pinged, isReached: bool
     if (isReached) return [{ hop: "ping", ok: true, text: `${address} does not answer pings but accepts connections` }];
     return [broken(`${address} answered none of ${sent} pings`)];
   }
-  if (answered < sent * (1 - LOSS)) return [broken(`${sent - answered} of ${sent} pings to ${address} were lost`)];
+  if (answered < sent * (1 - MAX_LOSS)) return [broken(`${sent - answered} of ${sent} pings to ${address} were lost`)];
   if (full.answered === 0) return [broken(`pings of ${full.bytes} bytes are lost, but small pings succeed`)];
   const text = `${answered} of ${sent} answered in ${delayMs.toFixed(1)} ms; packets of ${full.bytes} bytes pass`;
   return [{ hop: "ping", ok: true, text }];
 }
 
-async function connect(known: Known, place: Place, ip: Ip, port: number): Promise<Hop> {
-  const { result, milliseconds } = await probe({ kernel: place.kernel, clock: systemClock }, ip, port, CONNECT_MS);
+async function connect(context: TraceContext, origin: TraceOrigin, ip: Ip, port: number): Promise<Hop> {
+  const { result, milliseconds } = await probe({ kernel: origin.kernel, clock: systemClock }, ip, port, CONNECT_MS);
   const address = formatIp(ip);
   const name = `port ${port} of ${address}`;
   if (result === "connected")
     return { hop: "connect", ok: true, text: `${name} accepted a connection in ${milliseconds.toFixed(1)} ms` };
   const said = result === "ECONNREFUSED" ? "refuses connections" : result === "no answer" ? "does not respond" : result;
-  const reason = reasonFor(known, address, port);
-  const node = nodeWith(known.nodes, address);
-  const ask =
+  const reason = explainFailure(context, address, port);
+  const node = findNodeByAddress(context.nodes, address);
+  const fallbackRemedy =
     node === undefined || node.self === true
       ? "check that the application is running and listening on this address"
       : `run \`dcos-net trace ${address}:${port}\` on ${node.hostname} to find the application's listen address`;
@@ -143,6 +148,6 @@ async function connect(known: Known, place: Place, ip: Ip, port: number): Promis
     hop: "connect",
     ok: false,
     text: `${name} ${said}${reason === undefined ? "" : `: ${reason.cause}`}`,
-    remedy: reason?.remedy ?? ask,
+    remedy: reason?.remedy ?? fallbackRemedy,
   };
 }

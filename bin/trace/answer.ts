@@ -1,32 +1,32 @@
 import { executable } from "../../host/self.ts";
 import { readStart } from "../../lib/stream.ts";
 import type { Hop } from "./hop.ts";
-import type { Place } from "./place.ts";
+import type { TraceOrigin } from "./place.ts";
 
 /** The HTTP response timeout in seconds. */
-const ANSWER_S = 4;
+const RESPONSE_TIMEOUT_S = 4;
 /** Ports that almost always serve HTTP, so a test request is harmless. */
 const HTTP_PORTS: ReadonlySet<number> = new Set([80, 8000, 8080]);
 
-export function speaksHttp(port: number): boolean {
+export function isHttpPort(port: number): boolean {
   return HTTP_PORTS.has(port);
 }
 
 /** Requests a URL from a child process in the origin's network namespace, and reports the result as a hop. */
-export async function answerHop(place: Place, url: string, resolver: string | undefined): Promise<Hop> {
+export async function probeHttp(origin: TraceOrigin, url: string, resolver: string | undefined): Promise<Hop> {
   const asked = resolver === undefined ? [] : ["--resolver", resolver];
-  const command = [executable(), "lab", "fetch", url, "--timeout", String(ANSWER_S), "--json", ...asked];
-  const child = place.kernel.enter(() =>
-    Bun.spawn(command, { env: {}, stdio: ["ignore", "pipe", "pipe"], timeout: 3 * ANSWER_S * 1000 }),
+  const command = [executable(), "lab", "fetch", url, "--timeout", String(RESPONSE_TIMEOUT_S), "--json", ...asked];
+  const child = origin.kernel.enter(() =>
+    Bun.spawn(command, { env: {}, stdio: ["ignore", "pipe", "pipe"], timeout: 3 * RESPONSE_TIMEOUT_S * 1000 }),
   );
   const [text, refusal] = await Promise.all([readStart(child.stdout), readStart(child.stderr), child.exited]);
-  const { status, bytes, milliseconds } = parsed(text);
+  const { status, bytes, milliseconds } = parseFetchOutput(text);
   if (status !== undefined) {
-    const came = `${url} returned ${status} with ${bytes} bytes in ${Math.round(milliseconds)} ms`;
+    const summary = `${url} returned ${status} with ${bytes} bytes in ${Math.round(milliseconds)} ms`;
     return {
       hop: "answer",
       ok: status < 500,
-      text: came,
+      text: summary,
       ...(status >= 500 && { remedy: "check the application's log" }),
     };
   }
@@ -35,7 +35,7 @@ export async function answerHop(place: Place, url: string, resolver: string | un
 
 /** Interprets the error output of `lab fetch --json`. */
 export function failedHop(url: string, stderr: string): Hop {
-  const { code, said = stderr.trim().split("\n")[0] || "no answer" } = parsed(stderr).error ?? {};
+  const { code, said = stderr.trim().split("\n")[0] || "no answer" } = parseFetchOutput(stderr).error ?? {};
   // Match only the runtime's own message: the rest of the error contains the URL and display text.
   const refusal = code === "unavailable" ? said.replace(/https?:\/\/\S+/g, "") : "";
   // A certificate error still proves that the server is reachable.
@@ -45,7 +45,7 @@ export function failedHop(url: string, stderr: string): Hop {
     return {
       hop: "answer",
       ok: false,
-      text: `${url} accepted the connection but did not respond within ${ANSWER_S} s`,
+      text: `${url} accepted the connection but did not respond within ${RESPONSE_TIMEOUT_S} s`,
       remedy: "the application is hung or waiting for a dependency: check its log and restart it",
     };
   }
@@ -59,7 +59,7 @@ interface FetchOutput {
   readonly error?: { readonly code: string; readonly said?: string };
 }
 
-function parsed(text: string): FetchOutput {
+function parseFetchOutput(text: string): FetchOutput {
   try {
     return JSON.parse(text.split("\n", 1)[0] ?? "");
   } catch {

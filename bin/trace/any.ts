@@ -7,62 +7,62 @@ import { formatEndpoint, parseEndpoint } from "../../gossip/endpoint.ts";
 import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { App } from "../app.ts";
-import { type ApiOptions, askAgent, askAgentPages } from "../commands/api-option.ts";
-import { type Target, walkTo } from "./address.ts";
-import { answerHop, speaksHttp } from "./answer.ts";
+import { type ApiOptions, queryAgent, queryAgentPages } from "../commands/api-option.ts";
+import { type Target, traceTarget } from "./address.ts";
+import { isHttpPort, probeHttp } from "./answer.ts";
 import type { Hop } from "./hop.ts";
-import type { Place } from "./place.ts";
-import type { Known } from "./reasons.ts";
+import type { TraceOrigin } from "./place.ts";
+import type { TraceContext } from "./reasons.ts";
 
 /** The maximum number of task instances or addresses to trace. */
-const TARGETS = 4;
-const PORTS = 3;
+const MAX_TARGETS = 4;
+const MAX_PORTS = 3;
 const RESOLVE_MS = 2000;
 /** The DNS zone for container addresses. */
 const CONTAINERS = "containerip.dcos.thisdcos.directory";
 
 /** A parsed destination, such as `web.shop`, `9.0.1.7:80` or `https://example.org/`. */
-export interface Wanted {
+export interface Destination {
   readonly host: string;
   readonly port: number | undefined;
   readonly url: string | undefined;
 }
 
 /** Fetches the nodes and findings from this node's agent. */
-export async function askKnown(app: App, options: ApiOptions): Promise<Known> {
+export async function fetchTraceContext(app: App, options: ApiOptions): Promise<TraceContext> {
   const [nodes, findings] = await Promise.all(
-    ["/v1/nodes", "/v1/findings"].map((path) => askAgent(app, options, path)),
+    ["/v1/nodes", "/v1/findings"].map((path) => queryAgent(app, options, path)),
   );
   return { kernel: app.kernel, nodes: nodes as readonly NodeEntry[], findings: findings as readonly Finding[] };
 }
 
 /** Traces the path to a node, a task or an external destination. */
-export async function traceAny(app: App, options: ApiOptions, place: Place, wanted: Wanted): Promise<Hop[]> {
-  const known = await askKnown(app, options);
-  const tasks = await askAgentPages<TaskPage, TaskEntry>(app, options, "/v1/tasks", {}, (page) => page.tasks);
+export async function traceAny(app: App, options: ApiOptions, place: TraceOrigin, wanted: Destination): Promise<Hop[]> {
+  const known = await fetchTraceContext(app, options);
+  const tasks = await queryAgentPages<TaskPage, TaskEntry>(app, options, "/v1/tasks", {}, (page) => page.tasks);
   const found = await find(app, options, { wanted, known, tasks, place });
   const walks: Hop[] = [];
-  for (const target of found.targets.slice(0, TARGETS)) walks.push(...(await walkTo(known, place, target)));
+  for (const target of found.targets.slice(0, MAX_TARGETS)) walks.push(...(await traceTarget(known, place, target)));
   const all = [...found.hops, ...walks];
   if (all.some(({ ok }) => !ok)) return all;
-  return [...all, ...(await answers(place, wanted, found))];
+  return [...all, ...(await probeHttpTargets(place, wanted, found))];
 }
 
 interface Search {
-  readonly wanted: Wanted;
-  readonly known: Known;
+  readonly wanted: Destination;
+  readonly known: TraceContext;
   readonly tasks: readonly TaskEntry[];
-  readonly place: Place;
+  readonly place: TraceOrigin;
 }
 
-interface Found {
+interface Resolution {
   readonly hops: readonly Hop[];
   readonly targets: readonly Target[];
   /** The DNS server that resolved the name. */
   readonly resolver?: string;
 }
 
-async function find(app: App, options: ApiOptions, search: Search): Promise<Found> {
+async function find(app: App, options: ApiOptions, search: Search): Promise<Resolution> {
   const { wanted, known, tasks } = search;
   const { host } = wanted;
   if (tryParseIp(host) !== undefined) return { hops: [], targets: [targetAt(host, wanted, tasks)] };
@@ -74,17 +74,17 @@ async function find(app: App, options: ApiOptions, search: Search): Promise<Foun
     const targets = named.flatMap((task) => targetOf(task, wanted, tasks));
     return { hops: [{ hop: "name", ok: targets.length > 0, text }], targets };
   }
-  return byDns(app, options, search);
+  return resolveWithDns(app, options, search);
 }
 
 /** Matches a task's ID, its name (`web`) or its name and framework (`web.shop`). */
-function isNamed({ id, name, framework, discovery }: TaskEntry, meant: string): boolean {
+function isNamed({ id, name, framework, discovery }: TaskEntry, selector: string): boolean {
   const names = [name, ...(discovery?.name === undefined ? [] : [discovery.name])];
-  return [id, ...names, ...names.map((each) => `${each}.${framework.name}`)].includes(meant);
+  return [id, ...names, ...names.map((each) => `${each}.${framework.name}`)].includes(selector);
 }
 
 /** Targets the task's own address if it is on an overlay, or else its node's address. */
-function targetOf(task: TaskEntry, wanted: Wanted, tasks: readonly TaskEntry[]): Target[] {
+function targetOf(task: TaskEntry, wanted: Destination, tasks: readonly TaskEntry[]): Target[] {
   const { mode, addresses, agent, ports } = task;
   const isOwn = mode === "container";
   const address = isOwn ? addresses.find((each) => !each.address.includes(":"))?.address : agent.addresses[0];
@@ -94,7 +94,7 @@ function targetOf(task: TaskEntry, wanted: Wanted, tasks: readonly TaskEntry[]):
   return [{ ip: parseIp(address), ports: portsOf(wanted, hosts), tasks: [task] }];
 }
 
-function targetAt(address: string, wanted: Wanted, tasks: readonly TaskEntry[]): Target {
+function targetAt(address: string, wanted: Destination, tasks: readonly TaskEntry[]): Target {
   const here = tasks.filter(({ addresses }) => addresses.some((each) => each.address === address));
   const ports = here.flatMap((task) =>
     task.ports.flatMap(({ protocol, container }) => (protocol === "tcp" ? (container ?? []) : [])),
@@ -102,16 +102,20 @@ function targetAt(address: string, wanted: Wanted, tasks: readonly TaskEntry[]):
   return { ip: parseIp(address), ports: portsOf(wanted, ports), tasks: here };
 }
 
-function portsOf({ port }: Wanted, others: readonly number[]): number[] {
-  return port === undefined ? [...new Set(others)].slice(0, PORTS) : [port];
+function portsOf({ port }: Destination, others: readonly number[]): number[] {
+  return port === undefined ? [...new Set(others)].slice(0, MAX_PORTS) : [port];
 }
 
 /** Looks the name up in the local zones, then queries the container's or this node's resolver. */
-async function byDns(app: App, options: ApiOptions, { wanted, known, place, tasks }: Search): Promise<Found> {
+async function resolveWithDns(
+  app: App,
+  options: ApiOptions,
+  { wanted, known, place, tasks }: Search,
+): Promise<Resolution> {
   const { host } = wanted;
   for (const name of [host, `${host}.${CONTAINERS}`]) {
     const path = `/v1/dns/query?${new URLSearchParams({ name })}`;
-    const body = (await askAgent(app, options, path).catch(() => undefined)) as QueryBody | undefined;
+    const body = (await queryAgent(app, options, path).catch(() => undefined)) as QueryBody | undefined;
     const addresses = (body?.records ?? []).flatMap(({ type, data }) => (type === "A" ? data : []));
     if (addresses.length === 0) continue;
     const text = `${name} resolves to ${addresses.join(", ")} in a local zone`;
@@ -138,16 +142,20 @@ async function byDns(app: App, options: ApiOptions, { wanted, known, place, task
 }
 
 async function ownServer(app: App, options: ApiOptions): Promise<string | undefined> {
-  const body = (await askAgent(app, options, "/v1/dns/zones").catch(() => undefined)) as ZonesBody | undefined;
+  const body = (await queryAgent(app, options, "/v1/dns/zones").catch(() => undefined)) as ZonesBody | undefined;
   const [first] = body?.listening ?? [];
   return first === undefined ? undefined : parseEndpoint(first).host;
 }
 
 /** Sends an HTTP request if the destination is a URL or uses a common HTTP port. */
-async function answers(place: Place, { url }: Wanted, { targets, resolver }: Found): Promise<Hop[]> {
-  if (url !== undefined) return [await answerHop(place, url, resolver)];
+async function probeHttpTargets(
+  place: TraceOrigin,
+  { url }: Destination,
+  { targets, resolver }: Resolution,
+): Promise<Hop[]> {
+  if (url !== undefined) return [await probeHttp(place, url, resolver)];
   const urls = targets.flatMap(({ ip, ports }) =>
-    ports.filter(speaksHttp).map((port) => `http://${formatEndpoint(formatIp(ip), port)}/`),
+    ports.filter(isHttpPort).map((port) => `http://${formatEndpoint(formatIp(ip), port)}/`),
   );
-  return Promise.all(urls.slice(0, TARGETS).map((each) => answerHop(place, each, undefined)));
+  return Promise.all(urls.slice(0, MAX_TARGETS).map((each) => probeHttp(place, each, undefined)));
 }

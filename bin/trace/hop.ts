@@ -15,7 +15,7 @@ export interface Hop {
 }
 
 /** The output of a trace. */
-interface Shown {
+interface TraceOutput {
   readonly hops: readonly Hop[];
   /** The first failed hop. */
   readonly broken?: Hop;
@@ -28,7 +28,7 @@ export function showHops(app: App, json: boolean, hops: readonly Hop[]): void {
   if (broken !== undefined) app.exitCode = EXIT.bad;
 }
 
-function hopLines({ hops, broken }: Shown): string[] {
+function hopLines({ hops, broken }: TraceOutput): string[] {
   const width = Math.max(MIN_WIDTH, ...hops.map(({ hop }) => hop.length));
   const lines = hops.map(({ hop, ok, text }) => `  ${ok ? "ok    " : "BROKEN"}  ${hop.padEnd(width)}  ${text}`);
   if (broken === undefined) return [...lines, "all hops are ok"];

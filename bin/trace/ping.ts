@@ -6,11 +6,11 @@ const SMALL = { bytes: 84, count: 20 } as const;
 const LARGE_COUNT = 5;
 const GAP_MS = 10;
 /** How long to wait for replies after the last request. */
-const PATIENCE_MS = 1000;
+const REPLY_TIMEOUT_MS = 1000;
 const POLL_INTERVAL_MS = 20;
 const ANY: Ip = { family: 4, value: 0n };
 
-export interface Pinged {
+export interface PingResult {
   readonly sent: number;
   readonly answered: number;
   /** The results for packets as large as the outgoing link's MTU. */
@@ -20,12 +20,12 @@ export interface Pinged {
 }
 
 /** Pings an address from the namespace of `kernel`, with small packets and with unfragmentable full-size packets. */
-export async function pingAll(kernel: Kernel, to: Ip, full: number): Promise<Pinged> {
+export async function pingAll(kernel: Kernel, to: Ip, full: number): Promise<PingResult> {
   const socket = kernel.enter(() => EchoSocket.open(ANY));
   const identifier = Math.floor(Math.random() * 65_536);
   const delays: number[] = [];
   const answered = { small: 0, full: 0 };
-  const take = (): void => {
+  const readReplies = (): void => {
     for (const { type, from, identifier: id, content, at } of socket.receive()) {
       if (type !== "reply" || id !== identifier || !equalIp(from, to)) continue;
       const view = new DataView(content.buffer, content.byteOffset);
@@ -44,12 +44,12 @@ export async function pingAll(kernel: Kernel, to: Ip, full: number): Promise<Pin
     for (let count = 0; count < SMALL.count + LARGE_COUNT; count++) {
       send(count >= SMALL.count);
       await Bun.sleep(GAP_MS);
-      take();
+      readReplies();
     }
-    const end = performance.now() + PATIENCE_MS;
+    const end = performance.now() + REPLY_TIMEOUT_MS;
     while (answered.small + answered.full < SMALL.count + LARGE_COUNT && performance.now() < end) {
       await Bun.sleep(POLL_INTERVAL_MS);
-      take();
+      readReplies();
     }
   } finally {
     socket.close();

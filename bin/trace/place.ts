@@ -1,11 +1,11 @@
 import { readFileSync, readlinkSync } from "node:fs";
-import { containerKernel } from "../../agent/l4lb/container-netns.ts";
+import { openContainerKernel } from "../../agent/l4lb/container-netns.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import type { App } from "../app.ts";
 
 /** The starting point of a trace: this node or one of its containers. */
-export interface Place {
+export interface TraceOrigin {
   /** For messages: `this node` or `container web`. */
   readonly name: string;
   readonly kernel: Kernel;
@@ -17,9 +17,9 @@ export interface Place {
 }
 
 /** Opens the container given by `--from`, or this node if `from` is undefined. Throws a NetError `not-found`. */
-export function placeOf({ kernel }: App, from: string | undefined): Place {
+export function openOrigin({ kernel }: App, from: string | undefined): TraceOrigin {
   if (from === undefined) return { name: "this node", kernel, close: () => {} };
-  const inside = containerKernel(kernel, from);
+  const inside = openContainerKernel(kernel, from);
   const address = inside.addresses().find(({ scope, address: { ip } }) => scope === "global" && ip.family === 4);
   const resolver = resolverOf(from);
   return {
@@ -44,7 +44,7 @@ function resolverOf(container: string): string | undefined {
 }
 
 /** Returns the gateway on the container's bridge, or undefined if the origin is not a container. */
-export function gatewayFor(host: Kernel, { address }: Place): string | undefined {
+export function gatewayFor(host: Kernel, { address }: TraceOrigin): string | undefined {
   if (address === undefined) return undefined;
   const near = host.addresses().find(({ address: { ip, length } }) => {
     const shift = BigInt(32 - length);

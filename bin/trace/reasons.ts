@@ -1,13 +1,13 @@
 import { listeningIn } from "../../agent/diagnosis/container-troubles.ts";
-import { type ContainerLook, containersOn } from "../../agent/diagnosis/containers.ts";
+import { type ContainerInspection, inspectContainers } from "../../agent/diagnosis/containers.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
-import { whyDeaf } from "../../diagnosis/listening.ts";
+import { diagnoseListener } from "../../diagnosis/listening.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { contains, parseIp, tryParsePrefix } from "../../lib/address.ts";
 
 /** The cluster state available to a trace. */
-export interface Known {
+export interface TraceContext {
   readonly kernel: Kernel;
   readonly nodes: readonly NodeEntry[];
   /** The agent's findings, including reports from other nodes. */
@@ -20,33 +20,33 @@ export interface Reason {
 }
 
 /** Finds the node that has this address, either as a host address or within one of its overlay subnets. */
-export function nodeWith(nodes: readonly NodeEntry[], address: string): NodeEntry | undefined {
+export function findNodeByAddress(nodes: readonly NodeEntry[], address: string): NodeEntry | undefined {
   return nodes.find(
     ({ addresses, subnets = {} }) =>
       addresses.includes(address) ||
       Object.values(subnets)
         .flat()
-        .some((subnet) => holds(subnet, address)),
+        .some((subnet) => subnetContains(subnet, address)),
   );
 }
 
 /** Explains why an address or TCP port does not respond. Returns undefined if the cause is unknown. */
-export function reasonFor(known: Known, address: string, port: number | undefined): Reason | undefined {
-  return reasonInContainer(known.kernel, address, port) ?? reasonFound(known, address);
+export function explainFailure(context: TraceContext, address: string, port: number | undefined): Reason | undefined {
+  return reasonInContainer(context.kernel, address, port) ?? reasonFromFindings(context, address);
 }
 
 function reasonInContainer(kernel: Kernel, address: string, port: number | undefined): Reason | undefined {
   const bridges = kernel.links().flatMap(({ kind, name }) => (kind === "bridge" ? name : []));
-  const looks = [...containersOn(kernel, bridges)]
+  const matches = [...inspectContainers(kernel, bridges)]
     .flat()
     .filter(({ addresses }) => addresses.some(({ ip }) => ip === address));
-  const [look, other] = looks;
+  const [look, other] = matches;
   if (look === undefined) return undefined;
-  if (other !== undefined) return twice(address, other, look);
-  return port === undefined ? undefined : whyDeaf({ address, port, protocol: "tcp" }, listeningIn(look));
+  if (other !== undefined) return duplicateAddressReason(address, other, look);
+  return port === undefined ? undefined : diagnoseListener({ address, port, protocol: "tcp" }, listeningIn(look));
 }
 
-function twice(address: string, one: ContainerLook, other: ContainerLook): Reason {
+function duplicateAddressReason(address: string, one: ContainerInspection, other: ContainerInspection): Reason {
   const { id, pid, link, addresses } = one;
   const prefix = addresses.find(({ ip }) => ip === address)?.prefix ?? address;
   return {
@@ -56,13 +56,13 @@ function twice(address: string, one: ContainerLook, other: ContainerLook): Reaso
 }
 
 /** Returns the most severe finding about the address or its node. */
-function reasonFound({ nodes, findings }: Known, address: string): Reason | undefined {
-  const node = nodeWith(nodes, address);
+function reasonFromFindings({ nodes, findings }: TraceContext, address: string): Reason | undefined {
+  const node = findNodeByAddress(nodes, address);
   const found = findings.find(({ object, owner, impact = "" }) => {
     const named = addressesIn(object);
     if (named.includes(address)) return true;
     if (node === undefined || node.self === true || named.length > 0) return false;
-    return owner === node.id || holds(object, address) || mentions(`${object} ${impact}`, node.hostname);
+    return owner === node.id || subnetContains(object, address) || mentions(`${object} ${impact}`, node.hostname);
   });
   return found && { cause: `${found.object}: ${found.cause}`, remedy: found.remedy };
 }
@@ -72,7 +72,7 @@ function addressesIn(text: string): string[] {
   return text.match(/(?<![\w.:])(?:\d+\.){3}\d+(?![\w./])/g) ?? [];
 }
 
-function holds(subnet: string, address: string): boolean {
+function subnetContains(subnet: string, address: string): boolean {
   const prefix = tryParsePrefix(subnet);
   return prefix !== undefined && contains(prefix, parseIp(address));
 }

@@ -1,73 +1,76 @@
 import type { TracedService, VipTraceBody } from "../../api/vip-trace.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
-import { isNoRoute, type Probed, probe } from "../../l4lb/probe.ts";
+import { isNoRoute, type ProbeResult, probe } from "../../l4lb/probe.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { App } from "../app.ts";
 import type { ApiOptions } from "../commands/api-option.ts";
-import { answerHop, speaksHttp } from "./answer.ts";
-import { askKnown } from "./any.ts";
+import { isHttpPort, probeHttp } from "./answer.ts";
+import { fetchTraceContext } from "./any.ts";
 import type { Hop } from "./hop.ts";
-import type { Place } from "./place.ts";
-import { type Known, reasonFor } from "./reasons.ts";
+import type { TraceOrigin } from "./place.ts";
+import { explainFailure, type TraceContext } from "./reasons.ts";
 
 /** The connection timeout per backend. */
 const PROBE_MS = 2000;
 /** The limit applies per service. */
-const BACKENDS_TRIED = 50;
+const MAX_PROBED_BACKENDS = 50;
 /** The maximum number of backends that receive an HTTP request. */
-const ASKED = 4;
+const MAX_HTTP_PROBES = 4;
 
 type Backend = TracedService["backends"][number];
 
 /** Extends the agent's trace, which ends at the kernel, by probing each backend and then the virtual IP itself. */
-export async function vipHops(app: App, options: ApiOptions, place: Place, body: VipTraceBody): Promise<Hop[]> {
+export async function vipHops(app: App, options: ApiOptions, origin: TraceOrigin, body: VipTraceBody): Promise<Hop[]> {
   const { hops, services } = body;
   if (hops.some(({ ok }) => !ok)) return [...hops];
-  const known = await askKnown(app, options);
-  const tried = (await Promise.all(services.map((service) => tryBackends(known, service)))).flat();
-  const judged = withoutOtherFamily(tried);
+  const context = await fetchTraceContext(app, options);
+  const tried = (await Promise.all(services.map((service) => probeBackends(context, service)))).flat();
+  const judged = tolerateIpv4Only(tried);
   const all = [...hops, ...judged.map(({ hop }) => hop)];
   if (all.some(({ ok }) => !ok)) return all;
   const asked = services.flatMap(({ protocol, port, backends }) =>
-    protocol === "tcp" ? backends.filter((backend) => speaksHttp(port) || speaksHttp(backend.port)) : [],
+    protocol === "tcp" ? backends.filter((backend) => isHttpPort(port) || isHttpPort(backend.port)) : [],
   );
   const answered = judged.filter(({ isConnected }) => isConnected).map(({ backend }) => backend);
-  const urls = asked.filter((backend) => answered.includes(backend)).slice(0, ASKED);
-  const host: Place = { name: "this node", kernel: app.kernel, close: () => {} };
+  const urls = asked.filter((backend) => answered.includes(backend)).slice(0, MAX_HTTP_PROBES);
+  const host: TraceOrigin = { name: "this node", kernel: app.kernel, close: () => {} };
   const answers = await Promise.all(
-    urls.map(({ ip, port }) => answerHop(host, `http://${formatEndpoint(ip, port)}/`, undefined)),
+    urls.map(({ ip, port }) => probeHttp(host, `http://${formatEndpoint(ip, port)}/`, undefined)),
   );
   if (answers.some(({ ok }) => !ok)) return [...all, ...answers];
   const served = new Set(judged.flatMap(({ isConnected, family }) => (isConnected ? family : [])));
   const own = await Promise.all(
-    services.filter(({ family }) => served.has(family)).map((each) => tryService(place, each)),
+    services.filter(({ family }) => served.has(family)).map((each) => probeService(origin, each)),
   );
   return [...all, ...answers, ...own.flat()];
 }
 
-interface Tried {
+interface BackendProbe {
   readonly backend: Backend;
   readonly family: number;
   readonly isConnected: boolean;
   readonly hop: Hop;
 }
 
-async function tryBackends(known: Known, { protocol, family, backends }: TracedService): Promise<Tried[]> {
-  const live = backends.filter(({ weight }) => weight > 0).slice(0, BACKENDS_TRIED);
+async function probeBackends(
+  context: TraceContext,
+  { protocol, family, backends }: TracedService,
+): Promise<BackendProbe[]> {
+  const live = backends.filter(({ weight }) => weight > 0).slice(0, MAX_PROBED_BACKENDS);
   return Promise.all(
-    live.map(async (backend): Promise<Tried> => {
+    live.map(async (backend): Promise<BackendProbe> => {
       const { ip, port, task } = backend;
       const name = `backend ${formatEndpoint(ip, port)} (${task})`;
-      const result = (hop: Hop, isConnected: boolean): Tried => ({ backend, family, isConnected, hop });
+      const result = (hop: Hop, isConnected: boolean): BackendProbe => ({ backend, family, isConnected, hop });
       if (protocol === "udp")
         return result({ hop: "backend", ok: true, text: `${name} uses UDP and cannot be probed` }, false);
-      const probed = await probe({ kernel: known.kernel, clock: systemClock }, parseIp(ip), port, PROBE_MS);
+      const probed = await probe({ kernel: context.kernel, clock: systemClock }, parseIp(ip), port, PROBE_MS);
       if (probed.result === "connected")
-        return result({ hop: "backend", ok: true, text: `${name} ${wordsOf(probed, "this node")}` }, true);
-      const reason = reasonFor(known, ip, port);
+        return result({ hop: "backend", ok: true, text: `${name} ${describeProbe(probed, "this node")}` }, true);
+      const reason = explainFailure(context, ip, port);
       const hop = isNoRoute(probed.result) ? "route" : "backend";
-      const text = reason === undefined ? `${name} ${wordsOf(probed, "this node")}` : `${name}: ${reason.cause}`;
+      const text = reason === undefined ? `${name} ${describeProbe(probed, "this node")}` : `${name}: ${reason.cause}`;
       return result({ hop, ok: false, text, ...(reason && { remedy: reason.remedy }) }, false);
     }),
   );
@@ -77,7 +80,7 @@ async function tryBackends(known: Known, { protocol, family, backends }: TracedS
  * An IPv4-only task is not a failure, because dual-stack clients fall back to IPv4. An IPv6-only task is a failure,
  * because most clients have no IPv6.
  */
-function withoutOtherFamily(tried: readonly Tried[]): Tried[] {
+function tolerateIpv4Only(tried: readonly BackendProbe[]): BackendProbe[] {
   const serving = new Set(tried.flatMap(({ isConnected, backend }) => (isConnected ? backend.task : [])));
   return tried.map((each) => {
     const { hop, backend, family } = each;
@@ -88,7 +91,7 @@ function withoutOtherFamily(tried: readonly Tried[]): Tried[] {
 }
 
 /** Describes a probe result as a phrase that follows the target's name. */
-function wordsOf({ result, milliseconds }: Probed, from: string): string {
+function describeProbe({ result, milliseconds }: ProbeResult, from: string): string {
   switch (result) {
     case "connected":
       return `accepted a connection from ${from} in ${milliseconds.toFixed(1)} ms`;
@@ -105,15 +108,16 @@ function wordsOf({ result, milliseconds }: Probed, from: string): string {
   }
 }
 
-async function tryService(place: Place, { protocol, ip, port }: TracedService): Promise<Hop[]> {
+async function probeService(origin: TraceOrigin, { protocol, ip, port }: TracedService): Promise<Hop[]> {
   const name = `${protocol} ${formatEndpoint(ip, port)}`;
   if (protocol === "udp") return [];
-  const probed = await probe({ kernel: place.kernel, clock: systemClock }, parseIp(ip), port, PROBE_MS);
+  const probed = await probe({ kernel: origin.kernel, clock: systemClock }, parseIp(ip), port, PROBE_MS);
   const { result } = probed;
   if (isNoRoute(result))
-    return [{ hop: "route", ok: false, text: `${place.name} has no route to ${name}: add a default route` }];
-  if (result === "connected") return [{ hop: "backend", ok: true, text: `${name} ${wordsOf(probed, place.name)}` }];
+    return [{ hop: "route", ok: false, text: `${origin.name} has no route to ${name}: add a default route` }];
+  if (result === "connected")
+    return [{ hop: "backend", ok: true, text: `${name} ${describeProbe(probed, origin.name)}` }];
   const said = result === "no answer" ? result : `refused with ${result}`;
-  const text = `${name}, probed from ${place.name}: ${said}, although this node can reach the backends`;
+  const text = `${name}, probed from ${origin.name}: ${said}, although this node can reach the backends`;
   return [{ hop: "backend", ok: false, text }];
 }

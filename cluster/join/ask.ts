@@ -2,17 +2,24 @@ import { Connection } from "../../gossip/connection.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { ClusterKey } from "../../gossip/key.ts";
 import { STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
-import { VISIT } from "../../gossip/transport.ts";
+import { RPC_MAGIC } from "../../gossip/transport.ts";
 import { type ErrorCode, NetError } from "../../lib/error.ts";
 import { KeyAgreement } from "./agreement.ts";
-import { parseAnswer, parseWelcome, type Question, REASONS, type Reason, type Welcome } from "./conversation.ts";
+import {
+  type JoinRequest,
+  type JoinResponse,
+  parseJoinEnvelope,
+  parseJoinResponse,
+  REASONS,
+  type RejectionReason,
+} from "./conversation.ts";
 
-export interface AskOptions {
+export interface JoinClientOptions {
   /** The member to contact, such as `10.0.0.1:62501`. */
   readonly endpoint: string;
   /** The key derived from the join token. */
   readonly key: ClusterKey;
-  readonly question: Omit<Question, "key">;
+  readonly question: Omit<JoinRequest, "key">;
   readonly randomBytes: (count: number) => Uint8Array;
   readonly limitMs: number;
 }
@@ -20,19 +27,25 @@ export interface AskOptions {
 /**
  * Requests the cluster secret and settings from a member. Throws a NetError with a suggested fix if the request fails.
  */
-export async function askToJoin({ endpoint, key, question, randomBytes, limitMs }: AskOptions): Promise<Welcome> {
+export async function requestJoin({
+  endpoint,
+  key,
+  question,
+  randomBytes,
+  limitMs,
+}: JoinClientOptions): Promise<JoinResponse> {
   const agreement = new KeyAgreement();
   const seal = new StreamSeal("initiator", { primary: key, others: [] }, randomBytes(STREAM_NONCE_BYTES));
   const connection = new Connection(endpoint, "initiator", seal, 0);
   connection.send(Buffer.from(JSON.stringify({ ...question, key: agreement.publicKey })));
   const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
-  const timer = setTimeout(() => reject(noNode(endpoint, "the join handshake timed out")), limitMs);
+  const timer = setTimeout(() => reject(notANodeError(endpoint, "the join handshake timed out")), limitMs);
   const { host: hostname, port } = parseEndpoint(endpoint);
   let early: Uint8Array | undefined = new Uint8Array(0);
   const receive = (bytes: Uint8Array): void => {
     early = early && Buffer.concat([early, bytes]);
-    if (early !== undefined && early.length <= VISIT.length) return;
-    const reason = early && reasonIn(early);
+    if (early !== undefined && early.length <= RPC_MAGIC.length) return;
+    const reason = early && parseRejection(early);
     if (reason !== undefined) throw refusal(endpoint, reason);
     const [answer] = connection.receive(early ?? bytes);
     early = undefined;
@@ -43,7 +56,7 @@ export async function askToJoin({ endpoint, key, question, randomBytes, limitMs 
     port,
     socket: {
       open(opened) {
-        opened.write(Buffer.concat([VISIT, key.fingerprint]));
+        opened.write(Buffer.concat([RPC_MAGIC, key.fingerprint]));
         connection.open(opened);
       },
       data(_socket, bytes) {
@@ -52,18 +65,18 @@ export async function askToJoin({ endpoint, key, question, randomBytes, limitMs 
         } catch (error) {
           // Low-level stream errors would not help the user here.
           const isOurs = error instanceof NetError && error.remedy !== undefined;
-          reject(isOurs ? error : noNode(endpoint, "unexpected response to the join handshake"));
+          reject(isOurs ? error : notANodeError(endpoint, "unexpected response to the join handshake"));
         }
       },
       drain: () => connection.drain(),
-      close: () => reject(noNode(endpoint, "the connection was closed without a response")),
-      error: (_socket, cause) => reject(noNode(endpoint, cause.message)),
+      close: () => reject(notANodeError(endpoint, "the connection was closed without a response")),
+      error: (_socket, cause) => reject(notANodeError(endpoint, cause.message)),
     },
   });
   try {
-    const answer = parseAnswer(await promise);
+    const answer = parseJoinEnvelope(await promise);
     if ("refusal" in answer) throw new NetError("conflict", { tried: `join through ${endpoint}`, ...answer.refusal });
-    return parseWelcome(agreement.open(answer.sealed, answer.key));
+    return parseJoinResponse(agreement.open(answer.sealed, answer.key));
   } finally {
     clearTimeout(timer);
     socket.end();
@@ -71,35 +84,36 @@ export async function askToJoin({ endpoint, key, question, randomBytes, limitMs 
 }
 
 /** Returns the rejection reason, or undefined if the bytes are not a rejection. */
-function reasonIn(bytes: Uint8Array): Reason | undefined {
-  const isRefusal = VISIT.every((byte, index) => byte === bytes[index]);
-  return isRefusal ? (REASONS[bytes[VISIT.length] ?? 0] ?? "unknown") : undefined;
+function parseRejection(bytes: Uint8Array): RejectionReason | undefined {
+  const isRefusal = RPC_MAGIC.every((byte, index) => byte === bytes[index]);
+  return isRefusal ? (REASONS[bytes[RPC_MAGIC.length] ?? 0] ?? "unknown") : undefined;
 }
 
 const NEW_TOKEN = "create a new token on that node: dcos-net token create";
-const REFUSALS: Readonly<Record<Reason, { readonly code: ErrorCode; readonly said: string; readonly remedy: string }>> =
-  {
-    busy: {
-      code: "busy",
-      said: "the node has rejected this host too often or has too many join connections",
-      remedy: "try again in a minute",
-    },
-    unknown: {
-      code: "permission",
-      said: "unknown token; a token is valid only on the node that created it",
-      remedy: NEW_TOKEN,
-    },
-    expired: { code: "permission", said: "the token has expired", remedy: NEW_TOKEN },
-    revoked: { code: "permission", said: "the token was revoked", remedy: NEW_TOKEN },
-    used: { code: "permission", said: "the token has no uses left", remedy: NEW_TOKEN },
-  };
+const REFUSALS: Readonly<
+  Record<RejectionReason, { readonly code: ErrorCode; readonly said: string; readonly remedy: string }>
+> = {
+  busy: {
+    code: "busy",
+    said: "the node has rejected this host too often or has too many join connections",
+    remedy: "try again in a minute",
+  },
+  unknown: {
+    code: "permission",
+    said: "unknown token; a token is valid only on the node that created it",
+    remedy: NEW_TOKEN,
+  },
+  expired: { code: "permission", said: "the token has expired", remedy: NEW_TOKEN },
+  revoked: { code: "permission", said: "the token was revoked", remedy: NEW_TOKEN },
+  used: { code: "permission", said: "the token has no uses left", remedy: NEW_TOKEN },
+};
 
-function refusal(endpoint: string, reason: Reason): NetError {
+function refusal(endpoint: string, reason: RejectionReason): NetError {
   const { code, ...details } = REFUSALS[reason];
   return new NetError(code, { tried: `join through ${endpoint}`, ...details });
 }
 
-function noNode(endpoint: string, said: string): NetError {
+function notANodeError(endpoint: string, said: string): NetError {
   return new NetError("unsupported", {
     tried: `join through ${endpoint}`,
     said: `${said}: the peer is not a dcos-net node, or its release does not support join tokens`,

@@ -13,9 +13,9 @@ export const REASONS = ["busy", "unknown", "expired", "revoked", "used"] as cons
   | TokenProblem
   | "busy"
 )[];
-export type Reason = (typeof REASONS)[number];
+export type RejectionReason = (typeof REASONS)[number];
 
-export interface Question {
+export interface JoinRequest {
   readonly release: string;
   /** Public key for encrypting the response. */
   readonly key: string;
@@ -26,7 +26,7 @@ export interface Question {
   readonly trial: boolean;
 }
 
-export interface Welcome {
+export interface JoinResponse {
   /** Node ID of the responding member. */
   readonly node: string;
   readonly release: string;
@@ -51,7 +51,7 @@ export interface ClusterRange {
 }
 
 /** Either a response encrypted for the request's public key, or a rejection with a suggested fix. */
-export type Answer =
+export type JoinEnvelope =
   | { readonly key: string; readonly sealed: string }
   | { readonly refusal: { readonly said: string; readonly remedy: string } };
 
@@ -66,11 +66,17 @@ const printable = v.pipe(
 );
 
 // Unknown fields are ignored, so that a newer release can add some.
-const question = v.object({ release: text, key: text, name: printable, id: v.exactOptional(text), trial: v.boolean() });
+const requestSchema = v.object({
+  release: text,
+  key: text,
+  name: printable,
+  id: v.exactOptional(text),
+  trial: v.boolean(),
+});
 const acceptance = v.object({ key: text, sealed: v.string() });
 const rejection = v.object({ refusal: v.object({ said: printable, remedy: printable }) });
-const answer = v.lazy((input) => (isObject(input) && "refusal" in input ? rejection : acceptance));
-const welcome = v.object({
+const envelopeSchema = v.lazy((input) => (isObject(input) && "refusal" in input ? rejection : acceptance));
+const responseSchema = v.object({
   node: printable,
   release: printable,
   time: v.number(),
@@ -81,16 +87,16 @@ const welcome = v.object({
   ranges: v.pipe(v.array(v.object({ what: printable, prefix: text })), v.maxLength(MAX_ENTRIES)),
 });
 
-export function parseQuestion(content: Uint8Array): Question {
-  return validateJson(question, content, malformed);
+export function parseJoinRequest(content: Uint8Array): JoinRequest {
+  return validateJson(requestSchema, content, malformed);
 }
 
-export function parseAnswer(content: Uint8Array): Answer {
-  return validateJson(answer, content, malformed);
+export function parseJoinEnvelope(content: Uint8Array): JoinEnvelope {
+  return validateJson(envelopeSchema, content, malformed);
 }
 
-export function parseWelcome(content: string): Welcome {
-  return validateJson(welcome, content, malformed);
+export function parseJoinResponse(content: string): JoinResponse {
+  return validateJson(responseSchema, content, malformed);
 }
 
 function malformed(problem: string): NetError {

@@ -12,7 +12,7 @@ const GAP_MS = 300;
  * Tests UDP connectivity by sending echo requests to a member from this host's gossip port. Throws Bun's socket error
  * if that port is in use.
  */
-export async function datagramsPass(endpoint: string, ownPort: number): Promise<boolean> {
+export async function checkUdpConnectivity(endpoint: string, ownPort: number): Promise<boolean> {
   const { host, port } = parseEndpoint(endpoint);
   const nonce = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
   const wanted = Buffer.concat([ECHO.answered, nonce]);

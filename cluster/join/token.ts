@@ -13,7 +13,7 @@ export function newToken(randomBytes: (count: number) => Uint8Array): string {
  * Derives the key that encrypts a join. The derivation is one-way, and the key's fingerprint is the token ID. Throws a
  * NetError `invalid` for a malformed token. The error omits the input, which could be another secret.
  */
-export function keyOfToken(text: string): ClusterKey {
+export function deriveTokenKey(text: string): ClusterKey {
   const digits = new RegExp(`^${PREFIX}([0-9a-f]{${2 * SECRET_BYTES}})$`).exec(text.trim())?.[1];
   if (digits === undefined) {
     throw new NetError("invalid", {

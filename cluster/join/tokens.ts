@@ -3,7 +3,7 @@ import type { ClusterKey } from "../../gossip/key.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { validateJson } from "../../lib/schema.ts";
-import { keyOfToken, newToken } from "./token.ts";
+import { deriveTokenKey, newToken } from "./token.ts";
 
 /** Stored metadata for a token, without the token itself. Times are RFC 3339 in UTC. */
 export interface TokenRecord {
@@ -30,7 +30,7 @@ const MAX_NAMES = 100;
 /** HOST_NAME_MAX on Linux. Names come from the client and are truncated to bound the file size. */
 const MAX_NAME = 64;
 /** Records are kept this long after expiry, so that a rejection can give the exact reason. */
-const REMEMBERED_MS = 7 * 86_400_000;
+const RETENTION_MS = 7 * 86_400_000;
 const LOCK_WAIT_MS = 5000;
 
 /** Unknown fields are preserved when the file is rewritten. */
@@ -76,7 +76,7 @@ export class JoinTokens {
       }
       const now = this.#now();
       const token = newToken(randomBytes);
-      const key = keyOfToken(token);
+      const key = deriveTokenKey(token);
       const record: TokenRecord = {
         id: key.fingerprint.toHex(),
         created: new Date(now).toISOString(),
@@ -102,9 +102,11 @@ export class JoinTokens {
   revoke(id: string | undefined): readonly string[] {
     return this.#change((records) => {
       const revoked = new Date(this.#now()).toISOString();
-      const meant = records.filter((record) => (id ?? record.id) === record.id && this.problemOf(record) === undefined);
-      const changed = records.map((record) => (meant.includes(record) ? { ...record, revoked } : record));
-      return { records: changed, result: meant.map((record) => record.id) };
+      const selected = records.filter(
+        (record) => (id ?? record.id) === record.id && this.problemOf(record) === undefined,
+      );
+      const changed = records.map((record) => (selected.includes(record) ? { ...record, revoked } : record));
+      return { records: changed, result: selected.map((record) => record.id) };
     });
   }
 
@@ -143,7 +145,7 @@ export class JoinTokens {
     const lock = this.#files.lock(`${this.#path}.lock`, LOCK_WAIT_MS);
     try {
       const { records, result } = change(this.list());
-      const kept = records.filter(({ expires }) => this.#now() < Date.parse(expires) + REMEMBERED_MS);
+      const kept = records.filter(({ expires }) => this.#now() < Date.parse(expires) + RETENTION_MS);
       const tokens = kept.map(({ key, ...record }) =>
         key === undefined || this.problemOf(record) !== undefined ? record : { ...record, key },
       );

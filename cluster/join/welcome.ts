@@ -10,8 +10,8 @@ import { VERSION } from "../../lib/version.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import type { KnownMember } from "../member.ts";
 import { readSecret } from "../secret.ts";
-import type { ClusterRange, Question } from "./conversation.ts";
-import { Door } from "./door.ts";
+import type { ClusterRange, JoinRequest } from "./conversation.ts";
+import { JoinServer } from "./door.ts";
 import { JoinTokens } from "./tokens.ts";
 
 /** Settings that must be the same on all nodes. */
@@ -26,7 +26,7 @@ export const SHARED_SETTINGS = [
 
 type SharedSettings = Readonly<Record<(typeof SHARED_SETTINGS)[number], string | number>>;
 
-export interface ClusterDoorOptions {
+export interface ClusterJoinOptions {
   readonly config: SharedSettings & { readonly cluster_secret_file: string; readonly state_dir: string };
   readonly files: Files;
   readonly log: Log;
@@ -43,13 +43,13 @@ export interface ClusterDoorOptions {
 const MAX_SEEDS = 5;
 
 /** Creates the join server, which admits hosts that present one of this node's tokens. */
-export function clusterDoor({ config, files, log, member, cluster }: ClusterDoorOptions): Door {
-  return new Door({
+export function createJoinServer({ config, files, log, member, cluster }: ClusterJoinOptions): JoinServer {
+  return new JoinServer({
     tokens: new JoinTokens(files, config.state_dir, () => systemClock.now()),
     clock: systemClock,
     randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
     log,
-    welcome(question, from) {
+    buildResponse(request, from) {
       const known = cluster()?.cluster;
       if (known === undefined) {
         const remedy = "run `dcos-net status` on that node, and retry when it is healthy";
@@ -59,13 +59,13 @@ export function clusterDoor({ config, files, log, member, cluster }: ClusterDoor
           remedy,
         });
       }
-      refuseCopy(question, from, member().members());
+      rejectClone(request, from, member().members());
       const secret = readSecret(files, config.cluster_secret_file);
       return {
         node: member().id,
         release: VERSION,
         time: systemClock.now(),
-        secret: question.trial ? "" : secret.toBase64(),
+        secret: request.trial ? "" : secret.toBase64(),
         fingerprint: secretFingerprint(secret, String(config.cluster_identity)),
         settings: Object.fromEntries(SHARED_SETTINGS.map((key) => [key, config[key]])),
         seeds: seedsOf(member()),
@@ -81,7 +81,7 @@ export function secretFingerprint(secret: Uint8Array, identity: string): string 
 }
 
 /** Rejects a cloned host, because two nodes with the same ID would overwrite each other's state. */
-function refuseCopy({ id }: Question, from: string, members: Iterable<KnownMember>): void {
+function rejectClone({ id }: JoinRequest, from: string, members: Iterable<KnownMember>): void {
   const same = [...members].find((member) => member.id === id && member.status === "alive");
   if (same === undefined || parseEndpoint(same.address).host === from) return;
   throw new NetError("conflict", {
@@ -92,7 +92,7 @@ function refuseCopy({ id }: Question, from: string, members: Iterable<KnownMembe
 }
 
 /** Returns this node followed by the live masters, so that the new host can find the cluster if this node fails. */
-function seedsOf(member: ReturnType<ClusterDoorOptions["member"]>): string[] {
+function seedsOf(member: ReturnType<ClusterJoinOptions["member"]>): string[] {
   const { nodes } = member.view.snapshot();
   const masters = [...member.members()].filter(({ id, status }) => {
     return status === "alive" && id !== member.id && nodes.get(id)?.fact.body.role === "master";

@@ -1,6 +1,6 @@
-import { answer, STDIN_LIMIT } from "../answer.ts";
+import { executeCall, STDIN_LIMIT } from "../answer.ts";
 import { asFlag, asObject, asText, type ConfigObject, child, optional, parseConfig } from "../config.ts";
-import { isForeignIpam } from "../ipam.ts";
+import { isExternalIpam } from "../ipam.ts";
 import { isPluginName } from "../names.ts";
 import { pluginFor } from "../plugins.ts";
 import type { Host } from "../protocol.ts";
@@ -19,7 +19,7 @@ export function serveRelayed(call: RelayedCall, shared: SharedHost): Outcome {
   if (!isPluginName(name) || !suitsServer(call)) return DECLINED;
   const printed = { stdout: "", stderr: "" };
   const status = serve(
-    { name, via: "server", load: () => ({ plugin: pluginFor(name), answer }) },
+    { name, via: "server", load: () => ({ plugin: pluginFor(name), answer: executeCall }) },
     {
       ...shared,
       env,
@@ -52,7 +52,7 @@ function suitsServer({ env, stdin }: RelayedCall): boolean {
 function needsOwnProcess(config: ConfigObject): boolean {
   const ipam = child(config, "ipam");
   const type = optional(ipam, "type", asText);
-  if ((type !== undefined && isForeignIpam(type)) || optional(config, "enabledad", asFlag) === true) return true;
+  if ((type !== undefined && isExternalIpam(type)) || optional(config, "enabledad", asFlag) === true) return true;
   const paths = [optional(ipam, "resolvConf", asText), optional(child(config, "dcosNet"), "logFile", asText)];
   if (paths.some((path = "") => PRIVATE_PATH.test(path))) return true;
   const delegate = optional(config, "delegate", asObject);

@@ -3,7 +3,7 @@ import { isObject } from "../../lib/object.ts";
 import type { Flow, NftObject } from "./ruleset.ts";
 
 /** Whether a packet matches a condition, or undefined if only the kernel can evaluate the condition. */
-export type Truth = boolean | undefined;
+export type MatchResult = boolean | undefined;
 
 /** Headers that an IPv4 packet has only if they are its transport protocol. */
 const EXCLUSIVE_HEADERS = new Set([
@@ -23,19 +23,19 @@ const EXCLUSIVE_HEADERS = new Set([
 ]);
 
 /** Evaluates an nft JSON `match` statement against a packet. */
-export function fits(match: unknown, flow: Flow): Truth {
+export function evaluateMatch(match: unknown, flow: Flow): MatchResult {
   const { op, left, right } = (match ?? {}) as NftObject;
   if (needsOtherProtocol(left, flow)) return false;
   // Except with `in`, a list of flags is a single bit mask rather than a list of alternatives.
   if (Array.isArray(right) && op !== "in") return undefined;
-  const value = valueIn(left, flow);
+  const value = readField(left, flow);
   if (value === undefined) return undefined;
-  if (op === "==" || op === "in") return isAmong(value, right);
-  if (op === "!=") return negated(isAmong(value, right));
+  if (op === "==" || op === "in") return matchesValue(value, right);
+  if (op === "!=") return negated(matchesValue(value, right));
   return undefined;
 }
 
-export function negated(truth: Truth): Truth {
+export function negated(truth: MatchResult): MatchResult {
   return truth === undefined ? undefined : !truth;
 }
 
@@ -54,9 +54,9 @@ function needsOtherProtocol(expression: unknown, flow: Flow): boolean {
 }
 
 /** Returns the packet field that the expression selects, or undefined if its value is unknown. */
-function valueIn(expression: unknown, flow: Flow): string | undefined {
+function readField(expression: unknown, flow: Flow): string | undefined {
   const { meta, payload, ct } = (expression ?? {}) as { readonly [kind in "meta" | "payload" | "ct"]?: NftObject };
-  if (meta !== undefined) return ofMeta(String(meta.key), flow);
+  if (meta !== undefined) return readMeta(String(meta.key), flow);
   // Model a new connection, because almost all firewalls accept established ones.
   if (ct !== undefined) return ct.key === "state" ? "new" : undefined;
   if (payload === undefined) return undefined;
@@ -66,7 +66,7 @@ function valueIn(expression: unknown, flow: Flow): string | undefined {
   return isTransport && field === "dport" ? flow.port?.toString() : undefined;
 }
 
-function ofMeta(key: string, flow: Flow): string | undefined {
+function readMeta(key: string, flow: Flow): string | undefined {
   switch (key) {
     case "iifname":
     case "iif":
@@ -88,12 +88,12 @@ function ofMeta(key: string, flow: Flow): string | undefined {
 }
 
 /** Tests whether the right-hand side of a match equals or contains the value. */
-function isAmong(value: string, right: unknown): Truth {
+function matchesValue(value: string, right: unknown): MatchResult {
   if (typeof right === "number") return numberOf(value) === right;
-  if (typeof right === "string") return isText(value, right);
-  if (Array.isArray(right)) return anyOf(right.map((each) => isAmong(value, each)));
+  if (typeof right === "string") return matchesString(value, right);
+  if (Array.isArray(right)) return anyOf(right.map((each) => matchesValue(value, each)));
   const { set, prefix, range } = (right ?? {}) as NftObject;
-  if (Array.isArray(set)) return anyOf(set.map((each) => isAmong(value, Array.isArray(each) ? each[0] : each)));
+  if (Array.isArray(set)) return anyOf(set.map((each) => matchesValue(value, Array.isArray(each) ? each[0] : each)));
   if (prefix !== undefined) {
     const { addr, len } = prefix as NftObject;
     return isWithin(value, `${addr}/${len}`);
@@ -103,18 +103,18 @@ function isAmong(value: string, right: unknown): Truth {
 }
 
 /** Named sets are not loaded, so matches against them are unknown. */
-function isText(value: string, text: string): Truth {
+function matchesString(value: string, text: string): MatchResult {
   if (text.startsWith("@")) return undefined;
   return text.endsWith("*") ? value.startsWith(text.slice(0, -1)) : value === text;
 }
 
-function isWithin(value: string, prefix: string): Truth {
+function isWithin(value: string, prefix: string): MatchResult {
   const [ip, range] = [tryParseIp(value), tryParsePrefix(prefix)];
   return ip === undefined || range === undefined ? undefined : contains(range, ip);
 }
 
-function isBetween(value: string, [least, most]: readonly unknown[]): Truth {
-  const numbers = [value, least, most].map((each) => {
+function isBetween(value: string, [min, max]: readonly unknown[]): MatchResult {
+  const numbers = [value, min, max].map((each) => {
     const ip = typeof each === "string" ? tryParseIp(each) : undefined;
     return ip === undefined ? numberOf(each) : Number(ip.value);
   });
@@ -128,7 +128,7 @@ function numberOf(value: unknown): number {
   return value === "udp" ? 17 : Number(value);
 }
 
-function anyOf(truths: readonly Truth[]): Truth {
+function anyOf(truths: readonly MatchResult[]): MatchResult {
   if (truths.includes(true)) return true;
   return truths.includes(undefined) ? undefined : false;
 }

@@ -2,7 +2,7 @@ import { NftListing } from "../../kernel/nft/listing.ts";
 import type { Chain, Flow, NftObject, Rule, Ruleset } from "./ruleset.ts";
 
 /** Matches the tables that dcos-net owns. */
-const OURS = /^dcos/;
+const OWN_TABLE = /^dcos/;
 const HOOKS: ReadonlySet<unknown> = new Set<Flow["hook"]>(["input", "forward", "output"]);
 const FAMILIES: ReadonlySet<unknown> = new Set(["ip", "inet"]);
 /** Prevents a large ruleset, such as one from Kubernetes, from stalling the agent. */
@@ -14,14 +14,14 @@ export function readForeignRules(): Ruleset {
   try {
     const bases = chainsIn(listing.json("chains")).filter(
       ({ family, table, hook, type }) =>
-        FAMILIES.has(family) && HOOKS.has(hook) && type === "filter" && !OURS.test(String(table)),
+        FAMILIES.has(family) && HOOKS.has(hook) && type === "filter" && !OWN_TABLE.test(String(table)),
     );
     const chains: Chain[] = [];
-    const waiting = bases.map(placeOf);
+    const waiting = bases.map(chainSpec);
     const seen = new Set(waiting);
-    for (const place of waiting) {
+    for (const spec of waiting) {
       if (chains.length === MAX_CHAINS) break;
-      const chain = readChain(listing, place);
+      const chain = readChain(listing, spec);
       if (chain === undefined) continue;
       chains.push(chain);
       for (const target of targetsOf(chain)) {
@@ -40,15 +40,15 @@ function chainsIn(objects: readonly unknown[]): NftObject[] {
   return objects.flatMap((object) => (object as { readonly chain?: NftObject }).chain ?? []);
 }
 
-function placeOf({ family, table, name }: NftObject): string {
+function chainSpec({ family, table, name }: NftObject): string {
   return `${family} ${table} ${name}`;
 }
 
-function readChain(listing: NftListing, place: string): Chain | undefined {
-  const objects = listing.json(`chain ${place}`);
+function readChain(listing: NftListing, spec: string): Chain | undefined {
+  const objects = listing.json(`chain ${spec}`);
   const [chain] = chainsIn(objects);
   if (chain === undefined) return undefined;
-  const texts = textsOf(listing.text(`chain ${place}`));
+  const texts = parseRuleTexts(listing.text(`chain ${spec}`));
   const rules = objects.flatMap((object): Rule[] => {
     const { handle, expr } = ((object as NftObject).rule ?? {}) as NftObject;
     if (typeof handle !== "number" || !Array.isArray(expr)) return [];
@@ -65,7 +65,7 @@ function readChain(listing: NftListing, place: string): Chain | undefined {
 }
 
 /** Maps each handle to its rule text without counters, such as `udp dport 64000 drop`. */
-function textsOf(listing: string): Map<number, string> {
+function parseRuleTexts(listing: string): Map<number, string> {
   const lines = [...listing.matchAll(/^\s*(.*\S)\s+# handle (\d+)$/gm)];
   return new Map(
     lines.map(([, text = "", handle]) => [Number(handle), text.replace(/\bcounter packets \d+ bytes \d+ ?/, "")]),

@@ -40,7 +40,7 @@ export interface Flow {
 }
 
 /** A rule or chain policy that drops, or may drop, a packet. */
-export interface Dropper {
+export interface DropRule {
   readonly family: string;
   readonly table: string;
   readonly chain: string;

@@ -1,23 +1,23 @@
-import { fits, type Truth } from "./match.ts";
-import type { Chain, Dropper, Flow, NftObject, Rule, Ruleset } from "./ruleset.ts";
+import { evaluateMatch, type MatchResult } from "./match.ts";
+import type { Chain, DropRule, Flow, NftObject, Rule, Ruleset } from "./ruleset.ts";
 
 /** The result of evaluating a ruleset for one packet. */
 export interface Verdict {
   /** The rule or policy that definitely drops the packet. */
-  readonly dropper?: Dropper;
+  readonly dropper?: DropRule;
   /**
    * Rules that may drop the packet, depending on conditions that only the kernel can evaluate: random numbers, rate
    * limits, marks and iptables extensions.
    */
-  readonly suspects: readonly Dropper[];
+  readonly suspects: readonly DropRule[];
 }
 
 type End = "accept" | "drop" | "on";
 /** A verdict and its argument, such as `["jump", { target: "allowed" }]`. */
-type Named = readonly [kind: string, value: unknown];
+type VerdictStatement = readonly [kind: string, value: unknown];
 
 /** The nf_tables limit on chain nesting. */
-const DEPTH = 16;
+const MAX_DEPTH = 16;
 /** Address families whose base chains process IPv4 packets. */
 const FAMILIES = new Set(["ip", "inet"]);
 
@@ -25,20 +25,20 @@ const FAMILIES = new Set(["ip", "inet"]);
  * Evaluates every base chain on the packet's hook. As in the kernel, `accept` ends only the current base chain
  * (nft(8)).
  */
-export function verdictOf(ruleset: Ruleset, flow: Flow): Verdict {
-  const walk = new Walk(ruleset, flow);
+export function evaluateRuleset(ruleset: Ruleset, flow: Flow): Verdict {
+  const evaluator = new RulesetEvaluator(ruleset, flow);
   const bases = ruleset.chains
     .filter(({ family, hook }) => hook === flow.hook && FAMILIES.has(family))
     .sort((a, b) => (a.priority ?? 0) - (b.priority ?? 0));
-  for (const base of bases) if (walk.begin(base)) break;
-  return { ...(walk.dropper && { dropper: walk.dropper }), suspects: walk.suspects };
+  for (const base of bases) if (evaluator.begin(base)) break;
+  return { ...(evaluator.dropper && { dropper: evaluator.dropper }), suspects: evaluator.suspects };
 }
 
-class Walk {
+class RulesetEvaluator {
   readonly #ruleset: Ruleset;
   readonly #flow: Flow;
-  readonly suspects: Dropper[] = [];
-  dropper: Dropper | undefined;
+  readonly suspects: DropRule[] = [];
+  dropper: DropRule | undefined;
   /** False if an earlier rule may have accepted or diverted the packet. */
   #isSure = true;
 
@@ -50,12 +50,12 @@ class Walk {
   /** Returns true if this base chain definitely drops the packet. */
   begin(base: Chain): boolean {
     this.#isSure = true;
-    const end = this.#through(base, 0);
+    const end = this.#evaluateChain(base, 0);
     if (end === "on" && base.drops === true) this.#drop(base, undefined);
     return this.dropper !== undefined;
   }
 
-  #through(chain: Chain, depth: number): End {
+  #evaluateChain(chain: Chain, depth: number): End {
     for (const rule of chain.rules) {
       const end = this.#apply(chain, rule, depth);
       if (end === "return") return "on";
@@ -65,11 +65,11 @@ class Walk {
   }
 
   #apply(chain: Chain, rule: Rule, depth: number): End | "return" {
-    let holds: Truth = true;
+    let holds: MatchResult = true;
     for (const statement of rule.statements) {
-      const step = stepOf(statement, rule, this.#flow);
+      const step = classifyStatement(statement, rule, this.#flow);
       if (step === undefined) continue;
-      if ("map" in step) return this.#byMap(chain, rule, step.map, holds, depth);
+      if ("map" in step) return this.#evaluateMap(chain, rule, step.map, holds, depth);
       if ("verdict" in step) return this.#decide(chain, rule, step.verdict, holds, depth);
       if (step.truth === false) return "on";
       holds = step.truth === undefined ? undefined : holds;
@@ -78,14 +78,14 @@ class Walk {
   }
 
   /** Evaluates a verdict map, such as `iifname vmap { "eth0" : jump trusted }`. */
-  #byMap(chain: Chain, rule: Rule, { key, data }: NftObject, holds: Truth, depth: number): End | "return" {
+  #evaluateMap(chain: Chain, rule: Rule, { key, data }: NftObject, holds: MatchResult, depth: number): End | "return" {
     const pairs = ((data ?? {}) as NftObject).set;
     if (!Array.isArray(pairs)) {
       this.#isSure = false;
       return "on";
     }
     for (const [element, verdict] of pairs as [unknown, NftObject][]) {
-      const truth = fits({ op: "==", left: key, right: element }, this.#flow);
+      const truth = evaluateMatch({ op: "==", left: key, right: element }, this.#flow);
       if (truth === false) continue;
       const [[kind, value] = ["", undefined]] = Object.entries(verdict);
       const end = this.#decide(chain, rule, [kind, value], truth === true ? holds : undefined, depth);
@@ -94,7 +94,13 @@ class Walk {
     return "on";
   }
 
-  #decide(chain: Chain, rule: Rule, [kind, value]: Named, holds: Truth, depth: number): End | "return" {
+  #decide(
+    chain: Chain,
+    rule: Rule,
+    [kind, value]: VerdictStatement,
+    holds: MatchResult,
+    depth: number,
+  ): End | "return" {
     if (kind === "drop" || kind === "reject") {
       const wasSure = this.#isSure;
       this.#isSure &&= holds === true;
@@ -109,18 +115,18 @@ class Walk {
     return kind === "return" ? "return" : "accept";
   }
 
-  #enter({ family, table }: Chain, kind: string, value: unknown, holds: Truth, depth: number): End | "return" {
+  #enter({ family, table }: Chain, kind: string, value: unknown, holds: MatchResult, depth: number): End | "return" {
     const name = ((value ?? {}) as NftObject).target;
     const next = this.#ruleset.chains.find(
       (each) => each.name === name && each.table === table && each.family === family,
     );
-    if (next === undefined || depth === DEPTH) {
+    if (next === undefined || depth === MAX_DEPTH) {
       this.#isSure = false;
       return "on";
     }
     const wasSure = this.#isSure;
     this.#isSure &&= holds === true;
-    const end = this.#through(next, depth + 1);
+    const end = this.#evaluateChain(next, depth + 1);
     if (holds !== true) {
       // The jump may not be taken, so the result stays certain only if the target chain reached no verdict.
       this.#isSure = wasSure && end === "on" && this.#isSure;
@@ -141,24 +147,24 @@ const CONDITIONS = new Set(["limit", "quota", "ct count"]);
 const VERDICTS = new Set(["accept", "drop", "reject", "jump", "goto", "return", "continue", "queue"]);
 
 /** Classifies a statement as a condition, verdict or verdict map. Returns undefined for others, such as counters. */
-function stepOf(
+function classifyStatement(
   statement: unknown,
   { text }: Rule,
   flow: Flow,
-): { readonly truth: Truth } | { readonly verdict: Named } | { readonly map: NftObject } | undefined {
+): { readonly truth: MatchResult } | { readonly verdict: VerdictStatement } | { readonly map: NftObject } | undefined {
   const [[kind, value] = ["", undefined]] = Object.entries((statement ?? {}) as NftObject);
-  if (kind === "match") return { truth: fits(value, flow) };
+  if (kind === "match") return { truth: evaluateMatch(value, flow) };
   if (kind === "vmap") return { map: value as NftObject };
   if (VERDICTS.has(kind)) return { verdict: [kind, value] };
   if (CONDITIONS.has(kind)) return { truth: undefined };
   if (kind !== "xt") return undefined;
   const { type, name } = value as NftObject;
-  if (type === "match") return { truth: fitsModule(String(name), text) };
+  if (type === "match") return { truth: evaluateExtension(String(name), text) };
   return name === "REJECT" ? { verdict: ["reject", undefined] } : undefined;
 }
 
 /** The JSON output omits the options of iptables extensions, so parse the conntrack state from the rule text. */
-function fitsModule(name: string, text: string): Truth {
+function evaluateExtension(name: string, text: string): MatchResult {
   if (name === "comment") return true;
   const states = name === "conntrack" || name === "state" ? /\bct state (?:(!=) )?([\w,]+)/.exec(text) : undefined;
   if (states === undefined || states === null) return undefined;

@@ -1,10 +1,10 @@
-import type { FullSeen, PathSeen } from "../observations.ts";
-import type { ProbeWord } from "./word.ts";
+import type { MtuObservation, PathObservation } from "../observations.ts";
+import type { ProbePayload } from "./word.ts";
 
 /** A probe counts as lost after this timeout. */
-const LOST_MS = 1000;
+const PROBE_TIMEOUT_MS = 1000;
 /** Number of recent small probes used to calculate loss. */
-const JUDGED = 40;
+const LOSS_WINDOW = 40;
 /** Number of consecutive losses that indicates an outage. */
 const SILENT_AFTER = 4;
 /** Number of consecutive full-size losses that indicates an MTU problem, provided that small probes succeed. */
@@ -19,9 +19,9 @@ const USUAL_SIZES = [
 /** Probes below this size in bytes count as small. */
 const MIN_SIZE = 576;
 /** Maximum number of MTU searches if no size gets a reply. */
-const SEARCHES = 3;
+const MAX_SEARCHES = 3;
 /** Maximum clock skew at which timestamps from different nodes remain comparable. */
-export const CLOCK_MS = 30_000;
+export const MAX_CLOCK_SKEW_MS = 30_000;
 
 interface Outstanding {
   readonly at: number;
@@ -31,7 +31,7 @@ interface Outstanding {
 /** Probe statistics for one peer. Performs no I/O; callers pass the monotonic time in milliseconds. */
 export class Path {
   readonly #full: number;
-  readonly #out = new Map<number, Outstanding>();
+  readonly #pending = new Map<number, Outstanding>();
   #sequence = 0;
   /** Sequence number of the last small probe that got a reply, or 0 if none has. */
   #lastReturned = 0;
@@ -42,9 +42,9 @@ export class Path {
   #delay: number | undefined;
   #fullLostInRow = 0;
   #fullPassed: boolean | undefined;
-  #most: number | undefined;
+  #pathMtu: number | undefined;
   #searches = 0;
-  #heard: { readonly at: number; readonly clockMs: number } | undefined;
+  #lastPeerProbe: { readonly at: number; readonly clockMs: number } | undefined;
 
   /** `full` is the tunnel MTU in bytes. */
   constructor(full: number) {
@@ -56,30 +56,32 @@ export class Path {
   }
 
   /** True if extra probes are needed to confirm packet loss or recovery. */
-  get isDoubtful(): boolean {
+  get needsExtraProbes(): boolean {
     return this.#small.includes(false) && this.#lostInRow < 3 * SILENT_AFTER;
   }
 
   /** True if small probes succeed and the full-size result is still unknown. */
-  get wantsFull(): boolean {
+  get needsMtuProbe(): boolean {
     return this.#lostInRow === 0 && this.#small.length > 0 && this.#fullPassed === undefined;
   }
 
   /** True if the path needs no work until its next scheduled probe. */
   get isIdle(): boolean {
-    return this.#out.size === 0 && !this.isDoubtful && !this.wantsFull;
+    return this.#pending.size === 0 && !this.needsExtraProbes && !this.needsMtuProbe;
   }
 
   /** True if no recent probe was lost and the clock skew is acceptable. */
-  get isCalm(): boolean {
+  get isHealthy(): boolean {
     return (
-      !this.#small.includes(false) && this.#fullPassed !== false && Math.abs(this.#heard?.clockMs ?? 0) <= CLOCK_MS
+      !this.#small.includes(false) &&
+      this.#fullPassed !== false &&
+      Math.abs(this.#lastPeerProbe?.clockMs ?? 0) <= MAX_CLOCK_SKEW_MS
     );
   }
 
   /** Returns the sizes to probe after full-size packets have failed. Each call uses up one search attempt. */
   takeSizes(): readonly number[] {
-    if (this.#fullPassed !== false || this.#most !== undefined || this.#searches === SEARCHES) return [];
+    if (this.#fullPassed !== false || this.#pathMtu !== undefined || this.#searches === MAX_SEARCHES) return [];
     this.#searches += 1;
     return USUAL_SIZES.filter((size) => size < this.#full);
   }
@@ -87,23 +89,23 @@ export class Path {
   /** Records an outgoing probe and returns its sequence number. */
   sent(now: number, bytes: number): number {
     this.#sequence += 1;
-    this.#out.set(this.#sequence, { at: now, bytes });
+    this.#pending.set(this.#sequence, { at: now, bytes });
     return this.#sequence;
   }
 
   /** Records a reply and its round-trip time. */
-  returned({ sequence, bytes }: ProbeWord, delayMs: number): void {
-    if (!this.#out.delete(sequence)) return;
+  returned({ sequence, bytes }: ProbePayload, delayMs: number): void {
+    if (!this.#pending.delete(sequence)) return;
     if (bytes === this.#full) {
       this.#fullLostInRow = 0;
       this.#fullPassed = true;
-      this.#most = undefined;
+      this.#pathMtu = undefined;
       this.#searches = 0;
-    } else if (bytes >= MIN_SIZE) this.#most = Math.max(this.#most ?? 0, bytes);
+    } else if (bytes >= MIN_SIZE) this.#pathMtu = Math.max(this.#pathMtu ?? 0, bytes);
     else {
       this.#forgetOutage(sequence);
       this.#lastReturned = sequence;
-      this.#note(true);
+      this.#recordOutcome(true);
       this.#lostInRow = 0;
       this.#silentSince = undefined;
       this.#delay = this.#delay === undefined ? delayMs : this.#delay + (delayMs - this.#delay) / 8;
@@ -112,37 +114,37 @@ export class Path {
 
   /** Records a probe from the peer. `clockMs` is the peer's wall clock minus the local one. */
   heard(now: number, clockMs: number): void {
-    this.#heard = { at: now, clockMs };
+    this.#lastPeerProbe = { at: now, clockMs };
   }
 
   /** Marks overdue probes as lost. Process all received replies before calling this method. */
   expire(now: number): void {
-    for (const [sequence, { at, bytes }] of this.#out) {
-      if (now - at < LOST_MS) return;
-      this.#out.delete(sequence);
+    for (const [sequence, { at, bytes }] of this.#pending) {
+      if (now - at < PROBE_TIMEOUT_MS) return;
+      this.#pending.delete(sequence);
       if (bytes === this.#full) this.#fullLost();
       else if (bytes < MIN_SIZE) this.#smallLost(at);
     }
   }
 
-  report(now: number): Omit<PathSeen, "node" | "name" | "endpoint"> {
+  report(now: number): Omit<PathObservation, "node" | "name" | "endpoint"> {
     const full = this.#fullReport();
     return {
       sent: this.#small.length,
-      lost: this.#small.filter((came) => !came).length,
+      lost: this.#small.filter((replied) => !replied).length,
       ...(this.#delay !== undefined && { delayMs: this.#delay }),
       ...(this.#lostInRow >= SILENT_AFTER && { silentMs: now - (this.#silentSince ?? now) }),
-      ...(this.#heard && { heardMs: now - this.#heard.at, clockMs: this.#heard.clockMs }),
+      ...(this.#lastPeerProbe && { heardMs: now - this.#lastPeerProbe.at, clockMs: this.#lastPeerProbe.clockMs }),
       ...(full && { full }),
     };
   }
 
-  #fullReport(): FullSeen | undefined {
+  #fullReport(): MtuObservation | undefined {
     if (this.#fullPassed === undefined) return undefined;
     return {
       bytes: this.#full,
       passes: this.#fullPassed,
-      ...(!this.#fullPassed && this.#most !== undefined && { most: this.#most }),
+      ...(!this.#fullPassed && this.#pathMtu !== undefined && { most: this.#pathMtu }),
     };
   }
 
@@ -151,15 +153,15 @@ export class Path {
    * because their timeouts would report the outage again a second after recovery.
    */
   #forgetOutage(returned: number): void {
-    const skipped = [...this.#out].filter(([sequence]) => sequence > this.#lastReturned && sequence < returned);
+    const skipped = [...this.#pending].filter(([sequence]) => sequence > this.#lastReturned && sequence < returned);
     const inRow = this.#lostInRow + skipped.filter(([, { bytes }]) => bytes < MIN_SIZE).length;
     if (inRow < SILENT_AFTER && this.#lastReturned > 0) return;
     this.#small = [];
-    for (const [sequence] of skipped) this.#out.delete(sequence);
+    for (const [sequence] of skipped) this.#pending.delete(sequence);
   }
 
   #smallLost(at: number): void {
-    this.#note(false);
+    this.#recordOutcome(false);
     this.#lostInRow += 1;
     this.#silentSince ??= at;
   }
@@ -172,7 +174,7 @@ export class Path {
     else if (this.#fullPassed === true) this.#fullPassed = undefined;
   }
 
-  #note(came: boolean): void {
-    this.#small = [...this.#small, came].slice(-JUDGED);
+  #recordOutcome(replied: boolean): void {
+    this.#small = [...this.#small, replied].slice(-LOSS_WINDOW);
   }
 }

@@ -2,18 +2,18 @@ import type { Echo } from "../../kernel/echo.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
-import type { PathSeen } from "../observations.ts";
+import type { PathObservation } from "../observations.ts";
 import { Path } from "./path.ts";
-import { decodeWord, encodeWord } from "./word.ts";
+import { decodeProbePayload, encodeProbePayload } from "./word.ts";
 
 /** Each tick sends one small probe (120 bytes on the wire) to the next peer, regardless of cluster size. */
-const TURN_MS = 500;
+const TICK_MS = 500;
 /** Number of ticks between full-size probes. */
-const FULL_TURNS = 12;
+const MTU_PROBE_TICKS = 12;
 /** Per-tick limits on extra probing of lossy paths: number of peers, and probes per peer. */
-const DOUBTFUL = { peers: 8, probes: 3 } as const;
+const EXTRA_PROBES = { peers: 8, probes: 3 } as const;
 /** IP packet size of a small probe, in bytes. */
-const SMALL = 64;
+const SMALL_PROBE_BYTES = 64;
 
 export interface Peer {
   /** The node ID. */
@@ -51,7 +51,7 @@ interface Probed {
  */
 class FineClock {
   readonly #clock: Clock;
-  #distance = Number.NEGATIVE_INFINITY;
+  #offset = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -61,9 +61,9 @@ class FineClock {
     const monotonic = this.#clock.monotonic();
     const distance = this.#clock.now() - monotonic;
     // A larger difference means that the wall clock was stepped.
-    if (Math.abs(distance - this.#distance) > 2) this.#distance = distance;
-    this.#distance = Math.max(this.#distance, distance);
-    return monotonic + this.#distance;
+    if (Math.abs(distance - this.#offset) > 2) this.#offset = distance;
+    this.#offset = Math.max(this.#offset, distance);
+    return monotonic + this.#offset;
   }
 }
 
@@ -81,13 +81,13 @@ export class PathProber {
   #byEndpoint = new Map<string, Probed>();
   /** Paths that need processing on the next tick. */
   #busy = new Set<Probed>();
-  #turns = 0;
+  #ticks = 0;
 
   constructor(options: ProberOptions) {
     this.#options = options;
     this.#session = Math.floor(options.random() * 2 ** 32);
     this.#wall = new FineClock(options.clock);
-    this.#stop = every(options.clock, TURN_MS, () => this.#turn());
+    this.#stop = every(options.clock, TICK_MS, () => this.#tick());
   }
 
   /** Replaces the set of peers, keeping the statistics of those that remain. */
@@ -105,11 +105,11 @@ export class PathProber {
   }
 
   /** True if all paths are healthy. */
-  get isCalm(): boolean {
-    return this.#all.every(({ path }) => path.isCalm);
+  get isHealthy(): boolean {
+    return this.#all.every(({ path }) => path.isHealthy);
   }
 
-  report(): PathSeen[] {
+  report(): PathObservation[] {
     const now = this.#options.clock.monotonic();
     return this.#all.map(({ peer: { node, name }, endpoint, path }) => ({ node, name, endpoint, ...path.report(now) }));
   }
@@ -118,25 +118,26 @@ export class PathProber {
     this.#stop();
   }
 
-  #turn(): void {
+  #tick(): void {
     this.#receive();
     const now = this.#options.clock.monotonic();
     const busy = [...this.#busy];
     for (const { path } of busy) path.expire(now);
-    const first = this.#all[this.#turns % this.#all.length];
+    const first = this.#all[this.#ticks % this.#all.length];
     if (first === undefined) return;
-    this.#turns += 1;
-    this.#send(first, SMALL);
-    const doubtful = busy.filter(({ path }) => path.isDoubtful).slice(0, DOUBTFUL.peers);
-    for (const each of doubtful) for (let count = 0; count < DOUBTFUL.probes; count++) this.#send(each, SMALL);
+    this.#ticks += 1;
+    this.#send(first, SMALL_PROBE_BYTES);
+    const doubtful = busy.filter(({ path }) => path.needsExtraProbes).slice(0, EXTRA_PROBES.peers);
+    for (const each of doubtful)
+      for (let count = 0; count < EXTRA_PROBES.probes; count++) this.#send(each, SMALL_PROBE_BYTES);
     this.#sendFull(busy);
     for (const each of busy) if (each.path.isIdle) this.#busy.delete(each);
   }
 
   #sendFull(busy: readonly Probed[]): void {
     const all = this.#all;
-    const regular = this.#turns % FULL_TURNS === 0 ? all[(this.#turns / FULL_TURNS) % all.length] : undefined;
-    const wanting = busy.filter(({ path }) => path.wantsFull).slice(0, DOUBTFUL.peers);
+    const regular = this.#ticks % MTU_PROBE_TICKS === 0 ? all[(this.#ticks / MTU_PROBE_TICKS) % all.length] : undefined;
+    const wanting = busy.filter(({ path }) => path.needsMtuProbe).slice(0, EXTRA_PROBES.peers);
     for (const each of new Set(regular === undefined ? wanting : [regular, ...wanting])) {
       this.#send(each, each.path.full);
     }
@@ -151,19 +152,19 @@ export class PathProber {
     this.#busy.add(probed);
     const { port, clock } = this.#options;
     const sequence = path.sent(clock.monotonic(), bytes);
-    const word = encodeWord({ session: this.#session, sequence, bytes, at: this.#wall.now() });
+    const payload = encodeProbePayload({ session: this.#session, sequence, bytes, at: this.#wall.now() });
     // Ignore send errors: the probe times out and counts as lost.
-    port.send(peer.endpoint, this.#session & 0xffff, word, bytes);
+    port.send(peer.endpoint, this.#session & 0xffff, payload, bytes);
   }
 
   #receive(): void {
     const { port, clock } = this.#options;
     for (const { type, from, content, at } of port.receive()) {
       const path = this.#byEndpoint.get(formatIp(from))?.path;
-      const word = decodeWord(content);
-      if (path === undefined || word === undefined) continue;
-      if (type === "request") path.heard(clock.monotonic(), word.at - at);
-      else if (word.session === this.#session) path.returned(word, Math.max(0, at - word.at));
+      const payload = decodeProbePayload(content);
+      if (path === undefined || payload === undefined) continue;
+      if (type === "request") path.heard(clock.monotonic(), payload.at - at);
+      else if (payload.session === this.#session) path.returned(payload, Math.max(0, at - payload.at));
     }
   }
 }

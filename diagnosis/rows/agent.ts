@@ -1,11 +1,12 @@
-import type { Row } from "../row.ts";
+import type { DiagnosisRule } from "../row.ts";
 
 /** The heartbeat interval is 2 s. The margin allows for a busy host. */
 const HANGS_AFTER_MS = 20_000;
-const STAYS = "existing containers stay connected, but new containers, DNS records and virtual IPs are not updated";
+const AGENT_DOWN_IMPACT =
+  "existing containers stay connected, but new containers, DNS records and virtual IPs are not updated";
 
 /** Problems that the agent cannot report itself. `dcos-net status` evaluates these rules. */
-export const AGENT_ROWS: readonly Row[] = [
+export const AGENT_RULES: readonly DiagnosisRule[] = [
   {
     kind: "agent-absent",
     severity: "failing",
@@ -29,7 +30,7 @@ export const AGENT_ROWS: readonly Row[] = [
         object: "agent",
         cause: `the agent (process ${agent.pid}) has exited; the overlay keeps its last configuration`,
         remedy: "restart the agent: `systemctl restart dcos-net-agent`",
-        impact: STAYS,
+        impact: AGENT_DOWN_IMPACT,
       };
     },
   },
@@ -48,7 +49,7 @@ export const AGENT_ROWS: readonly Row[] = [
               cause: `process ${pid} ${silent}${state === "D" ? " and is blocked on disk I/O" : " but is still running"}`,
               remedy: `kill the process so that systemd restarts it: \`kill -KILL ${pid}\``,
             }),
-        impact: STAYS,
+        impact: AGENT_DOWN_IMPACT,
       };
     },
   },

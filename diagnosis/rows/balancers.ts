@@ -1,10 +1,10 @@
-import type { Row } from "../row.ts";
+import type { DiagnosisRule } from "../row.ts";
 
 export interface BalancerObservations {
-  readonly balancers?: readonly BalancerSeen[];
+  readonly balancers?: readonly ObservedBalancer[];
 }
 
-export interface BalancerSeen {
+export interface ObservedBalancer {
   readonly pool: string;
   /** The HAProxy reconciliation error, if any. */
   readonly problem?: string;
@@ -13,7 +13,7 @@ export interface BalancerSeen {
 }
 
 /** Rules for layer 7 load balancers. */
-export const BALANCER_ROWS: readonly Row<BalancerObservations>[] = [
+export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
   {
     kind: "l7-failing",
     severity: "failing",

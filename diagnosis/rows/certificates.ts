@@ -1,11 +1,11 @@
-import type { Row } from "../row.ts";
+import type { DiagnosisRule } from "../row.ts";
 
 export interface TlsObservations {
-  readonly tls?: TlsSeen;
+  readonly tls?: ObservedTls;
 }
 
 /** Certificate problems of the layer 7 load balancers. */
-export interface TlsSeen {
+export interface ObservedTls {
   /** `names` lists the hostnames for which clients will reject the connection. */
   readonly problems: readonly {
     readonly file: string;
@@ -20,7 +20,7 @@ export interface TlsSeen {
 }
 
 /** Rules for the certificates that layer 7 load balancers serve. */
-export const CERTIFICATE_ROWS: readonly Row<TlsObservations>[] = [
+export const CERTIFICATE_RULES: readonly DiagnosisRule<TlsObservations>[] = [
   {
     kind: "certificate",
     severity: "degraded",

@@ -1,8 +1,8 @@
-import { whyDeaf } from "../listening.ts";
-import type { Row } from "../row.ts";
+import { diagnoseListener } from "../listening.ts";
+import type { DiagnosisRule } from "../row.ts";
 
 /** Rules for problems inside local containers. */
-export const CONTAINER_ROWS: readonly Row[] = [
+export const CONTAINER_RULES: readonly DiagnosisRule[] = [
   {
     kind: "address-twice",
     severity: "failing",
@@ -26,7 +26,7 @@ export const CONTAINER_ROWS: readonly Row[] = [
     severity: "failing",
     *find({ deaf = [] }) {
       for (const { task, listening, ...wanted } of deaf) {
-        const why = whyDeaf(wanted, listening);
+        const why = diagnoseListener(wanted, listening);
         if (why === undefined) continue;
         yield {
           object: `task ${task} (${wanted.address})`,

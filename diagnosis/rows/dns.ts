@@ -1,20 +1,20 @@
-import type { HolderSeen } from "../observations.ts";
-import type { Row } from "../row.ts";
+import type { BoundProcess } from "../observations.ts";
+import type { DiagnosisRule } from "../row.ts";
 
 export interface DnsObservations {
-  readonly dns?: DnsSeen;
+  readonly dns?: ObservedDns;
 }
 
-export interface DnsSeen {
+export interface ObservedDns {
   /** Listen addresses that could not be bound, each with the conflicting process if known. */
-  readonly waiting: readonly { readonly address: string; readonly holder?: HolderSeen }[];
+  readonly waiting: readonly { readonly address: string; readonly holder?: BoundProcess }[];
   readonly problems: readonly string[];
   /** True if the host has a default route, and therefore needs to resolve external names. */
   readonly hasOutside: boolean;
-  readonly zones: readonly { readonly zone: string; readonly upstreams: readonly UpstreamSeen[] }[];
+  readonly zones: readonly { readonly zone: string; readonly upstreams: readonly ObservedUpstream[] }[];
 }
 
-export interface UpstreamSeen {
+export interface ObservedUpstream {
   readonly upstream: string;
   readonly health: "good" | "down" | "loop" | "unknown";
   readonly latencyMs?: number;
@@ -30,10 +30,10 @@ export interface UpstreamSeen {
 
 /** Latency above which users notice the delay. */
 const SLOW_MS = 500;
-const OUTSIDE = "external names";
-const NAME_ANOTHER = "set `dns_upstreams` to a working resolver, then run `systemctl restart dcos-net-agent`";
+const EXTERNAL_NAMES = "external names";
+const UPSTREAM_REMEDY = "set `dns_upstreams` to a working resolver, then run `systemctl restart dcos-net-agent`";
 
-export const DNS_ROWS: readonly Row<DnsObservations>[] = [
+export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
   {
     kind: "dns-address",
     severity: "failing",
@@ -48,7 +48,7 @@ export const DNS_ROWS: readonly Row<DnsObservations>[] = [
           remedy:
             holder === undefined
               ? "find the process that is using the port: `ss -lnptu sport = :53`"
-              : releaseOf(holder),
+              : suggestStop(holder),
           impact: `queries to ${address} fail or reach a different DNS server`,
           scope: address,
         };
@@ -72,9 +72,9 @@ export const DNS_ROWS: readonly Row<DnsObservations>[] = [
       if (root === undefined || root.upstreams.length > 0 || !dns?.hasOutside) return;
       yield {
         object: "DNS upstreams",
-        cause: `no resolver is configured for ${OUTSIDE}: /etc/resolv.conf lists no name server other than this node`,
-        remedy: NAME_ANOTHER,
-        impact: `${OUTSIDE} do not resolve`,
+        cause: `no resolver is configured for ${EXTERNAL_NAMES}: /etc/resolv.conf lists no name server other than this node`,
+        remedy: UPSTREAM_REMEDY,
+        impact: `${EXTERNAL_NAMES} do not resolve`,
       };
     },
   },
@@ -85,11 +85,11 @@ export const DNS_ROWS: readonly Row<DnsObservations>[] = [
     *find({ dns }) {
       for (const { zone, upstreams } of dns?.zones ?? []) {
         if (upstreams.length === 0 || !upstreams.every(isDead)) continue;
-        const names = zone === "" ? OUTSIDE : `names in zone ${zone}`;
+        const names = zone === "" ? EXTERNAL_NAMES : `names in zone ${zone}`;
         yield {
           object: `DNS upstreams${zone === "" ? "" : ` of ${zone}`}`,
-          cause: `all resolvers for ${names} are failing: ${upstreams.map(whyDead).join("; ")}`,
-          remedy: NAME_ANOTHER,
+          cause: `all resolvers for ${names} are failing: ${upstreams.map(describeFailure).join("; ")}`,
+          remedy: UPSTREAM_REMEDY,
           impact: `${names} do not resolve`,
           scope: zone,
         };
@@ -101,27 +101,27 @@ export const DNS_ROWS: readonly Row<DnsObservations>[] = [
     severity: "degraded",
     *find({ dns }) {
       for (const { zone, upstream } of eachUpstream(dns)) {
-        const cause = whyBad(upstream);
+        const cause = diagnoseUpstream(upstream);
         if (cause === undefined) continue;
-        yield { object: `upstream ${upstream.upstream}`, cause, remedy: NAME_ANOTHER, scope: zone };
+        yield { object: `upstream ${upstream.upstream}`, cause, remedy: UPSTREAM_REMEDY, scope: zone };
       }
     },
   },
 ];
 
-function holderText({ program, pid }: HolderSeen): string {
+function holderText({ program, pid }: BoundProcess): string {
   return `${program} (process ${pid})`;
 }
 
-function releaseOf({ unit, pid }: HolderSeen): string {
+function suggestStop({ unit, pid }: BoundProcess): string {
   return unit === undefined
     ? `stop the process: \`kill ${pid}\``
     : `disable the service: \`systemctl disable --now ${unit}\``;
 }
 
 function* eachUpstream(
-  dns: DnsSeen | undefined,
-): Generator<{ readonly zone: string; readonly upstream: UpstreamSeen }> {
+  dns: ObservedDns | undefined,
+): Generator<{ readonly zone: string; readonly upstream: ObservedUpstream }> {
   const seen = new Set<string>();
   for (const { zone, upstreams } of dns?.zones ?? []) {
     for (const upstream of upstreams) if (!seen.has(upstream.upstream)) yield { zone, upstream };
@@ -129,15 +129,15 @@ function* eachUpstream(
   }
 }
 
-function isDead({ health, isOutside }: UpstreamSeen): boolean {
+function isDead({ health, isOutside }: ObservedUpstream): boolean {
   return (health === "down" || health === "loop") && isOutside !== true;
 }
 
-function whyDead({ upstream, health, lastFailure = "no answer" }: UpstreamSeen): string {
+function describeFailure({ upstream, health, lastFailure = "no answer" }: ObservedUpstream): string {
   return `${upstream} (${health === "loop" ? "forwarding loop" : lastFailure})`;
 }
 
-function whyBad(upstream: UpstreamSeen): string | undefined {
+function diagnoseUpstream(upstream: ObservedUpstream): string | undefined {
   const { health, invents, latencyMs = 0 } = upstream;
   if (upstream.isOutside === true) return undefined;
   if (health === "loop") return "forwarding loop: the resolver sends queries back to this node";

@@ -1,7 +1,7 @@
-import type { DropperSeen } from "../observations.ts";
-import type { Row } from "../row.ts";
+import type { BlockingRule } from "../observations.ts";
+import type { DiagnosisRule } from "../row.ts";
 
-const TRAFFIC: Readonly<Record<DropperSeen["traffic"], { readonly what: string; readonly impact: string }>> = {
+const TRAFFIC: Readonly<Record<BlockingRule["traffic"], { readonly what: string; readonly impact: string }>> = {
   tunnel: {
     what: "incoming tunnel traffic",
     impact: "containers on other nodes cannot reach local containers",
@@ -19,7 +19,7 @@ const OUT_OF_TUNNEL = {
 };
 
 /** Rules that detect third-party firewalls blocking cluster traffic. */
-export const FIREWALL_ROWS: readonly Row[] = [
+export const FIREWALL_RULES: readonly DiagnosisRule[] = [
   {
     kind: "dropped",
     severity: "failing",
@@ -33,7 +33,7 @@ export const FIREWALL_ROWS: readonly Row[] = [
         yield {
           object: "firewall",
           cause: `${rule} of chain ${chain} (table ${family} ${table}) drops ${what}${port === undefined ? "" : ` on port ${port}`}`,
-          remedy: `allow the traffic: ${openingOf(seen)}`,
+          remedy: `allow the traffic: ${allowCommand(seen)}`,
           impact,
         };
       }
@@ -42,12 +42,12 @@ export const FIREWALL_ROWS: readonly Row[] = [
 ];
 
 /** Returns a command that allows the traffic. Uses the host's firewall manager so that the change persists. */
-function openingOf(seen: DropperSeen): string {
+function allowCommand(seen: BlockingRule): string {
   const { traffic, bridges, port } = seen;
-  return traffic === "containers" ? bridgeOpening(seen, bridges) : portOpening(seen, port ?? 0);
+  return traffic === "containers" ? allowBridgesCommand(seen, bridges) : allowPortCommand(seen, port ?? 0);
 }
 
-function portOpening({ program, family, table, chain, traffic, isOutgoing }: DropperSeen, port: number): string {
+function allowPortCommand({ program, family, table, chain, traffic, isOutgoing }: BlockingRule, port: number): string {
   const protocols = traffic === "tunnel" ? ["udp"] : ["tcp", "udp"];
   const each = (command: (protocol: string) => string) => `\`${protocols.map(command).join(" && ")}\``;
   // Ports in firewalld zones apply only to incoming traffic.
@@ -63,7 +63,7 @@ function portOpening({ program, family, table, chain, traffic, isOutgoing }: Dro
   }
 }
 
-function bridgeOpening({ program, family, table, chain }: DropperSeen, bridges: readonly string[]): string {
+function allowBridgesCommand({ program, family, table, chain }: BlockingRule, bridges: readonly string[]): string {
   const each = (command: (bridge: string) => readonly string[]) => `\`${bridges.flatMap(command).join(" && ")}\``;
   switch (program) {
     case "firewalld":

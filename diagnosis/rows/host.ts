@@ -1,7 +1,7 @@
-import type { FolderSeen } from "../observations.ts";
-import type { Row } from "../row.ts";
+import type { UnwritableDirectory } from "../observations.ts";
+import type { DiagnosisRule } from "../row.ts";
 
-const WORDS: Readonly<Record<FolderSeen["problem"], string>> = {
+const DISK_CAUSES: Readonly<Record<UnwritableDirectory["problem"], string>> = {
   full: "the disk is full",
   "no inodes": "the file system has no free inodes",
   "read-only": "the file system is mounted read-only, possibly because of disk errors",
@@ -11,7 +11,7 @@ const WORDS: Readonly<Record<FolderSeen["problem"], string>> = {
 const DESCRIPTORS_USED = 0.9;
 
 /** Rules for host resources. */
-export const HOST_ROWS: readonly Row[] = [
+export const HOST_RULES: readonly DiagnosisRule[] = [
   {
     kind: "disk",
     severity: "failing",
@@ -20,7 +20,7 @@ export const HOST_ROWS: readonly Row[] = [
       for (const { path, problem, mount } of host?.folders ?? []) {
         yield {
           object: path,
-          cause: WORDS[problem],
+          cause: DISK_CAUSES[problem],
           remedy:
             problem === "read-only"
               ? `check \`dmesg\` for errors, then run \`mount -o remount,rw ${mount}\``
@@ -41,7 +41,7 @@ export const HOST_ROWS: readonly Row[] = [
       yield {
         object: "agent",
         cause: `${open} of ${limit} file descriptors are in use`,
-        remedy: `raise the limit: \`prlimit --pid ${pid} --nofile=${higher(limit, most)}\``,
+        remedy: `raise the limit: \`prlimit --pid ${pid} --nofile=${suggestLimit(limit, most)}\``,
         impact: "DNS forwarding and cluster updates may fail at any time",
       };
     },
@@ -80,7 +80,7 @@ export const HOST_ROWS: readonly Row[] = [
 ];
 
 /** Returns a higher limit in prlimit(1) syntax. Raises only the soft limit if it is below the hard limit. */
-function higher(limit: number, most: number): string {
+function suggestLimit(limit: number, most: number): string {
   const wanted = Math.max(65_536, limit * 4);
   return most > limit ? `${Math.min(wanted, most)}:` : String(wanted);
 }

@@ -1,12 +1,12 @@
-import type { Row } from "../row.ts";
+import type { DiagnosisRule } from "../row.ts";
 
 const NO_OVERLAY = "local containers cannot start on the overlay or cannot reach other nodes";
 const SEE_LOG = "check the agent log: `journalctl -u dcos-net-agent -n 50`";
 /** Number of repairs to one resource within a few minutes that indicates persistent interference. */
-const AGAIN_AND_AGAIN = 3;
+const MIN_REPEATED_REPAIRS = 3;
 
 /** Rules for cluster membership and the local overlay. A `failing` finding means that the node cannot participate. */
-export const NODE_ROWS: readonly Row[] = [
+export const NODE_RULES: readonly DiagnosisRule[] = [
   {
     kind: "starting",
     severity: "failing",
@@ -110,7 +110,7 @@ export const NODE_ROWS: readonly Row[] = [
     severity: "degraded",
     *find({ overlay }) {
       for (const { object, times, sysctl } of overlay?.repairs ?? []) {
-        if (times < AGAIN_AND_AGAIN) continue;
+        if (times < MIN_REPEATED_REPAIRS) continue;
         const key = sysctl?.replaceAll("/", ".");
         yield {
           object: key ?? object,

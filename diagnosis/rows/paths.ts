@@ -1,16 +1,16 @@
 import { age } from "../../lib/age.ts";
-import type { DetourSeen, DropperSeen, MissingSeen, PathSeen } from "../observations.ts";
-import { CLOCK_MS } from "../paths/path.ts";
-import type { Found, Row } from "../row.ts";
+import type { BlockingRule, MisroutedSubnet, PathObservation, UnreachableNode } from "../observations.ts";
+import { MAX_CLOCK_SKEW_MS } from "../paths/path.ts";
+import type { DiagnosisRule, RuleMatch } from "../row.ts";
 
 /** Loss ratios at which clients start to notice (`degraded`) and at which transfers stall (`failing`). */
 const LOSS = { degraded: 0.05, failing: 0.1 } as const;
-const JUDGED_BY = 20;
+const MIN_PROBES = 20;
 /** The inbound direction counts as working if a probe from the peer arrived within this period. */
-const HEARD_MS = 15_000;
+const RECENT_PROBE_MS = 15_000;
 
 /** Rules for connectivity to other nodes. */
-export const PATH_ROWS: readonly Row[] = [
+export const PATH_RULES: readonly DiagnosisRule[] = [
   {
     kind: "cut-off",
     severity: "failing",
@@ -36,7 +36,7 @@ export const PATH_ROWS: readonly Row[] = [
         const { node, name, since, tasks } = seen;
         const lost =
           tasks === 0 ? "" : `; virtual IPs no longer route to its ${tasks === 1 ? "task" : `${tasks} tasks`}`;
-        yield { object: `node ${name}`, ...whyMissing(seen, lost), since, owner: node, scope: node };
+        yield { object: `node ${name}`, ...diagnoseUnreachable(seen, lost), since, owner: node, scope: node };
       }
     },
   },
@@ -64,10 +64,10 @@ export const PATH_ROWS: readonly Row[] = [
       const why = cluster?.isStatic === true ? "the remote host is down, or" : "the remote host is up, but";
       for (const path of paths) {
         if (path.silentMs === undefined || path.hidesPings) continue;
-        const comes = path.heardMs !== undefined && path.heardMs < HEARD_MS;
+        const inboundWorks = path.heardMs !== undefined && path.heardMs < RECENT_PROBE_MS;
         yield {
           object: `tunnel to ${path.name}`,
-          cause: comes
+          cause: inboundWorks
             ? `packets from ${path.name} arrive, but probes sent to it get no reply`
             : `${why} tunnel traffic is blocked in both directions`,
           remedy: `run \`dcos-net status\` on ${path.name} to check for a blocking rule; if none is reported, allow the VXLAN port (UDP 64000 by default) in the firewalls between the nodes`,
@@ -84,7 +84,7 @@ export const PATH_ROWS: readonly Row[] = [
     *find({ paths = [], droppers = [] }) {
       for (const path of paths) {
         const share = path.lost / path.sent;
-        if (path.sent < JUDGED_BY || share < LOSS.degraded || path.hidesPings) continue;
+        if (path.sent < MIN_PROBES || share < LOSS.degraded || path.hidesPings) continue;
         yield {
           object: `tunnel to ${path.name}`,
           ...withSuspect(
@@ -131,7 +131,7 @@ export const PATH_ROWS: readonly Row[] = [
     severity: "degraded",
     *find({ paths = [] }) {
       const known = paths.filter(({ clockMs }) => clockMs !== undefined);
-      const off = known.filter(({ clockMs = 0 }) => Math.abs(clockMs) > CLOCK_MS);
+      const off = known.filter(({ clockMs = 0 }) => Math.abs(clockMs) > MAX_CLOCK_SKEW_MS);
       // If most peers disagree with the local clock, assume that the local clock is wrong.
       const isOurs = off.length > 1 && off.length > known.length / 2;
       for (const path of isOurs ? off.slice(0, 1) : off) yield clockFinding(path, isOurs);
@@ -140,7 +140,7 @@ export const PATH_ROWS: readonly Row[] = [
 ];
 
 /** Adds a firewall rule that could not be fully evaluated as a possible cause. */
-function withSuspect(found: Pick<Found, "cause" | "remedy">, droppers: readonly DropperSeen[]) {
+function withSuspect(found: Pick<RuleMatch, "cause" | "remedy">, droppers: readonly BlockingRule[]) {
   const suspect = droppers.find(({ isCertain, traffic }) => !isCertain && traffic === "tunnel");
   if (suspect === undefined) return found;
   const { family, table, chain, handle, text } = suspect;
@@ -150,7 +150,7 @@ function withSuspect(found: Pick<Found, "cause" | "remedy">, droppers: readonly 
   };
 }
 
-function whyMissing({ name, address, answersPings, port, gossipPort, node }: MissingSeen, lost: string) {
+function diagnoseUnreachable({ name, address, answersPings, port, gossipPort, node }: UnreachableNode, lost: string) {
   if (answersPings === undefined) {
     return {
       cause: `the node (${address}) is unreachable by gossip${lost}`,
@@ -176,7 +176,7 @@ function whyMissing({ name, address, answersPings, port, gossipPort, node }: Mis
   };
 }
 
-function detourCause({ name, link, route, rule }: DetourSeen): string {
+function detourCause({ name, link, route, rule }: MisroutedSubnet): string {
   const how = [
     ...(rule === undefined ? [] : [`policy routing rule ${rule.priority}`]),
     ...(route === undefined ? [] : [`route \`${route}\``]),
@@ -186,7 +186,7 @@ function detourCause({ name, link, route, rule }: DetourSeen): string {
 }
 
 /** Suggests a higher-priority rule, so that the conflicting rule (often from a VPN) still applies to other traffic. */
-function detourRemedy({ range, rule, route, table }: DetourSeen): string {
+function detourRemedy({ range, rule, route, table }: MisroutedSubnet): string {
   if (rule !== undefined) {
     const priority = Math.max(1, rule.priority - 1);
     return `give overlay routes priority: \`ip rule add priority ${priority} to ${range} lookup main\`; then exclude ${range} in the program that added the conflicting rule (usually a VPN)`;
@@ -197,7 +197,7 @@ function detourRemedy({ range, rule, route, table }: DetourSeen): string {
   return `delete the route: \`ip route del ${route}${table === undefined || table === 254 ? "" : ` table ${table}`}\`; then exclude ${range} in the program that added it`;
 }
 
-function clockFinding({ name, node, clockMs = 0 }: PathSeen, isOurs: boolean) {
+function clockFinding({ name, node, clockMs = 0 }: PathObservation, isOurs: boolean) {
   const by = age(Math.abs(clockMs));
   const isAhead = isOurs ? clockMs < 0 : clockMs > 0;
   return {

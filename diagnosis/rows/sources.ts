@@ -1,11 +1,11 @@
-import type { Row } from "../row.ts";
+import type { DiagnosisRule } from "../row.ts";
 
 const SOURCE_REMEDIES: Readonly<Record<string, string>> = {
   docker: "check Docker with `timeout 5 docker version`; if it does not respond, run `systemctl restart docker`",
   file: "correct the file; the last valid version stays in effect until then",
 };
 
-export const SOURCE_ROWS: readonly Row[] = [
+export const SOURCE_RULES: readonly DiagnosisRule[] = [
   {
     kind: "source-failing",
     severity: "degraded",

@@ -1,15 +1,15 @@
-import type { PathSeen } from "../observations.ts";
-import type { Row } from "../row.ts";
+import type { PathObservation } from "../observations.ts";
+import type { DiagnosisRule } from "../row.ts";
 
 /** Relays problems reported by other nodes, because the affected clients may be on any node. */
-export const TOLD_ROWS: readonly Row[] = [
+export const REMOTE_RULES: readonly DiagnosisRule[] = [
   {
     kind: "elsewhere",
     severity: "degraded",
     hides: ["tunnel-silent", "tunnel-lossy"],
     *find({ told = [], paths = [] }) {
       for (const { node, name, object, cause, remedy, since } of told) {
-        const isFelt = paths.some((path) => path.node === node && isBroken(path));
+        const affectsThisNode = paths.some((path) => path.node === node && isBroken(path));
         yield {
           object: `${name}: ${object}`,
           cause,
@@ -17,13 +17,16 @@ export const TOLD_ROWS: readonly Row[] = [
           since,
           owner: node,
           scope: node,
-          ...(isFelt && { severity: "failing", impact: `local containers cannot reach containers on ${name}` }),
+          ...(affectsThisNode && {
+            severity: "failing",
+            impact: `local containers cannot reach containers on ${name}`,
+          }),
         };
       }
     },
   },
 ];
 
-function isBroken({ silentMs, hidesPings }: PathSeen): boolean {
+function isBroken({ silentMs, hidesPings }: PathObservation): boolean {
   return silentMs !== undefined && hidesPings === undefined;
 }

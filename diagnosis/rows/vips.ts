@@ -1,19 +1,19 @@
-import type { Row } from "../row.ts";
+import type { DiagnosisRule } from "../row.ts";
 
 export interface VipObservations {
-  readonly vips?: VipsSeen;
+  readonly vips?: ObservedVips;
 }
 
-export interface VipsSeen {
+export interface ObservedVips {
   /** The data plane error, if any. */
   readonly problem?: string;
   /** Messages about the first few invalid or conflicting labels. */
   readonly labels: readonly string[];
   /** Virtual IPs with no available backend. */
-  readonly idle: readonly IdleSeen[];
+  readonly idle: readonly IdleVip[];
 }
 
-export interface IdleSeen {
+export interface IdleVip {
   /** For example, `web.marathon:80`. */
   readonly vip: string;
   readonly tasks: number;
@@ -24,7 +24,7 @@ export interface IdleSeen {
   readonly lost: number;
 }
 
-export const VIP_ROWS: readonly Row<VipObservations>[] = [
+export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
   {
     kind: "vips-failing",
     severity: "failing",
@@ -45,7 +45,7 @@ export const VIP_ROWS: readonly Row<VipObservations>[] = [
       for (const idle of vips?.idle ?? []) {
         yield {
           object: idle.vip,
-          ...whyIdle(idle),
+          ...diagnoseIdleVip(idle),
           impact: `connections to ${idle.vip} are refused or time out`,
           scope: idle.vip,
         };
@@ -67,7 +67,10 @@ export const VIP_ROWS: readonly Row<VipObservations>[] = [
   },
 ];
 
-function whyIdle({ tasks, unhealthy, drained, lost }: IdleSeen): { readonly cause: string; readonly remedy: string } {
+function diagnoseIdleVip({ tasks, unhealthy, drained, lost }: IdleVip): {
+  readonly cause: string;
+  readonly remedy: string;
+} {
   const all = tasks === 1 ? "the only task is" : `all ${tasks} tasks are`;
   if (unhealthy === tasks) {
     return {

@@ -1,5 +1,5 @@
 /** A query that a worker passes to the main thread, which replies on the same socket. */
-export interface Handed {
+export interface DeferredQuery {
   readonly fd: number;
   readonly message: Uint8Array;
   /** The client's struct sockaddr. Trailing bytes are ignored. */
@@ -11,7 +11,7 @@ const RING_WORDS = 1 << 16;
 /** Header words: the write and read positions (in words, modulo 2^32) and the wakeup flag. */
 const WRITTEN = 0;
 const TAKEN = 1;
-const BELL = 2;
+const WAKEUP = 2;
 const RING = 16;
 /** Size of struct sockaddr_in6, the larger address structure. */
 const SOURCE_BYTES = 28;
@@ -24,7 +24,7 @@ const SKIP = -1;
  * A single-producer, single-consumer ring in shared memory that carries queries from a worker to the main thread.
  * Calling postMessage per query would cost too many copies, events and allocations during a flood of unknown names.
  */
-export class HandedQueries {
+export class QueryRing {
   readonly memory: SharedArrayBuffer;
   readonly #words: Int32Array;
   readonly #bytes: Uint8Array;
@@ -44,11 +44,11 @@ export class HandedQueries {
     const words = this.#words;
     const written = words[WRITTEN] ?? 0;
     const needed = wordsOf(length);
-    const place = written & (RING_WORDS - 1);
-    const skipped = place + needed > RING_WORDS ? RING_WORDS - place : 0;
+    const position = written & (RING_WORDS - 1);
+    const skipped = position + needed > RING_WORDS ? RING_WORDS - position : 0;
     if (((written - Atomics.load(words, TAKEN)) >>> 0) + skipped + needed > RING_WORDS) return false;
-    if (skipped > 0) words[RING + place] = SKIP;
-    const start = RING + ((place + skipped) & (RING_WORDS - 1));
+    if (skipped > 0) words[RING + position] = SKIP;
+    const start = RING + ((position + skipped) & (RING_WORDS - 1));
     words[start] = fd;
     words[start + 1] = length;
     const bytes = this.#bytes;
@@ -61,21 +61,21 @@ export class HandedQueries {
   }
 
   /** Sets the wakeup flag. Returns true if it was clear, in which case the caller must wake the main thread. */
-  mustTell(): boolean {
-    return Atomics.exchange(this.#words, BELL, 1) === 0;
+  requestWakeup(): boolean {
+    return Atomics.exchange(this.#words, WAKEUP, 1) === 0;
   }
 
   /** Drains the ring. Queries that arrive in the meantime trigger another wakeup. */
-  *take(): Generator<Handed> {
+  *take(): Generator<DeferredQuery> {
     const words = this.#words;
-    Atomics.store(words, BELL, 0);
+    Atomics.store(words, WAKEUP, 0);
     const end = Atomics.load(words, WRITTEN);
     for (let taken = words[TAKEN] ?? 0; taken !== end; ) {
-      const place = taken & (RING_WORDS - 1);
-      const start = RING + place;
+      const position = taken & (RING_WORDS - 1);
+      const start = RING + position;
       const fd = words[start] ?? SKIP;
       if (fd === SKIP) {
-        taken = (taken + RING_WORDS - place) | 0;
+        taken = (taken + RING_WORDS - position) | 0;
         continue;
       }
       const length = words[start + 1] ?? 0;

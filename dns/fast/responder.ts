@@ -55,7 +55,7 @@ export class Responder {
     const end = this.#nameEnd;
     if (end === 0) return 0;
     const entry = this.#find(hash, this.#nameLength);
-    if (entry === 0) return this.#recursion === 0 ? 0 : this.#giveKept(hash, input, at, output, out);
+    if (entry === 0) return this.#recursion === 0 ? 0 : this.#respondFromCache(hash, input, at, output, out);
     if (!this.#chooseRecords(entry, u16(input, end))) return 0;
     const question = end + 4 - at;
     const base = out + question;
@@ -72,12 +72,12 @@ export class Responder {
     put16(output, out + 8, this.#count === 0 ? 1 : 0);
     put16(output, out + 10, this.#optSize === 0 ? 0 : 1);
     if (this.#count === 0) this.#copy(this.#from, this.#size, output, base);
-    else this.#copyTurned(answers, u16(input, at), output, base);
+    else this.#copyRotated(answers, u16(input, at), output, base);
     return this.#withOpt(output, out, question + (this.#count === 0 ? this.#size : answers * this.#size));
   }
 
   /** Strips the records from the last reply and sets TC so that the client retries over TCP. Returns the new length. */
-  cut(output: Uint8Array, out: number): number {
+  truncate(output: Uint8Array, out: number): number {
     const end = HEADER + this.#nameLength + 4;
     output[out + 2] = (output[out + 2] ?? 0) | (FLAG.TC >> 8);
     for (let index = 6; index < HEADER; index++) output[out + index] = 0;
@@ -125,7 +125,7 @@ export class Responder {
   }
 
   /** Writes a cached upstream response if it is fresh and fits. */
-  #giveKept(nameHash: number, input: Uint8Array, at: number, output: Uint8Array, out: number): number {
+  #respondFromCache(nameHash: number, input: Uint8Array, at: number, output: Uint8Array, out: number): number {
     const flags = u16(input, at + 2);
     if ((flags & FLAG.RD) === 0) return 0;
     const end = this.#nameEnd;
@@ -145,8 +145,8 @@ export class Responder {
     if (lived >>> LIFETIME_BITS < MAX_USES) words[entry + 2] = lived + (1 << LIFETIME_BITS);
     const ttls = u16(bytes, fields + ANSWER.ttls);
     for (let index = 0; index < question; index++) output[out + index] = input[at + index] ?? 0;
-    const told = (flags & FLAG.AD) !== 0 || (this.#optSize !== 0 && this.#dnssecOk !== 0) ? FLAG.AD : 0;
-    const own = u16(bytes, fields + ANSWER.flags) & (0xffff - FLAG.AD + told);
+    const adFlag = (flags & FLAG.AD) !== 0 || (this.#optSize !== 0 && this.#dnssecOk !== 0) ? FLAG.AD : 0;
+    const own = u16(bytes, fields + ANSWER.flags) & (0xffff - FLAG.AD + adFlag);
     put16(output, out + 2, own | (flags & (FLAG.RD | FLAG.CD)));
     put16(output, out + 4, 1);
     put16(output, out + 6, u16(bytes, fields + ANSWER.answers));
@@ -238,7 +238,7 @@ export class Responder {
   }
 
   /** Copies `answers` of the selected records, rotated by query ID. */
-  #copyTurned(answers: number, id: number, output: Uint8Array, to: number): void {
+  #copyRotated(answers: number, id: number, output: Uint8Array, to: number): void {
     const size = this.#size;
     const turn = id % this.#count;
     const first = Math.min(answers, this.#count - turn);

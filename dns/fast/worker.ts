@@ -2,7 +2,7 @@ import { DatagramBatch } from "../../kernel/datagram.ts";
 import { DatagramPoll } from "../../kernel/datagram-poll.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { LARGE_BYTES, RateLimit } from "../rate.ts";
-import { HandedQueries } from "./handed.ts";
+import { QueryRing } from "./handed.ts";
 import { CONTROL, IDLE, MAX_SOCKETS, MAX_WAITING, POLL_INTERVAL_MS, SOCKET_ROW } from "./layout.ts";
 import { Responder } from "./responder.ts";
 
@@ -17,7 +17,7 @@ export interface WorkerStart {
 }
 
 /** Notifies the main thread that queries are queued or that the worker has stopped. */
-export type WorkerNews = "handed" | "ended";
+export type WorkerEvent = "handed" | "ended";
 
 const BATCH = 64;
 /** Maximum query size. Legitimate queries are much shorter, and longer ones are dropped. */
@@ -26,14 +26,14 @@ const SLOT_BYTES = 2048;
  * After a batch larger than this, the worker pauses briefly so that it can coalesce more replies. Clients with this
  * many queries in flight gain more from throughput than they lose in latency.
  */
-const CROWD = 16;
-const REST_MICROSECONDS = 20;
+const PAUSE_THRESHOLD = 16;
+const PAUSE_MICROSECONDS = 20;
 
 declare const self: Worker;
 
 self.onmessage = ({ data }: MessageEvent<WorkerStart>) => {
   new QueryWorker(data).serve();
-  tell("ended");
+  notifyMainThread("ended");
 };
 
 /**
@@ -44,17 +44,17 @@ class QueryWorker {
   readonly #control: Int32Array;
   readonly #worker: number;
   readonly #responder: Responder;
-  readonly #handed: HandedQueries;
+  readonly #handed: QueryRing;
   readonly #batch = new DatagramBatch(BATCH, SLOT_BYTES);
   readonly #poll = new DatagramPoll(MAX_SOCKETS);
   readonly #limit = new RateLimit(crypto.getRandomValues(new Int32Array(1))[0] ?? 0);
-  #mayRest = false;
+  #shouldPause = false;
 
   constructor({ memory, worker, recursion, handed }: WorkerStart) {
     this.#control = new Int32Array(memory);
     this.#worker = worker;
     this.#responder = new Responder(memory, recursion);
-    this.#handed = new HandedQueries(handed);
+    this.#handed = new QueryRing(handed);
   }
 
   serve(): void {
@@ -64,8 +64,8 @@ class QueryWorker {
       // With a single socket, a blocking receive saves the poll call.
       if (fds.length === 1) this.#answerBatch(fds[0] ?? -1, true);
       else if (this.#poll.wait(POLL_INTERVAL_MS)) this.#answerReady();
-      if (this.#mayRest) this.#poll.rest(REST_MICROSECONDS);
-      this.#mayRest = false;
+      if (this.#shouldPause) this.#poll.sleep(PAUSE_MICROSECONDS);
+      this.#shouldPause = false;
     }
     // The sockets no longer receive queries. Answer the ones already queued.
     this.#takeSockets();
@@ -82,7 +82,7 @@ class QueryWorker {
   #answerReady(): void {
     const { fds } = this.#poll;
     for (let index = 0; index < fds.length; index++)
-      if (this.#poll.hasSome(index)) this.#answerBatch(fds[index] ?? -1, false);
+      if (this.#poll.isReady(index)) this.#answerBatch(fds[index] ?? -1, false);
   }
 
   /** Returns the number of queries received. */
@@ -100,10 +100,10 @@ class QueryWorker {
     if (batch.nextReply > 0) {
       const messages = batch.send(fd);
       // Pausing does not help if the batch was full or if each reply went to a different client.
-      if (received > CROWD && received < BATCH && messages * 1.25 <= received) this.#mayRest = true;
+      if (received > PAUSE_THRESHOLD && received < BATCH && messages * 1.25 <= received) this.#shouldPause = true;
       Atomics.add(this.#control, CONTROL.answered + this.#worker, batch.nextReply);
     }
-    if (isHanding && this.#handed.mustTell()) tell("handed");
+    if (isHanding && this.#handed.requestWakeup()) notifyMainThread("handed");
     return received;
   }
 
@@ -114,7 +114,7 @@ class QueryWorker {
     const reply = this.#responder.respond(input, this.#batch.offsetOf(index), this.#batch.lengthOf(index), output, out);
     if (reply <= LARGE_BYTES) return reply;
     const allowed = this.#limit.allows(sources, this.#batch.sourceOffset(index), systemClock.monotonic());
-    return allowed ? reply : this.#responder.cut(output, out);
+    return allowed ? reply : this.#responder.truncate(output, out);
   }
 
   /** Queues a query for the main thread. If the queue is full, drops the query and returns false. */
@@ -131,6 +131,6 @@ class QueryWorker {
   }
 }
 
-function tell(news: WorkerNews): void {
-  self.postMessage(news);
+function notifyMainThread(event: WorkerEvent): void {
+  self.postMessage(event);
 }

@@ -1,10 +1,10 @@
 import { closeDatagram, openDatagram, portOf, retireDatagram } from "../../kernel/datagram.ts";
 import type { Ip } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { type Handed, HandedQueries } from "./handed.ts";
+import { type DeferredQuery, QueryRing } from "./handed.ts";
 import { CONTROL, IDLE, MAX_SOCKETS, POLL_INTERVAL_MS, SOCKET_ROW } from "./layout.ts";
 import type { SharedTable } from "./table.ts";
-import type { WorkerNews, WorkerStart } from "./worker.ts";
+import type { WorkerEvent, WorkerStart } from "./worker.ts";
 
 /** Receive buffer size per socket. It absorbs bursts while a worker is busy. */
 const RECEIVE_BYTES = 1 << 20;
@@ -27,7 +27,7 @@ export interface WorkersOptions {
   /** Whether responses set the RA flag. */
   readonly recursion: boolean;
   /** Handles queries that the workers cannot answer. */
-  readonly onHanded: (query: Handed) => void;
+  readonly onHanded: (query: DeferredQuery) => void;
   /** Called when a worker fails, before it is restarted. */
   readonly onFailure: (message: string) => void;
 }
@@ -65,7 +65,7 @@ export class Workers {
       for (const fd of opened) closeDatagram(fd);
       throw error;
     }
-    for (const [worker, fd] of opened.entries()) this.#give(worker, fd);
+    for (const [worker, fd] of opened.entries()) this.#assignSocket(worker, fd);
     this.#sockets.push(...opened.map((fd) => ({ fd, ip })));
     return portOf(opened[0] ?? -1);
   }
@@ -105,12 +105,12 @@ export class Workers {
   #start(worker: number, onEnded: () => void): void {
     const { table, recursion, onHanded, onFailure } = this.#options;
     const thread = new Worker(WORKER);
-    const handed = new HandedQueries();
+    const handed = new QueryRing();
     const take = (): void => {
       for (const query of handed.take()) onHanded(query);
     };
     let problem = "the DNS worker thread exited";
-    thread.addEventListener("message", ({ data }: MessageEvent<WorkerNews>) => {
+    thread.addEventListener("message", ({ data }: MessageEvent<WorkerEvent>) => {
       if (data === "ended") onEnded();
       else take();
     });
@@ -131,7 +131,7 @@ export class Workers {
     this.#threads.set(worker, thread);
   }
 
-  #give(worker: number, fd: number): void {
+  #assignSocket(worker: number, fd: number): void {
     const row = CONTROL.sockets + worker * SOCKET_ROW;
     const count = this.#control[row] ?? 0;
     if (count >= MAX_SOCKETS) throw new Error(`the DNS server cannot listen on more than ${MAX_SOCKETS} addresses`);

@@ -30,7 +30,7 @@ export interface Answer {
 }
 
 /** Maximum cache lifetimes in seconds. RFC 2308 section 5 suggests one to three hours as the negative limit. */
-const MAX_KEPT = { positive: 86_400, negative: 3600 } as const;
+const MAX_CACHE_SECONDS = { positive: 86_400, negative: 3600 } as const;
 
 export interface LifetimeInput {
   readonly rcode: number;
@@ -48,9 +48,9 @@ export function lifetimeOf({ rcode, message, answers, authority }: LifetimeInput
   if (rcode !== RCODE.NOERROR && rcode !== RCODE.NXDOMAIN) return 0;
   const chain = Math.min(...answers.map(({ ttl }) => (ttl >= 2 ** 31 ? 0 : ttl)));
   const found = rcode === RCODE.NOERROR && answers.some(({ type }) => type !== TYPE.CNAME && type !== TYPE.RRSIG);
-  if (found) return Math.min(chain, MAX_KEPT.positive);
+  if (found) return Math.min(chain, MAX_CACHE_SECONDS.positive);
   const soa = authority.find(({ type }) => type === TYPE.SOA);
-  return soa === undefined ? 0 : Math.min(chain, soa.ttl, minimumOf(message, soa), MAX_KEPT.negative);
+  return soa === undefined ? 0 : Math.min(chain, soa.ttl, minimumOf(message, soa), MAX_CACHE_SECONDS.negative);
 }
 
 /** Reads MINIMUM, the last field of a validated SOA record. */
@@ -59,7 +59,7 @@ function minimumOf(message: Uint8Array, { end }: WireRecord): number {
 }
 
 /** Returns a copy with the cache lifetime and all TTLs capped at `seconds`. */
-export function keptAtMost(answer: Answer, seconds: number): Answer {
+export function capTtls(answer: Answer, seconds: number): Answer {
   const body = new Uint8Array(answer.body);
   const view = new DataView(body.buffer);
   for (const { ttlAt } of answer.records) view.setUint32(ttlAt, Math.min(view.getUint32(ttlAt), seconds));
@@ -112,6 +112,6 @@ const EMPTY = new Uint8Array(0);
 
 /** Sets AD only if the query had AD or DO set (RFC 6840 section 5.8). */
 function flagsOf({ flags, edns }: Query, { rcode, authenticated }: Answer): number {
-  const told = authenticated && (edns?.dnssecOk === true || (flags & FLAG.AD) !== 0);
-  return FLAG.QR | FLAG.RA | (flags & (FLAG.RD | FLAG.CD)) | (told ? FLAG.AD : 0) | (rcode & 0xf);
+  const setAd = authenticated && (edns?.dnssecOk === true || (flags & FLAG.AD) !== 0);
+  return FLAG.QR | FLAG.RA | (flags & (FLAG.RD | FLAG.CD)) | (setAd ? FLAG.AD : 0) | (rcode & 0xf);
 }

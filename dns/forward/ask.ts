@@ -4,16 +4,16 @@ import { endpointText } from "../endpoint.ts";
 import type { Answer } from "./answer.ts";
 import { Hedge } from "./hedge.ts";
 import type { UpstreamNetwork } from "./network.ts";
-import { type Manner, type Question, type SentQuestion, writeQuestion } from "./question.ts";
-import { orderOf, type Upstream, type UpstreamFailure } from "./upstream.ts";
-import { judge } from "./validate.ts";
+import { type QueryFeatures, type Question, type SentQuestion, writeQuestion } from "./question.ts";
+import { rankUpstreams, type Upstream, type UpstreamFailure } from "./upstream.ts";
+import { validateResponse } from "./validate.ts";
 
 /** The result of an upstream query. A failure includes the first error response, if any, and each upstream's error. */
-export type AskOutcome =
+export type QueryOutcome =
   | { readonly outcome: "answer"; readonly answer: Answer; readonly upstream: Upstream }
   | { readonly outcome: "failed"; readonly unwanted: Answer | undefined; readonly said: string };
 
-export interface AskOptions {
+export interface QueryOptions {
   readonly network: UpstreamNetwork;
   readonly clock: Clock;
   /** Returns a cryptographically random number in [0, 1). */
@@ -25,46 +25,50 @@ export interface AskOptions {
 }
 
 /** Response codes from servers that do not support EDNS (RFC 6891 section 7). */
-const CONFUSED: ReadonlySet<number> = new Set([RCODE.FORMERR, RCODE.NOTIMP, RCODE.BADVERS]);
+const NO_EDNS_RCODES: ReadonlySet<number> = new Set([RCODE.FORMERR, RCODE.NOTIMP, RCODE.BADVERS]);
 
 /** Response codes that count as a definitive answer. */
-const GOOD: ReadonlySet<number> = new Set([RCODE.NOERROR, RCODE.NXDOMAIN]);
+const DEFINITIVE_RCODES: ReadonlySet<number> = new Set([RCODE.NOERROR, RCODE.NXDOMAIN]);
 
 /** An exchange is abandoned as a flood after this many mismatched messages. */
-const MAX_STRANGE = 100;
+const MAX_MISMATCHED = 100;
 
 /** Queries upstreams until one returns NOERROR or NXDOMAIN. Never rejects. */
-export function ask(question: Question, upstreams: readonly Upstream[], options: AskOptions): Promise<AskOutcome> {
-  return new Asking(question, upstreams, options).begin();
+export function queryUpstreams(
+  question: Question,
+  upstreams: readonly Upstream[],
+  options: QueryOptions,
+): Promise<QueryOutcome> {
+  return new UpstreamQuery(question, upstreams, options).begin();
 }
 
-class Asking {
+class UpstreamQuery {
   readonly #question: Question;
-  readonly #options: AskOptions;
+  readonly #options: QueryOptions;
   readonly #hedge: Hedge<Upstream>;
   readonly #deadline: number;
-  readonly #result = Promise.withResolvers<AskOutcome>();
-  readonly #said = new Map<Upstream, string>();
+  readonly #result = Promise.withResolvers<QueryOutcome>();
+  readonly #errors = new Map<Upstream, string>();
   readonly #upstreams: readonly Upstream[];
   #unwanted: Answer | undefined;
   #settled = false;
   #wake: Cancel = () => {};
 
-  constructor(question: Question, upstreams: readonly Upstream[], options: AskOptions) {
+  constructor(question: Question, upstreams: readonly Upstream[], options: QueryOptions) {
     const { clock, random, deadlineMs } = options;
     const now = clock.monotonic();
     this.#question = question;
     this.#options = options;
     this.#upstreams = upstreams;
     this.#deadline = now + deadlineMs;
-    const candidates = orderOf(upstreams, now, random).map((upstream) => ({
+    const candidates = rankUpstreams(upstreams, now, random).map((upstream) => ({
       upstream,
       patienceMs: upstream.patienceMs(),
     }));
     this.#hedge = new Hedge(candidates, now, this.#deadline);
   }
 
-  begin(): Promise<AskOutcome> {
+  begin(): Promise<QueryOutcome> {
     this.#step();
     return this.#result.promise;
   }
@@ -79,24 +83,24 @@ class Asking {
     }
     const now = clock.monotonic();
     if (this.#hedge.isOver(now)) {
-      this.#settle({ outcome: "failed", unwanted: this.#unwanted, said: this.#whatWasSaid() });
+      this.#settle({ outcome: "failed", unwanted: this.#unwanted, said: this.#describeFailures() });
       return;
     }
     this.#wake();
     this.#wake = clock.schedule(Math.max(1, this.#hedge.wakeAt() - now), () => this.#step());
   }
 
-  #overUdp(upstream: Upstream, wanted: Partial<Manner> = {}): void {
+  #overUdp(upstream: Upstream, wanted: Partial<QueryFeatures> = {}): void {
     const { clock, random } = this.#options;
-    const manner = { ...upstream.mannerAt(clock.monotonic()), ...wanted };
-    const sent = writeQuestion(this.#question, manner, random);
+    const features = { ...upstream.featuresAt(clock.monotonic()), ...wanted };
+    const sent = writeQuestion(this.#question, features, random);
     this.#exchange(upstream, "udp", sent, (message, latencyMs) => {
-      const judged = judge(message, sent, true);
+      const judged = validateResponse(message, sent, true);
       if (judged.verdict === "not-ours") return false;
-      if (judged.verdict === "answer") this.#judged(upstream, manner, judged.answer, latencyMs);
-      else if (judged.verdict === "garbage") this.#lost(upstream, "garbage", "sent a malformed response");
+      if (judged.verdict === "answer") this.#handleUdpResponse(upstream, features, judged.answer, latencyMs);
+      else if (judged.verdict === "garbage") this.#recordFailure(upstream, "garbage", "sent a malformed response");
       else {
-        this.#alive(upstream, latencyMs);
+        this.#recordSuccess(upstream, latencyMs);
         if (!this.#settled) this.#overTcp(upstream, sent, judged.verdict === "case");
       }
       return true;
@@ -107,16 +111,16 @@ class Asking {
    * Retries over TCP, which resists spoofing. `hasCaseMismatch` means that the UDP response changed the question's
    * letter case. If TCP then fails too, case randomization is disabled for the upstream.
    */
-  #overTcp(upstream: Upstream, sent: SentQuestion, hasOtherLetters: boolean): void {
-    const onFailure = hasOtherLetters ? () => this.#inSmallLetters(upstream) : undefined;
+  #overTcp(upstream: Upstream, sent: SentQuestion, hasCaseMismatch: boolean): void {
+    const onFailure = hasCaseMismatch ? () => this.#retryLowercase(upstream) : undefined;
     this.#exchange(
       upstream,
       "tcp",
       sent,
       (message, latencyMs) => {
-        const judged = judge(message, sent, false);
+        const judged = validateResponse(message, sent, false);
         if (judged.verdict === "answer") this.#take(upstream, judged.answer, latencyMs);
-        else this.#lost(upstream, "garbage", "sent a malformed response over TCP");
+        else this.#recordFailure(upstream, "garbage", "sent a malformed response over TCP");
         return true;
       },
       onFailure,
@@ -124,12 +128,12 @@ class Asking {
   }
 
   /** Handles a UDP response. Retries without EDNS or case randomization if either may have caused a failure. */
-  #judged(upstream: Upstream, { edns, mixedCase }: Manner, answer: Answer, latencyMs: number): void {
+  #handleUdpResponse(upstream: Upstream, { edns, mixedCase }: QueryFeatures, answer: Answer, latencyMs: number): void {
     const hasRecords = answer.answers > 0;
-    if (edns && CONFUSED.has(answer.rcode)) {
-      upstream.noEdns(this.#options.clock.monotonic());
-      this.#again(upstream);
-    } else if (mixedCase && !hasRecords && GOOD.has(answer.rcode) && !upstream.hasReadMixedCase) {
+    if (edns && NO_EDNS_RCODES.has(answer.rcode)) {
+      upstream.disableEdns(this.#options.clock.monotonic());
+      this.#retry(upstream);
+    } else if (mixedCase && !hasRecords && DEFINITIVE_RCODES.has(answer.rcode) && !upstream.hasReadMixedCase) {
       // Some servers match names case-sensitively.
       if (!this.#settled && this.#hedge.again(upstream)) this.#overUdp(upstream, { mixedCase: false });
       else this.#take(upstream, answer, latencyMs);
@@ -137,20 +141,20 @@ class Asking {
       const now = this.#options.clock.monotonic();
       if (hasRecords && mixedCase) upstream.readMixedCase();
       // The lowercase retry found records that the mixed-case query did not.
-      else if (hasRecords && upstream.mannerAt(now).mixedCase) upstream.noMixedCase(now);
+      else if (hasRecords && upstream.featuresAt(now).mixedCase) upstream.disableMixedCase(now);
       this.#take(upstream, answer, latencyMs);
     }
   }
 
-  #inSmallLetters(upstream: Upstream): void {
-    upstream.noMixedCase(this.#options.clock.monotonic());
-    this.#again(upstream);
+  #retryLowercase(upstream: Upstream): void {
+    upstream.disableMixedCase(this.#options.clock.monotonic());
+    this.#retry(upstream);
   }
 
-  #again(upstream: Upstream): void {
+  #retry(upstream: Upstream): void {
     if (this.#settled) return;
     if (this.#hedge.again(upstream)) this.#overUdp(upstream);
-    else this.#lost(upstream, "garbage", "sent no usable response");
+    else this.#recordFailure(upstream, "garbage", "sent no usable response");
   }
 
   /**
@@ -166,12 +170,12 @@ class Asking {
   ): void {
     const { clock, network } = this.#options;
     const began = clock.monotonic();
-    let strange = 0;
+    let mismatched = 0;
     upstream.asked();
     const stop = network[over](upstream.endpoint, sent.message, {
       message: (bytes) => {
         if (onMessage(bytes, clock.monotonic() - began)) end();
-        else if (++strange >= MAX_STRANGE) fail("garbage", `sent ${strange} mismatched responses`);
+        else if (++mismatched >= MAX_MISMATCHED) fail("garbage", `sent ${mismatched} mismatched responses`);
       },
       failed: (said) => fail("unreachable", said),
     });
@@ -185,47 +189,51 @@ class Asking {
     };
     const fail = (reason: UpstreamFailure, said: string): void => {
       end();
-      if (onFailure === undefined) this.#lost(upstream, reason, said);
+      if (onFailure === undefined) this.#recordFailure(upstream, reason, said);
       else onFailure();
     };
   }
 
   #take(upstream: Upstream, answer: Answer, latencyMs: number): void {
     const { rcode } = answer;
-    if (GOOD.has(rcode)) {
-      this.#alive(upstream, latencyMs);
+    if (DEFINITIVE_RCODES.has(rcode)) {
+      this.#recordSuccess(upstream, latencyMs);
       this.#settle({ outcome: "answer", answer, upstream });
     } else {
       this.#unwanted ??= answer;
       const text = answer.extendedError === undefined ? "" : ` (${answer.extendedError.text})`;
-      this.#lost(upstream, rcode === RCODE.SERVFAIL ? "servfail" : "refused", `answered ${rcodeText(rcode)}${text}`);
+      this.#recordFailure(
+        upstream,
+        rcode === RCODE.SERVFAIL ? "servfail" : "refused",
+        `answered ${rcodeText(rcode)}${text}`,
+      );
     }
   }
 
-  #alive(upstream: Upstream, latencyMs: number): void {
+  #recordSuccess(upstream: Upstream, latencyMs: number): void {
     if (upstream.answered(latencyMs)) this.#options.onChange(upstream, true);
   }
 
-  #lost(upstream: Upstream, reason: UpstreamFailure, said: string): void {
+  #recordFailure(upstream: Upstream, reason: UpstreamFailure, said: string): void {
     const { clock, onChange } = this.#options;
     const now = clock.monotonic();
     if (upstream.failed(now, reason, said)) onChange(upstream, false);
-    this.#said.set(upstream, said);
+    this.#errors.set(upstream, said);
     if (this.#settled) return;
     this.#hedge.lost(upstream, now);
     this.#step();
   }
 
-  #settle(asked: AskOutcome): void {
+  #settle(asked: QueryOutcome): void {
     if (this.#settled) return;
     this.#settled = true;
     this.#wake();
     this.#result.resolve(asked);
   }
 
-  #whatWasSaid(): string {
+  #describeFailures(): string {
     const all = this.#upstreams.map(
-      (upstream) => `${endpointText(upstream.endpoint)} ${this.#said.get(upstream) ?? reasonOf(upstream)}`,
+      (upstream) => `${endpointText(upstream.endpoint)} ${this.#errors.get(upstream) ?? reasonOf(upstream)}`,
     );
     return all.join("; ");
   }

@@ -82,7 +82,8 @@ export class AnswerCache {
     this.#entries.set(key, { question, answer, from, bornSeconds: now, bytes, uses: 0 });
     this.#bytes += bytes;
     this.#table.putAnswer(question, answer, now);
-    if (answer.lifetime >= PREFETCH.leastSeconds) this.#remind(key, now + Math.floor(answer.lifetime * PREFETCH.share));
+    if (answer.lifetime >= PREFETCH.leastSeconds)
+      this.#schedulePrefetch(key, now + Math.floor(answer.lifetime * PREFETCH.share));
     this.#evict();
   }
 
@@ -110,7 +111,7 @@ export class AnswerCache {
     return { entries: this.#entries.size, bytes: this.#bytes, evicted: this.#evicted };
   }
 
-  #remind(key: string, second: number): void {
+  #schedulePrefetch(key: string, second: number): void {
     const keys = this.#dueAt.get(second);
     if (keys === undefined) this.#dueAt.set(second, new Set([key]));
     else keys.add(key);

@@ -1,15 +1,15 @@
-import type { AskOutcome } from "./ask.ts";
+import type { QueryOutcome } from "./ask.ts";
 
 /**
  * Exponential backoff after a resolution failure. The minimum is from RFC 9520 section 3.2, and the maximum is from RFC
  * 8767 section 5.
  */
-const PAUSE_MS = { first: 1000, longest: 30_000 } as const;
+const BACKOFF_MS = { first: 1000, longest: 30_000 } as const;
 const MAX_QUESTIONS = 10_000;
 
-type Failure = Extract<AskOutcome, { outcome: "failed" }>;
+type Failure = Extract<QueryOutcome, { outcome: "failed" }>;
 
-interface Remembered {
+interface CachedFailure {
   readonly failure: Failure;
   readonly pauseMs: number;
   readonly until: number;
@@ -19,12 +19,12 @@ interface Remembered {
  * Caches resolution failures so that client retries do not flood the upstreams. Callers pass the monotonic time in
  * milliseconds.
  */
-export class Failures {
-  readonly #remembered = new Map<string, Remembered>();
+export class FailureCache {
+  readonly #remembered = new Map<string, CachedFailure>();
 
   add(key: string, failure: Failure, now: number): void {
     const before = this.#remembered.get(key);
-    const pauseMs = before === undefined ? PAUSE_MS.first : Math.min(before.pauseMs * 2, PAUSE_MS.longest);
+    const pauseMs = before === undefined ? BACKOFF_MS.first : Math.min(before.pauseMs * 2, BACKOFF_MS.longest);
     if (this.#remembered.size >= MAX_QUESTIONS) this.#remembered.clear();
     this.#remembered.set(key, { failure, pauseMs, until: now + pauseMs });
   }

@@ -7,14 +7,14 @@ import type { Query } from "../message.ts";
 import type { Name } from "../name.ts";
 import { type ExtendedError, emptyReply, type Reply } from "../reply.ts";
 import { limitOf, type Transport } from "../respond.ts";
-import { type Answer, keptAtMost, type RelayOptions, relay } from "./answer.ts";
-import { type AskOutcome, ask } from "./ask.ts";
+import { type Answer, capTtls, type RelayOptions, relay } from "./answer.ts";
+import { type QueryOutcome, queryUpstreams } from "./ask.ts";
 import { AnswerCache, type AnswerTable, type CacheHit, type CacheStatus } from "./cache.ts";
-import { Failures } from "./failures.ts";
+import { FailureCache } from "./failures.ts";
 import type { UpstreamNetwork } from "./network.ts";
 import { Probes } from "./probe.ts";
 import { type Question, questionKey, questionOf } from "./question.ts";
-import { type ForwardZone, Routes, refuseOwn } from "./route.ts";
+import { type ForwardZone, Routes, rejectSelfForwarding } from "./route.ts";
 import { Upstream, type UpstreamStatus } from "./upstream.ts";
 
 /** The forwarder interface that the server depends on. */
@@ -34,9 +34,9 @@ const STALE_TTL = 30;
 /** Minimum interval between warnings about the same upstream. */
 const LOG_GAP_MS = 1000;
 /** Seconds between probes of healthy upstreams. */
-const POLL_BEATS = 30;
+const PROBE_INTERVAL_SECONDS = 30;
 /** Maximum number of distinct queries in flight. */
-const MAX_FLIGHTS = 1000;
+const MAX_IN_FLIGHT = 1000;
 
 export interface ForwarderOptions {
   /** Upstreams by zone. The root zone (an empty name) is the default. */
@@ -79,7 +79,7 @@ export interface ForwarderStatus {
 export type ForwardCounter = "queries" | "hits" | "asked" | "joined" | "prefetched" | "stale" | "failed";
 
 /** The forward zone, upstreams and cache state for an external name. */
-export interface Explained {
+export interface ForwardExplanation {
   readonly zone: Name;
   readonly upstreams: readonly UpstreamStatus[];
   /** The cached response, if any. */
@@ -101,8 +101,8 @@ export class Forwarder implements Forwarding {
   readonly #deadlineMs: number;
   readonly #upstreams = new Map<string, Upstream>();
   readonly #probes: Probes;
-  readonly #flights = new Map<string, Promise<AskOutcome>>();
-  readonly #failures = new Failures();
+  readonly #flights = new Map<string, Promise<QueryOutcome>>();
+  readonly #failures = new FailureCache();
   /** Time of the last warning about each upstream, in milliseconds. */
   readonly #logged = new Map<string, number>();
   readonly #counters: Record<ForwardCounter, number> = {
@@ -140,7 +140,7 @@ export class Forwarder implements Forwarding {
    * is this server itself, throws a NetError `invalid` and changes nothing.
    */
   setZones(zones: readonly ForwardZone[]): void {
-    if (JSON.stringify(textOf(zones)) === JSON.stringify(textOf(this.#routes.zones()))) return;
+    if (JSON.stringify(comparableZones(zones)) === JSON.stringify(comparableZones(this.#routes.zones()))) return;
     this.#routes = this.#routesFor(zones);
     this.#cache.clear();
     this.#failures.clear();
@@ -198,7 +198,7 @@ export class Forwarder implements Forwarding {
   }
 
   /** Describes how a name is forwarded. Returns undefined if it has no upstreams. */
-  explain(name: Name, type: number): Explained | undefined {
+  explain(name: Name, type: number): ForwardExplanation | undefined {
     const route = this.#routes.routeOf(name);
     if (route === undefined) return undefined;
     const question = { name, type, dnssecOk: false, checkingDisabled: false };
@@ -223,7 +223,7 @@ export class Forwarder implements Forwarding {
    * because the response would be large (RFC 8482).
    */
   #refusalOf({ name, type, flags }: Query, transport: Transport): Reply | undefined {
-    if (this.#probes.hasComeBack(name)) return refused(EXTENDED_ERROR.PROHIBITED, "forwarding loop detected");
+    if (this.#probes.detectLoop(name)) return refused(EXTENDED_ERROR.PROHIBITED, "forwarding loop detected");
     if (type === TYPE.OPT || (type >= 128 && type <= 254))
       return refused(EXTENDED_ERROR.NOT_SUPPORTED, "this query type is not forwarded");
     if ((flags & FLAG.RD) === 0) return refused(EXTENDED_ERROR.NOT_AUTHORITATIVE, "recursion is not desired");
@@ -239,12 +239,12 @@ export class Forwarder implements Forwarding {
     question: Question,
     route: ForwardZone,
     found: CacheHit | undefined,
-  ): Promise<AskOutcome | "busy" | undefined> {
+  ): Promise<QueryOutcome | "busy" | undefined> {
     const key = questionKey(question);
     const recent = this.#failures.recent(key, this.#options.clock.monotonic());
     if (recent !== undefined) return recent;
     const hadNoAnswer = this.#failures.has(key);
-    const asking = this.#asked(question, route);
+    const asking = this.#queryOnce(question, route);
     if (found === undefined) return await asking;
     if (hadNoAnswer) return undefined;
     const { promise, resolve } = Promise.withResolvers<undefined>();
@@ -255,17 +255,17 @@ export class Forwarder implements Forwarding {
   }
 
   /** Merges identical concurrent queries into one upstream query. */
-  #asked(question: Question, route: ForwardZone): Promise<AskOutcome> | "busy" {
+  #queryOnce(question: Question, route: ForwardZone): Promise<QueryOutcome> | "busy" {
     const key = questionKey(question);
     const flying = this.#flights.get(key);
     if (flying !== undefined) {
       this.#counters.joined++;
       return flying;
     }
-    if (this.#flights.size >= MAX_FLIGHTS || this.#stopped) return "busy";
+    if (this.#flights.size >= MAX_IN_FLIGHT || this.#stopped) return "busy";
     this.#counters.asked++;
     const { network, clock, random } = this.#options;
-    const flight = ask(question, this.#upstreamsOf(route), {
+    const flight = queryUpstreams(question, this.#upstreamsOf(route), {
       network,
       clock,
       random,
@@ -274,14 +274,14 @@ export class Forwarder implements Forwarding {
     }).then((answered) => {
       const asked = withinLimit(answered, route);
       this.#flights.delete(key);
-      this.#keep(question, route, asked);
+      this.#cacheOutcome(question, route, asked);
       return asked;
     });
     this.#flights.set(key, flight);
     return flight;
   }
 
-  #keep(question: Question, route: ForwardZone, asked: AskOutcome): void {
+  #cacheOutcome(question: Question, route: ForwardZone, asked: QueryOutcome): void {
     const now = this.#seconds();
     const key = questionKey(question);
     if (asked.outcome === "failed") {
@@ -308,21 +308,21 @@ export class Forwarder implements Forwarding {
         const route = this.#routes.routeOf(question.name);
         if (route === undefined) continue;
         this.#counters.prefetched++;
-        void this.#asked(question, route);
+        void this.#queryOnce(question, route);
       }
       this.#beats += 1;
-      if (this.#beats % POLL_BEATS === 0) this.#lookAtGood();
+      if (this.#beats % PROBE_INTERVAL_SECONDS === 0) this.#probeHealthy();
       this.#beat();
     });
   }
 
   /** Detects idle upstreams that have failed or started to hijack NXDOMAIN. Failed ones have their own schedule. */
-  #lookAtGood(): void {
-    for (const upstream of this.#upstreams.values()) if (!upstream.isDown) this.#probes.look(upstream);
+  #probeHealthy(): void {
+    for (const upstream of this.#upstreams.values()) if (!upstream.isDown) this.#probes.probeNow(upstream);
   }
 
   #routesFor(zones: readonly ForwardZone[]): Routes {
-    refuseOwn(zones, this.#options.own);
+    rejectSelfForwarding(zones, this.#options.own);
     const routes = new Routes(zones);
     for (const { zone } of zones) {
       if (!this.#times.has(zone)) this.#times.set(zone, { durations: new Histogram(BOUNDS), failures: 0 });
@@ -337,7 +337,7 @@ export class Forwarder implements Forwarding {
       if (this.#upstreams.has(text)) continue;
       const upstream = new Upstream(endpoint);
       this.#upstreams.set(text, upstream);
-      this.#probes.look(upstream);
+      this.#probes.probeNow(upstream);
     }
     return routes;
   }
@@ -360,7 +360,7 @@ export class Forwarder implements Forwarding {
       log("upstream answers again", { upstream: name });
     } else {
       log("upstream is down", { upstream: name, said: lastFailure });
-      if (this.#upstreams.get(name) === upstream && !this.#stopped) this.#probes.later(upstream);
+      if (this.#upstreams.get(name) === upstream && !this.#stopped) this.#probes.scheduleProbe(upstream);
     }
   };
 
@@ -390,12 +390,12 @@ function servfail(code: number, text: string): Reply {
   return emptyReply(RCODE.SERVFAIL, error);
 }
 
-function withinLimit(asked: AskOutcome, { keptMost }: ForwardZone): AskOutcome {
+function withinLimit(asked: QueryOutcome, { keptMost }: ForwardZone): QueryOutcome {
   if (asked.outcome !== "answer" || keptMost === undefined) return asked;
-  return { ...asked, answer: keptAtMost(asked.answer, keptMost) };
+  return { ...asked, answer: capTtls(asked.answer, keptMost) };
 }
 
-function textOf(zones: readonly ForwardZone[]): unknown {
+function comparableZones(zones: readonly ForwardZone[]): unknown {
   return zones.map(({ zone, upstreams }) => [zone, upstreams.map(endpointText)]);
 }
 

@@ -2,7 +2,7 @@
 const MAX_ATTEMPTS = 6;
 const ATTEMPTS_EACH = 3;
 /** Minimum delay before retransmitting to the same upstream. */
-const AGAIN_MS = 250;
+const MIN_RETRY_MS = 250;
 
 export interface Candidate<T> {
   readonly upstream: T;
@@ -16,7 +16,7 @@ export interface Candidate<T> {
  */
 export class Hedge<T> {
   readonly #candidates: readonly Candidate<T>[];
-  readonly #given = new Set<T>();
+  readonly #failed = new Set<T>();
   readonly #waitingFor = new Set<T>();
   readonly #sent = new Map<T, number>();
   readonly #deadline: number;
@@ -41,7 +41,7 @@ export class Hedge<T> {
     this.#waitingFor.add(next.upstream);
     const again = this.#asked >= this.#usable().length;
     const wait = next.patienceMs * 2 ** round;
-    this.#dueAt = now + (again ? Math.max(AGAIN_MS, wait) : wait);
+    this.#dueAt = now + (again ? Math.max(MIN_RETRY_MS, wait) : wait);
     return next.upstream;
   }
 
@@ -54,7 +54,7 @@ export class Hedge<T> {
 
   /** Excludes a failed upstream from this query and makes the next one due immediately. */
   lost(upstream: T, now: number): void {
-    this.#given.add(upstream);
+    this.#failed.add(upstream);
     this.#waitingFor.delete(upstream);
     this.#dueAt = Math.min(this.#dueAt, now);
   }
@@ -91,6 +91,6 @@ export class Hedge<T> {
   }
 
   #usable(): readonly Candidate<T>[] {
-    return this.#candidates.filter(({ upstream }) => !this.#given.has(upstream));
+    return this.#candidates.filter(({ upstream }) => !this.#failed.has(upstream));
   }
 }

@@ -4,7 +4,7 @@ import type { Name } from "../name.ts";
 import type { UpstreamNetwork } from "./network.ts";
 import { writeQuestion } from "./question.ts";
 import type { Upstream } from "./upstream.ts";
-import { judge } from "./validate.ts";
+import { validateResponse } from "./validate.ts";
 
 /** Domain for probe queries. `.test` is reserved (RFC 6761 section 6.2). */
 const PROBE_ZONE: Name = "loop.dcos-net.test";
@@ -41,21 +41,21 @@ export class Probes {
   }
 
   /** Schedules a probe after the upstream's backoff, unless one is already pending. */
-  later(upstream: Upstream): void {
+  scheduleProbe(upstream: Upstream): void {
     if (this.#cancels.has(upstream)) return;
-    const cancel = this.#options.clock.schedule(upstream.nextProbeMs(), () => this.look(upstream));
+    const cancel = this.#options.clock.schedule(upstream.nextProbeMs(), () => this.probeNow(upstream));
     this.#cancels.set(upstream, cancel);
   }
 
   /** Probes immediately and retries until the upstream responds. */
-  look(upstream: Upstream, isRepeat = false): void {
+  probeNow(upstream: Upstream, isRepeat = false): void {
     const { network, clock, random, onChange } = this.#options;
     this.forget(upstream);
     const name: Name = `${digits(random)}${digits(random)}.${PROBE_ZONE}`;
     const probe: Probe = { upstream, looped: false };
     this.#open.set(name, probe);
     const question = { name, type: TYPE.A, dnssecOk: false, checkingDisabled: false };
-    const sent = writeQuestion(question, upstream.mannerAt(clock.monotonic()), random);
+    const sent = writeQuestion(question, upstream.featuresAt(clock.monotonic()), random);
     const began = clock.monotonic();
     const end = (): void => {
       stop();
@@ -65,7 +65,7 @@ export class Probes {
     };
     const again = (): void => {
       end();
-      this.later(upstream);
+      this.scheduleProbe(upstream);
     };
     const cancel = clock.schedule(PROBE_MS, () => {
       if (upstream.failed(clock.monotonic(), "timeout", `no answer in ${PROBE_MS} ms`)) onChange(upstream, false);
@@ -73,18 +73,18 @@ export class Probes {
     });
     const stop = network.udp(upstream.endpoint, sent.message, {
       message: (bytes) => {
-        const judged = judge(bytes, sent, true);
+        const judged = validateResponse(bytes, sent, true);
         if (judged.verdict === "not-ours") return;
         // A looping upstream counts as recovered only when it resolves the probe.
         if (judged.verdict === "answer")
-          upstream.noteInvention(judged.answer.rcode === RCODE.NOERROR && judged.answer.answers > 0);
+          upstream.recordHijacking(judged.answer.rcode === RCODE.NOERROR && judged.answer.answers > 0);
         const resolves = judged.verdict === "answer" && GOOD.has(judged.answer.rcode);
         if (probe.looped || (upstream.isLooping && !resolves)) again();
         else {
           end();
           const latencyMs = clock.monotonic() - began;
           const isFirst = !isRepeat && !upstream.isDown && upstream.status().latencyMs === undefined;
-          if (isFirst && latencyMs > MAX_TRUSTED_FIRST_LATENCY_MS) this.look(upstream, true);
+          if (isFirst && latencyMs > MAX_TRUSTED_FIRST_LATENCY_MS) this.probeNow(upstream, true);
           else if (upstream.answered(latencyMs)) onChange(upstream, true);
         }
       },
@@ -97,7 +97,7 @@ export class Probes {
   }
 
   /** Returns true if the name belongs to a pending probe, and marks that probe's upstream as looping. */
-  hasComeBack(name: Name): boolean {
+  detectLoop(name: Name): boolean {
     const probe = this.#open.get(name);
     if (probe === undefined) return false;
     if (!probe.looped) {

@@ -34,7 +34,7 @@ export interface SentQuestion {
 }
 
 /** Optional query features. Each is disabled if the upstream does not support it. */
-export interface Manner {
+export interface QueryFeatures {
   readonly edns: boolean;
   readonly mixedCase: boolean;
 }
@@ -43,7 +43,11 @@ export interface Manner {
  * Encodes an upstream query for a valid name. The response must echo the random ID and letter case, which an off-path
  * attacker cannot guess (draft-vixie-dnsext-dns0x20). `random` must return cryptographically random numbers in [0, 1).
  */
-export function writeQuestion(question: Question, { edns, mixedCase }: Manner, random: () => number): SentQuestion {
+export function writeQuestion(
+  question: Question,
+  { edns, mixedCase }: QueryFeatures,
+  random: () => number,
+): SentQuestion {
   const plain = nameBytes(question.name) ?? new Uint8Array(1);
   const name = mixedCase ? mixCase(plain, random) : plain;
   const section = Uint8Array.from([...name, question.type >> 8, question.type & 0xff, 0, CLASS.IN]);

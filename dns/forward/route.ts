@@ -59,7 +59,7 @@ export class Routes {
  * Throws a NetError `invalid` for the first upstream that is this server itself. `own` lists the server's endpoints
  * with wildcard addresses expanded.
  */
-export function refuseOwn(zones: readonly ForwardZone[], own: readonly Endpoint[]): void {
+export function rejectSelfForwarding(zones: readonly ForwardZone[], own: readonly Endpoint[]): void {
   const mine = new Set(own.map(endpointText));
   for (const { zone, upstreams } of zones) {
     const looping = upstreams.find((upstream) => mine.has(endpointText(upstream)));

@@ -1,5 +1,5 @@
 import { type Endpoint, endpointText } from "../endpoint.ts";
-import type { Manner } from "./question.ts";
+import type { QueryFeatures } from "./question.ts";
 
 /** Number of consecutive failures after which an upstream is marked down. */
 const DOWN_AFTER = 3;
@@ -14,7 +14,7 @@ const PLAIN_MS = 900_000;
 /** Assumed latency before the first response. */
 const UNKNOWN_MS = 50;
 /** Bounds on the delay before a hedged request goes to the next upstream. */
-const PATIENCE_MS = { least: 15, most: 400 } as const;
+const HEDGE_DELAY_MS = { least: 15, most: 400 } as const;
 
 /** Upstream statistics for status output and metrics. */
 export interface UpstreamStatus {
@@ -101,12 +101,12 @@ export class Upstream {
   }
 
   /** Returns the query features currently enabled for this upstream. */
-  mannerAt(now: number): Manner {
+  featuresAt(now: number): QueryFeatures {
     return { edns: now >= this.#plainUntil, mixedCase: now >= this.#lowerUntil };
   }
 
   /** Disables EDNS (RFC 6891 section 7). This is temporary because the server may be upgraded. */
-  noEdns(now: number): void {
+  disableEdns(now: number): void {
     this.#plainUntil = now + PLAIN_MS;
   }
 
@@ -121,7 +121,7 @@ export class Upstream {
   }
 
   /** Temporarily disables case randomization for an upstream that is case-sensitive or does not preserve case. */
-  noMixedCase(now: number): void {
+  disableMixedCase(now: number): void {
     this.#lowerUntil = now + PLAIN_MS;
     this.#readsMixedCase = false;
   }
@@ -131,7 +131,7 @@ export class Upstream {
   }
 
   /** Records whether the upstream returned records for a nonexistent name. */
-  noteInvention(invents: boolean): void {
+  recordHijacking(invents: boolean): void {
     this.#invents = invents;
   }
 
@@ -155,7 +155,7 @@ export class Upstream {
   /** Returns the hedge delay, within which nearly all of this upstream's responses arrive. */
   patienceMs(): number {
     const usual = (this.#smoothed ?? UNKNOWN_MS) + 4 * this.#deviation;
-    return Math.min(PATIENCE_MS.most, Math.max(PATIENCE_MS.least, usual));
+    return Math.min(HEDGE_DELAY_MS.most, Math.max(HEDGE_DELAY_MS.least, usual));
   }
 
   status(): UpstreamStatus {
@@ -181,13 +181,13 @@ export class Upstream {
  * Sorts upstreams by cost, with failed ones last and looping ones excluded. Occasionally promotes another healthy
  * upstream to keep its latency estimate current. `random` returns a number in [0, 1).
  */
-export function orderOf(upstreams: readonly Upstream[], now: number, random: () => number): readonly Upstream[] {
+export function rankUpstreams(upstreams: readonly Upstream[], now: number, random: () => number): readonly Upstream[] {
   const costs = new Map(upstreams.map((each) => [each, each.costAt(now) + random()]));
   const order = upstreams
     .filter(({ isLooping }) => !isLooping)
     .sort((a, b) => Number(a.isDown) - Number(b.isDown) || (costs.get(a) ?? 0) - (costs.get(b) ?? 0));
   const up = order.filter(({ isDown }) => !isDown).length;
-  if (up > 1 && random() < EXPLORED) {
+  if (up > 1 && random() < EXPLORATION_RATE) {
     const [chosen] = order.splice(1 + Math.floor(random() * (up - 1)), 1);
     if (chosen !== undefined) order.unshift(chosen);
   }
@@ -195,4 +195,4 @@ export function orderOf(upstreams: readonly Upstream[], now: number, random: () 
 }
 
 /** Fraction of queries that start with an upstream other than the best. */
-const EXPLORED = 0.02;
+const EXPLORATION_RATE = 0.02;

@@ -13,7 +13,7 @@ import type { SentQuestion } from "./question.ts";
  * - `not-ours`: the message does not match the query, and the real response may still arrive.
  * - `garbage`: the message matches the query but is malformed.
  */
-export type Judged =
+export type ValidationResult =
   | { readonly verdict: "answer"; readonly answer: Answer }
   | { readonly verdict: "truncated" }
   | { readonly verdict: "case" }
@@ -27,7 +27,7 @@ const MAX_RECORDS = 6000;
  * Validates a message received from the upstream's address and port (RFC 5452 section 9). The ID and question must
  * match the query. Over UDP, the letter case must match too.
  */
-export function judge(message: Uint8Array, sent: SentQuestion, overUdp: boolean): Judged {
+export function validateResponse(message: Uint8Array, sent: SentQuestion, overUdp: boolean): ValidationResult {
   if (message.length < HEADER_BYTES || u16(message, 0) !== sent.id) return NOT_OURS;
   const flags = u16(message, 2);
   if ((flags & FLAG.QR) === 0 || (flags & OPCODE) !== 0) return NOT_OURS;
@@ -41,14 +41,14 @@ export function judge(message: Uint8Array, sent: SentQuestion, overUdp: boolean)
 }
 
 const OPCODE = 0x7800;
-const NOT_OURS: Judged = { verdict: "not-ours" };
-const GARBAGE: Judged = { verdict: "garbage" };
+const NOT_OURS: ValidationResult = { verdict: "not-ours" };
+const GARBAGE: ValidationResult = { verdict: "garbage" };
 
 /**
  * Some servers omit the question when they reject a query. Only the port and ID can be checked then, so only error
  * codes are accepted.
  */
-function withoutQuestion(message: Uint8Array, flags: number): Judged {
+function withoutQuestion(message: Uint8Array, flags: number): ValidationResult {
   const rcode = flags & 0xf;
   if (u16(message, 4) !== 0 || (rcode !== RCODE.FORMERR && rcode !== RCODE.NOTIMP && rcode !== RCODE.REFUSED))
     return NOT_OURS;
@@ -88,7 +88,7 @@ function readAnswer(source: Uint8Array, start: number): Answer | undefined {
   let opt: WireRecord | undefined;
   for (let index = 0; index < total; index++) {
     const wire = readRecord(message, offset);
-    if (wire === undefined || !isLasting(message, offset, changing)) return undefined;
+    if (wire === undefined || !survivesRewrite(message, offset, changing)) return undefined;
     changing.fill(1, wire.ttlAt - 4, wire.dataAt);
     if (wire.type === TYPE.OPT) {
       if (opt !== undefined || wire.name !== "" || index < answers + authority) return undefined;
@@ -146,14 +146,14 @@ function hasGoodNames(message: Uint8Array, { type, dataAt, end }: WireRecord, ch
   let offset = dataAt + form.before;
   for (let index = 0; index < form.names; index++) {
     const read = readName(message, offset);
-    if (read === undefined || !isLasting(message, offset, changing)) return false;
+    if (read === undefined || !survivesRewrite(message, offset, changing)) return false;
     offset = read.end;
   }
   return offset + form.after === end;
 }
 
 /** Checks that a parsed name does not use any rewritten byte. A compression pointer can target any offset. */
-function isLasting(message: Uint8Array, start: number, changing: Uint8Array): boolean {
+function survivesRewrite(message: Uint8Array, start: number, changing: Uint8Array): boolean {
   for (let offset = start; ; ) {
     const size = message[offset] ?? 0;
     const end = size >= 0xc0 ? offset + 1 : offset + size;

@@ -1,5 +1,5 @@
 import { withoutPasswords } from "../../lib/zookeeper-url.ts";
-import { type MesosDnsConfig, shownConfig } from "./config.ts";
+import { type MesosDnsConfig, redactConfig } from "./config.ts";
 import type { MesosRecord, MesosRecords, TaskRecords } from "./records.ts";
 
 export interface ApiState {
@@ -53,7 +53,7 @@ export class MesosDnsApi {
   #whole(kind: string): unknown {
     const { config, made, serial, version } = this.#state();
     if (kind === "version") return { Service: "Mesos-DNS", URL: UPSTREAM, Version: version };
-    if (kind === "config") return { ...shownConfig(config), Zk: withoutPasswords(config.Zk) };
+    if (kind === "config") return { ...redactConfig(config), Zk: withoutPasswords(config.Zk) };
     if (!config.EnumerationOn) return undefined;
     if (kind === "enumerate") return enumeration(made?.tasks ?? []);
     return kind === "axfr" ? transfer(config, made?.records ?? [], serial) : undefined;

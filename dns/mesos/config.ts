@@ -1,6 +1,6 @@
 import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { readDocument, syntaxOf } from "../../lib/document.ts";
-import { Mistake, placeText } from "../../lib/encoding.ts";
+import { DocumentError, placeText } from "../../lib/encoding.ts";
 import { NetError } from "../../lib/error.ts";
 import { isObject } from "../../lib/object.ts";
 import { type Endpoint, tryParseUpstream } from "../endpoint.ts";
@@ -122,7 +122,7 @@ export function readMesosDnsConfig(content: Uint8Array | string, file: string, s
       return [key, accepted ?? fallback];
     }),
   ) as unknown as MesosDnsConfig;
-  if (problems.length === 0) problems.push(...faultsOf(config));
+  if (problems.length === 0) problems.push(...validateConfig(config));
   if (problems.length > 0) {
     const remedy = "see the Mesos-DNS configuration reference";
     throw new NetError("invalid", { tried: `use ${file}`, said: problems.join("; "), remedy });
@@ -138,7 +138,7 @@ export function readMesosDnsConfig(content: Uint8Array | string, file: string, s
 }
 
 /** Returns the configuration with the secret redacted, for /v1/config. */
-export function shownConfig(config: MesosDnsConfig): MesosDnsConfig {
+export function redactConfig(config: MesosDnsConfig): MesosDnsConfig {
   return { ...config, MesosCredentials: { Principal: config.MesosCredentials.Principal, Secret: "" } };
 }
 
@@ -174,15 +174,15 @@ interface Given {
 /** Returns the file's values by lowercase key. */
 function openFile(content: Uint8Array | string, file: string, problems: string[]): Map<string, Given> {
   try {
-    const { value, placeOf } = readDocument(content, syntaxOf(file));
-    if (!isObject(value)) throw new Mistake("the configuration is not a JSON object", placeOf(""));
+    const { value, positionOf: placeOf } = readDocument(content, syntaxOf(file));
+    if (!isObject(value)) throw new DocumentError("the configuration is not a JSON object", placeOf(""));
     const entries = Object.entries(value).map(([key, each]): [string, Given] => [
       key.toLowerCase(),
       { value: each, placeOf: () => placeText(placeOf(key)) },
     ]);
     return new Map(entries);
   } catch (error) {
-    if (!(error instanceof Mistake)) throw error;
+    if (!(error instanceof DocumentError)) throw error;
     problems.push(error.message);
     return new Map();
   }
@@ -190,8 +190,8 @@ function openFile(content: Uint8Array | string, file: string, problems: string[]
 
 function accept(key: string, value: unknown, fallback: unknown): unknown {
   if (typeof fallback === "number") {
-    const [least, most] = BOUNDS[key] ?? [0, 2 ** 32 - 1];
-    const fits = typeof value === "number" && Number.isInteger(value) && value >= least && value <= most;
+    const [min, max] = BOUNDS[key] ?? [0, 2 ** 32 - 1];
+    const fits = typeof value === "number" && Number.isInteger(value) && value >= min && value <= max;
     return fits ? value : undefined;
   }
   if (key === "ZoneResolvers") return isObject(value) && Object.values(value).every(isTexts) ? value : undefined;
@@ -213,7 +213,7 @@ function isTexts(value: unknown): value is string[] {
 }
 
 /** Checks constraints beyond the type and range of each value. */
-function faultsOf(config: MesosDnsConfig): string[] {
+function validateConfig(config: MesosDnsConfig): string[] {
   const { Masters, Zk, Domain, Resolvers, IPSources, DnsOn, HttpOn, ExternalOn, ZoneResolvers } = config;
   const faults: string[] = [];
   const check = (good: boolean, fault: string): void => {

@@ -1,4 +1,4 @@
-import { Turn } from "../../lib/turns.ts";
+import { TimeSlice } from "../../lib/turns.ts";
 import { type LabelMode, mesosFragment, mesosLabel } from "../label.ts";
 import { agentSuffix, taskHash } from "../zbase32.ts";
 import type { IpSource } from "./config.ts";
@@ -47,38 +47,38 @@ export interface MesosRecords {
 
 /** Generates the records for a state in the same order as Mesos-DNS. Yields to the event loop periodically. */
 export async function mesosRecords(state: MesosState, options: RecordOptions): Promise<MesosRecords> {
-  const turn = await Turn.begin();
-  const made = new Made();
+  const turn = await TimeSlice.begin();
+  const collector = new RecordCollector();
   const { domain, resolve } = options;
   for (const { name, scheduler } of state.frameworks) {
     const fragment = mesosFragment(name, options.labels);
     // A framework name without letters or digits would collide with the zone apex.
     if (scheduler === undefined || fragment === "") continue;
     const host = `${under(fragment, domain)}.`;
-    made.addresses(host, resolve(scheduler.host));
-    if (scheduler.port !== undefined) made.service(`_framework._tcp.${host}`, host, scheduler.port);
+    collector.addresses(host, resolve(scheduler.host));
+    if (scheduler.port !== undefined) collector.service(`_framework._tcp.${host}`, host, scheduler.port);
   }
   for (const { endpoint } of state.agents) {
     const addresses = endpoint === undefined ? [] : resolve(endpoint.host);
     if (endpoint === undefined || addresses.length === 0) continue;
-    made.addresses(`slave.${domain}.`, addresses);
-    made.service(`_slave._tcp.${domain}.`, `slave.${domain}.`, endpoint.port);
+    collector.addresses(`slave.${domain}.`, addresses);
+    collector.service(`_slave._tcp.${domain}.`, `slave.${domain}.`, endpoint.port);
   }
-  made.addresses(options.server, options.serverAddresses);
-  addMasters(made, state.leader, options);
+  collector.addresses(options.server, options.serverAddresses);
+  addMasters(collector, state.leader, options);
   const agents = new Map(state.agents.map(({ id, endpoint }) => [id, endpoint && resolve(endpoint.host)]));
   for (const framework of state.frameworks) {
     await turn.each(framework.tasks, (task) => {
       if (!agents.has(task.agentId)) return;
-      made.task(framework.name, task, () =>
-        addTask(made, framework.name, task, agents.get(task.agentId) ?? [], options),
+      collector.task(framework.name, task, () =>
+        addTask(collector, framework.name, task, agents.get(task.agentId) ?? [], options),
       );
     });
   }
-  return made;
+  return collector;
 }
 
-class Made implements MesosRecords {
+class RecordCollector implements MesosRecords {
   readonly records: MesosRecord[] = [];
   readonly tasks: TaskRecords[] = [];
   readonly #seen = new Set<string>();
@@ -107,25 +107,25 @@ class Made implements MesosRecords {
 }
 
 /** Numbers `masterN` in list order. An unlisted leader comes last. */
-function addMasters(made: Made, leader: HostPort, { domain, masters, resolve }: RecordOptions): void {
+function addMasters(collector: RecordCollector, leader: HostPort, { domain, masters, resolve }: RecordOptions): void {
   const leaders = resolve(leader.host);
-  made.addresses(`leader.${domain}.`, leaders);
+  collector.addresses(`leader.${domain}.`, leaders);
   for (const protocol of ["_tcp", "_udp"])
-    made.service(`_leader.${protocol}.${domain}.`, `leader.${domain}.`, leader.port);
-  made.addresses(`master.${domain}.`, leaders);
+    collector.service(`_leader.${protocol}.${domain}.`, `leader.${domain}.`, leader.port);
+  collector.addresses(`master.${domain}.`, leaders);
   const numbered = new Set<string>();
   for (const { host } of [...masters, leader]) {
     const addresses = resolve(host);
     if (addresses.length === 0 || addresses.every((address) => numbered.has(address))) continue;
-    made.addresses(`master.${domain}.`, addresses);
-    made.addresses(`master${numbered.size}.${domain}.`, addresses);
+    collector.addresses(`master.${domain}.`, addresses);
+    collector.addresses(`master${numbered.size}.${domain}.`, addresses);
     numbered.add(addresses[0] ?? "");
   }
 }
 
 /** Publishes a discovery name both verbatim, for older clients, and as a sanitized label. */
 function addTask(
-  made: Made,
+  collector: RecordCollector,
   framework: string,
   task: StateTask,
   agentAddresses: readonly string[],
@@ -133,11 +133,11 @@ function addTask(
 ): void {
   const label = mesosLabel(task.discovery?.name ?? task.name, options.labels);
   const names = task.discovery === undefined ? [label] : [...new Set([task.discovery.name, label])];
-  for (const name of names) addNames(made, name, framework, task, agentAddresses, options);
+  for (const name of names) addNames(collector, name, framework, task, agentAddresses, options);
 }
 
 function addNames(
-  made: Made,
+  collector: RecordCollector,
   name: string,
   framework: string,
   task: StateTask,
@@ -151,21 +151,21 @@ function addNames(
   const instance = `${name}-${taskHash(task.id)}-${agentSuffix(task.agentId)}`;
   const addresses = taskAddresses(task, agentAddresses, options);
   for (const each of [name, instance]) {
-    made.addresses(`${each}.${host}.`, addresses);
-    made.addresses(`${each}.${agentHost}.`, agentAddresses);
+    collector.addresses(`${each}.${host}.`, addresses);
+    collector.addresses(`${each}.${agentHost}.`, agentAddresses);
   }
   for (const protocol of ["_tcp", "_udp"]) {
     for (const port of task.ports) {
-      made.service(`_${name}.${protocol}.${agentHost}.`, `${instance}.${agentHost}.`, port);
+      collector.service(`_${name}.${protocol}.${agentHost}.`, `${instance}.${agentHost}.`, port);
       if (task.discovery === undefined)
-        made.service(`_${name}.${protocol}.${host}.`, `${instance}.${agentHost}.`, port);
+        collector.service(`_${name}.${protocol}.${host}.`, `${instance}.${agentHost}.`, port);
     }
   }
   for (const { number, protocol, name: port } of task.discovery?.ports ?? []) {
     for (const each of protocol === "" ? ["tcp", "udp"] : [mesosLabel(protocol, labels)]) {
       const service = `_${name}._${each}.${host}.`;
-      made.service(service, `${instance}.${host}.`, number);
-      if (port !== "") made.service(`_${mesosLabel(port, labels)}.${service}`, `${instance}.${host}.`, number);
+      collector.service(service, `${instance}.${host}.`, number);
+      if (port !== "") collector.service(`_${mesosLabel(port, labels)}.${service}`, `${instance}.${host}.`, number);
     }
   }
 }

@@ -1,4 +1,4 @@
-import { Turn } from "../../lib/turns.ts";
+import { TimeSlice } from "../../lib/turns.ts";
 import type { Name } from "../name.ts";
 import type { DnsRecord } from "../record.ts";
 import type { MesosDnsConfig } from "./config.ts";
@@ -19,7 +19,7 @@ export class ServedNames {
     records: readonly MesosRecord[],
     onName: (name: Name, records: readonly DnsRecord[]) => void,
   ): Promise<void> {
-    const turn = await Turn.begin();
+    const turn = await TimeSlice.begin();
     const before = this.#names;
     const names = new Map<Name, DnsRecord[]>();
     await turn.each(records, (record) => {

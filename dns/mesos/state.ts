@@ -1,7 +1,7 @@
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { objectOf } from "../../lib/object.ts";
-import { Turn } from "../../lib/turns.ts";
+import { TimeSlice } from "../../lib/turns.ts";
 import type { IpSource } from "./config.ts";
 
 /** Maximum ports per task. A short range expression could otherwise expand to 65,535 ports. */
@@ -64,7 +64,7 @@ export async function readState(value: unknown, onSkipped: (what: string) => voi
     const said = `the response has an invalid leader: ${JSON.stringify(state["leader"])?.slice(0, 100)}`;
     throw new NetError("invalid", { tried: "read the state of a Mesos master", said });
   }
-  const turn = await Turn.begin();
+  const turn = await TimeSlice.begin();
   const agents: StateAgent[] = [];
   await turn.each(list(state["slaves"]), (each) => agents.push(...readAgent(objectOf(each), onSkipped)));
   const frameworks: StateFramework[] = [];

@@ -22,12 +22,12 @@ export interface CertificateBody {
   readonly asking?: number;
   /** Public challenge responses (`<token>.<thumbprint>`) that every load balancer serves. */
   readonly answers?: readonly string[];
-  readonly has?: CertificateInHand;
-  readonly refusal?: CertificateRefusal;
+  readonly has?: IssuedCertificate;
+  readonly refusal?: CertificateFailure;
 }
 
 /** A certificate that other nodes can fetch from this node, along with its private key. */
-export interface CertificateInHand {
+export interface IssuedCertificate {
   /** SHA-1 fingerprint in uppercase hexadecimal. */
   readonly fingerprint: string;
   /** Validity period, as Unix time in milliseconds. */
@@ -35,7 +35,7 @@ export interface CertificateInHand {
   readonly until: number;
 }
 
-export interface CertificateRefusal {
+export interface CertificateFailure {
   /** The reason the order failed. */
   readonly said: string;
   /** Number of consecutive failures. */
@@ -50,13 +50,13 @@ const certificateBody = object<CertificateBody>({
   asking: maybe(natural),
   answers: maybe(textSet(matching(/^[\w-]+\.[\w-]+$/, "a token and a thumbprint", LIMIT.text), LIMIT.answers)),
   has: maybe(
-    object<CertificateInHand>({
+    object<IssuedCertificate>({
       fingerprint: matching(/^[0-9A-F]{40}$/, "40 hexadecimal digits", 40),
       from: natural,
       until: natural,
     }),
   ),
-  refusal: maybe(object<CertificateRefusal>({ said: text(LIMIT.sentence), times: positive, until: natural })),
+  refusal: maybe(object<CertificateFailure>({ said: text(LIMIT.sentence), times: positive, until: natural })),
 });
 
 export const certificates: KindDefinition<CertificateFact> = {

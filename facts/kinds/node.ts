@@ -17,16 +17,16 @@ export interface NodeBody {
   /** One or more canonical underlay addresses, in order of preference. */
   readonly addresses: readonly string[];
   /** The node's allocation request to the overlay leader. */
-  readonly wish: OverlayWish;
+  readonly wish: OverlayRequest;
   /** Version by program: `dcos-net`, `linux`. */
   readonly versions: Readonly<Record<string, string>>;
-  readonly speaks: NodeVoice;
+  readonly speaks: NodeAuthority;
   /** Problems that affect other nodes, most severe first. Absent if there are none. */
-  readonly troubles?: readonly NodeTrouble[];
+  readonly troubles?: readonly NodeProblem[];
 }
 
 /** A human-readable description of a problem on a node. */
-export interface NodeTrouble {
+export interface NodeProblem {
   readonly object: string;
   readonly cause: string;
   readonly remedy: string;
@@ -35,7 +35,7 @@ export interface NodeTrouble {
 }
 
 /** A node's subnet request (AgentNetworkConfig in the DC/OS overlay module). */
-export interface OverlayWish {
+export interface OverlayRequest {
   /** If false, the node requests only a tunnel endpoint. */
   readonly allocateSubnet: boolean;
   readonly mesosBridge: boolean;
@@ -46,7 +46,7 @@ export interface OverlayWish {
  * The sets that this node has published completely, so that a missing entry implies removal. Each claim is published
  * after the facts that it covers.
  */
-export interface NodeVoice {
+export interface NodeAuthority {
   /** IDs of the agents whose complete task lists this node publishes. */
   readonly agents: readonly string[];
   /**
@@ -71,9 +71,9 @@ const nodeBody = object<NodeBody>({
   name: label,
   role: oneOf("master", "agent"),
   addresses: list(ipText, LIMIT.addresses, 1),
-  wish: object<OverlayWish>({ allocateSubnet: flag, mesosBridge: flag, dockerBridge: flag }),
+  wish: object<OverlayRequest>({ allocateSubnet: flag, mesosBridge: flag, dockerBridge: flag }),
   versions: textRecord(label, LIMIT.versions),
-  speaks: object<NodeVoice>({
+  speaks: object<NodeAuthority>({
     agents: textSet(label, LIMIT.agents),
     masterSince: maybe(natural),
     leading: maybe(object<LeadingMaster>({ address: ipText, since: natural })),
@@ -81,7 +81,7 @@ const nodeBody = object<NodeBody>({
   }),
   troubles: maybe(
     list(
-      object<NodeTrouble>({
+      object<NodeProblem>({
         object: text(LIMIT.sentence),
         cause: text(LIMIT.sentence),
         remedy: text(LIMIT.sentence),

@@ -33,7 +33,7 @@ export interface DockerEngine {
 }
 
 /** Maximum event size. */
-const EVENT_BYTES = 1024 * 1024;
+const MAX_EVENT_BYTES = 1024 * 1024;
 
 /**
  * Connects to Docker on a Unix socket. The client library loads on first use because of its memory cost. `timeoutMs`
@@ -54,7 +54,7 @@ class SocketEngine implements DockerEngine {
   }
 
   async list(): Promise<readonly string[]> {
-    const containers = await this.#ask("list containers", (docker, abortSignal) =>
+    const containers = await this.#request("list containers", (docker, abortSignal) =>
       docker.listContainers({ abortSignal }),
     );
     return containers.map(({ Id }) => Id);
@@ -72,7 +72,7 @@ class SocketEngine implements DockerEngine {
 
   async listen(listener: EngineListener): Promise<() => void> {
     const abort = new AbortController();
-    const stream = await this.#ask("listen to events", (docker, timeout) => {
+    const stream = await this.#request("listen to events", (docker, timeout) => {
       timeout.addEventListener("abort", () => abort.abort(timeout.reason));
       const filters = JSON.stringify({ type: ["container", "network"] });
       return docker.getEvents({ filters, abortSignal: abort.signal } as Docker.GetEventsOptions);
@@ -96,7 +96,7 @@ class SocketEngine implements DockerEngine {
 
   async #inspectOne(id: string): Promise<ContainerInspection | undefined> {
     try {
-      return await this.#ask(`inspect container ${id.slice(0, 12)}`, async (docker, abortSignal) => {
+      return await this.#request(`inspect container ${id.slice(0, 12)}`, async (docker, abortSignal) => {
         const { Id, Name, State, Config, HostConfig, NetworkSettings } = await docker
           .getContainer(id)
           .inspect({ abortSignal });
@@ -110,12 +110,12 @@ class SocketEngine implements DockerEngine {
   }
 
   /** Runs one request with a timeout. */
-  async #ask<T>(tried: string, question: (docker: Docker, abort: AbortSignal) => Promise<T>): Promise<T> {
+  async #request<T>(tried: string, send: (docker: Docker, abort: AbortSignal) => Promise<T>): Promise<T> {
     this.#client ??= openDockerClient(this.#socketPath);
     const abort = new AbortController();
     const timer = setTimeout(() => abort.abort(), this.#timeoutMs);
     try {
-      return await question(await this.#client, abort.signal);
+      return await send(await this.#client, abort.signal);
     } catch (error) {
       throw this.#failure(tried, error, abort.signal.aborted);
     } finally {
@@ -141,31 +141,31 @@ class SocketEngine implements DockerEngine {
 
 /** Parses the newline-delimited JSON event stream. */
 class EventLines {
-  readonly #tell: (event: EngineEvent) => void;
+  readonly #emit: (event: EngineEvent) => void;
   readonly #decoder = new TextDecoder();
   #rest = "";
 
-  constructor(tell: (event: EngineEvent) => void) {
-    this.#tell = tell;
+  constructor(onEvent: (event: EngineEvent) => void) {
+    this.#emit = onEvent;
   }
 
   take(chunk: Uint8Array, fail: (error: unknown) => void): void {
     const lines = (this.#rest + this.#decoder.decode(chunk, { stream: true })).split("\n");
     this.#rest = lines.pop() ?? "";
     try {
-      if (this.#rest.length > EVENT_BYTES) throw new Error(`an event is longer than ${EVENT_BYTES} bytes`);
-      for (const line of lines) if (line.trim() !== "") this.#one(JSON.parse(line) as EngineMessage);
+      if (this.#rest.length > MAX_EVENT_BYTES) throw new Error(`an event is longer than ${MAX_EVENT_BYTES} bytes`);
+      for (const line of lines) if (line.trim() !== "") this.#handleMessage(JSON.parse(line) as EngineMessage);
     } catch (error) {
       fail(error);
     }
   }
 
-  #one({ Type, Action = "", Actor }: EngineMessage): void {
+  #handleMessage({ Type, Action = "", Actor }: EngineMessage): void {
     const attributes = Actor?.Attributes ?? {};
     const id = Type === "network" ? attributes["container"] : Actor?.ID;
     if (id === undefined || id === "") return;
     const signal = attributes["signal"];
-    this.#tell({ id, action: Action, ...(signal !== undefined && { signal }) });
+    this.#emit({ id, action: Action, ...(signal !== undefined && { signal }) });
   }
 }
 

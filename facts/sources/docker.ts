@@ -11,11 +11,11 @@ import { Problems } from "./problems.ts";
 import { diffTasks, isEmptyDelta, type Source, type SourceSink, type TaskMap } from "./source.ts";
 
 /** Maximum concurrent Docker requests. */
-const AT_ONCE = 8;
+const MAX_CONCURRENT_REQUESTS = 8;
 /** Events that cannot change a task. */
 const IRRELEVANT = /^(?:exec_|attach|detach|copy|archive-path|export|resize|top|commit|create$|oom$)/;
 /** Default stop signals. */
-const ENDING = new Set([constants.signals.SIGTERM, constants.signals.SIGKILL, constants.signals.SIGINT]);
+const STOP_SIGNALS = new Set([constants.signals.SIGTERM, constants.signals.SIGKILL, constants.signals.SIGINT]);
 
 export interface DockerSourceOptions {
   readonly engine: DockerEngine;
@@ -43,7 +43,7 @@ class DockerSource implements Source {
   readonly #options: DockerSourceOptions;
   readonly #problems = new Problems(
     (error) => this.#sink?.problem(error),
-    (rest) => this.#sink?.over?.(rest),
+    (rest) => this.#sink?.problemResolved?.(rest),
   );
   /** Containers with events since their last inspection. */
   readonly #dirty = new Set<string>();
@@ -51,7 +51,7 @@ class DockerSource implements Source {
   readonly #stopping = new Set<string>();
   /** Tasks by container ID. */
   #tasks = new Map<string, Task>();
-  #told: TaskMap | undefined;
+  #reported: TaskMap | undefined;
   #sink: SourceSink | undefined;
   #loop: Loop | undefined;
   #close: (() => void) | undefined;
@@ -78,20 +78,20 @@ class DockerSource implements Source {
 
   async stop(): Promise<void> {
     this.#sink = undefined;
-    this.#hangUp();
+    this.#disconnect();
     await this.#loop?.stop();
-    this.#hangUp();
+    this.#disconnect();
   }
 
   #failed(error: unknown): void {
-    this.#hangUp();
+    this.#disconnect();
     const tried = "watch Docker containers";
     const remedy = "check that Docker is running; tasks keep their last known state";
     const unknown = () => new NetError("unavailable", { tried, said: messageOf(error), remedy, cause: error });
     this.#problems.note("engine", error instanceof NetError ? error : unknown());
   }
 
-  #hangUp(): void {
+  #disconnect(): void {
     this.#close?.();
     this.#close = undefined;
     this.#listNext = true;
@@ -99,15 +99,15 @@ class DockerSource implements Source {
 
   async #pass(): Promise<void> {
     if (this.#close === undefined) await this.#listen();
-    if (this.#listNext || this.#dirty.size === 0) await this.#lookAtAll();
-    else await this.#lookAtDirty();
-    this.#problems.gone("engine");
-    this.#tell();
+    if (this.#listNext || this.#dirty.size === 0) await this.#inspectAll();
+    else await this.#inspectDirty();
+    this.#problems.clear("engine");
+    this.#report();
   }
 
   async #listen(): Promise<void> {
     const close = await this.#options.engine.listen({
-      event: (event) => this.#happened(event),
+      event: (event) => this.#onEvent(event),
       end: (error) => {
         this.#failed(error ?? new Error("the event stream ended"));
         this.#loop?.request();
@@ -116,33 +116,33 @@ class DockerSource implements Source {
     this.#close = close;
   }
 
-  #happened({ id, action, signal }: EngineEvent): void {
+  #onEvent({ id, action, signal }: EngineEvent): void {
     if (IRRELEVANT.test(action)) return;
-    if (action === "kill" && ENDING.has(Number(signal))) this.#stopping.add(id);
+    if (action === "kill" && STOP_SIGNALS.has(Number(signal))) this.#stopping.add(id);
     else if (action === "start" || action === "die" || action === "destroy") this.#stopping.delete(id);
     this.#dirty.add(id);
     this.#loop?.request();
   }
 
-  async #lookAtAll(): Promise<void> {
+  async #inspectAll(): Promise<void> {
     this.#listNext = false;
     this.#dirty.clear();
     const ids = await this.#options.engine.list();
     const found = new Map<string, Task>();
-    await this.#lookAt(ids, found);
+    await this.#inspect(ids, found);
     for (const id of this.#stopping) if (!found.has(id)) this.#stopping.delete(id);
     this.#tasks = found;
   }
 
-  async #lookAtDirty(): Promise<void> {
+  async #inspectDirty(): Promise<void> {
     const ids = [...this.#dirty];
     this.#dirty.clear();
     for (const id of ids) this.#tasks.delete(id);
-    await this.#lookAt(ids, this.#tasks);
+    await this.#inspect(ids, this.#tasks);
   }
 
   /** Inspects the containers and adds their tasks to `found`. */
-  async #lookAt(ids: readonly string[], found: Map<string, Task>): Promise<void> {
+  async #inspect(ids: readonly string[], found: Map<string, Task>): Promise<void> {
     const rest = ids.values();
     const worker = async (): Promise<void> => {
       for (const id of rest) {
@@ -150,7 +150,7 @@ class DockerSource implements Source {
         if (task !== undefined) found.set(id, task);
       }
     };
-    await Promise.all(Array.from({ length: Math.min(AT_ONCE, ids.length) }, worker));
+    await Promise.all(Array.from({ length: Math.min(MAX_CONCURRENT_REQUESTS, ids.length) }, worker));
   }
 
   async #taskOf(id: string): Promise<Task | undefined> {
@@ -158,7 +158,7 @@ class DockerSource implements Source {
     try {
       const task =
         container === undefined ? undefined : taskOfContainer(container, this.#options.agent, this.#stopping.has(id));
-      this.#problems.gone(id);
+      this.#problems.clear(id);
       return task;
     } catch (error) {
       if (!(error instanceof ShapeError)) throw error;
@@ -169,10 +169,10 @@ class DockerSource implements Source {
     }
   }
 
-  #tell(): void {
+  #report(): void {
     const tasks = new Map([...this.#tasks.values()].map((task) => [keyOfTask(task), task]));
-    const before = this.#told;
-    this.#told = tasks;
+    const before = this.#reported;
+    this.#reported = tasks;
     if (before === undefined) {
       this.#sink?.replace([...tasks.values()]);
       return;

@@ -2,7 +2,7 @@ import { keyOfTask, refOf, type Task } from "../task.ts";
 import { sameTask, type TaskDelta } from "./source.ts";
 
 /** A task definition that another file overrides. */
-export interface Twice {
+export interface DuplicateTask {
   readonly id: string;
   /** Name of the other file. */
   readonly other: string;
@@ -20,10 +20,10 @@ interface Definition {
 export class DefinedTasks {
   readonly #files = new Map<string, readonly Task[]>();
   /** The active definition of each task, by key. `#overruled` holds the others in order of precedence. */
-  readonly #counting = new Map<string, Definition>();
+  readonly #active = new Map<string, Definition>();
   readonly #overruled = new Map<string, readonly Definition[]>();
   /** The last reported value of each task that may have changed. */
-  readonly #told = new Map<string, Task | undefined>();
+  readonly #reported = new Map<string, Task | undefined>();
 
   /** Replaces a file's tasks. Pass an empty list for a deleted file. */
   set(file: string, tasks: readonly Task[]): void {
@@ -46,10 +46,10 @@ export class DefinedTasks {
   }
 
   /** Returns one overridden task for each file that has any. */
-  twice(): Map<string, Twice> {
-    const found = new Map<string, Twice>();
+  duplicates(): Map<string, DuplicateTask> {
+    const found = new Map<string, DuplicateTask>();
     for (const [key, definitions] of this.#overruled) {
-      const other = this.#counting.get(key)?.file;
+      const other = this.#active.get(key)?.file;
       for (const { file, task } of definitions) {
         if (other !== undefined && !found.has(file)) found.set(file, { id: task.id, other });
       }
@@ -61,24 +61,24 @@ export class DefinedTasks {
   settle(): TaskDelta {
     const put: Task[] = [];
     const removed: ReturnType<typeof refOf>[] = [];
-    for (const [key, before] of this.#told) {
-      const task = this.#counting.get(key)?.task;
+    for (const [key, before] of this.#reported) {
+      const task = this.#active.get(key)?.task;
       if (task !== undefined && !sameTask(before, task)) put.push(task);
       else if (task === undefined && before !== undefined) removed.push(refOf(before));
     }
-    this.#told.clear();
+    this.#reported.clear();
     return { put, removed };
   }
 
   #define(key: string, file: string, task: Task | undefined): void {
-    const counting = this.#counting.get(key);
-    if (!this.#told.has(key)) this.#told.set(key, counting?.task);
+    const counting = this.#active.get(key);
+    if (!this.#reported.has(key)) this.#reported.set(key, counting?.task);
     const before = counting === undefined ? [] : [counting, ...(this.#overruled.get(key) ?? [])];
     const all = before.filter((each) => each.file !== file);
     if (task !== undefined) all.push({ file, task });
     const [first, ...others] = all.sort((a, b) => (a.file < b.file ? -1 : 1));
-    if (first === undefined) this.#counting.delete(key);
-    else this.#counting.set(key, first);
+    if (first === undefined) this.#active.delete(key);
+    else this.#active.set(key, first);
     if (others.length === 0) this.#overruled.delete(key);
     else this.#overruled.set(key, others);
   }

@@ -122,7 +122,7 @@ const file = object<FileDefinition>(
  * Parses a task file (see docs/task-files.md), validating each task separately. The default task ID is
  * `<stem>.<index>`, where `stem` is the file name without its extension. Throws a ShapeError for a top-level error.
  */
-export function tasksOf(content: unknown, stem: string, agent: LocalAgent): TaskDefinitions {
+export function parseTaskDefinitions(content: unknown, stem: string, agent: LocalAgent): TaskDefinitions {
   const { framework: name = "file", tasks: entries } = file(content, "");
   const framework = { id: localFrameworkId("file", agent, name), name };
   const tasks = new Map<string, Task>();
@@ -198,8 +198,10 @@ function portOf(definition: PortDefinition, mode: NetworkMode, at: string): Task
 }
 
 function balanceOfPort({ scheduler, affinity, weight }: PortDefinition): PortBalance | undefined {
-  const said = Object.entries({ scheduler, affinity, weight }).filter(([, value]) => value !== undefined);
-  return said.length === 0 ? undefined : Object.fromEntries(said.map(([name, value]) => [name, String(value)]));
+  const configured = Object.entries({ scheduler, affinity, weight }).filter(([, value]) => value !== undefined);
+  return configured.length === 0
+    ? undefined
+    : Object.fromEntries(configured.map(([name, value]) => [name, String(value)]));
 }
 
 /** `<name or address>:<port>`, split at the last colon as DC/OS does. */

@@ -1,9 +1,9 @@
 import { readDocument } from "../../lib/document.ts";
-import { Mistake } from "../../lib/encoding.ts";
+import { DocumentError } from "../../lib/encoding.ts";
 import { ShapeError } from "../../lib/shape.ts";
 import type { Task } from "../task.ts";
 import type { LocalAgent } from "./agent.ts";
-import { tasksOf } from "./file-definition.ts";
+import { parseTaskDefinitions } from "./file-definition.ts";
 
 /** An error in a task file. */
 export interface FileProblem {
@@ -30,19 +30,19 @@ export function readDefinitions(bytes: Uint8Array, stem: string, agent: LocalAge
   try {
     const document = readDocument(bytes, "yaml");
     const problemOf = ({ at, problem }: ShapeError): FileProblem => ({
-      ...document.placeOf(at),
+      ...document.positionOf(at),
       key: at,
       said: problem,
     });
     try {
-      const { tasks, refused } = tasksOf(document.value, stem, agent);
+      const { tasks, refused } = parseTaskDefinitions(document.value, stem, agent);
       return { tasks, refused: refused.map(({ mistake, id, name }) => ({ ...problemOf(mistake), id, name })) };
     } catch (cause) {
       if (!(cause instanceof ShapeError)) throw cause;
       return { problem: problemOf(cause) };
     }
   } catch (cause) {
-    if (!(cause instanceof Mistake)) throw cause;
+    if (!(cause instanceof DocumentError)) throw cause;
     return { problem: { ...cause.place, key: "", said: cause.said } };
   }
 }

@@ -11,11 +11,11 @@ import { Problems } from "./problems.ts";
 import { isEmptyDelta, type Source, type SourceSink } from "./source.ts";
 
 /** Maximum file size. */
-const FILE_BYTES = 4 * 1024 * 1024;
+const MAX_FILE_BYTES = 4 * 1024 * 1024;
 /** Maximum files per directory. */
 const MAX_FILES = 4096;
 /** How long a file must be unchanged before it is read, to avoid reading a partial write. */
-const REST_MS = 30;
+const DEBOUNCE_MS = 30;
 /** Maximum invalid tasks reported individually per file. The rest are only counted. */
 const MAX_NAMED = 8;
 /** Matches task files, but not editor backup and swap files. */
@@ -36,7 +36,7 @@ export interface FileSourceOptions {
   /** Returns a number in [0, 1). */
   readonly random: () => number;
   /** Polling interval when no events arrive. Default: 10 s. */
-  readonly lookEveryMs?: number;
+  readonly pollIntervalMs?: number;
 }
 
 /** Watches a directory of YAML and JSON task files. */
@@ -53,7 +53,7 @@ class FileSource implements Source {
   #sink: SourceSink | undefined;
   #problems = new Problems(() => {});
   #loop: Loop | undefined;
-  #hasTold = false;
+  #hasReported = false;
   #unwatch = () => {};
   #watched: string | undefined;
 
@@ -62,20 +62,20 @@ class FileSource implements Source {
   }
 
   start(sink: SourceSink): void {
-    const { clock, random, lookEveryMs = 10_000 } = this.#options;
+    const { clock, random, pollIntervalMs = 10_000 } = this.#options;
     this.#sink = sink;
     this.#problems = new Problems(
       (error) => this.#sink?.problem(error),
-      (rest) => this.#sink?.over?.(rest),
+      (rest) => this.#sink?.problemResolved?.(rest),
     );
     this.#loop = startLoop({
-      run: () => this.#look(),
+      run: () => this.#scan(),
       clock,
       random,
       minGapMs: 5,
-      maxGapMs: lookEveryMs,
+      maxGapMs: pollIntervalMs,
       firstRetryMs: 100,
-      maxRetryMs: lookEveryMs,
+      maxRetryMs: pollIntervalMs,
       onFailure: (error) => this.#problems.note("directory", this.#failure(error)),
     });
   }
@@ -94,13 +94,13 @@ class FileSource implements Source {
   }
 
   /** Reads new and modified files and reports the resulting changes. */
-  #look(): void {
+  #scan(): void {
     this.#watchDirectory();
     const names = this.#names();
     for (const name of this.#known.keys()) if (!names.includes(name)) this.#forget(name);
     for (const name of names) this.#readIfChanged(name);
-    this.#problems.gone("directory");
-    this.#tell();
+    this.#problems.clear("directory");
+    this.#report();
   }
 
   /** Renews the watch if the directory was replaced, because inotify follows the old inode. */
@@ -137,8 +137,8 @@ class FileSource implements Source {
   #forget(name: string): void {
     this.#known.delete(name);
     this.#defined.set(name, []);
-    this.#problems.gone(name);
-    this.#problems.gone(`${name} twice`);
+    this.#problems.clear(name);
+    this.#problems.clear(`${name} twice`);
     this.#noteRefused(name, []);
   }
 
@@ -148,11 +148,11 @@ class FileSource implements Source {
     if (stat === undefined || stat.type === "directory") return;
     if (sameFile(this.#known.get(name), stat)) return;
     const restedMs = clock.now() - Number(stat.modifiedNs / 1_000_000n);
-    if (restedMs >= 0 && restedMs < REST_MS) clock.schedule(REST_MS - restedMs, () => this.#loop?.request());
-    else this.#readAnew(name, stat);
+    if (restedMs >= 0 && restedMs < DEBOUNCE_MS) clock.schedule(DEBOUNCE_MS - restedMs, () => this.#loop?.request());
+    else this.#reload(name, stat);
   }
 
-  #readAnew(name: string, stat: FileStat): void {
+  #reload(name: string, stat: FileStat): void {
     const tasks = this.#read(name, stat);
     this.#known.set(name, stat);
     if (tasks !== undefined) this.#defined.set(name, tasks);
@@ -162,10 +162,10 @@ class FileSource implements Source {
   #read(name: string, stat: FileStat): readonly Task[] | undefined {
     try {
       if (stat.type !== "file") throw this.#refusal(name, `the path is a ${stat.type}`, "use a regular file");
-      const bytes = this.#options.files.read(this.#pathOf(name), FILE_BYTES);
+      const bytes = this.#options.files.read(this.#pathOf(name), MAX_FILE_BYTES);
       if (bytes === undefined) return undefined;
       const tasks = this.#tasksIn(name, bytes);
-      this.#problems.gone(name);
+      this.#problems.clear(name);
       return tasks;
     } catch (error) {
       this.#problems.note(name, this.#failure(error));
@@ -179,7 +179,7 @@ class FileSource implements Source {
     this.#noteRefused(name, "problem" in content ? [] : content.refused);
     if ("problem" in content) {
       const remedy = "correct the file; its tasks keep their last valid definitions";
-      throw this.#refusal(placeIn(name, content.problem), content.problem.said, remedy);
+      throw this.#refusal(formatLocation(name, content.problem), content.problem.said, remedy);
     }
     const ids = new Set(content.tasks.map(({ id }) => id));
     const kept = this.#lastRead(name, content.refused).filter(({ id }) => !ids.has(id));
@@ -190,7 +190,7 @@ class FileSource implements Source {
     const remedy = "correct the task; it keeps its last valid definition, and the file's other tasks are loaded";
     for (let index = 0; index < MAX_NAMED; index++) {
       const problem = refused[index];
-      const error = problem && this.#refusal(placeIn(name, problem), problem.said, remedy);
+      const error = problem && this.#refusal(formatLocation(name, problem), problem.said, remedy);
       this.#problems.set(`${name} task ${index}`, error);
     }
     const more = refused.length - MAX_NAMED;
@@ -216,18 +216,18 @@ class FileSource implements Source {
     return new NetError("invalid", { tried: `read task definitions in ${this.#pathOf(place)}`, said, remedy });
   }
 
-  #tell(): void {
-    const twice = this.#defined.twice();
-    for (const name of this.#known.keys()) this.#noteTwice(name, twice.get(name));
+  #report(): void {
+    const twice = this.#defined.duplicates();
+    for (const name of this.#known.keys()) this.#reportDuplicate(name, twice.get(name));
     const delta = this.#defined.settle();
-    if (!this.#hasTold) this.#sink?.replace(delta.put);
+    if (!this.#hasReported) this.#sink?.replace(delta.put);
     else if (!isEmptyDelta(delta)) this.#sink?.change(delta);
-    this.#hasTold = true;
+    this.#hasReported = true;
   }
 
-  #noteTwice(name: string, twice: { readonly id: string; readonly other: string } | undefined): void {
+  #reportDuplicate(name: string, twice: { readonly id: string; readonly other: string } | undefined): void {
     if (twice === undefined) {
-      this.#problems.gone(`${name} twice`);
+      this.#problems.clear(`${name} twice`);
       return;
     }
     const said = `the task ${JSON.stringify(twice.id)} is also defined in ${twice.other}, which takes precedence`;
@@ -239,7 +239,7 @@ class FileSource implements Source {
   }
 }
 
-function placeIn(name: string, problem: FileProblem): string {
+function formatLocation(name: string, problem: FileProblem): string {
   return `${name}, ${placeText(problem)}${problem.key === "" ? "" : `, ${problem.key}`}`;
 }
 

@@ -3,9 +3,9 @@ import { type Loop, startLoop } from "../../lib/loop.ts";
 import { listOf, memberOf } from "../task-mesos-json.ts";
 import { type MesosAgentEntry, MesosCluster, readAgent, readFramework, readTasks } from "./mesos-cluster.ts";
 import { Hostnames, type Resolve } from "./mesos-hostname.ts";
-import { type Caller, callMesos, readBody, refusalOf } from "./mesos-http.ts";
+import { type Caller, callMesos, readBody, readHttpError } from "./mesos-http.ts";
 import { Problems } from "./problems.ts";
-import { isEmptyDelta, type Source, type SourceSink, type SourceVoice } from "./source.ts";
+import { isEmptyDelta, type Source, type SourceAuthority, type SourceSink } from "./source.ts";
 
 export interface MesosAgentOptions {
   readonly caller: Caller;
@@ -39,7 +39,7 @@ export interface AgentLimits {
 }
 
 /** Number of response times sampled to estimate the cost of a poll. */
-const ANSWER_TIMES = 8;
+const RESPONSE_TIME_SAMPLES = 8;
 
 const DEFAULT_AGENT_LIMITS: AgentLimits = {
   pollMs: 2_000,
@@ -61,7 +61,7 @@ export class MesosAgentSource implements Source {
   #sink: SourceSink | undefined;
   readonly #problems = new Problems(
     (error) => this.#sink?.problem(error),
-    (rest) => this.#sink?.over?.(rest),
+    (rest) => this.#sink?.problemResolved?.(rest),
   );
   readonly #stopping = new AbortController();
   #loop: Loop | undefined;
@@ -73,9 +73,9 @@ export class MesosAgentSource implements Source {
   #agentAt = Number.NEGATIVE_INFINITY;
   /** Wall clock before the last GET_STATE, as `Task.at`. */
   #moment = 0;
-  #told = false;
+  #hasReported = false;
   /** Recent response times in milliseconds. */
-  #answerTimes: readonly number[] = [];
+  #responseTimes: readonly number[] = [];
 
   constructor(options: MesosAgentOptions) {
     this.#options = options;
@@ -102,8 +102,8 @@ export class MesosAgentSource implements Source {
     return this.#agentId;
   }
 
-  voice(): SourceVoice {
-    return { agents: this.#told && this.#agentId !== undefined ? [this.#agentId] : [] };
+  authority(): SourceAuthority {
+    return { agents: this.#hasReported && this.#agentId !== undefined ? [this.#agentId] : [] };
   }
 
   start(sink: SourceSink): void {
@@ -126,7 +126,7 @@ export class MesosAgentSource implements Source {
     });
   }
 
-  look(): void {
+  pollNow(): void {
     this.#loop?.request();
   }
 
@@ -142,7 +142,7 @@ export class MesosAgentSource implements Source {
     const { pollMs, quickMs, rest } = this.#limits;
     const { random, hearsMaster } = this.#options;
     // The fastest response best reflects the cost; slower ones include scheduling delays.
-    const quick = rest * Math.min(pollMs, ...this.#answerTimes);
+    const quick = rest * Math.min(pollMs, ...this.#responseTimes);
     const gap = hearsMaster === undefined || hearsMaster() ? pollMs : Math.min(pollMs, Math.max(quickMs, quick));
     return gap * (0.9 + random() / 5);
   }
@@ -150,15 +150,15 @@ export class MesosAgentSource implements Source {
   async #poll(): Promise<void> {
     const { clock } = this.#options.caller;
     const moment = clock.now() * 1000;
-    const askedAt = clock.monotonic();
+    const requestedAt = clock.monotonic();
     const state = await this.#call("GET_STATE");
-    this.#answerTimes = [clock.monotonic() - askedAt, ...this.#answerTimes].slice(0, ANSWER_TIMES);
+    this.#responseTimes = [clock.monotonic() - requestedAt, ...this.#responseTimes].slice(0, RESPONSE_TIME_SAMPLES);
     const seenState = Bun.hash(state);
     const isAgentDue = clock.monotonic() - this.#agentAt >= this.#limits.pollMs / 2;
     if (seenState !== this.#seenState || isAgentDue) await this.#read(state, moment);
     this.#seenState = seenState;
-    this.#problems.gone("poll");
-    if (this.#told) this.#sink?.whole?.(moment);
+    this.#problems.clear("poll");
+    if (this.#hasReported) this.#sink?.confirmComplete?.(moment);
   }
 
   async #read(state: Uint8Array, moment: number): Promise<void> {
@@ -168,7 +168,7 @@ export class MesosAgentSource implements Source {
     if (Bun.hash(state) === this.#seenState && seenAgent === this.#seenAgent) return;
     this.#moment = moment;
     const entry = this.#entryOf(parse(agent, "GET_AGENT"));
-    if (entry !== undefined) this.#take(entry, memberOf(parse(state, "GET_STATE"), "get_state"));
+    if (entry !== undefined) this.#applyState(entry, memberOf(parse(state, "GET_STATE"), "get_state"));
     this.#seenAgent = seenAgent;
   }
 
@@ -178,7 +178,7 @@ export class MesosAgentSource implements Source {
     return entry === undefined || nodeAddress === undefined ? entry : { ...entry, pidAddress: nodeAddress };
   }
 
-  #take(agent: MesosAgentEntry, getState: unknown): void {
+  #applyState(agent: MesosAgentEntry, getState: unknown): void {
     if (this.#agentId !== undefined && this.#agentId !== agent.id) this.#cluster.removeAgent(this.#agentId);
     this.#cluster.putAgent(agent);
     const frameworks = new Set<string>();
@@ -201,10 +201,10 @@ export class MesosAgentSource implements Source {
     if (this.#sink === undefined) return;
     const { put, removed } = this.#cluster.publish();
     const delta = { put, removed: removed.map((end) => ({ at: this.#moment, ...end })) };
-    if (this.#told) {
+    if (this.#hasReported) {
       if (!isEmptyDelta(delta)) this.#sink.change(delta);
     } else if (this.#cluster.allResolved()) {
-      this.#told = true;
+      this.#hasReported = true;
       this.#sink.replace(this.#cluster.published());
     }
   }
@@ -218,7 +218,7 @@ export class MesosAgentSource implements Source {
     const signal = AbortSignal.any([this.#stopping.signal, late.signal]);
     try {
       const answer = await callMesos(caller, { url, type, timeoutMs: answerMs, signal });
-      if (answer.status !== 200) throw await refusalOf(answer, url);
+      if (answer.status !== 200) throw await readHttpError(answer, url);
       return await readBody(answer, url, bodyBytes);
     } catch (error) {
       if (error instanceof NetError) throw error;

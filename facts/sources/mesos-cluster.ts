@@ -2,8 +2,8 @@ import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { objectOf } from "../../lib/object.ts";
 import { type Observer, refOf, type Task, taskKey } from "../task.ts";
-import { deriveTask, momentOf } from "../task-mesos.ts";
-import { idOf, listOf, memberOf, textOf } from "../task-mesos-json.ts";
+import { deriveTask, statusTimestamp } from "../task-mesos.ts";
+import { idOf, listOf, memberOf, stringOrUndefined } from "../task-mesos-json.ts";
 import { type MesosTask, readTask } from "../task-mesos-read.ts";
 import { taskShape } from "../task-shape.ts";
 import type { TaskDelta, TaskEnd } from "./source.ts";
@@ -20,16 +20,16 @@ export interface MesosAgentEntry {
 export function readAgent(agentInfo: unknown, pid: unknown): MesosAgentEntry | undefined {
   const id = idOf(memberOf(agentInfo, "id"));
   if (!id) return undefined;
-  const [, host = ""] = /@\[?([^\]]+?)\]?:\d+$/.exec(textOf(pid) ?? "") ?? [];
+  const [, host = ""] = /@\[?([^\]]+?)\]?:\d+$/.exec(stringOrUndefined(pid) ?? "") ?? [];
   const ip = tryParseIp(host);
-  const hostname = textOf(memberOf(agentInfo, "hostname")) ?? "";
+  const hostname = stringOrUndefined(memberOf(agentInfo, "hostname")) ?? "";
   return ip === undefined ? { id, hostname } : { id, hostname, pidAddress: formatIp(ip) };
 }
 
 /** Parses `framework_info`. Returns undefined if it has no ID. */
 export function readFramework(info: unknown): { readonly id: string; readonly name: string } | undefined {
   const id = idOf(memberOf(info, "id"));
-  return id ? { id, name: textOf(memberOf(info, "name")) ?? "" } : undefined;
+  return id ? { id, name: stringOrUndefined(memberOf(info, "name")) ?? "" } : undefined;
 }
 
 export interface ClusterOptions {
@@ -68,17 +68,17 @@ export class MesosCluster {
   }
 
   /** True if changes are waiting for `publish`. */
-  get hasNews(): boolean {
+  get hasChanges(): boolean {
     return this.#touched.size > 0;
   }
 
   /** Derives the affected tasks, up to the given limit, and returns the changes. */
-  publish(most = Number.POSITIVE_INFINITY): TaskDelta {
+  publish(maxTasks = Number.POSITIVE_INFINITY): TaskDelta {
     const put: Task[] = [];
     const removed: TaskEnd[] = [];
     let count = 0;
     for (const key of this.#touched) {
-      if (count++ >= most) break;
+      if (count++ >= maxTasks) break;
       this.#touched.delete(key);
       const before = this.#published.get(key);
       const wasRefused = this.#refused.delete(key);
@@ -111,7 +111,7 @@ export class MesosCluster {
     const key = taskKey({ frameworkId: task.frameworkId, taskId: task.id });
     this.removeTask(key);
     if (task.state === "terminal") {
-      this.#ends.set(key, { frameworkId: task.frameworkId, taskId: task.id, at: momentOf(task) });
+      this.#ends.set(key, { frameworkId: task.frameworkId, taskId: task.id, at: statusTimestamp(task) });
       return key;
     }
     this.#tasks.set(key, task);

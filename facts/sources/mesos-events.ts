@@ -1,12 +1,12 @@
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { objectOf } from "../../lib/object.ts";
 import { taskKey } from "../task.ts";
-import { idOf, type JsonObject, listOf, memberOf, textOf } from "../task-mesos-json.ts";
+import { idOf, type JsonObject, listOf, memberOf, stringOrUndefined } from "../task-mesos-json.ts";
 import { readTask, updateTask } from "../task-mesos-read.ts";
 import { type MesosCluster, readAgent, readFramework, readTasks } from "./mesos-cluster.ts";
 
 /** How long unconfirmed tasks remain published. */
-export interface Patience {
+export interface GracePeriods {
   /** Tasks of agents that the master expects back (`recovered_agents`) or lost contact with. Mesos itself waits 10
    *  minutes for them (`--agent_reregister_timeout`). */
   readonly expectedMs: number;
@@ -16,7 +16,7 @@ export interface Patience {
   readonly registeredMs: number;
 }
 
-const DEFAULT_PATIENCE: Patience = { expectedMs: 600_000, unmentionedMs: 60_000, registeredMs: 1000 };
+const DEFAULT_GRACE_PERIODS: GracePeriods = { expectedMs: 600_000, unmentionedMs: 60_000, registeredMs: 1000 };
 
 /**
  * Applies a master's SUBSCRIBE events to a MesosCluster.
@@ -30,7 +30,7 @@ const DEFAULT_PATIENCE: Patience = { expectedMs: 600_000, unmentionedMs: 60_000,
 export class MesosEvents {
   readonly #cluster: MesosCluster;
   readonly #clock: Clock;
-  readonly #patience: Patience;
+  readonly #gracePeriods: GracePeriods;
   readonly #onExpiry: () => void;
   /** Monotonic expiry time of each unconfirmed task, by key. */
   readonly #unconfirmed = new Map<string, number>();
@@ -40,11 +40,16 @@ export class MesosEvents {
   #cancel: Cancel = () => {};
 
   /** `onExpiry` is called after expired tasks have been removed. */
-  constructor(cluster: MesosCluster, clock: Clock, onExpiry: () => void, patience: Patience = DEFAULT_PATIENCE) {
+  constructor(
+    cluster: MesosCluster,
+    clock: Clock,
+    onExpiry: () => void,
+    patience: GracePeriods = DEFAULT_GRACE_PERIODS,
+  ) {
     this.#cluster = cluster;
     this.#clock = clock;
     this.#onExpiry = onExpiry;
-    this.#patience = patience;
+    this.#gracePeriods = patience;
   }
 
   /** Number of published tasks that the master has not confirmed. */
@@ -53,7 +58,7 @@ export class MesosEvents {
   }
 
   /** True if the master is not waiting for any agent to reregister. */
-  get isWhole(): boolean {
+  get isComplete(): boolean {
     return this.#awaited.size === 0;
   }
 
@@ -63,7 +68,7 @@ export class MesosEvents {
 
   /** Applies one event, yielding between steps so that other work can run. Ignores irrelevant event types. */
   *apply(event: JsonObject): Generator<void, void> {
-    const type = textOf(event["type"]) ?? "";
+    const type = stringOrUndefined(event["type"]) ?? "";
     const body = objectOf(event[type.toLowerCase()]);
     if (type === "SUBSCRIBED") yield* this.#snapshot(body["get_state"]);
     else if (type === "TASK_ADDED") this.#taskAdded(body["task"]);
@@ -85,7 +90,7 @@ export class MesosEvents {
     const registered = this.#putAgents(listOf(memberOf(getState, "get_agents", "agents")), "agent_info");
     this.#registered = registered;
     const recovered = this.#putAgents(listOf(memberOf(getState, "get_agents", "recovered_agents")));
-    const expected = this.#clock.monotonic() + this.#patience.expectedMs;
+    const expected = this.#clock.monotonic() + this.#gracePeriods.expectedMs;
     const before = new Map(this.#awaited);
     this.#awaited.clear();
     for (const id of recovered) this.#awaited.set(id, before.get(id) ?? expected);
@@ -123,7 +128,11 @@ export class MesosEvents {
   #missing(key: string, ended: boolean, registered: ReadonlySet<string>, recovered: ReadonlySet<string>): void {
     const agentId = this.#cluster.task(key)?.agentId ?? "";
     if (ended || registered.has(agentId)) this.#remove(key);
-    else this.#doubt(key, recovered.has(agentId) ? this.#patience.expectedMs : this.#patience.unmentionedMs);
+    else
+      this.#markUnconfirmed(
+        key,
+        recovered.has(agentId) ? this.#gracePeriods.expectedMs : this.#gracePeriods.unmentionedMs,
+      );
   }
 
   #taskAdded(value: unknown): void {
@@ -141,7 +150,7 @@ export class MesosEvents {
     if (body["state"] === "TASK_UNREACHABLE") {
       // There is no event for the agent itself.
       this.#registered.delete(task.agentId);
-      this.#doubt(key, this.#patience.expectedMs);
+      this.#markUnconfirmed(key, this.#gracePeriods.expectedMs);
     }
     this.#schedule();
   }
@@ -152,7 +161,7 @@ export class MesosEvents {
     this.#cluster.putAgent(entry);
     this.#awaited.delete(entry.id);
     this.#registered.add(entry.id);
-    const until = this.#clock.monotonic() + this.#patience.registeredMs;
+    const until = this.#clock.monotonic() + this.#gracePeriods.registeredMs;
     for (const key of this.#cluster.keys(entry.id)) {
       const before = this.#unconfirmed.get(key);
       if (before !== undefined) this.#unconfirmed.set(key, Math.min(before, until));
@@ -177,8 +186,8 @@ export class MesosEvents {
   }
 
   /** Keeps an existing deadline, so that repeated failovers cannot keep a dead task published. */
-  #doubt(key: string, patienceMs: number): void {
-    if (!this.#unconfirmed.has(key)) this.#unconfirmed.set(key, this.#clock.monotonic() + patienceMs);
+  #markUnconfirmed(key: string, graceMs: number): void {
+    if (!this.#unconfirmed.has(key)) this.#unconfirmed.set(key, this.#clock.monotonic() + graceMs);
   }
 
   /** Sets the timer to the earliest deadline. */

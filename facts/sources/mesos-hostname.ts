@@ -46,7 +46,7 @@ export class Hostnames {
     if (entry !== undefined) return entry.addresses;
     const added: Entry = { addresses: undefined, cancel: () => {} };
     this.#entries.set(hostname, added);
-    this.#ask(hostname, added);
+    this.#refresh(hostname, added);
     return undefined;
   }
 
@@ -64,7 +64,7 @@ export class Hostnames {
     this.retain(new Set());
   }
 
-  #ask(hostname: string, entry: Entry): void {
+  #refresh(hostname: string, entry: Entry): void {
     const { resolve, clock } = this.#options;
     let open = true;
     const settle = (found: readonly string[], said: string | undefined): void => {
@@ -72,7 +72,7 @@ export class Hostnames {
       open = false;
       entry.cancel();
       if (this.#entries.get(hostname) !== entry) return;
-      entry.cancel = clock.schedule(said === undefined ? REFRESH_MS : RETRY_MS, () => this.#ask(hostname, entry));
+      entry.cancel = clock.schedule(said === undefined ? REFRESH_MS : RETRY_MS, () => this.#refresh(hostname, entry));
       this.#settled(hostname, entry, found, said);
     };
     entry.cancel = clock.schedule(MAX_RESOLVE_MS, () => settle([], "no answer"));

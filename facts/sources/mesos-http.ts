@@ -12,7 +12,7 @@ export interface HttpRequest {
   readonly signal: AbortSignal;
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   /** Value of a header, by its lower-case name. */
   readonly header: (name: string) => string | undefined;
@@ -21,7 +21,7 @@ export interface HttpAnswer {
 }
 
 /** Sends a request without following redirects. Resolves when the headers arrive; rejects on failure or abort. */
-export type HttpSend = (request: HttpRequest) => Promise<HttpAnswer>;
+export type HttpSend = (request: HttpRequest) => Promise<HttpResponse>;
 
 export interface TlsOptions {
   /** PEM file of trusted CA certificates, read for each request. Defaults to the system CAs. */
@@ -69,7 +69,7 @@ async function sendByName(request: HttpRequest, options: TlsContent, names: read
   return undefined;
 }
 
-async function send({ method, url, headers, body, signal }: HttpRequest, tls?: TlsContent): Promise<HttpAnswer> {
+async function send({ method, url, headers, body, signal }: HttpRequest, tls?: TlsContent): Promise<HttpResponse> {
   const options = { method, headers, signal, redirect: "manual" as const };
   const response = await fetch(url, { ...options, ...(body !== undefined && { body }), ...(tls && { tls }) });
   return {
@@ -95,15 +95,15 @@ export interface Caller {
 export async function callMesos(
   caller: Caller,
   call: { readonly url: string; readonly type: string; readonly timeoutMs: number; readonly signal: AbortSignal },
-): Promise<HttpAnswer> {
-  return ask(caller, { method: "POST", body: JSON.stringify({ type: call.type }), ...call });
+): Promise<HttpResponse> {
+  return sendRequest(caller, { method: "POST", body: JSON.stringify({ type: call.type }), ...call });
 }
 
 /** Sends a request with the same header timeout as {@link callMesos}. */
-export async function ask(
+export async function sendRequest(
   caller: Caller,
   request: Pick<HttpRequest, "method" | "url" | "body" | "signal"> & { readonly timeoutMs: number },
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   const authorization = caller.authorization?.();
   const headers = {
     accept: "application/json",
@@ -121,7 +121,7 @@ export async function ask(
     return await caller.http({ method, url, headers, signal, ...(body !== undefined && { body }) });
   } catch (error) {
     if (error instanceof NetError) throw error;
-    const said = late.signal.aborted ? messageOf(late.signal.reason) : saidOf(error);
+    const said = late.signal.aborted ? messageOf(late.signal.reason) : fetchErrorMessage(error);
     const remedy = REMEDIES[codeOf(error) ?? ""];
     throw new NetError("unavailable", { tried: `${method} ${url}`, said, cause: error, ...(remedy && { remedy }) });
   } finally {
@@ -130,7 +130,7 @@ export async function ask(
 }
 
 /** Reads the body. Stops and throws a NetError `exhausted` if it exceeds `limit` bytes. */
-export async function readBody(answer: HttpAnswer, url: string, limit: number): Promise<Uint8Array> {
+export async function readBody(answer: HttpResponse, url: string, limit: number): Promise<Uint8Array> {
   const whole = await readWhole(answer.body, limit);
   if (whole !== undefined) return whole;
   const remedy = "lower the Mesos --max_completed_… flags to retain less history";
@@ -140,7 +140,7 @@ export async function readBody(answer: HttpAnswer, url: string, limit: number): 
 const SHOWN_BYTES = 300;
 
 /** Converts a non-200 response to an error that quotes the start of the body. */
-export async function refusalOf(answer: HttpAnswer, url: string): Promise<NetError> {
+export async function readHttpError(answer: HttpResponse, url: string): Promise<NetError> {
   const body = await readStart(answer);
   const said = `HTTP ${answer.status}${body === "" ? "" : `: ${body}`}`;
   if (answer.status === 401 || answer.status === 403) {
@@ -157,7 +157,7 @@ export async function refusalOf(answer: HttpAnswer, url: string): Promise<NetErr
   return new NetError("unavailable", { tried: `call ${url}`, said, remedy });
 }
 
-async function readStart(answer: HttpAnswer): Promise<string> {
+async function readStart(answer: HttpResponse): Promise<string> {
   let text = "";
   const decoder = new TextDecoder();
   try {
@@ -217,7 +217,7 @@ function codeOf(error: unknown): string | undefined {
 }
 
 /** Returns the message without Bun's debugging hint. */
-function saidOf(error: unknown): string {
+function fetchErrorMessage(error: unknown): string {
   return messageOf(error).replace(/ For more information, pass `verbose: true`.*$/s, "");
 }
 

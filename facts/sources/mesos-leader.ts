@@ -1,5 +1,5 @@
 import { NetError } from "../../lib/error.ts";
-import { ask, type Caller, refusalOf } from "./mesos-http.ts";
+import { type Caller, readHttpError, sendRequest } from "./mesos-http.ts";
 
 /** Finds the leading Mesos master. */
 export interface LeaderFinder {
@@ -17,13 +17,13 @@ const REDIRECT_TIMEOUT_MS = 5_000;
 
 /** Queries `/redirect` on each base URL in turn. One shared URL, such as `http://leader.mesos:5050`, also works. */
 export function redirectingMasters(bases: readonly string[], caller: Caller): LeaderFinder {
-  const next = turns(bases);
+  const next = roundRobin(bases);
   return {
     async find(signal) {
       const url = `${next()}/redirect`;
-      const answer = await ask(caller, { method: "GET", url, signal, timeoutMs: REDIRECT_TIMEOUT_MS });
+      const answer = await sendRequest(caller, { method: "GET", url, signal, timeoutMs: REDIRECT_TIMEOUT_MS });
       const target = redirectTarget(url, answer.status, answer.header("location"));
-      if (target === undefined) throw await refusalOf(answer, url);
+      if (target === undefined) throw await readHttpError(answer, url);
       for await (const _ of answer.body) break;
       return new URL(target).origin;
     },
@@ -50,7 +50,7 @@ export function redirectTarget(url: string, status: number, location: string | u
   return target.href;
 }
 
-function turns(bases: readonly string[]): () => string {
+function roundRobin(bases: readonly string[]): () => string {
   let index = -1;
   return () => {
     index = (index + 1) % bases.length;

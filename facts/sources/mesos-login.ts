@@ -1,4 +1,4 @@
-import { memberOf, textOf } from "../task-mesos-json.ts";
+import { memberOf, stringOrUndefined } from "../task-mesos-json.ts";
 
 /**
  * Converts a Mesos credentials file to an Authorization header, or undefined if the file is empty. Accepts:
@@ -23,7 +23,10 @@ function credentialOf(text: string): { readonly principal: string; readonly secr
   if (!text.startsWith("{")) return undefined;
   try {
     const value: unknown = JSON.parse(text);
-    const [principal, secret] = [textOf(memberOf(value, "principal")), textOf(memberOf(value, "secret"))];
+    const [principal, secret] = [
+      stringOrUndefined(memberOf(value, "principal")),
+      stringOrUndefined(memberOf(value, "secret")),
+    ];
     return principal === undefined || secret === undefined ? undefined : { principal, secret };
   } catch {
     // Mesos will reject the malformed value, and the source reports that error.

@@ -1,15 +1,15 @@
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
-import { inSteps, TURN_MS } from "../../lib/turns.ts";
+import { runSliced, TIME_SLICE_MS } from "../../lib/turns.ts";
 import type { JsonObject } from "../task-mesos-json.ts";
 import { MesosCluster } from "./mesos-cluster.ts";
-import { MesosEvents, type Patience } from "./mesos-events.ts";
+import { type GracePeriods, MesosEvents } from "./mesos-events.ts";
 import { Hostnames, type Resolve } from "./mesos-hostname.ts";
 import type { Caller } from "./mesos-http.ts";
 import type { LeaderFinder } from "./mesos-leader.ts";
 import { DEFAULT_LIMITS, type SubscribeLimits, subscribe } from "./mesos-subscribe.ts";
 import { Problems } from "./problems.ts";
-import { isEmptyDelta, type Source, type SourceSink, type SourceVoice } from "./source.ts";
+import { isEmptyDelta, type Source, type SourceAuthority, type SourceSink } from "./source.ts";
 
 export interface MesosMasterOptions {
   readonly caller: Caller;
@@ -18,7 +18,7 @@ export interface MesosMasterOptions {
   /** Returns a number in [0, 1). */
   readonly random: () => number;
   readonly limits?: Partial<SubscribeLimits>;
-  readonly patience?: Patience;
+  readonly patience?: GracePeriods;
 }
 
 export interface MesosMasterStatus {
@@ -34,7 +34,7 @@ export interface MesosMasterStatus {
 }
 
 /** Maximum tasks per report. The sink computes DNS records and virtual IPs synchronously. */
-const PART = 32;
+const BATCH_SIZE = 32;
 /** Exponential backoff bounds. Jitter shortens each delay by up to half. */
 const FIRST_WAIT_MS = 1_000;
 const MAX_WAIT_MS = 15_000;
@@ -52,7 +52,7 @@ export class MesosMasterSource implements Source {
   #sink: SourceSink | undefined;
   readonly #problems = new Problems(
     (error) => this.#sink?.problem(error),
-    (rest) => this.#sink?.over?.(rest),
+    (rest) => this.#sink?.problemResolved?.(rest),
   );
   #stream = new AbortController();
   #wake: () => void = () => {};
@@ -62,7 +62,7 @@ export class MesosMasterSource implements Source {
   #snapshotAt: number | undefined;
   /** The leader's host and discovery time. Kept after a disconnect. */
   #leader: string | undefined;
-  #ledAt: number | undefined;
+  #leaderFoundAt: number | undefined;
   #lastEvent: number | undefined;
   #eventCount = 0;
   #failures = 0;
@@ -112,12 +112,12 @@ export class MesosMasterSource implements Source {
   }
 
   /** The claim survives a disconnect: this snapshot is authoritative until another node has a newer one. */
-  voice(): SourceVoice {
+  authority(): SourceAuthority {
     const address = this.#leader === undefined ? undefined : this.#hostnames.lookup(this.#leader)?.[0];
     const isElsewhere = address !== undefined && !/^(127\.|::1$)/.test(address);
     return {
       masterSince: this.#complete ? this.#snapshotAt : undefined,
-      leading: isElsewhere && this.#ledAt !== undefined ? { address, since: this.#ledAt } : undefined,
+      leading: isElsewhere && this.#leaderFoundAt !== undefined ? { address, since: this.#leaderFoundAt } : undefined,
     };
   }
 
@@ -175,12 +175,12 @@ export class MesosMasterSource implements Source {
     const now = clock.now();
     this.#eventCount += 1;
     this.#lastEvent = now;
-    await inSteps(this.#events.apply(event), clock);
+    await runSliced(this.#events.apply(event), clock);
     if (event["type"] !== "SUBSCRIBED") return;
     this.#since = now;
-    this.#ledAt = now;
+    this.#leaderFoundAt = now;
     this.#known = true;
-    this.#problems.gone("subscribe");
+    this.#problems.clear("subscribe");
     this.#hostnames.retain(this.#cluster.hostnames().add(this.#leader ?? ""));
   }
 
@@ -194,18 +194,18 @@ export class MesosMasterSource implements Source {
     this.#cancelRest();
     const since = clock.monotonic();
     do {
-      const delta = this.#cluster.publish(PART);
-      const isLast = !this.#cluster.hasNews;
+      const delta = this.#cluster.publish(BATCH_SIZE);
+      const isLast = !this.#cluster.hasChanges;
       const isWhole = isLast && (this.#complete || this.#cluster.allResolved());
       const isFirst = isWhole && !this.#complete;
       // Update the claim first, because the sink reads it. A new leader's snapshot is incomplete until all agents have
       // reregistered.
-      if (isWhole && this.#events.isWhole && this.#since !== undefined) this.#snapshotAt = this.#since;
+      if (isWhole && this.#events.isComplete && this.#since !== undefined) this.#snapshotAt = this.#since;
       this.#complete ||= isWhole;
       if (isFirst) this.#sink?.replace(this.#cluster.published());
       else if (!isEmptyDelta(delta)) this.#sink?.change(delta);
       if (isLast) return;
-    } while (clock.monotonic() - since < TURN_MS);
+    } while (clock.monotonic() - since < TIME_SLICE_MS);
     this.#cancelRest = clock.schedule(0, () => this.#publish());
   }
 

@@ -11,7 +11,7 @@ const MAX_HEADER = 20;
  * between records. Chunks may split anywhere, and records may be empty. Buffers at most one partial record.
  */
 export class RecordDecoder {
-  readonly #longestRecord: number;
+  readonly #maxRecordBytes: number;
   #headerDigits = 0;
   #header = 0;
   /** Bytes still missing from the record that is being read; undefined while a length is being read. */
@@ -20,8 +20,8 @@ export class RecordDecoder {
   #failure: NetError | undefined;
 
   /** A record larger than `maxRecordBytes` is rejected at its header, before its content arrives. */
-  constructor(longestRecord: number) {
-    this.#longestRecord = longestRecord;
+  constructor(maxRecordBytes: number) {
+    this.#maxRecordBytes = maxRecordBytes;
   }
 
   /**
@@ -39,7 +39,7 @@ export class RecordDecoder {
   }
 
   /** True between records, where the stream can end without data loss. */
-  get atBorder(): boolean {
+  get atBoundary(): boolean {
     return this.#missing === undefined && this.#headerDigits === 0;
   }
 
@@ -56,7 +56,7 @@ export class RecordDecoder {
       this.#header = this.#header * 10 + (byte - ZERO);
       this.#headerDigits += 1;
       if (this.#headerDigits > MAX_HEADER) this.#fail(`a length of more than ${MAX_HEADER} digits`);
-      if (this.#header > this.#longestRecord) this.#fail(`a record of more than ${this.#longestRecord} bytes`);
+      if (this.#header > this.#maxRecordBytes) this.#fail(`a record of more than ${this.#maxRecordBytes} bytes`);
     }
     return piece.length;
   }

@@ -2,7 +2,7 @@ import { messageOf, NetError } from "../../lib/error.ts";
 import { parseLargeJson } from "../../lib/large-json.ts";
 import { objectOf } from "../../lib/object.ts";
 import { type JsonObject, memberOf } from "../task-mesos-json.ts";
-import { type Caller, callMesos, type HttpAnswer, refusalOf } from "./mesos-http.ts";
+import { type Caller, callMesos, type HttpResponse, readHttpError } from "./mesos-http.ts";
 import { redirectTarget } from "./mesos-leader.ts";
 import { RecordDecoder } from "./mesos-recordio.ts";
 
@@ -43,7 +43,8 @@ export interface Subscription {
   readonly onPause: () => void;
 }
 
-const AGAIN = "check that the Mesos master is running; tasks keep their last known state until the agent reconnects";
+const RECONNECT_REMEDY =
+  "check that the Mesos master is running; tasks keep their last known state until the agent reconnects";
 
 /**
  * Delivers a master's operator events until the stream ends. Always ends by throwing a NetError, with the code
@@ -58,7 +59,7 @@ export async function subscribe(subscription: Subscription): Promise<never> {
   const onSilence = (): void => silence.abort(new Error(`no events for ${allowedMs} ms`));
   let cancel = clock.schedule(allowedMs, onSilence);
   const decoder = new RecordDecoder(subscription.limits.recordBytes);
-  const takePiece = async (piece: Uint8Array): Promise<void> => {
+  const handleChunk = async (piece: Uint8Array): Promise<void> => {
     for (const record of decoder.push(piece)) {
       const event = await eventOf(record, url);
       allowedMs = silenceAfter(event, subscription.limits) ?? allowedMs;
@@ -69,25 +70,30 @@ export async function subscribe(subscription: Subscription): Promise<never> {
     subscription.onPause();
   };
   try {
-    await readPieces(answer, AbortSignal.any([subscription.signal, silence.signal]), takePiece);
+    await readChunks(answer, AbortSignal.any([subscription.signal, silence.signal]), handleChunk);
   } catch (error) {
     if (error instanceof NetError) throw error;
     const said = messageOf(silence.signal.aborted ? silence.signal.reason : error);
-    throw new NetError("unavailable", { tried: `read the events of ${url}`, said, remedy: AGAIN, cause: error });
+    throw new NetError("unavailable", {
+      tried: `read the events of ${url}`,
+      said,
+      remedy: RECONNECT_REMEDY,
+      cause: error,
+    });
   } finally {
     cancel();
   }
-  const said = decoder.atBorder ? "the master ended the stream" : "the stream ended inside a record";
-  throw new NetError("unavailable", { tried: `read the events of ${url}`, said, remedy: AGAIN });
+  const said = decoder.atBoundary ? "the master ended the stream" : "the stream ended inside a record";
+  throw new NetError("unavailable", { tried: `read the events of ${url}`, said, remedy: RECONNECT_REMEDY });
 }
 
-async function open({ caller, base, signal, limits }: Subscription): Promise<{ url: string; answer: HttpAnswer }> {
+async function open({ caller, base, signal, limits }: Subscription): Promise<{ url: string; answer: HttpResponse }> {
   let url = `${base}/api/v1`;
   for (let hop = 0; hop <= MAX_REDIRECT_CHAIN; hop++) {
     const answer = await callMesos(caller, { url, type: "SUBSCRIBE", timeoutMs: limits.answerMs, signal });
     if (answer.status === 200) return { url, answer };
     const target = redirectTarget(url, answer.status, answer.header("location"));
-    if (target === undefined) throw await refusalOf(answer, url);
+    if (target === undefined) throw await readHttpError(answer, url);
     for await (const _ of answer.body) break;
     url = target;
   }
@@ -102,8 +108,8 @@ async function open({ caller, base, signal, limits }: Subscription): Promise<{ u
  * Reads chunks until the body ends or `signal` aborts, even during a blocked read. Avoids Promise.race, because a
  * long-lived abort promise would retain every chunk.
  */
-async function readPieces(
-  answer: HttpAnswer,
+async function readChunks(
+  answer: HttpResponse,
   signal: AbortSignal,
   take: (piece: Uint8Array) => Promise<void>,
 ): Promise<void> {

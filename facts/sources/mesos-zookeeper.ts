@@ -95,21 +95,21 @@ class ZooKeeperLeader implements LeaderFinder {
     session.whenEnded(onChange);
     while (!signal.aborted) {
       isNew = false;
-      const isKnown = await this.#look(session, onChange);
+      const isKnown = await this.#readMasters(session, onChange);
       if (!isNew) await this.#pause(isKnown ? POLL_INTERVAL_MS.known : POLL_INTERVAL_MS.unknown, signal, changes);
     }
   }
 
   /** Returns true if a leader is registered. Otherwise the previous leader stays in use as a fallback. */
-  async #look(session: ZooKeeperSession, onChange: () => void): Promise<boolean> {
+  async #readMasters(session: ZooKeeperSession, onChange: () => void): Promise<boolean> {
     const { path } = this.#options.place;
     try {
       const names = await session.watchChildren(path, onChange);
       const znodes = candidatesAmong(names).map((name) => `${path}/${name}`);
       const [leader, ...others] = await Promise.all(znodes.map((znode) => this.#baseOf(session, znode)));
-      this.#tellMasters([leader, ...others].filter((base) => base !== undefined));
+      this.#reportMasters([leader, ...others].filter((base) => base !== undefined));
       if (leader !== undefined) this.#found(leader);
-      else this.#problem = { said: whyNone(names), remedy: undefined };
+      else this.#problem = { said: explainMissingLeader(names), remedy: undefined };
       return leader !== undefined;
     } catch (error) {
       const failure = asNetError(error);
@@ -119,7 +119,7 @@ class ZooKeeperLeader implements LeaderFinder {
     }
   }
 
-  #tellMasters(bases: readonly string[]): void {
+  #reportMasters(bases: readonly string[]): void {
     if (bases.length === 0 || bases.join(" ") === this.#masters) return;
     this.#masters = bases.join(" ");
     this.#options.onMasters?.(bases);
@@ -159,7 +159,7 @@ class ZooKeeperLeader implements LeaderFinder {
   }
 }
 
-function whyNone(names: readonly string[]): string {
+function explainMissingLeader(names: readonly string[]): string {
   const first = leadingCandidate(names);
   if (first !== undefined) return `znode ${first} contains no master address`;
   return onlyOldCandidates(names)

@@ -26,13 +26,13 @@ export interface SourceSink {
   /** Reports a problem, once until it changes or is resolved. The source keeps its tasks and retries automatically. */
   problem(error: NetError): void;
   /** Called by polling sources to confirm that the set was complete at `moment`, in the same unit as `Task.at`. */
-  whole?(moment: number): void;
+  confirmComplete?(moment: number): void;
   /** Reports that a problem is resolved. `rest` is a remaining problem, if any. */
-  over?(rest: NetError | undefined): void;
+  problemResolved?(rest: NetError | undefined): void;
 }
 
 /** One source's contribution to the node's NodeAuthority. */
-export interface SourceVoice {
+export interface SourceAuthority {
   readonly agents?: readonly string[];
   readonly masterSince?: number | undefined;
   readonly leading?: LeadingMaster | undefined;
@@ -43,11 +43,11 @@ export interface Source {
   /** For messages and metrics: `docker`, `file`, `mesos-agent`, `mesos-master`. */
   readonly name: string;
   /** Returns the task sets that were reported completely. A source without this method claims no authority. */
-  voice?(): SourceVoice;
+  authority?(): SourceAuthority;
   /** Returns true while the source receives immediate updates for all tasks of this agent. */
   knows?(agent: string): boolean;
   /** Requests an immediate poll, because another source has reported a newer state. */
-  look?(): void;
+  pollNow?(): void;
   /** Starts the source. Call only once. Failures are reported to the sink and retried, never thrown. */
   start(sink: SourceSink): void;
   /** Stops reporting immediately. Resolves when connections, watches and timers are closed. */

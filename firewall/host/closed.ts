@@ -1,5 +1,5 @@
 import type { Kernel } from "../../kernel/kernel.ts";
-import { type ClosedChain, readClosedChains } from "../../kernel/nft/closed.ts";
+import { type DefaultDenyChain, readDefaultDenyChains } from "../../kernel/nft/closed.ts";
 
 /** The firewalld, ufw and iptables chains that the agent opens automatically. */
 const OPENED: readonly { readonly table: string; readonly chain: RegExp }[] = [
@@ -13,15 +13,15 @@ const TUNNEL = "vtep";
  * Returns the chains that drop container traffic until the operator changes them. With `isAgentOpening`, excludes
  * chains that the agent opens automatically.
  */
-export function closedChains(kernel: Kernel, isAgentOpening: boolean): ClosedChain[] {
-  return readClosedChains((action) => kernel.enter(action)).filter(({ family, table, chain }) => {
+export function closedChains(kernel: Kernel, isAgentOpening: boolean): DefaultDenyChain[] {
+  return readDefaultDenyChains((action) => kernel.enter(action)).filter(({ family, table, chain }) => {
     if (isAgentOpening && OPENED.some((one) => one.table === table && one.chain.test(chain))) return false;
     return kernel.nftables.table(family, table)?.includes(TUNNEL) !== true;
   });
 }
 
 /** Returns shell commands that allow container traffic through the chain. */
-export function openingCommands({ family, table, chain, hook }: ClosedChain): string[] {
+export function openingCommands({ family, table, chain, hook }: DefaultDenyChain): string[] {
   const links = ['iifname "vtep*"', 'iifname "m-*"', 'iifname "d-*"'];
   const more =
     hook === "forward" ? ['oifname "m-*"', 'oifname "d-*"'] : ["udp dport { 62501, 64000 }", "tcp dport 62501"];

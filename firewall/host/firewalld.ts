@@ -13,13 +13,13 @@ const ZONE_FILES = "/etc/firewalld/zones";
 const TRUSTED = "trusted";
 
 /** Returns the directory of marker files that record the entries added to firewalld. */
-export function firewalldNotes(stateDirectory: string): string {
+export function firewalldMarkerDir(stateDirectory: string): string {
   return `${stateDirectory}/firewalld`;
 }
 
 /** Returns the marker directory for Podman bridges, which work without an agent. */
-export function podmanNotes(stateDirectory: string): string {
-  return `${firewalldNotes(stateDirectory)}-podman`;
+export function podmanMarkerDir(stateDirectory: string): string {
+  return `${firewalldMarkerDir(stateDirectory)}-podman`;
 }
 
 /** An entry that dcos-net adds to a firewalld zone. */
@@ -65,10 +65,10 @@ export async function openFirewalld(
     const kept = `${directory}/${fileName(entry)}`;
     // Write the marker first, so that a crash cannot leave an untracked entry.
     const isNoted = files.stat(kept) !== undefined;
-    if (await firewalld.hasLasting(entry)) {
-      if (!(await firewalld.hasNow(entry, zones.of))) {
-        await firewalld.addNow(entry);
-        changes.push(`restored ${wordsOf(entry)}`);
+    if (await firewalld.hasPermanent(entry)) {
+      if (!(await firewalld.hasRuntime(entry, zones.of))) {
+        await firewalld.addRuntime(entry);
+        changes.push(`restored ${describeEntry(entry)}`);
       }
       continue;
     }
@@ -76,9 +76,9 @@ export async function openFirewalld(
       files.makeDirectory(directory);
       files.write(kept, "");
     }
-    await firewalld.addLasting(entry);
-    if (!(await firewalld.hasNow(entry, zones.of))) await firewalld.addNow(entry);
-    changes.push(wordsOf(entry));
+    await firewalld.addPermanent(entry);
+    if (!(await firewalld.hasRuntime(entry, zones.of))) await firewalld.addRuntime(entry);
+    changes.push(describeEntry(entry));
   }
   if (!removing) return changes;
   const names = new Set(wanted.map(fileName));
@@ -89,7 +89,7 @@ export async function openFirewalld(
 export function firewalldEntries(files: Files, directory: string): string[] {
   return files.list(directory).flatMap((name) => {
     const entry = entryOf(name);
-    return entry === undefined ? [] : wordsOf(entry);
+    return entry === undefined ? [] : describeEntry(entry);
   });
 }
 
@@ -140,7 +140,7 @@ async function removeEntries(
     if (entry === undefined) continue;
     await firewalld.remove(entry);
     files.remove(`${directory}/${name}`);
-    removed.push(`removed ${wordsOf(entry)}`);
+    removed.push(`removed ${describeEntry(entry)}`);
   }
   return removed;
 }
@@ -157,7 +157,7 @@ function entryOf(name: string): Entry | undefined {
   return protocol === "tcp" || protocol === "udp" ? { zone, what: { port: Number(what), protocol } } : undefined;
 }
 
-function wordsOf({ zone, what }: Entry): string {
+function describeEntry({ zone, what }: Entry): string {
   return `${typeof what === "string" ? what : `${what.port}/${what.protocol}`} in zone ${zone}`;
 }
 
@@ -179,8 +179,8 @@ class Firewalld {
   /** Returns undefined if firewalld is not running. */
   async zones(): Promise<Zones | undefined> {
     try {
-      const fallback = await this.#now("", "getDefaultZone");
-      const active = await this.#now(".zone", "getActiveZones");
+      const fallback = await this.#callRuntime("", "getDefaultZone");
+      const active = await this.#callRuntime(".zone", "getActiveZones");
       const of = (active as readonly (readonly [string, readonly (readonly [string, readonly string[]])[]])[]).flatMap(
         ([zone, members]) =>
           members.flatMap(([kind, names]) => (kind === "interfaces" ? names.map((link) => [link, zone] as const) : [])),
@@ -193,36 +193,36 @@ class Firewalld {
   }
 
   /** Checks the runtime configuration. An interface counts in any zone, since the operator may have moved it. */
-  async hasNow({ zone, what }: Entry, links: Zones["of"]): Promise<boolean> {
+  async hasRuntime({ zone, what }: Entry, links: Zones["of"]): Promise<boolean> {
     if (typeof what === "string") return links.has(what);
-    return (await this.#now(".zone", "queryPort", zone, String(what.port), what.protocol)) === true;
+    return (await this.#callRuntime(".zone", "queryPort", zone, String(what.port), what.protocol)) === true;
   }
 
-  async addNow({ zone, what }: Entry): Promise<void> {
-    if (typeof what === "string") await this.#now(".zone", "addInterface", zone, what);
-    else await this.#now(".zone", "addPort", zone, String(what.port), what.protocol, 0);
+  async addRuntime({ zone, what }: Entry): Promise<void> {
+    if (typeof what === "string") await this.#callRuntime(".zone", "addInterface", zone, what);
+    else await this.#callRuntime(".zone", "addPort", zone, String(what.port), what.protocol, 0);
   }
 
   /** Checks the permanent configuration. */
-  async hasLasting({ zone, what }: Entry): Promise<boolean> {
+  async hasPermanent({ zone, what }: Entry): Promise<boolean> {
     if (typeof what === "string") return (await this.#config("getZoneOfInterface", what)) !== "";
-    return (await this.#lasting(zone, "queryPort", String(what.port), what.protocol)) === true;
+    return (await this.#callPermanent(zone, "queryPort", String(what.port), what.protocol)) === true;
   }
 
-  async addLasting({ zone, what }: Entry): Promise<void> {
-    if (typeof what === "string") await this.#lasting(zone, "addInterface", what);
-    else await this.#lasting(zone, "addPort", String(what.port), what.protocol);
+  async addPermanent({ zone, what }: Entry): Promise<void> {
+    if (typeof what === "string") await this.#callPermanent(zone, "addInterface", what);
+    else await this.#callPermanent(zone, "addPort", String(what.port), what.protocol);
   }
 
   /** Removes the entry from the runtime and permanent configuration, if present. */
   async remove({ zone, what }: Entry): Promise<void> {
     const member = typeof what === "string" ? "removeInterface" : "removePort";
     const values = typeof what === "string" ? [what] : [String(what.port), what.protocol];
-    await unlessGone(() => this.#now(".zone", member, zone, ...values));
-    await unlessGone(() => this.#lasting(zone, member, ...values));
+    await unlessGone(() => this.#callRuntime(".zone", member, zone, ...values));
+    await unlessGone(() => this.#callPermanent(zone, member, ...values));
   }
 
-  #now(part: string, member: string, ...values: (string | number)[]): Promise<DBusValue | undefined> {
+  #callRuntime(part: string, member: string, ...values: (string | number)[]): Promise<DBusValue | undefined> {
     return this.#call(PATH, part, member, values);
   }
 
@@ -230,7 +230,7 @@ class Firewalld {
     return this.#call(CONFIG_PATH, ".config", member, values);
   }
 
-  async #lasting(zone: string, member: string, ...values: string[]): Promise<DBusValue | undefined> {
+  async #callPermanent(zone: string, member: string, ...values: string[]): Promise<DBusValue | undefined> {
     const path = await this.#config("getZoneByName", zone);
     return this.#call(String(path), ".config.zone", member, values);
   }

@@ -5,13 +5,13 @@ import type { Host } from "./host.ts";
 import type { ManagedResource } from "./resource.ts";
 
 /** Returns the host-side veth links of all containers attached by the dcos-net CNI plugins. */
-export function connected({ kernel }: Pick<Host, "kernel">): readonly Link[] {
+export function listContainerLinks({ kernel }: Pick<Host, "kernel">): readonly Link[] {
   return kernel.links().filter(({ kind, alias }) => kind === "veth" && alias?.startsWith("dcos-net ") === true);
 }
 
 /** Container links normally disappear with their containers, so only a forced cleanup removes them. */
 export function containerResources(host: Host): ManagedResource[] {
-  const links = connected(host);
+  const links = listContainerLinks(host);
   if (links.length === 0) return [];
   return [
     {
@@ -21,7 +21,7 @@ export function containerResources(host: Host): ManagedResource[] {
         const operations = links.map(({ name }) => ({ do: "link.delete", dev: name }) as const);
         // Ignore failures: a container that exits in the meantime removes its own link.
         host.kernel.attempt(operations);
-        const left = connected(host).length;
+        const left = listContainerLinks(host).length;
         if (left > 0) throw new Error(`${left} could not be deleted`);
       },
     },
@@ -34,7 +34,7 @@ export function containerResources(host: Host): ManagedResource[] {
  */
 export function pluginResources(host: Host, dir: string): ManagedResource[] {
   if (!isInstalled(dir)) return [];
-  const links = connected(host).length;
+  const links = listContainerLinks(host).length;
   return [
     {
       what: `CNI plugins in ${dir}`,

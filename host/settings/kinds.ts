@@ -12,12 +12,12 @@ export interface Setting<T extends string | number = string | number> {
   readonly accept: (value: unknown) => T | undefined;
 }
 
-export const text = (fallback: string, doc: string, most = 253): Setting<string> => ({
-  type: `text of at most ${most} characters`,
+export const text = (fallback: string, doc: string, max = 253): Setting<string> => ({
+  type: `text of at most ${max} characters`,
   unit: undefined,
   fallback,
   doc,
-  accept: (value) => (typeof value === "string" && value.length <= most ? value.trim() : undefined),
+  accept: (value) => (typeof value === "string" && value.length <= max ? value.trim() : undefined),
 });
 
 export const path = (fallback: string, doc: string): Setting<string> => ({
@@ -60,18 +60,18 @@ export const choice = <const T extends string>(words: readonly T[], fallback: T,
     doc,
     accept(value) {
       if (typeof value !== "string" && typeof value !== "boolean") return undefined;
-      const said = String(value).trim().toLowerCase();
-      const word = words.find((known) => known === said);
+      const normalized = String(value).trim().toLowerCase();
+      const word = words.find((known) => known === normalized);
       if (word !== undefined) return word;
-      if (YES.includes(said)) return yes;
-      return NO.includes(said) ? no : undefined;
+      if (YES.includes(normalized)) return yes;
+      return NO.includes(normalized) ? no : undefined;
     },
   };
 };
 
 /** A list, given as a JSON array or as a string delimited by `separator`. */
-export const list = (fallback: string, doc: string, most: number, separator = ","): Setting<string> => {
-  const whole = text(fallback, doc, most);
+export const list = (fallback: string, doc: string, max: number, separator = ","): Setting<string> => {
+  const whole = text(fallback, doc, max);
   const isEntry = (entry: unknown): entry is string => typeof entry === "string" && entry.trim() !== "";
   return {
     ...whole,
@@ -80,15 +80,15 @@ export const list = (fallback: string, doc: string, most: number, separator = ",
   };
 };
 
-export const integer = (fallback: number, unit: string, least: number, most: number, doc: string): Setting<number> => ({
+export const integer = (fallback: number, unit: string, min: number, max: number, doc: string): Setting<number> => ({
   article: "a",
-  type: `whole number from ${least} to ${most}`,
+  type: `whole number from ${min} to ${max}`,
   unit,
   fallback,
   doc,
   accept(value) {
     const number = typeof value === "string" && /^\d{1,9}$/.test(value) ? Number(value) : value;
-    return typeof number === "number" && Number.isInteger(number) && number >= least && number <= most
+    return typeof number === "number" && Number.isInteger(number) && number >= min && number <= max
       ? number
       : undefined;
   },

@@ -83,7 +83,7 @@ export class BpfAssembler {
   #unique = 0;
 
   /** Returns a unique label name. */
-  fresh(name: string): string {
+  uniqueLabel(name: string): string {
     return `${name}#${this.#unique++}`;
   }
 

@@ -1,6 +1,6 @@
 import { trySystemCall } from "../ffi.ts";
 import { attachTypeOf, type CgroupHook } from "./program.ts";
-import { bpf, bpfAttribute, bpfError, bpfInfo, pinBpf, pinnedBpf, tryBpf } from "./syscall.ts";
+import { bpf, bpfAttribute, bpfError, bpfInfo, openPinnedBpf, pinBpf, tryBpf } from "./syscall.ts";
 
 /** linux/bpf.h, enum bpf_link_type. */
 const BPF_LINK_TYPE_CGROUP = 3;
@@ -15,8 +15,8 @@ export class CgroupLink {
   private constructor(readonly descriptor: number) {}
 
   /** Attaches a program to the cgroup whose directory is open as `cgroupFd`. */
-  static attach(program: number, folder: number, hook: CgroupHook): CgroupLink {
-    const attribute = bpfAttribute({ u32: { 0: program, 4: folder, 8: attachTypeOf(hook) } });
+  static attach(program: number, cgroupFd: number, hook: CgroupHook): CgroupLink {
+    const attribute = bpfAttribute({ u32: { 0: program, 4: cgroupFd, 8: attachTypeOf(hook) } });
     const result = tryBpf("linkCreate", attribute);
     if (result >= 0) return new CgroupLink(result);
     const tried = `attach a BPF program to cgroup hook ${hook}`;
@@ -31,7 +31,7 @@ export class CgroupLink {
 
   /** Opens the link pinned at `path`, if any. */
   static pinned(path: string): CgroupLink | undefined {
-    const descriptor = pinnedBpf(path);
+    const descriptor = openPinnedBpf(path);
     return descriptor === undefined ? undefined : new CgroupLink(descriptor);
   }
 

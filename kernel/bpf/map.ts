@@ -1,6 +1,6 @@
 import { fromCString } from "../../lib/bytes.ts";
 import { addressOf, trySystemCall } from "../ffi.ts";
-import { BPF_NAME_MAX, bpfAttribute, bpfError, bpfInfo, pinBpf, pinnedBpf, tryBpf } from "./syscall.ts";
+import { BPF_NAME_MAX, bpfAttribute, bpfError, bpfInfo, openPinnedBpf, pinBpf, tryBpf } from "./syscall.ts";
 
 /** Map types (linux/bpf.h, enum bpf_map_type). A full `lru-hash` evicts old elements automatically. */
 const TYPE = { hash: 1, array: 2, "lru-hash": 9 } as const;
@@ -77,9 +77,9 @@ export class BpfMap {
 
   /** Opens the map pinned at `path`. Returns undefined if it is missing or does not match `spec`. */
   static pinned(path: string, spec: MapSpec): BpfMap | undefined {
-    const descriptor = pinnedBpf(path);
+    const descriptor = openPinnedBpf(path);
     if (descriptor === undefined) return undefined;
-    if (fits(descriptor, spec)) return new BpfMap(descriptor, spec);
+    if (matchesSpec(descriptor, spec)) return new BpfMap(descriptor, spec);
     trySystemCall("close", descriptor);
     return undefined;
   }
@@ -119,7 +119,7 @@ export class BpfMap {
   }
 
   /** Adds or replaces elements in order. Reports each rejected element to `onError` and continues. */
-  setMany({ keys, values, count }: MapElements, refused: (index: number, error: Error) => void): void {
+  setMany({ keys, values, count }: MapElements, onError: (index: number, error: Error) => void): void {
     const { keyBytes, valueBytes } = this.spec;
     for (let start = 0; start < count; ) {
       const attribute = this.#batch(
@@ -130,7 +130,7 @@ export class BpfMap {
       const result = tryBpf("mapUpdateBatch", attribute);
       if (result >= 0) return;
       start += countIn(attribute);
-      refused(start++, this.#updateError(-result));
+      onError(start++, this.#updateError(-result));
     }
   }
 
@@ -163,7 +163,7 @@ export class BpfMap {
       }
       if (result < 0 && result !== -ENOENT) throw bpfError(-result, { tried: `read BPF map ${this.spec.name}` });
       parts.push({ keys, values, count: countIn(attribute) });
-      if (result === -ENOENT) return joined(parts, keyBytes, valueBytes);
+      if (result === -ENOENT) return concatElements(parts, keyBytes, valueBytes);
       position = next;
     }
   }
@@ -197,15 +197,15 @@ function flagsOf({ type }: MapSpec): number {
 }
 
 /** struct bpf_map_info: type, id, key_size, value_size, max_entries, map_flags, name. */
-function fits(descriptor: number, spec: MapSpec): boolean {
+function matchesSpec(descriptor: number, spec: MapSpec): boolean {
   const info = bpfInfo(descriptor, MAP_INFO_BYTES);
   const name = fromCString(new Uint8Array(info.buffer, 24, BPF_NAME_MAX + 1));
   const numbers = [0, 8, 12, 16, 20].map((offset) => info.getUint32(offset, true));
-  const due = [TYPE[spec.type], spec.keyBytes, spec.valueBytes, spec.capacity, flagsOf(spec)];
-  return name === spec.name && due.every((value, index) => value === numbers[index]);
+  const expected = [TYPE[spec.type], spec.keyBytes, spec.valueBytes, spec.capacity, flagsOf(spec)];
+  return name === spec.name && expected.every((value, index) => value === numbers[index]);
 }
 
-function joined(parts: readonly MapElements[], keyBytes: number, valueBytes: number): MapElements {
+function concatElements(parts: readonly MapElements[], keyBytes: number, valueBytes: number): MapElements {
   const count = parts.reduce((sum, part) => sum + part.count, 0);
   const keys = new Uint8Array(count * keyBytes);
   const values = new Uint8Array(count * valueBytes);

@@ -58,7 +58,7 @@ export function loadProgram(spec: ProgramSpec): number {
   const log = new Uint8Array(new ArrayBuffer(LOG_BYTES));
   const again = load(spec, log);
   if (again >= 0) return again;
-  throw refusal(spec, -result, fromCString(log));
+  throw loadError(spec, -result, fromCString(log));
 }
 
 function load({ name, hook, instructions }: ProgramSpec, log: Uint8Array | undefined): number {
@@ -79,7 +79,7 @@ function load({ name, hook, instructions }: ProgramSpec, log: Uint8Array | undef
   return withoutSignals(() => tryBpf("programLoad", attribute));
 }
 
-function refusal({ name, hook }: ProgramSpec, errno: number, log: string): Error {
+function loadError({ name, hook }: ProgramSpec, errno: number, log: string): Error {
   const tried = `load BPF program ${name} for ${hook}`;
   const lines = log.trimEnd().split("\n");
   const end = lines.slice(-LOG_LINES).map((line) => line.slice(0, LINE_MAX));

@@ -86,7 +86,7 @@ export function pinBpf(descriptor: number, path: string): void {
 }
 
 /** Returns a file descriptor for the object pinned at `path`, if any. */
-export function pinnedBpf(path: string): number | undefined {
+export function openPinnedBpf(path: string): number | undefined {
   const text = cString(path);
   const result = tryBpf("objectGet", bpfAttribute({ u64: { 0: addressOf(text) } }));
   if (result === -ENOENT) return undefined;

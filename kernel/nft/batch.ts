@@ -39,9 +39,9 @@ interface Context {
   readonly typesOf: (family: string, table: string, set: string) => SetTypes | undefined;
 }
 
-type Encoder = (context: Context, place: Place, rest: string) => Uint8Array | undefined;
+type Encoder = (context: Context, ref: ObjectRef, rest: string) => Uint8Array | undefined;
 
-interface Place {
+interface ObjectRef {
   readonly family: string;
   readonly table: string;
   readonly name: string;
@@ -79,19 +79,19 @@ function encodeCommand(context: Context, command: string): Uint8Array | undefine
 }
 
 const ENCODERS: Readonly<Record<string, Encoder>> = {
-  "add table": (_, place) => wholeTable(NEWTABLE, place, [u32(2, 0)]),
-  "delete table": (_, place) => wholeTable(DELTABLE, place, []),
-  "add chain": (_, place, rest) => addChain(place, rest),
-  "flush chain": (_, place, rest) => wholeChain(DELRULE, place, rest, 2),
-  "delete chain": (_, place, rest) => wholeChain(DELCHAIN, place, rest, 3),
-  "add rule": (_, place, rest) => addRule(place, rest),
-  "add set": (context, place, rest) => addSet(context, place, rest, false),
-  "add map": (context, place, rest) => addSet(context, place, rest, true),
-  "create element": (context, place, rest) => element(NEWSETELEM, NLM_F_CREATE | NLM_F_EXCL, context, place, rest),
-  "delete element": (context, place, rest) => element(DELSETELEM, 0, context, place, rest),
+  "add table": (_, ref) => wholeTable(NEWTABLE, ref, [u32(2, 0)]),
+  "delete table": (_, ref) => wholeTable(DELTABLE, ref, []),
+  "add chain": (_, ref, rest) => addChain(ref, rest),
+  "flush chain": (_, ref, rest) => wholeChain(DELRULE, ref, rest, 2),
+  "delete chain": (_, ref, rest) => wholeChain(DELCHAIN, ref, rest, 3),
+  "add rule": (_, ref, rest) => addRule(ref, rest),
+  "add set": (context, ref, rest) => addSet(context, ref, rest, false),
+  "add map": (context, ref, rest) => addSet(context, ref, rest, true),
+  "create element": (context, ref, rest) => element(NEWSETELEM, NLM_F_CREATE | NLM_F_EXCL, context, ref, rest),
+  "delete element": (context, ref, rest) => element(DELSETELEM, 0, context, ref, rest),
 };
 
-function message(type: number, flags: number, { family }: Place, attributes: readonly Write[]): Uint8Array {
+function message(type: number, flags: number, { family }: ObjectRef, attributes: readonly Write[]): Uint8Array {
   const writer = new MessageWriter((SUBSYSTEM << 8) | type, NLM_F_REQUEST | flags);
   writer
     .u8(FAMILY[family] ?? 0)
@@ -102,14 +102,14 @@ function message(type: number, flags: number, { family }: Place, attributes: rea
 }
 
 /** Returns undefined if anything, such as a table body, follows the name. */
-function wholeTable(type: number, place: Place, more: readonly Write[]): Uint8Array | undefined {
-  if (place.table === "" || place.name !== "") return undefined;
-  return message(type, 0, place, [text(1, place.table), ...more]);
+function wholeTable(type: number, ref: ObjectRef, more: readonly Write[]): Uint8Array | undefined {
+  if (ref.table === "" || ref.name !== "") return undefined;
+  return message(type, 0, ref, [text(1, ref.table), ...more]);
 }
 
-function wholeChain(type: number, place: Place, rest: string, nameAttribute: number): Uint8Array | undefined {
-  if (place.name === "" || rest !== "") return undefined;
-  return message(type, 0, place, [text(1, place.table), text(nameAttribute, place.name)]);
+function wholeChain(type: number, ref: ObjectRef, rest: string, nameAttribute: number): Uint8Array | undefined {
+  if (ref.name === "" || rest !== "") return undefined;
+  return message(type, 0, ref, [text(1, ref.table), text(nameAttribute, ref.name)]);
 }
 
 function text(type: number, value: string): Write {
@@ -118,10 +118,10 @@ function text(type: number, value: string): Write {
 
 const CHAIN_BODY = /^\{ type (\w+) hook (\w+) priority (-?\d+); \}$/;
 
-function addChain(place: Place, rest: string): Uint8Array | undefined {
-  if (place.name === "") return undefined;
-  const named = [text(1, place.table), text(3, place.name)];
-  if (rest === "") return message(NEWCHAIN, NLM_F_CREATE, place, named);
+function addChain(ref: ObjectRef, rest: string): Uint8Array | undefined {
+  if (ref.name === "") return undefined;
+  const named = [text(1, ref.table), text(3, ref.name)];
+  if (rest === "") return message(NEWCHAIN, NLM_F_CREATE, ref, named);
   const [, type = "", hook = "", priority = ""] = CHAIN_BODY.exec(rest) ?? [];
   const number = HOOK[hook];
   if (number === undefined) return undefined;
@@ -130,14 +130,14 @@ function addChain(place: Place, rest: string): Uint8Array | undefined {
       u32(1, number)(each);
       u32(2, Number(priority))(each);
     });
-  return message(NEWCHAIN, NLM_F_CREATE, place, [...named, text(7, type), hooked]);
+  return message(NEWCHAIN, NLM_F_CREATE, ref, [...named, text(7, type), hooked]);
 }
 
 const RULE_COMMENT = /^(.*) comment "([^"]*)"$/;
 
-function addRule(place: Place, rest: string): Uint8Array | undefined {
+function addRule(ref: ObjectRef, rest: string): Uint8Array | undefined {
   const [, rule = rest, comment] = RULE_COMMENT.exec(rest) ?? [];
-  const expressions = ruleExpressions(rule, place.family);
+  const expressions = ruleExpressions(rule, ref.family);
   if (expressions === undefined) return undefined;
   const list: Write = (writer) =>
     writer.nest(4 | NESTED, (each) => {
@@ -146,32 +146,27 @@ function addRule(place: Place, rest: string): Uint8Array | undefined {
   const userData: Write = (writer) => {
     if (comment !== undefined) writer.attribute(7, commentUserData(comment));
   };
-  return message(NEWRULE, NLM_F_CREATE | NLM_F_APPEND, place, [
-    text(1, place.table),
-    text(2, place.name),
-    list,
-    userData,
-  ]);
+  return message(NEWRULE, NLM_F_CREATE | NLM_F_APPEND, ref, [text(1, ref.table), text(2, ref.name), list, userData]);
 }
 
 const SET_BODY = /^\{ type ([\w .]+?)(?: : ([\w .]+))?; \}$/;
 
-function addSet(context: Context, place: Place, rest: string, map: boolean): Uint8Array | undefined {
+function addSet(context: Context, ref: ObjectRef, rest: string, map: boolean): Uint8Array | undefined {
   const [, keyNames = "", dataNames] = SET_BODY.exec(rest) ?? [];
   const key = fieldTypesNamed(keyNames);
   const data = dataNames === undefined || dataNames === "verdict" ? dataNames : fieldTypesNamed(dataNames);
   if (key === undefined || (data === undefined) === map) return undefined;
   const types = { key, data: data === "verdict" ? data : (data as readonly FieldType[] | undefined) } as const;
-  context.sets.set(setKey(place), types);
+  context.sets.set(setKey(ref), types);
   const mapped =
     types.data === undefined
       ? []
       : types.data === "verdict"
         ? [u32(6, VERDICT_TYPE), u32(7, 0)]
         : [u32(6, concatenationNumber(types.data)), u32(7, valueLength(types.data))];
-  return message(NEWSET, NLM_F_CREATE, place, [
-    text(1, place.table),
-    text(2, place.name),
+  return message(NEWSET, NLM_F_CREATE, ref, [
+    text(1, ref.table),
+    text(2, ref.name),
     u32(3, map ? SET_IS_MAP : 0),
     u32(4, concatenationNumber(key)),
     u32(5, valueLength(key)),
@@ -190,9 +185,9 @@ function setUserData(key: readonly FieldType[], map: boolean): Uint8Array {
 
 const ELEMENT_BODY = /^\{ ([^{}]+?)(?: comment "([^"]*)")?(?: : ([^{}]+))? \}$/;
 
-function element(type: number, flags: number, context: Context, place: Place, rest: string): Uint8Array | undefined {
+function element(type: number, flags: number, context: Context, ref: ObjectRef, rest: string): Uint8Array | undefined {
   const [, keyText = "", comment, dataText] = ELEMENT_BODY.exec(rest) ?? [];
-  const types = context.sets.get(setKey(place)) ?? context.typesOf(place.family, place.table, place.name);
+  const types = context.sets.get(setKey(ref)) ?? context.typesOf(ref.family, ref.table, ref.name);
   const key = types && parseValue(keyText.split(" . "), types.key);
   const data = dataText === undefined ? NOTHING : types && elementData(dataText, types);
   if (key === undefined || data === undefined) return undefined;
@@ -202,11 +197,7 @@ function element(type: number, flags: number, context: Context, place: Place, re
       data(each);
       if (comment !== undefined) each.attribute(6, commentUserData(comment));
     });
-  return message(type, flags, place, [
-    text(1, place.table),
-    text(2, place.name),
-    (writer) => writer.nest(3 | NESTED, one),
-  ]);
+  return message(type, flags, ref, [text(1, ref.table), text(2, ref.name), (writer) => writer.nest(3 | NESTED, one)]);
 }
 
 const NOTHING: Write = () => undefined;
@@ -230,6 +221,6 @@ function commentUserData(comment: string): Uint8Array {
   return data;
 }
 
-function setKey({ family, table, name }: Place): string {
+function setKey({ family, table, name }: ObjectRef): string {
   return `${family} ${table} ${name}`;
 }

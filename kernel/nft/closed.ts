@@ -16,12 +16,12 @@ const DROP = 0;
 /** struct nfgenmsg. */
 const FAMILY_HEADER = 4;
 const FAMILIES: Readonly<Record<number, string>> = { 1: "inet", 2: "ip", 10: "ip6" };
-const HOOKS: Readonly<Record<number, ClosedChain["hook"]>> = { 1: "input", 2: "forward" };
+const HOOKS: Readonly<Record<number, DefaultDenyChain["hook"]>> = { 1: "input", 2: "forward" };
 /** Expressions that neither inspect the packet nor issue a verdict. */
-const JUDGES_NOTHING = new Set(["counter", "log", "limit"]);
+const NEUTRAL_EXPRESSIONS = new Set(["counter", "log", "limit"]);
 
 /** A default-deny chain: its policy is drop, or its last rule unconditionally drops or rejects. */
-export interface ClosedChain {
+export interface DefaultDenyChain {
   readonly family: string;
   readonly table: string;
   readonly chain: string;
@@ -30,7 +30,7 @@ export interface ClosedChain {
 }
 
 /** Lists the default-deny chains in the namespace that `enter` switches to. */
-export function readClosedChains(enter: <T>(action: () => T) => T): ClosedChain[] {
+export function readDefaultDenyChains(enter: <T>(action: () => T) => T): DefaultDenyChain[] {
   const socket = enter(() => Netlink.open(NETLINK_NETFILTER));
   const dump = <T>(type: number, decode: (attributes: Attributes, family: string) => T | undefined): T[] => {
     const message = new MessageWriter(type, NLM_F_REQUEST).u8(0).u8(0).u16(0).finish();
@@ -51,7 +51,7 @@ export function readClosedChains(enter: <T>(action: () => T) => T): ClosedChain[
 function baseChainOf(chain: Attributes, family: string) {
   const hook = HOOKS[numberAt(readAttributes(chain.get(CHAIN.hook) ?? new Uint8Array()), HOOK_NUMBER) ?? -1];
   if (hook === undefined || textAt(chain, CHAIN.type) !== "filter") return undefined;
-  const found: ClosedChain = { family, table: textAt(chain, CHAIN.table), chain: textAt(chain, CHAIN.name), hook };
+  const found: DefaultDenyChain = { family, table: textAt(chain, CHAIN.table), chain: textAt(chain, CHAIN.name), hook };
   return { key: keyOf(chain, CHAIN.name, family), drops: numberAt(chain, CHAIN.policy) === DROP, found };
 }
 
@@ -62,13 +62,13 @@ function keyOf(object: Attributes, name: number, family: string): string {
 
 /** Returns true if the rule unconditionally drops or rejects. */
 function dropsAll(rule: Attributes): boolean {
-  const judgements: boolean[] = [];
+  const dropFlags: boolean[] = [];
   forEachAttribute(rule.get(RULE.expressions) ?? new Uint8Array(), 0, (_, bytes) => {
     const expression = readAttributes(bytes);
     const name = textAt(expression, EXPRESSION.name);
-    if (!JUDGES_NOTHING.has(name)) judgements.push(name === "reject" || isDrop(name, expression));
+    if (!NEUTRAL_EXPRESSIONS.has(name)) dropFlags.push(name === "reject" || isDrop(name, expression));
   });
-  return judgements.length === 1 && judgements[0] === true;
+  return dropFlags.length === 1 && dropFlags[0] === true;
 }
 
 function isDrop(name: string, expression: Attributes): boolean {

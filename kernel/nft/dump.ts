@@ -50,7 +50,7 @@ const VERDICT: Readonly<Record<number, string>> = {
   [-4]: "goto",
   [-5]: "return",
 };
-const NOTHING = new Uint8Array();
+const EMPTY = new Uint8Array();
 
 /**
  * Reads the types of a set or map. Returns undefined for interval sets and unsupported field types. Throws ENOENT if
@@ -78,7 +78,7 @@ export function readElements(
   types: SetTypes,
 ): NftElement[] {
   const request = elementsRequest(family, table, set);
-  return steadyDump(
+  return dumpUntilStable(
     () => socket.dump(request, (answer) => decodeElements(answer, types)).flat(),
     ({ key }) => key.join(" "),
   );
@@ -87,7 +87,7 @@ export function readElements(
 /** Reads the raw elements of a set or map, without duplicates. Throws ENOENT if the set is missing. */
 export function readAllRawElements(socket: Netlink, family: string, table: string, set: string): NftRawElement[] {
   const request = elementsRequest(family, table, set);
-  return steadyDump(
+  return dumpUntilStable(
     () => socket.dump(request, ({ payload }) => readRawElements(payload)).flat(),
     ({ key }) => key,
   );
@@ -107,7 +107,7 @@ const ELEMENT_DUMPS = 4;
  * flagging the dump as interrupted, which repeats some elements and skips others. A set updated by traffic may never
  * stabilize; in that case, returns the union of all attempts.
  */
-export function steadyDump<T>(dump: () => T[], keyOf: (element: T) => string): T[] {
+export function dumpUntilStable<T>(dump: () => T[], keyOf: (element: T) => string): T[] {
   const seen = new Map<string, T>();
   for (let attempt = 0; attempt < ELEMENT_DUMPS; attempt++) {
     const elements = dump();
@@ -160,7 +160,7 @@ function u32Of(attributes: Attributes, type: number): number | undefined {
 /** Decodes the elements in one dump message. Exported for the fuzz test. */
 export function decodeElements(message: Message, types: SetTypes): NftElement[] {
   const elements: NftElement[] = [];
-  const list = attributesOf(message).get(NFTA_ELEMENTS) ?? NOTHING;
+  const list = attributesOf(message).get(NFTA_ELEMENTS) ?? EMPTY;
   forEachAttribute(list, 0, (_, bytes) => elements.push(decodeElement(bytes, types)));
   return elements;
 }
@@ -190,7 +190,7 @@ function valueFields(bytes: Uint8Array, types: SetTypes["key"] | undefined): str
 }
 
 function verdict(bytes: Uint8Array): string {
-  const attributes = readAttributes(readAttributes(bytes).get(NFTA_DATA_VERDICT) ?? NOTHING);
+  const attributes = readAttributes(readAttributes(bytes).get(NFTA_DATA_VERDICT) ?? EMPTY);
   const word = VERDICT[(u32Of(attributes, NFTA_VERDICT_CODE) ?? 0) | 0] ?? "unknown";
   const chain = attributes.get(NFTA_VERDICT_CHAIN);
   return chain === undefined ? word : `${word} ${fromCString(chain)}`;

@@ -108,11 +108,11 @@ function openContext(enter: <T>(action: () => T) => T): Writer {
 /** Runs `text` as one transaction and returns its output. */
 function runText({ library, context }: Writer, text: string): string {
   const status = library.run(context, cString(text));
-  if (status !== 0) throw refusal(text, library.errors(context));
+  if (status !== 0) throw nftError(text, library.errors(context));
   return library.output(context);
 }
 
-function refusal(text: string, errors: string): NetError {
+function nftError(text: string, errors: string): NetError {
   const said = errors.trim() === "" ? "nft gave no reason" : errors.trim();
   const known = ERRNO_OF_TEXT.find(([phrase]) => said.includes(phrase));
   return new NetError(known?.[2] ?? "kernel", {

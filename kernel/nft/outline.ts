@@ -62,8 +62,8 @@ export function readOutline(socket: Netlink, family: number, table: string): Nft
     dropping: numberAt(chain, CHAIN_POLICY) === POLICY_DROP,
     rules: [] as (string | undefined)[],
   }));
-  const places = new Map(chains.map(({ name, rules }) => [name, rules]));
-  for (const { chain, comment } of dump(GETRULE, ruleOf)) places.get(chain)?.push(comment);
+  const rulesByChain = new Map(chains.map(({ name, rules }) => [name, rules]));
+  for (const { chain, comment } of dump(GETRULE, ruleOf)) rulesByChain.get(chain)?.push(comment);
   return { dormant, chains, sets: dump(GETSET, (set) => textAt(set, SET_NAME)) };
 }
 

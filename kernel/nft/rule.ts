@@ -26,7 +26,7 @@ const L4PROTO: Readonly<Record<string, number>> = { tcp: 6, udp: 17 };
 export const VERDICT_CODE: Readonly<Record<string, number>> = { drop: 0, accept: 1, jump: -3, goto: -4, return: -5 };
 
 /** Parser state for one rule. */
-interface Sentence {
+interface ParserState {
   readonly words: string[];
   readonly family: string;
   /** In an inet table, the address family that the rule has already matched. */
@@ -35,10 +35,10 @@ interface Sentence {
 
 /** Compiles a rule for a table of `family`. Returns undefined if the rule uses unsupported syntax. */
 export function ruleExpressions(rule: string, family: string): Write[] | undefined {
-  const sentence: Sentence = { words: rule.split(" "), family, known: undefined };
+  const state: ParserState = { words: rule.split(" "), family, known: undefined };
   const expressions: Write[] = [];
-  while (sentence.words.length > 0) {
-    const statement = takeStatement(sentence);
+  while (state.words.length > 0) {
+    const statement = takeStatement(state);
     if (statement === undefined) return undefined;
     expressions.push(...statement);
   }
@@ -46,17 +46,17 @@ export function ruleExpressions(rule: string, family: string): Write[] | undefin
 }
 
 /** Consumes and compiles the next statement. */
-function takeStatement(sentence: Sentence): Write[] | undefined {
-  const { words } = sentence;
+function takeStatement(state: ParserState): Write[] | undefined {
+  const { words } = state;
   if (takeWords(words, "masquerade")) return [expression("masq", () => undefined)];
   if (takeWords(words, "fib daddr type local")) return [fibDestinationType(), compare(CMP_EQ, hostU32(TYPE_LOCAL))];
   if (takeWords(words, "ct status dnat")) return statusDnat();
   const verdict = takeVerdict(words);
   if (verdict !== undefined) return [immediate(verdict)];
   for (const own of ["ip", "ip6"] as const) {
-    if (takeWords(words, `dnat ${own} to`)) return takeNat(sentence, own);
+    if (takeWords(words, `dnat ${own} to`)) return takeNat(state, own);
   }
-  return words[0] === "update" ? takeUpdate(sentence) : takeMatch(sentence);
+  return words[0] === "update" ? takeUpdate(state) : takeMatch(state);
 }
 
 function takeVerdict(words: string[]): Write | undefined {
@@ -67,20 +67,20 @@ function takeVerdict(words: string[]): Write | undefined {
 }
 
 /** Consumes a key's selectors. In an inet table, also returns a guard that checks the packet's address family. */
-function takeKey(sentence: Sentence): { readonly key: readonly Selector[]; readonly guard: Write[] } | undefined {
-  const key = takeSelectors(sentence.words, sentence.family);
+function takeKey(state: ParserState): { readonly key: readonly Selector[]; readonly guard: Write[] } | undefined {
+  const key = takeSelectors(state.words, state.family);
   if (key === undefined) return undefined;
   const own = key.find(({ of }) => of !== undefined)?.of;
-  if (sentence.family !== "inet" || own === undefined || own === sentence.known) return { key, guard: [] };
-  sentence.known = own;
+  if (state.family !== "inet" || own === undefined || own === state.known) return { key, guard: [] };
+  state.known = own;
   return { key, guard: [NETWORK_PROTOCOL.load(REG_1), compare(CMP_EQ, new Uint8Array([NFPROTO[own]]))] };
 }
 
 /** Compiles `dnat ip to KEY map @NAME`. The map yields an address and a port. */
-function takeNat(sentence: Sentence, own: "ip" | "ip6"): Write[] | undefined {
-  if (sentence.family !== "inet" && sentence.family !== own) return undefined;
-  const taken = takeKey(sentence);
-  const map = takeWords(sentence.words, "map") ? takeReference(sentence.words) : undefined;
+function takeNat(state: ParserState, own: "ip" | "ip6"): Write[] | undefined {
+  if (state.family !== "inet" && state.family !== own) return undefined;
+  const taken = takeKey(state);
+  const map = takeWords(state.words, "map") ? takeReference(state.words) : undefined;
   if (taken === undefined || map === undefined) return undefined;
   const portRegister = own === "ip" ? REG32_FIRST + 1 : REG32_FIRST + 4;
   return [
@@ -97,13 +97,13 @@ function takeNat(sentence: Sentence, own: "ip" | "ip6"): Write[] | undefined {
 }
 
 /** Compiles `update @NAME { KEY timeout Ns : DATA }`, which stores packet fields in a map. */
-function takeUpdate(sentence: Sentence): Write[] | undefined {
-  const { words } = sentence;
+function takeUpdate(state: ParserState): Write[] | undefined {
+  const { words } = state;
   words.shift();
   const map = takeReference(words);
-  const taken = takeWords(words, "{") ? takeKey(sentence) : undefined;
+  const taken = takeWords(words, "{") ? takeKey(state) : undefined;
   const [, seconds] = /^(\d+)s$/.exec(takeWords(words, "timeout") ? (words.shift() ?? "") : "") ?? [];
-  const data = takeWords(words, ":") ? takeSelectors(words, sentence.family) : undefined;
+  const data = takeWords(words, ":") ? takeSelectors(words, state.family) : undefined;
   if (map === undefined || taken === undefined || seconds === undefined || data === undefined) return undefined;
   if (!takeWords(words, "}")) return undefined;
   const dataRegister = REG32_FIRST + registersOf(taken.key);
@@ -118,14 +118,14 @@ function takeUpdate(sentence: Sentence): Write[] | undefined {
 }
 
 /** Compiles a comparison, set lookup or verdict map lookup. */
-function takeMatch(sentence: Sentence): Write[] | undefined {
-  const { words } = sentence;
-  const taken = takeKey(sentence);
+function takeMatch(state: ParserState): Write[] | undefined {
+  const { words } = state;
+  const taken = takeKey(state);
   if (taken === undefined) return undefined;
   const { key, guard } = taken;
-  if (takeWords(words, "vmap")) return lookedUp(taken, takeReference(words), REG_VERDICT);
+  if (takeWords(words, "vmap")) return compileLookup(taken, takeReference(words), REG_VERDICT);
   const inverted = takeWords(words, "!=");
-  if (words[0]?.startsWith("@") === true) return lookedUp(taken, takeReference(words), undefined, inverted);
+  if (words[0]?.startsWith("@") === true) return compileLookup(taken, takeReference(words), undefined, inverted);
   const [selector] = key;
   const value = words.shift() ?? "";
   if (key.length !== 1 || selector === undefined) return undefined;
@@ -133,7 +133,7 @@ function takeMatch(sentence: Sentence): Write[] | undefined {
   return compared && [...guard, selector.load(REG_1), ...compared];
 }
 
-function lookedUp(
+function compileLookup(
   { key, guard }: { readonly key: readonly Selector[]; readonly guard: readonly Write[] },
   set: string | undefined,
   target: number | undefined,

@@ -1,4 +1,4 @@
-import type { Change, Dataplane, Foundation, ServiceCounters } from "../dataplane.ts";
+import type { Change, Dataplane, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import { backendName, type Service, serviceName } from "../service.ts";
 import type { IpvsNamespaces } from "./ipvs-namespaces.ts";
 
@@ -6,7 +6,7 @@ import type { IpvsNamespaces } from "./ipvs-namespaces.ts";
  * Presents the node and all registered container namespaces as one data plane. The node's services are authoritative
  * and are mirrored into the containers.
  */
-export class IpvsEverywhere implements Dataplane {
+export class MirroredIpvsDataplane implements Dataplane {
   readonly kind = "ipvs";
 
   constructor(
@@ -14,9 +14,9 @@ export class IpvsEverywhere implements Dataplane {
     private readonly namespaces: IpvsNamespaces,
   ) {}
 
-  prepare(): Foundation {
+  prepare(): PrepareResult {
     const { made, ...rest } = this.node.prepare();
-    return { made: [...made, ...this.namespaces.keep(() => this.node.read())], ...rest };
+    return { made: [...made, ...this.namespaces.reconcile(() => this.node.read())], ...rest };
   }
 
   read(): Service[] {

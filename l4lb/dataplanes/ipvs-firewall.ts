@@ -17,7 +17,7 @@ const SETS: Readonly<Record<string, string>> = {
 };
 
 /** Maximum elements per command. nft parses long commands slowly. */
-const ELEMENTS = 1000;
+const MAX_ELEMENTS = 1000;
 
 interface Chain {
   readonly name: string;
@@ -28,7 +28,7 @@ interface Chain {
 }
 
 const FAMILIES = [4, 6] as const;
-const WORD = { 4: "ip", 6: "ip6" } as const;
+const FAMILY_KEYWORD = { 4: "ip", 6: "ip6" } as const;
 
 /** Priorities are relative to host port DNAT (-100), IPVS (-98 on output, 99 on input) and SNAT (100). */
 const CHAINS: readonly Chain[] = [
@@ -41,14 +41,16 @@ const CHAINS: readonly Chain[] = [
   {
     name: "postrouting",
     hook: "type nat hook postrouting priority 90 ;",
-    rules: perFamily((family) => ({ translated: `ct original ${WORD[family]} daddr @${SET[family]} goto translated` })),
+    rules: perFamily((family) => ({
+      translated: `ct original ${FAMILY_KEYWORD[family]} daddr @${SET[family]} goto translated`,
+    })),
   },
   // Packets that IPVS did not consume are for ports with no service. Host processes must not answer them.
   {
     name: "input",
     hook: "type filter hook input priority 110 ;",
     rules: perFamily((family) => {
-      const toVip = `ct direction original ${WORD[family]} daddr @${SET[family]}`;
+      const toVip = `ct direction original ${FAMILY_KEYWORD[family]} daddr @${SET[family]}`;
       return { reset: `${toVip} meta l4proto tcp reject with tcp reset`, refuse: `${toVip} meta l4proto udp reject` };
     }),
   },
@@ -56,7 +58,7 @@ const CHAINS: readonly Chain[] = [
 
 function untranslated(): Chain["rules"] {
   return perFamily((family) => {
-    const word = WORD[family];
+    const word = FAMILY_KEYWORD[family];
     return { keep: `${word} daddr @${SET[family]} dnat ${word} to ${word} daddr` };
   });
 }
@@ -114,7 +116,7 @@ class Firewall implements IpvsFirewall {
     try {
       return this.#prepare(addresses);
     } catch (error) {
-      if (!isAbsence(error)) throw error;
+      if (!isUnsupported(error)) throw error;
       this.lacking = error.message;
       return [];
     }
@@ -131,13 +133,13 @@ class Firewall implements IpvsFirewall {
     try {
       if (this.#outline() !== undefined) this.kernel.nftables.run([`delete table ${TABLE}`]);
     } catch (error) {
-      if (!isAbsence(error)) throw error;
+      if (!isUnsupported(error)) throw error;
     }
   }
 
   #prepare(addresses: readonly Ip[]): string[] {
     const outline = this.#outline();
-    if (outline === undefined || !isWhole(outline)) {
+    if (outline === undefined || !isIntact(outline)) {
       // Use a separate transaction to get a single clear error if the kernel lacks inet tables.
       if (outline === undefined) this.kernel.nftables.run([`add table ${TABLE}`]);
       this.kernel.nftables.run([...TABLE_COMMANDS, ...elementCommands("add", addresses)]);
@@ -162,7 +164,7 @@ class Firewall implements IpvsFirewall {
 }
 
 /** Returns true if all chains, rules and sets exist and no foreign rule has been inserted. */
-function isWhole({ dormant, chains, sets }: NftOutline): boolean {
+function isIntact({ dormant, chains, sets }: NftOutline): boolean {
   const fits = ({ name, rules }: Chain): boolean => {
     const found = chains.find((chain) => chain.name === name);
     const names = Object.keys(rules);
@@ -176,7 +178,7 @@ function isWhole({ dormant, chains, sets }: NftOutline): boolean {
 }
 
 /** Returns true if libnftables or kernel support for inet tables is missing. */
-function isAbsence(error: unknown): error is NetError {
+function isUnsupported(error: unknown): error is NetError {
   return error instanceof NetError && (error.code === "unavailable" || error.code === "unsupported");
 }
 
@@ -184,8 +186,8 @@ function elementCommands(verb: "add" | "delete", addresses: readonly Ip[]): stri
   return FAMILIES.flatMap((family) => {
     const texts = addresses.filter((ip) => ip.family === family).map(formatIp);
     const commands: string[] = [];
-    for (let start = 0; start < texts.length; start += ELEMENTS) {
-      const some = texts.slice(start, start + ELEMENTS).join(", ");
+    for (let start = 0; start < texts.length; start += MAX_ELEMENTS) {
+      const some = texts.slice(start, start + MAX_ELEMENTS).join(", ");
       commands.push(`${verb} element ${TABLE} ${SET[family]} { ${some} }`);
     }
     return commands;

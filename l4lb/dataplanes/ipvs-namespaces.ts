@@ -37,8 +37,8 @@ export class IpvsNamespaces {
    * Rescans the directory and reconciles each namespace with the services from `read`. Returns repairs and errors, each
    * with its namespace path.
    */
-  keep(read: () => readonly Service[]): string[] {
-    this.#look();
+  reconcile(read: () => readonly Service[]): string[] {
+    this.#scan();
     if (this.#members.size === 0) return [];
     const services = read();
     return [...this.#members.values()].flatMap(({ netns, plane }) => {
@@ -73,7 +73,7 @@ export class IpvsNamespaces {
     for (const id of [...this.#members.keys()]) this.#leave(id, removing);
   }
 
-  #look(): void {
+  #scan(): void {
     const found = new Set<string>();
     for (const path of this.#paths()) {
       const netns = this.options.kernel.openNetns(path);

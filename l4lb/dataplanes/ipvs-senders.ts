@@ -10,9 +10,9 @@ const UDP = 17;
  * Moves UDP flows off removed backends. IPVS expires these flows after a short delay and drops their packets until
  * then. Deleting the conntrack entries reschedules them immediately.
  */
-export class IpvsSenders {
+export class IpvsUdpCleanup {
   /** Keys of the removed service and backend pairs. */
-  readonly #doomed = new Set<string>();
+  readonly #removed = new Set<string>();
   readonly #families = new Set<Family>();
 
   /** Call before applying `steps`. Records only backends with flows, to avoid needless conntrack scans. */
@@ -22,18 +22,19 @@ export class IpvsSenders {
   ) {
     for (const step of steps) {
       if (step.do !== "destination.delete" || "mark" in step.service || step.service.protocol !== UDP) continue;
-      this.#note(step.service, step.destination);
+      this.#recordBackend(step.service, step.destination);
     }
   }
 
   /** Call after applying the steps. Deletes the flows in the background; on failure, the kernel expires them. */
-  async moveOn(): Promise<void> {
+  async deleteFlows(): Promise<void> {
     for (const family of this.#families) {
       try {
         await this.kernel.conntrack.deleteAsync(
           family,
           ({ protocol, destination, destinationPort, replySource, replySourcePort }) =>
-            protocol === UDP && this.#doomed.has(pathText(destination, destinationPort, replySource, replySourcePort)),
+            protocol === UDP &&
+            this.#removed.has(formatFlowKey(destination, destinationPort, replySource, replySourcePort)),
         );
       } catch (error) {
         if (!(error instanceof NetError)) throw error;
@@ -41,15 +42,15 @@ export class IpvsSenders {
     }
   }
 
-  #note(service: AddressKey, { ip, port }: Pick<IpvsDestination, "ip" | "port">): void {
+  #recordBackend(service: AddressKey, { ip, port }: Pick<IpvsDestination, "ip" | "port">): void {
     const present = this.kernel.ipvs.destinations(service);
     const busy = present.find((each) => each.port === port && each.ip.value === ip.value);
     if (busy === undefined || busy.active + busy.inactive === 0) return;
-    this.#doomed.add(pathText(service.ip, service.port, ip, port));
+    this.#removed.add(formatFlowKey(service.ip, service.port, ip, port));
     this.#families.add(service.ip.family);
   }
 }
 
-function pathText(vip: Ip, vipPort: number, backend: Ip, backendPort: number): string {
+function formatFlowKey(vip: Ip, vipPort: number, backend: Ip, backendPort: number): string {
   return `${formatIp(vip)} ${vipPort} ${formatIp(backend)} ${backendPort}`;
 }

@@ -27,21 +27,21 @@ export const FALLBACK: Scheduler = "wlc";
  * IP_VS_SVC_F_SCHED3, used as an ownership mark. No scheduler reads this flag, and it has the same lifetime as the
  * service. `ipvsadm` shows it as `flag-3`.
  */
-const OURS = 4;
+const OWNERSHIP_FLAG = 4;
 /**
  * IP_VS_SVC_F_SCHED_SH_FALLBACK, which also applies to `mh`. If the hashed backend is unavailable, IPVS selects another
  * instead of rejecting the client.
  */
-const OTHER_BACKEND = 1;
+const HASH_FALLBACK_FLAG = 1;
 
 /** Sentinel affinity for a service that has drifted. It never equals a desired value, which forces a rewrite. */
-const DIFFERENT = -1;
+const DRIFTED = -1;
 
 /**
  * Maximum backends per hashing scheduler, set by its bucket count (CONFIG_IP_VS_SH_TAB_BITS,
  * CONFIG_IP_VS_MH_TAB_INDEX). Above the limit, `sh` ignores the extra backends and `mh` keeps its previous ones.
  */
-export const MAX_SCHEDULER: Partial<Record<Scheduler, number>> = { sh: 256, mh: 4093 };
+export const MAX_BACKENDS_BY_SCHEDULER: Partial<Record<Scheduler, number>> = { sh: 256, mh: 4093 };
 
 /** An IPVS service key that uses an address instead of a firewall mark. */
 export type AddressKey = Extract<IpvsServiceKey, { ip: unknown }>;
@@ -60,12 +60,12 @@ export function serviceKey(key: IpvsServiceKey): ServiceKey | undefined {
 
 /** Returns true if the service has the ownership mark. */
 export function isMarked({ schedulerFlags }: IpvsService): boolean {
-  return (schedulerFlags & OURS) !== 0;
+  return (schedulerFlags & OWNERSHIP_FLAG) !== 0;
 }
 
 /** Returns a copy of the service with the ownership mark. */
 export function marked<T extends IpvsService>(service: T): T {
-  return { ...service, schedulerFlags: service.schedulerFlags | OURS };
+  return { ...service, schedulerFlags: service.schedulerFlags | OWNERSHIP_FLAG };
 }
 
 /** Converts a service, excluding its backends, to IPVS form. */
@@ -75,7 +75,7 @@ function ipvsService(service: Service, scheduler: Scheduler = service.scheduler)
     scheduler: SCHEDULER[scheduler],
     persistence: service.affinity,
     onePacket: false,
-    schedulerFlags: OURS | (scheduler === "sh" || scheduler === "mh" ? OTHER_BACKEND : 0),
+    schedulerFlags: OWNERSHIP_FLAG | (scheduler === "sh" || scheduler === "mh" ? HASH_FALLBACK_FLAG : 0),
   };
 }
 
@@ -93,20 +93,20 @@ export function readService(
     affinity: state.persistence,
     backends,
   };
-  const wished = ipvsService(service);
+  const expected = ipvsService(service);
   const fits =
     scheduler !== undefined &&
     !state.onePacket &&
-    state.schedulerFlags === wished.schedulerFlags &&
+    state.schedulerFlags === expected.schedulerFlags &&
     destinations.every(({ forwarding }) => forwarding === "masquerade");
-  return fits ? service : { ...service, affinity: DIFFERENT };
+  return fits ? service : { ...service, affinity: DRIFTED };
 }
 
 /**
  * Returns the operations that turn `before` into `wanted`. Additions precede removals so that the service always has a
  * backend.
  */
-export function stepsTo(wanted: Service, before: Service | undefined, random: () => number): IpvsOperation[] {
+export function planOperations(wanted: Service, before: Service | undefined, random: () => number): IpvsOperation[] {
   const key = ipvsKey(wanted);
   const steps: IpvsOperation[] = [];
   if (before === undefined) steps.push({ do: "service.add", service: ipvsService(wanted) });
@@ -115,13 +115,13 @@ export function stepsTo(wanted: Service, before: Service | undefined, random: ()
   }
   const present = new Map(before?.backends.map((backend) => [backendName(backend), backend]));
   // The forwarding methods of a drifted service are unknown, so rewrite every backend.
-  const doubtful = before?.affinity === DIFFERENT;
+  const hasDrifted = before?.affinity === DRIFTED;
   for (const backend of rotated(wanted.backends, random)) {
     const name = backendName(backend);
     const found = present.get(name);
     present.delete(name);
     if (found === undefined) steps.push({ do: "destination.add", service: key, destination: destinationOf(backend) });
-    else if (doubtful || found.weight !== backend.weight) {
+    else if (hasDrifted || found.weight !== backend.weight) {
       steps.push({ do: "destination.set", service: key, destination: destinationOf(backend) });
     }
   }

@@ -8,7 +8,7 @@ export interface IpvsSetting {
 }
 
 /** The first kernel that reschedules a reused port without dropping the first packet (commit f0a5e4d7a594). */
-const REUSE_MENDED = [5, 9] as const;
+const REUSE_FIXED_IN = [5, 9] as const;
 
 /**
  * Returns the sysctls for a kernel release such as `6.1.0-30-amd64`. An unparsable release is treated as recent. See
@@ -37,7 +37,7 @@ export function ipvsSettings(release: string): readonly IpvsSetting[] {
 
 function reuse(release: string): IpvsSetting {
   const path = "net/ipv4/vs/conn_reuse_mode";
-  if (isAtLeast(release, REUSE_MENDED)) {
+  if (isAtLeast(release, REUSE_FIXED_IN)) {
     return { path, value: "1", reason: "a client that reuses a port is rescheduled to an active backend" };
   }
   return {

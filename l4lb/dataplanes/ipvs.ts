@@ -3,23 +3,23 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { hasErrno, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import type { BackendCounters, Change, Dataplane, Foundation, ServiceCounters } from "../dataplane.ts";
+import type { BackendCounters, Change, Dataplane, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import { compareBackends, type Service, type ServiceKey, serviceName } from "../service.ts";
 import { checkService } from "./check-service.ts";
 import { IpvsAddresses } from "./ipvs-addresses.ts";
-import { IpvsEverywhere } from "./ipvs-everywhere.ts";
+import { MirroredIpvsDataplane } from "./ipvs-everywhere.ts";
 import { type IpvsFirewall, ipvsFirewall, NO_FIREWALL } from "./ipvs-firewall.ts";
 import { IpvsNamespaces } from "./ipvs-namespaces.ts";
-import { IpvsSenders } from "./ipvs-senders.ts";
+import { IpvsUdpCleanup } from "./ipvs-senders.ts";
 import {
   FALLBACK,
   ipvsKey,
   isMarked,
-  MAX_SCHEDULER,
+  MAX_BACKENDS_BY_SCHEDULER,
   marked,
+  planOperations,
   readService,
   serviceKey,
-  stepsTo,
 } from "./ipvs-service.ts";
 import { ipvsSettings } from "./ipvs-settings.ts";
 
@@ -41,11 +41,11 @@ export function openIpvsDataplane(kernel: Kernel, options: IpvsOptions): Datapla
   const own = new IpvsDataplane(kernel, options, false);
   if (namespaces === undefined) return own;
   const open = (inner: Kernel) => new IpvsDataplane(inner, options, true);
-  return new IpvsEverywhere(own, new IpvsNamespaces({ kernel, ...namespaces, open }));
+  return new MirroredIpvsDataplane(own, new IpvsNamespaces({ kernel, ...namespaces, open }));
 }
 
 /** A change in progress. */
-interface Task {
+interface PendingChange {
   readonly change: Change;
   readonly key: ServiceKey;
   steps: readonly IpvsOperation[];
@@ -69,7 +69,7 @@ class IpvsDataplane implements Dataplane {
     this.#firewall = ownClients ? NO_FIREWALL : ipvsFirewall(kernel);
   }
 
-  prepare(): Foundation {
+  prepare(): PrepareResult {
     this.#addresses.load();
     const inherited = this.#inherit();
     const own = this.#ownServices();
@@ -82,27 +82,27 @@ class IpvsDataplane implements Dataplane {
   }
 
   read(): Service[] {
-    return this.#ownServices().map(({ key, state }) => this.#whole(key, state));
+    return this.#ownServices().map(({ key, state }) => this.#readService(key, state));
   }
 
   apply(changes: readonly Change[]): (Error | undefined)[] {
     const own = this.#known();
-    const tasks = changes.map((change): Task => {
+    const tasks = changes.map((change): PendingChange => {
       const key = change.do === "put" ? change.service : change.key;
-      const error = faultOf(change);
+      const error = validateChange(change);
       if (error !== undefined) return { change, key, steps: [], error };
-      return { change, key, steps: this.#stepsOf(change, own), error: crowdingOf(change) };
+      return { change, key, steps: this.#stepsOf(change, own), error: checkSchedulerLimit(change) };
     });
-    const senders = new IpvsSenders(
+    const senders = new IpvsUdpCleanup(
       this.kernel,
       tasks.flatMap(({ steps }) => steps),
     );
-    const surprised = this.#attempt(tasks, isSurprise);
-    if (surprised.length > 0) {
-      this.#replan(surprised);
-      this.#attempt(surprised, () => false);
+    const toReplan = this.#attempt(tasks, needsReplan);
+    if (toReplan.length > 0) {
+      this.#replan(toReplan);
+      this.#attempt(toReplan, () => false);
     }
-    void senders.moveOn();
+    void senders.deleteFlows();
     for (const { change, key, error } of tasks) {
       if (change.do === "delete" && error === undefined) own.delete(serviceName(key));
       if (change.do === "put" && !isConflict(error)) own.add(serviceName(key));
@@ -119,8 +119,8 @@ class IpvsDataplane implements Dataplane {
   }
 
   remove(): void {
-    const doomed = this.#ownServices().map(({ key }) => ({ do: "service.delete", service: ipvsKey(key) }) as const);
-    const outcome = this.kernel.ipvs.attempt(doomed);
+    const deletions = this.#ownServices().map(({ key }) => ({ do: "service.delete", service: ipvsKey(key) }) as const);
+    const outcome = this.kernel.ipvs.attempt(deletions);
     this.#addresses.remove();
     this.#firewall.remove();
     this.#own = undefined;
@@ -150,7 +150,7 @@ class IpvsDataplane implements Dataplane {
     return found;
   }
 
-  #whole(key: ServiceKey, state: IpvsServiceState): Service {
+  #readService(key: ServiceKey, state: IpvsServiceState): Service {
     return readService(key, state, this.kernel.ipvs.destinations(ipvsKey(key)));
   }
 
@@ -178,29 +178,29 @@ class IpvsDataplane implements Dataplane {
   #stepsOf(change: Change, own: ReadonlySet<string>): IpvsOperation[] {
     if (change.do === "put") {
       const { service } = change;
-      const wanted = crowdingOf(change) === undefined ? service : { ...service, scheduler: FALLBACK };
-      return stepsTo(wanted, change.before, this.options.random);
+      const wanted = checkSchedulerLimit(change) === undefined ? service : { ...service, scheduler: FALLBACK };
+      return planOperations(wanted, change.before, this.options.random);
     }
     return own.has(serviceName(change.key)) ? [{ do: "service.delete", service: ipvsKey(change.key) }] : [];
   }
 
   /** Sends all steps and records errors. Returns the changes that failed with a retryable error. */
-  #attempt(tasks: readonly Task[], deservesLook: (error: Error) => boolean): Task[] {
+  #attempt(tasks: readonly PendingChange[], isRetryable: (error: Error) => boolean): PendingChange[] {
     const steps = tasks.flatMap((task) => task.steps.map((step) => ({ task, step })));
     const outcome = this.kernel.ipvs.attempt(steps.map(({ step }) => step));
-    const again = new Set<Task>();
+    const again = new Set<PendingChange>();
     for (const [index, { task, step }] of steps.entries()) {
       const error = outcome[index];
       if (error === undefined || (step.do === "service.delete" && hasErrno(error, "ESRCH"))) continue;
       if (step.do.startsWith("service.") && hasErrno(error, "ENOENT")) task.error ??= withoutScheduler(task, error);
-      if (deservesLook(error)) again.add(task);
+      if (isRetryable(error)) again.add(task);
       else task.error ??= error;
     }
     return [...again];
   }
 
   /** Replans changes from the actual kernel state after the cached state proved stale. */
-  #replan(tasks: readonly Task[]): void {
+  #replan(tasks: readonly PendingChange[]): void {
     const states = new Map(
       this.kernel.ipvs.services().flatMap((state) => {
         const key = serviceKey(state);
@@ -214,12 +214,14 @@ class IpvsDataplane implements Dataplane {
       const foreign = found !== undefined && !isMarked(found.state) && !this.#own?.has(serviceName(task.key));
       if (foreign) task.error = conflict(task.key);
       const wanted = task.error === undefined ? change.service : { ...change.service, scheduler: FALLBACK };
-      task.steps = foreign ? [] : stepsTo(wanted, found && this.#whole(found.key, found.state), this.options.random);
+      task.steps = foreign
+        ? []
+        : planOperations(wanted, found && this.#readService(found.key, found.state), this.options.random);
     }
   }
 
   /** Makes new service addresses local. The services must exist first, or a host process could answer instead. */
-  #address(tasks: readonly Task[]): void {
+  #address(tasks: readonly PendingChange[]): void {
     const put = tasks.filter(({ change, error }) => change.do === "put" && !isConflict(error));
     const added = unique(put.map(({ key }) => key.ip)).filter((ip) => !this.#addresses.has(ip));
     if (added.length === 0) return;
@@ -238,7 +240,7 @@ class IpvsDataplane implements Dataplane {
   }
 }
 
-function faultOf(change: Change): Error | undefined {
+function validateChange(change: Change): Error | undefined {
   try {
     if (change.do === "put") checkService(change.service);
     return undefined;
@@ -249,14 +251,14 @@ function faultOf(change: Change): Error | undefined {
 }
 
 /** Returns an error if the service exceeds its scheduler's backend limit. */
-function crowdingOf(change: Change): Error | undefined {
+function checkSchedulerLimit(change: Change): Error | undefined {
   if (change.do === "delete") return undefined;
   const { scheduler, backends } = change.service;
-  const most = MAX_SCHEDULER[scheduler] ?? backends.length;
-  if (backends.length <= most) return undefined;
+  const max = MAX_BACKENDS_BY_SCHEDULER[scheduler] ?? backends.length;
+  if (backends.length <= max) return undefined;
   return new NetError("unsupported", {
     tried: `use scheduler ${scheduler} for ${serviceName(change.service)}`,
-    said: `${backends.length} backends exceed the IPVS scheduler's limit of ${most}, so ${FALLBACK} is used`,
+    said: `${backends.length} backends exceed the IPVS scheduler's limit of ${max}, so ${FALLBACK} is used`,
     remedy: "choose another scheduler",
   });
 }
@@ -272,11 +274,11 @@ interface Found {
 }
 
 /** Returns true if the error indicates stale cached state or a missing scheduler. */
-function isSurprise(error: Error): boolean {
+function needsReplan(error: Error): boolean {
   return ["EEXIST", "ESRCH", "ENOENT"].some((errno) => hasErrno(error, errno));
 }
 
-function withoutScheduler({ change, key }: Task, cause: Error): NetError {
+function withoutScheduler({ change, key }: PendingChange, cause: Error): NetError {
   const wanted = change.do === "put" ? change.service.scheduler : FALLBACK;
   return new NetError("unsupported", {
     tried: `use scheduler ${wanted} for ${serviceName(key)}`,

@@ -1,6 +1,6 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import { joinBackends } from "../service.ts";
-import { forgetClients, type ServiceTransition } from "./nftables-sticky.ts";
+import { deleteStaleAffinities, type ServiceTransition } from "./nftables-sticky.ts";
 import { FlowCleanup } from "./vip-flows.ts";
 
 /**
@@ -26,20 +26,20 @@ export class PendingCleanups {
   }
 
   /** Deletes affinity entries now and flows in the background. If this throws, all work stays queued. */
-  carryOut(kernel: Kernel): void {
+  run(kernel: Kernel): void {
     if (this.#changes.size === 0) return;
     const changes = [...this.#changes.values()];
-    forgetClients(kernel, changes);
+    deleteStaleAffinities(kernel, changes);
     for (const change of changes) this.#flows.add(change.key, change.after?.backends ?? [], endsFlows(change));
     this.#changes.clear();
-    void this.#flows.carryOut(kernel.conntrack);
+    void this.#flows.run(kernel.conntrack);
   }
 
   /** Retries pending work, then throws the previous attempt's error, if any. */
   retry(kernel: Kernel): void {
     const { problem } = this.#flows;
-    if (problem !== undefined) void this.#flows.carryOut(kernel.conntrack);
-    this.carryOut(kernel);
+    if (problem !== undefined) void this.#flows.run(kernel.conntrack);
+    this.run(kernel);
     if (problem !== undefined) throw problem;
   }
 }

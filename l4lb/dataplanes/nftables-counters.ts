@@ -1,7 +1,7 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { BackendCounters, ServiceCounters } from "../dataplane.ts";
 import { backendName, type Service } from "../service.ts";
-import { backendOf, ownerKey, ownerOf } from "./nftables-elements.ts";
+import { decodeBackend, ownerKey, ownerOf } from "./nftables-elements.ts";
 import { L4LB_TABLE } from "./nftables-table.ts";
 import { keyOfFlow, keyOfService } from "./vip-flows.ts";
 
@@ -14,7 +14,7 @@ export function readCounters(kernel: Kernel, services: readonly Service[]): Serv
   const active = new Map<string, number>();
   for (const family of [4, 6] as const) {
     for (const element of kernel.nftables.rawElements("inet", L4LB_TABLE, `backends${family}`) ?? []) {
-      const name = `${ownerOf(family, element.key)} ${backendName(backendOf(family, element))}`;
+      const name = `${ownerOf(family, element.key)} ${backendName(decodeBackend(family, element))}`;
       totals.set(name, element.packets ?? 0);
     }
     for (const flow of kernel.conntrack.list(family)) {

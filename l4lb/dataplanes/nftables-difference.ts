@@ -4,10 +4,10 @@ import {
   backendElement,
   headElement,
   identity,
-  type Lead,
   ownerKey,
   type ServiceEntry,
   type SetElement,
+  type SlotMap,
   slotElement,
 } from "./nftables-elements.ts";
 
@@ -39,14 +39,14 @@ export function serviceDifference(before: ServiceEntry, after: ServiceEntry): Di
     add: has.map((backend) => backendElement(family, key, backend)),
   };
   const parts = [
-    elementDifference(fewElements(before), fewElements(after)),
+    elementDifference(optionElements(before), optionElements(after)),
     backends,
     slotDifference(key, before, after),
   ];
   return { remove: parts.flatMap(({ remove }) => remove), add: parts.flatMap(({ add }) => add) };
 }
 
-function fewElements({ service, lead }: ServiceEntry): SetElement[] {
+function optionElements({ service, lead }: ServiceEntry): SetElement[] {
   return [headElement(service), ...(lead === undefined ? [] : affinityElements(service))];
 }
 
@@ -55,17 +55,17 @@ function changedBackends(before: readonly Backend[], after: readonly Backend[]):
   const had: Backend[] = [];
   const has: Backend[] = [];
   joinBackends(before, after, (from, to) => {
-    const [old, young] = [before[from ?? -1], after[to ?? -1]];
-    if (old?.weight === young?.weight) return;
+    const [old, next] = [before[from ?? -1], after[to ?? -1]];
+    if (old?.weight === next?.weight) return;
     if (old !== undefined) had.push(old);
-    if (young !== undefined) has.push(young);
+    if (next !== undefined) has.push(next);
   });
   return [had, has];
 }
 
 function slotDifference(key: string, { lead: before }: ServiceEntry, { lead: after }: ServiceEntry): Difference {
   const isSameMap = before?.set === after?.set;
-  const changed = (lead: Lead | undefined, other: Lead | undefined): SetElement[] =>
+  const changed = (lead: SlotMap | undefined, other: SlotMap | undefined): SetElement[] =>
     lead?.targets.flatMap((target, number) =>
       isSameMap && target === other?.targets[number] ? [] : [slotElement(key, lead, number)],
     ) ?? [];

@@ -23,16 +23,16 @@ const FIELD = 8;
 const REGISTER = Buffer.alloc(FIELD / 2);
 
 /** A service's backend selection: the map name and the backend (`encodeTarget`) in each slot. */
-export interface Lead {
+export interface SlotMap {
   readonly set: string;
   readonly targets: readonly string[];
 }
 
 /** Builds the slot map of a small service. Returns undefined if no backend is active. */
-export function leadOf(service: Service): Lead | undefined {
+export function buildSlotMap(service: Service): SlotMap | undefined {
   const slots = slotsOf(service);
   if (slots === undefined) return undefined;
-  const targets = service.backends.map(targetDigits);
+  const targets = service.backends.map(encodeTarget);
   const set = `${slots.by}${service.ip.family}_${slots.backends.length}`;
   return { set, targets: slots.backends.map((index) => targets[index] ?? "") };
 }
@@ -40,7 +40,7 @@ export function leadOf(service: Service): Lead | undefined {
 /** A service and its slot map, which is undefined if no backend is active. */
 export interface ServiceEntry {
   readonly service: Service;
-  readonly lead: Lead | undefined;
+  readonly lead: SlotMap | undefined;
 }
 
 /** Returns all elements of a service except the address element, which services share. */
@@ -63,12 +63,12 @@ export function headElement(service: Service): SetElement {
 
 /** Returns the element that records a backend and its weight. `key` is the service key. */
 export function backendElement(family: Family, key: string, backend: Backend): SetElement {
-  const element = { key: `${key}${targetDigits(backend)}`, comment: String(backend.weight) };
+  const element = { key: `${key}${encodeTarget(backend)}`, comment: String(backend.weight) };
   return { set: `backends${family}`, element };
 }
 
 /** Returns the element that maps a slot number to a backend. `key` is the service key. */
-export function slotElement(key: string, { set, targets }: Lead, number: number): SetElement {
+export function slotElement(key: string, { set, targets }: SlotMap, number: number): SetElement {
   return { set, element: { key: `${key}${hostNumber(number)}`, data: targets[number] ?? "" } };
 }
 
@@ -97,7 +97,7 @@ export function addressOf(family: Family, key: string): Ip {
 
 /** Encodes the service key (address, protocol, port), which prefixes the keys of all the service's elements. */
 export function ownerKey({ ip, protocol, port }: ServiceKey): string {
-  return `${addressKey(ip)}${PROTOCOL[protocol]}${portDigits(port)}`;
+  return `${addressKey(ip)}${PROTOCOL[protocol]}${encodePort(port)}`;
 }
 
 /** Extracts the service key from an element key. */
@@ -106,8 +106,8 @@ export function ownerOf(family: Family, key: string): string {
 }
 
 /** Encodes a backend's address and port as map data. */
-export function targetDigits({ ip, port }: Pick<Backend, "ip" | "port">): string {
-  return `${addressKey(ip)}${portDigits(port)}`;
+export function encodeTarget({ ip, port }: Pick<Backend, "ip" | "port">): string {
+  return `${addressKey(ip)}${encodePort(port)}`;
 }
 
 /** Returns the number of hex digits in an address. */
@@ -115,7 +115,7 @@ export function digitsOf(family: Family): number {
   return widthOf(family) / 4;
 }
 
-function portDigits(port: number): string {
+function encodePort(port: number): string {
   REGISTER.writeInt32BE(port << 16);
   return REGISTER.toHex();
 }
@@ -141,14 +141,14 @@ export function identity({ set, element: { key, data, comment } }: SetElement): 
  * Decodes a service, or returns undefined if its header element is missing or invalid. The caller must check for
  * missing and extra elements.
  */
-export function serviceOf(family: Family, placed: readonly SetElement[]): Service | undefined {
+export function decodeService(family: Family, placed: readonly SetElement[]): Service | undefined {
   const named = placed.find(({ set }) => set === `services${family}`)?.element;
   const [, scheduler = "", affinity = ""] = /^(\w+) (\d{1,5})$/.exec(named?.comment ?? "") ?? [];
   const key = named && keyOf(family, named.key);
   if (key === undefined || !SCHEDULERS.has(scheduler)) return undefined;
   const backends = placed
     .filter(({ set }) => set === `backends${family}`)
-    .map(({ element }) => backendOf(family, element))
+    .map(({ element }) => decodeBackend(family, element))
     .sort(compareBackends);
   return { ...key, scheduler: scheduler as Scheduler, affinity: Number(affinity), backends };
 }
@@ -163,7 +163,7 @@ export function keyOf(family: Family, key: string): ServiceKey | undefined {
 }
 
 /** Decodes an element of `backends4` or `backends6`. */
-export function backendOf(family: Family, { key, comment = "" }: NftRawElement): Backend {
+export function decodeBackend(family: Family, { key, comment = "" }: NftRawElement): Backend {
   const target = key.slice(ownerOf(family, key).length);
   return { ip: addressOf(family, target), port: portAt(target, digitsOf(family)), weight: Number(comment) };
 }

@@ -1,7 +1,14 @@
 import type { Family } from "../../lib/address.ts";
 import { joinBackends, type Service } from "../service.ts";
-import { type Lead, leadOf, numberIn, type ServiceEntry, type SetElement, targetDigits } from "./nftables-elements.ts";
-import { isLarge, rearranged, slotCounts } from "./nftables-slots.ts";
+import {
+  buildSlotMap,
+  encodeTarget,
+  numberIn,
+  type ServiceEntry,
+  type SetElement,
+  type SlotMap,
+} from "./nftables-elements.ts";
+import { isLarge, rearrangeSlots, slotCounts } from "./nftables-slots.ts";
 
 // Large services select backends from partly filled, power-of-two maps (see `largeRules` in nftables-table.ts). Their
 // slot order depends on the history of changes.
@@ -9,24 +16,24 @@ import { isLarge, rearranged, slotCounts } from "./nftables-slots.ts";
 /**
  * Assigns slots. A large service keeps as many previous slots as possible; a small service's slots are deterministic.
  */
-export function heldAs(service: Service, before: ServiceEntry | undefined): ServiceEntry {
-  if (!isLarge(service)) return { service, lead: leadOf(service) };
+export function assignSlots(service: Service, before: ServiceEntry | undefined): ServiceEntry {
+  if (!isLarge(service)) return { service, lead: buildSlotMap(service) };
   const known = before !== undefined && isLarge(before.service) ? before : undefined;
-  const targets = rearranged(known?.lead?.targets ?? [], moreSlots(known?.service, service));
+  const targets = rearrangeSlots(known?.lead?.targets ?? [], slotCountDeltas(known?.service, service));
   return { service, lead: { set: largeMap(service.ip.family, targets.length), targets } };
 }
 
 /** Recovers a service's slots from its elements. Returns undefined if they do not match the backend weights. */
-export function heldBy(service: Service, placed: readonly SetElement[]): ServiceEntry | undefined {
-  if (!isLarge(service)) return { service, lead: leadOf(service) };
-  const lead = largeLead(service.ip.family, placed);
-  const left = moreSlots(undefined, service);
+export function recoverSlots(service: Service, placed: readonly SetElement[]): ServiceEntry | undefined {
+  if (!isLarge(service)) return { service, lead: buildSlotMap(service) };
+  const lead = readLargeSlotMap(service.ip.family, placed);
+  const left = slotCountDeltas(undefined, service);
   for (const target of lead.targets) left.set(target, (left.get(target) ?? 0) - 1);
   return [...left.values()].every((count) => count === 0) ? { service, lead } : undefined;
 }
 
 /** Closes gaps in the slot numbers, so that a map with gaps fails the caller's comparison. */
-function largeLead(family: Family, placed: readonly SetElement[]): Lead {
+function readLargeSlotMap(family: Family, placed: readonly SetElement[]): SlotMap {
   const found = placed.filter(({ set }) => set.startsWith("large")).map(({ element }) => element);
   const numbered = found.map(({ key, data = "" }) => ({ number: numberIn(key), data }));
   const targets = numbered.sort((a, b) => a.number - b.number).map(({ data }) => data);
@@ -39,14 +46,14 @@ function largeMap(family: Family, slots: number): string {
 }
 
 /** Returns the change in slot count for each backend, omitting unchanged ones. */
-function moreSlots(before: Service | undefined, after: Service): Map<string, number> {
+function slotCountDeltas(before: Service | undefined, after: Service): Map<string, number> {
   const counts = (service: Service | undefined) => slotCounts(service?.backends.map(({ weight }) => weight) ?? []);
   const [had, has] = [counts(before), counts(after)];
   const more = new Map<string, number>();
   joinBackends(before?.backends ?? [], after.backends, (from, to) => {
     const count = (has[to ?? -1] ?? 0) - (had[from ?? -1] ?? 0);
     const backend = after.backends[to ?? -1] ?? before?.backends[from ?? -1];
-    if (count !== 0 && backend !== undefined) more.set(targetDigits(backend), count);
+    if (count !== 0 && backend !== undefined) more.set(encodeTarget(backend), count);
   });
   return more;
 }

@@ -5,7 +5,7 @@ import { L4LB_TABLE } from "./nftables-table.ts";
 const UNWATCHED_FROM = 1000;
 
 /** Detects changes that other programs make to the virtual IP table. Ignores other tables. */
-export class Others {
+export class TableWatcher {
   #epoch = 0;
   #watch: NftWatch | undefined;
   /** The last ruleset generation that has been accounted for. */

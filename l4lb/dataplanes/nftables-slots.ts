@@ -51,7 +51,7 @@ export function isLarge({ scheduler, backends }: Service): boolean {
  * Updates the slots of a large service. New backends reuse freed slots, and the last slots move into any remaining
  * gaps. `more` holds the change in slot count for each backend.
  */
-export function rearranged(present: readonly string[], more: ReadonlyMap<string, number>): string[] {
+export function rearrangeSlots(present: readonly string[], more: ReadonlyMap<string, number>): string[] {
   const going = new Map([...more].filter(([, count]) => count < 0));
   const slots = present.map((holder) => {
     const count = going.get(holder) ?? 0;
@@ -70,14 +70,14 @@ export function rearranged(present: readonly string[], more: ReadonlyMap<string,
 export function slotCounts(weights: readonly number[]): number[] {
   const divisor = weights.reduce(greatestCommonDivisor, 0);
   const total = sum(weights) / divisor;
-  const takers = weights.filter((weight) => weight > 0).length;
-  if (total <= Math.max(EXACT_LIMIT, EXACT_FACTOR * takers)) return weights.map((weight) => weight / divisor);
-  const wide = SIZES.filter((size) => size >= takers);
+  const active = weights.filter((weight) => weight > 0).length;
+  if (total <= Math.max(EXACT_LIMIT, EXACT_FACTOR * active)) return weights.map((weight) => weight / divisor);
+  const wide = SIZES.filter((size) => size >= active);
   for (const size of wide) {
     const counts = apportion(weights, size);
     if (isClose(weights, counts)) return counts;
   }
-  return apportion(weights, wide.at(-1) ?? takers);
+  return apportion(weights, wide.at(-1) ?? active);
 }
 
 function greatestCommonDivisor(a: number, b: number): number {
@@ -119,14 +119,14 @@ function isClose(weights: readonly number[], counts: readonly number[]): boolean
  * slots. Backends take turns, in proportion to their weights, claiming their next free slot.
  */
 function maglev(backends: readonly Backend[]): number[] {
-  const takers = backends.flatMap((backend, index) => (backend.weight > 0 ? [{ backend, index }] : []));
-  const fitting = CLIENT_TABLES.find(({ prime, each }) => prime >= each * takers.length);
+  const active = backends.flatMap((backend, index) => (backend.weight > 0 ? [{ backend, index }] : []));
+  const fitting = CLIENT_TABLES.find(({ prime, each }) => prime >= each * active.length);
   const size = fitting?.prime ?? MAX_TABLE;
-  const total = sum(takers.map(({ backend }) => backend.weight));
-  const turns = takers.map(({ backend, index }) => {
+  const total = sum(active.map(({ backend }) => backend.weight));
+  const turns = active.map(({ backend, index }) => {
     const name = backendName(backend);
     const skip = 1 + (hash(name, 2) % (size - 1));
-    return { index, share: (backend.weight * takers.length) / total, credit: 0, next: hash(name, 1) % size, skip };
+    return { index, share: (backend.weight * active.length) / total, credit: 0, next: hash(name, 1) % size, skip };
   });
   const slots = new Array<number>(size).fill(-1);
   for (let free = size; free > 0; ) {

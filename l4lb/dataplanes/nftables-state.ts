@@ -5,20 +5,20 @@ import type { Service, ServiceKey } from "../service.ts";
 import {
   addressKey,
   addressOf,
+  buildSlotMap,
+  decodeService,
   digitsOf,
   elementsOf,
   identity,
   keyOf,
-  type Lead,
-  leadOf,
   ownerOf,
   type ServiceEntry,
   type SetElement,
-  serviceOf,
+  type SlotMap,
 } from "./nftables-elements.ts";
-import { heldBy } from "./nftables-large.ts";
+import { recoverSlots } from "./nftables-large.ts";
 import { isLarge } from "./nftables-slots.ts";
-import { growthOf, L4LB_TABLE } from "./nftables-table.ts";
+import { L4LB_TABLE, parseMapName } from "./nftables-table.ts";
 import { readVipRoutes } from "./vip-device.ts";
 
 /** Cached kernel state, indexed by service key (`ownerKey`) and address key (`addressKey`). */
@@ -26,7 +26,7 @@ export class NftablesState {
   /** Services whose elements are complete and consistent. */
   readonly whole = new Map<string, Service>();
   /** The slot maps of intact large services. */
-  readonly #leads = new Map<string, Lead>();
+  readonly #slotMaps = new Map<string, SlotMap>();
   /** The elements of incomplete or inconsistent services. */
   readonly damaged = new Map<string, SetElement[]>();
   /** The service keys that use each address. */
@@ -43,7 +43,9 @@ export class NftablesState {
    * backend. That state is never valid, so the next plan rewrites or removes the service.
    */
   services(): Service[] {
-    const whole = [...this.whole].map(([owner, service]) => (this.#stands(owner) ? service : broken(service)));
+    const whole = [...this.whole].map(([owner, service]) =>
+      this.#hasAddressAndRoute(owner) ? service : broken(service),
+    );
     const damaged = [...this.damaged.values()].flatMap((placed) => {
       const key = nameOf(placed);
       return key === undefined ? [] : [broken(key)];
@@ -54,7 +56,7 @@ export class NftablesState {
   /** Returns a service if it is intact. */
   held(owner: string): ServiceEntry | undefined {
     const service = this.whole.get(owner);
-    return service && { service, lead: this.#leads.get(owner) ?? leadOf(service) };
+    return service && { service, lead: this.#slotMaps.get(owner) ?? buildSlotMap(service) };
   }
 
   put(owner: string, held: ServiceEntry): void {
@@ -68,7 +70,7 @@ export class NftablesState {
   delete(owner: string, ip: Ip): void {
     this.damaged.delete(owner);
     this.whole.delete(owner);
-    this.#leads.delete(owner);
+    this.#slotMaps.delete(owner);
     const key = addressKey(ip);
     const others = (this.#owners.get(key) ?? []).filter((each) => each !== owner);
     if (others.length === 0) this.#owners.delete(key);
@@ -82,8 +84,8 @@ export class NftablesState {
   /** Records the elements read for one service. Reuses the cached entry `expected` if it still matches. */
   found(owner: string, family: Family, placed: SetElement[], expected: ServiceEntry | undefined): void {
     const isExpected = expected !== undefined && isExactly(elementsOf(expected), placed);
-    const service = isExpected ? expected.service : serviceOf(family, placed);
-    const held = isExpected ? expected : service && heldBy(service, placed);
+    const service = isExpected ? expected.service : decodeService(family, placed);
+    const held = isExpected ? expected : service && recoverSlots(service, placed);
     if (held !== undefined && (isExpected || isExactly(elementsOf(held), placed))) this.#hold(owner, held);
     else this.damaged.set(owner, placed);
     const key = service ?? nameOf(placed);
@@ -92,8 +94,8 @@ export class NftablesState {
 
   #hold(owner: string, { service, lead }: ServiceEntry): void {
     this.whole.set(owner, service);
-    if (lead !== undefined && isLarge(service)) this.#leads.set(owner, lead);
-    else this.#leads.delete(owner);
+    if (lead !== undefined && isLarge(service)) this.#slotMaps.set(owner, lead);
+    else this.#slotMaps.delete(owner);
   }
 
   #own(owner: string, ip: Ip): void {
@@ -103,7 +105,7 @@ export class NftablesState {
   }
 
   /** A service's key begins with its address. */
-  #stands(owner: string): boolean {
+  #hasAddressAndRoute(owner: string): boolean {
     const address = owner.slice(0, digitsOf(owner.length < MIN_KEY_6 ? 4 : 6));
     return this.addresses.has(address) && this.routes.has(address);
   }
@@ -118,7 +120,7 @@ export function readState(kernel: Kernel, before: NftablesState | undefined): Nf
   const elements = (set: string) => kernel.nftables.rawElements("inet", L4LB_TABLE, set) ?? [];
   for (const family of [4, 6] as const) {
     for (const { key } of elements(`vips${family}`)) state.addresses.add(key);
-    const sets = [...state.sets].filter((set) => growthOf(set)?.family === family);
+    const sets = [...state.sets].filter((set) => parseMapName(set)?.family === family);
     const found = grouped(family, [`services${family}`, `backends${family}`, ...sets], elements);
     for (const [owner, placed] of found) state.found(owner, family, placed, before?.held(owner));
   }

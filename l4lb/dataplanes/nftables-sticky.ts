@@ -3,7 +3,7 @@ import type { NftRawElement } from "../../kernel/nft/nftables.ts";
 import type { Family } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
 import type { Service, ServiceKey } from "../service.ts";
-import { digitsOf, ownerKey, targetDigits } from "./nftables-elements.ts";
+import { digitsOf, encodeTarget, ownerKey } from "./nftables-elements.ts";
 import { L4LB_TABLE } from "./nftables-table.ts";
 
 /** A service change. `before` is undefined if unknown; `after` is undefined if the service was deleted. */
@@ -16,18 +16,18 @@ export interface ServiceTransition {
 }
 
 /** The backends that affinity entries may still refer to, in kernel format. */
-type Takers = ReadonlySet<string>;
+type ActiveTargets = ReadonlySet<string>;
 
 /**
  * Deletes affinity entries for backends that no longer accept connections. This reads the entries of all services with
  * the same timeout, so it runs only if a change affects such a backend.
  */
-export function forgetClients(kernel: Kernel, changes: readonly ServiceTransition[]): void {
-  const maps = new Map<string, Map<string, Takers>>();
+export function deleteStaleAffinities(kernel: Kernel, changes: readonly ServiceTransition[]): void {
+  const maps = new Map<string, Map<string, ActiveTargets>>();
   const note = (map: string, { key, after }: ServiceTransition): void => {
-    const services = maps.get(map) ?? new Map<string, Takers>();
+    const services = maps.get(map) ?? new Map<string, ActiveTargets>();
     const stays = after !== undefined && map === stickyMap(after.ip.family, after.affinity);
-    services.set(ownerKey(key), stays ? takers(after) : new Set());
+    services.set(ownerKey(key), stays ? activeTargets(after) : new Set());
     maps.set(map, services);
   };
   const all = changes.some(({ damaged }) => damaged) ? stickyMaps(kernel) : [];
@@ -51,21 +51,21 @@ function stickyMaps(kernel: Kernel): string[] {
 
 function loses(before: Service, after: Service | undefined): boolean {
   if (after === undefined || after.affinity !== before.affinity) return true;
-  const left = takers(after);
-  return [...takers(before)].some((taker) => !left.has(taker));
+  const left = activeTargets(after);
+  return [...activeTargets(before)].some((taker) => !left.has(taker));
 }
 
-function takers({ backends }: Service): Takers {
-  return new Set(backends.filter(({ weight }) => weight > 0).map((backend) => targetDigits(backend)));
+function activeTargets({ backends }: Service): ActiveTargets {
+  return new Set(backends.filter(({ weight }) => weight > 0).map((backend) => encodeTarget(backend)));
 }
 
 /** Entries are keyed by client address and service key. They can expire at any time, so ENOENT is not an error. */
-function forgetIn(kernel: Kernel, set: string, services: ReadonlyMap<string, Takers>): void {
-  const doomed = (kernel.nftables.rawElements("inet", L4LB_TABLE, set) ?? []).filter(({ key, data }) => {
+function forgetIn(kernel: Kernel, set: string, services: ReadonlyMap<string, ActiveTargets>): void {
+  const stale = (kernel.nftables.rawElements("inet", L4LB_TABLE, set) ?? []).filter(({ key, data }) => {
     const left = services.get(key.slice(digitsOf(set.startsWith("sticky6") ? 6 : 4)));
     return left !== undefined && data !== undefined && !left.has(data);
   });
-  forget(kernel, set, doomed);
+  forget(kernel, set, stale);
 }
 
 function forget(kernel: Kernel, set: string, elements: readonly NftRawElement[]): void {

@@ -19,7 +19,7 @@ interface Rule {
 }
 
 const FAMILIES = [4, 6] as const;
-const WORD = { 4: "ip", 6: "ip6" } as const;
+const FAMILY_KEYWORD = { 4: "ip", 6: "ip6" } as const;
 const SEED = "0x6c346c62";
 
 const ADDRESS_TYPE = { 4: "ipv4_addr", 6: "ipv6_addr" } as const;
@@ -41,24 +41,24 @@ const SETS: Readonly<Record<string, string>> = {
 };
 
 /** A map that is created when a service first needs its slot count or affinity timeout. */
-export interface Growth {
+export interface MapSpec {
   readonly kind: "random" | "hash" | "large" | "affine";
   readonly family: Family;
   /** The slot count, or the timeout in seconds for `affine`. */
   readonly number: number;
 }
 
-const GROWN = /^(random|hash|large|affine)([46])_(\d+)$/;
+const MAP_NAME = /^(random|hash|large|affine)([46])_(\d+)$/;
 
 /** Parses the name of an on-demand map. Returns undefined for other sets. */
-export function growthOf(set: string): Growth | undefined {
-  const [, kind, family, number] = GROWN.exec(set) ?? [];
+export function parseMapName(set: string): MapSpec | undefined {
+  const [, kind, family, number] = MAP_NAME.exec(set) ?? [];
   if (kind === undefined) return undefined;
-  return { kind: kind as Growth["kind"], family: family === "6" ? 6 : 4, number: Number(number) };
+  return { kind: kind as MapSpec["kind"], family: family === "6" ? 6 : 4, number: Number(number) };
 }
 
 function serviceFields(family: Family): string {
-  return `${WORD[family]} daddr . meta l4proto . th dport`;
+  return `${FAMILY_KEYWORD[family]} daddr . meta l4proto . th dport`;
 }
 
 /**
@@ -66,13 +66,14 @@ function serviceFields(family: Family): string {
  * connection's first packet, which for a virtual IP costs one lookup per map size in use, regardless of the number of
  * services.
  */
-function chains(growth: readonly Growth[]): Chain[] {
-  const toVip = FAMILIES.map((family) => lead(family, `${WORD[family]} daddr`, "choose"));
-  const unanswered = FAMILIES.map((family) => lead(family, `${WORD[family]} daddr`, "refuse"));
-  const fromVip = (chain: string) => FAMILIES.map((family) => lead(family, `ct original ${WORD[family]} daddr`, chain));
+function chains(specs: readonly MapSpec[]): Chain[] {
+  const toVip = FAMILIES.map((family) => dispatchRule(family, `${FAMILY_KEYWORD[family]} daddr`, "choose"));
+  const unanswered = FAMILIES.map((family) => dispatchRule(family, `${FAMILY_KEYWORD[family]} daddr`, "refuse"));
+  const fromVip = (chain: string) =>
+    FAMILIES.map((family) => dispatchRule(family, `ct original ${FAMILY_KEYWORD[family]} daddr`, chain));
   return [
     { name: "refuse", rules: REFUSE },
-    ...FAMILIES.flatMap((family) => familyChains(family, growth)),
+    ...FAMILIES.flatMap((family) => familyChains(family, specs)),
     // Run before the host port chains (-100), so that they cannot capture virtual IP traffic.
     { name: "prerouting", hook: "type nat hook prerouting priority -110 ;", rules: toVip },
     { name: "output", hook: "type nat hook output priority -110 ;", rules: toVip },
@@ -83,7 +84,7 @@ function chains(growth: readonly Growth[]): Chain[] {
   ];
 }
 
-function lead(family: Family, address: string, chain: string): Rule {
+function dispatchRule(family: Family, address: string, chain: string): Rule {
   const target = chain === "refuse" ? chain : `${chain}${family}`;
   return { name: target, text: `${address} @vips${family} goto ${target}` };
 }
@@ -96,13 +97,13 @@ const REFUSE: readonly Rule[] = [
   { name: "other", text: "reject with icmpx type port-unreachable" },
 ];
 
-function familyChains(family: Family, growth: readonly Growth[]): Chain[] {
-  const of = (kind: Growth["kind"]) =>
-    growth
+function familyChains(family: Family, specs: readonly MapSpec[]): Chain[] {
+  const of = (kind: MapSpec["kind"]) =>
+    specs
       .filter((each) => each.kind === kind && each.family === family)
       .map(({ number }) => number)
       .sort((a, b) => a - b);
-  const ip = WORD[family];
+  const ip = FAMILY_KEYWORD[family];
   const choose = (by: string, number: string) => (size: number) => ({
     name: String(size),
     text: `dnat ${ip} to ${serviceFields(family)} . ${number} mod ${size}${by === "hash" ? ` seed ${SEED}` : ""} map @${by}${family}_${size}`,
@@ -130,7 +131,7 @@ function familyChains(family: Family, growth: readonly Growth[]): Chain[] {
 function largeRules(family: Family, size: number): Rule[] {
   const draw = (name: string, below: number): Rule => ({
     name,
-    text: `dnat ${WORD[family]} to ${serviceFields(family)} . numgen random mod ${below} map @large${family}_${size}`,
+    text: `dnat ${FAMILY_KEYWORD[family]} to ${serviceFields(family)} . numgen random mod ${below} map @large${family}_${size}`,
   });
   const draws = Array.from({ length: LARGE_DRAWS }, (_, index) => draw(`${size} draw ${index + 1}`, size));
   return [...draws, draw(`${size} lower half`, size / 2)];
@@ -140,7 +141,7 @@ const LARGE_DRAWS = 6;
 
 /** Sends a returning client to its previous backend. */
 function stickyRule(family: Family, seconds: number): Rule {
-  const ip = WORD[family];
+  const ip = FAMILY_KEYWORD[family];
   return {
     name: String(seconds),
     text: `dnat ${ip} to ${ip} saddr . ${serviceFields(family)} map @sticky${family}_${seconds}`,
@@ -149,7 +150,7 @@ function stickyRule(family: Family, seconds: number): Rule {
 
 /** nft needs the protocol to determine the type of the original destination port, so each protocol has a rule. */
 function eachProtocol(family: Family, name: string, text: (service: string) => string): Rule[] {
-  const service = `ct original ${WORD[family]} daddr . meta l4proto . ct original proto-dst`;
+  const service = `ct original ${FAMILY_KEYWORD[family]} daddr . meta l4proto . ct original proto-dst`;
   return ["tcp", "udp"].map((protocol) => ({
     name: `${name} ${protocol}`,
     text: `meta l4proto ${protocol} ${text(service)}`,
@@ -158,13 +159,13 @@ function eachProtocol(family: Family, name: string, text: (service: string) => s
 
 /** Counts connections per backend. Each lookup increments the element's counter. */
 function countRules(family: Family): Rule[] {
-  const backend = `ct reply ${WORD[family]} saddr . ct reply proto-src`;
+  const backend = `ct reply ${FAMILY_KEYWORD[family]} saddr . ct reply proto-src`;
   return eachProtocol(family, "count", (service) => `${service} . ${backend} @backends${family}`);
 }
 
 /** Records a client's backend. Every new connection restarts the affinity timeout. */
 function noteRules(family: Family, seconds: number): Rule[] {
-  const ip = WORD[family];
+  const ip = FAMILY_KEYWORD[family];
   return eachProtocol(
     family,
     `note ${seconds}`,
@@ -192,22 +193,22 @@ export interface TableRepair {
  * Plans the commands that repair the table and add the maps in `more`. Leaves correct objects and all elements
  * unchanged.
  */
-export function tableRepair(
+export function planTableRepair(
   outline: NftOutline | undefined,
-  more: readonly Growth[],
+  more: readonly MapSpec[],
   slots: SlotType = "integer",
 ): TableRepair {
-  const growth = grown(outline, more);
+  const specs = collectMapSpecs(outline, more);
   const present = new Set(outline?.sets);
   const objects = [
     ...Object.entries(SETS).map(([name, body]) => ["set", name, body] as const),
-    ...growth.flatMap((each) => maps(each, slots)),
+    ...specs.flatMap((each) => maps(each, slots)),
   ];
   const missing = objects.filter(([, name]) => !present.has(name));
-  const wrong = wrongChains(outline, chains(growth));
-  const asleep = outline === undefined || outline.dormant;
+  const wrong = wrongChains(outline, chains(specs));
+  const needsTable = outline === undefined || outline.dormant;
   const base = [
-    ...(asleep ? [`add table inet ${L4LB_TABLE}`] : []),
+    ...(needsTable ? [`add table inet ${L4LB_TABLE}`] : []),
     ...missing.map(([object, name, body]) => `add ${object} inet ${L4LB_TABLE} ${name} { ${body} }`),
     ...wrong.flatMap(({ name, hook }) => {
       const body = hook === undefined ? "" : ` { ${hook} policy accept ; }`;
@@ -215,15 +216,15 @@ export function tableRepair(
     }),
   ];
   const made = [
-    ...(asleep ? [`table inet ${L4LB_TABLE}`] : []),
+    ...(needsTable ? [`table inet ${L4LB_TABLE}`] : []),
     ...missing.map(([object, name]) => `${object} ${name}`),
     ...wrong.map(({ name }) => `chain ${name}`),
   ];
   // Some chains get separate transactions so that the kernel layer can encode them without libnftables. Version 1.0.6
   // rejects rules that use an existing map with an integer key field, and aborts the process on IPv6 affinity rules.
-  const byUs = wrong.filter(({ name }) => BY_US.test(name));
-  const others = wrong.filter(({ name }) => !BY_US.test(name));
-  const transactions = [[...base, ...others.flatMap(content)], ...byUs.map(content)];
+  const direct = wrong.filter(({ name }) => DIRECTLY_ENCODED.test(name));
+  const others = wrong.filter(({ name }) => !DIRECTLY_ENCODED.test(name));
+  const transactions = [[...base, ...others.flatMap(content)], ...direct.map(content)];
   return { made, transactions: transactions.filter((commands) => commands.length > 0) };
 }
 
@@ -233,17 +234,17 @@ export function foreignChains(outline: NftOutline | undefined): string[] {
   return (outline?.chains ?? []).map(({ name }) => name).filter((name) => !own.has(name));
 }
 
-const BY_US = /^(?:random|hash|large|sticky|note)[46]$/;
+const DIRECTLY_ENCODED = /^(?:random|hash|large|sticky|note)[46]$/;
 
 /** Returns the existing and requested maps without duplicates. */
-function grown(outline: NftOutline | undefined, more: readonly Growth[]): Growth[] {
-  const all = [...(outline?.sets ?? []).flatMap((set) => growthOf(set) ?? []), ...more];
+function collectMapSpecs(outline: NftOutline | undefined, more: readonly MapSpec[]): MapSpec[] {
+  const all = [...(outline?.sets ?? []).flatMap((set) => parseMapName(set) ?? []), ...more];
   return [...new Map(all.map((each) => [`${each.kind}${each.family}_${each.number}`, each])).values()];
 }
 
 /** Returns the nftables objects that implement a map spec. */
 function maps(
-  { kind, family, number }: Growth,
+  { kind, family, number }: MapSpec,
   slots: SlotType,
 ): (readonly [object: "set" | "map", name: string, body: string])[] {
   const name = `${kind}${family}_${number}`;
@@ -251,10 +252,10 @@ function maps(
     if (slots === "mark") return [["map", name, `type ${serviceType(family)} . mark : ${targetType(family)} ;`]];
     // Declare hash slots with `numgen` too: nft 1.0.6 cannot print a map declared with `jhash`.
     const key = `${serviceFields(family)} . numgen random mod ${number}`;
-    return [["map", name, `typeof ${key} : ${WORD[family]} daddr . th dport ;`]];
+    return [["map", name, `typeof ${key} : ${FAMILY_KEYWORD[family]} daddr . th dport ;`]];
   }
   const clients = `type ${ADDRESS_TYPE[family]} . ${serviceType(family)} : ${targetType(family)} ;`;
-  const bounds = `flags dynamic,timeout ; timeout ${number}s ; size ${CLIENTS_MAX} ;`;
+  const bounds = `flags dynamic,timeout ; timeout ${number}s ; size ${MAX_CLIENTS} ;`;
   return [
     ["set", name, `type ${serviceType(family)} ;`],
     ["map", `sticky${family}_${number}`, `${clients} ${bounds}`],
@@ -262,7 +263,7 @@ function maps(
 }
 
 /** Maximum affinity entries, shared by all services with the same timeout. */
-const CLIENTS_MAX = 262_144;
+const MAX_CLIENTS = 262_144;
 
 function wrongChains(outline: NftOutline | undefined, wanted: readonly Chain[]): Chain[] {
   const present = new Map(outline?.chains.map((chain) => [chain.name, chain]));

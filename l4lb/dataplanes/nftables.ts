@@ -4,7 +4,7 @@ import type { Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { VIP_DEVICE } from "../../lib/dcos-names.ts";
 import { NetError } from "../../lib/error.ts";
-import type { Change, Dataplane, Foundation, ServiceCounters } from "../dataplane.ts";
+import type { Change, Dataplane, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import type { Service, ServiceKey } from "../service.ts";
 import { checkService } from "./check-service.ts";
 import { PendingCleanups } from "./nftables-cleanups.ts";
@@ -18,20 +18,20 @@ import {
   type ServiceEntry,
   type SetElement,
 } from "./nftables-elements.ts";
-import { heldAs } from "./nftables-large.ts";
-import { Others } from "./nftables-others.ts";
+import { assignSlots } from "./nftables-large.ts";
+import { TableWatcher } from "./nftables-others.ts";
 import { idleAddresses, type NftablesState, readState } from "./nftables-state.ts";
 import {
   foreignChains,
-  type Growth,
-  growthOf,
   L4LB_TABLE,
+  type MapSpec,
+  parseMapName,
+  planTableRepair,
   type SlotType,
   TABLE_REMOVAL,
-  tableRepair,
 } from "./nftables-table.ts";
 import { changeVipRoutes, prepareVipDevice, readVipRoutes, removeVipDevice, removeVipRoutes } from "./vip-device.ts";
-import { forgetFlows } from "./vip-flows.ts";
+import { deleteFlows } from "./vip-flows.ts";
 
 /** Maximum elements per transaction: about 2 MB of messages, which the kernel accepts in one batch. */
 const TRANSACTION_ELEMENTS = 30_000;
@@ -44,12 +44,12 @@ const LINGER_MS = 60_000;
  * Stop bisecting after this many rejections. Each costs about 15 ms, because the kernel waits for all readers before it
  * rolls back.
  */
-const REFUSALS_MAX = 64;
+const MAX_REJECTIONS = 64;
 
 /**
  * Created up front to detect an unsupported libnftables (before 1.0.2) while another data plane can still be selected.
  */
-const MINIMUM: Growth = { kind: "random", family: 4, number: 1 };
+const MINIMUM: MapSpec = { kind: "random", family: 4, number: 1 };
 
 /**
  * Opens the DNAT data plane. nftables selects a backend for a connection's first packet, and conntrack translates the
@@ -83,48 +83,48 @@ class NftablesDataplane implements Dataplane {
   /** The `TableWatcher` epoch in which `#state` was read. */
   #knownAt: number | undefined;
   /** The last epoch in which the table was intact. */
-  #wholeAt: number | undefined;
+  #intactAt: number | undefined;
   /** Unused addresses, oldest first, with the monotonic time at which each lost its last service. */
-  readonly #left = new Map<string, { readonly ip: Ip; readonly since: number }>();
+  readonly #unused = new Map<string, { readonly ip: Ip; readonly since: number }>();
   /** Reports changes to the device and its routes. */
   #watch: Watch | undefined;
   /** The routes in `#state` may be stale. */
-  #areRoutesDoubtful = true;
-  readonly #owed = new PendingCleanups();
-  readonly #others: Others;
+  #mayRoutesBeStale = true;
+  readonly #cleanups = new PendingCleanups();
+  readonly #tableWatcher: TableWatcher;
 
   constructor(
     private readonly kernel: Kernel,
     private readonly clock: Pick<Clock, "monotonic">,
   ) {
-    this.#others = new Others(kernel.nftables);
+    this.#tableWatcher = new TableWatcher(kernel.nftables);
   }
 
-  prepare(): Foundation {
-    const epoch = this.#others.epoch();
-    const table = this.#wholeAt === epoch ? [] : [...this.#makeTable([MINIMUM]), ...this.#removeForeignChains()];
-    this.#wholeAt = table.length === 0 ? epoch : undefined;
+  prepare(): PrepareResult {
+    const epoch = this.#tableWatcher.epoch();
+    const table = this.#intactAt === epoch ? [] : [...this.#makeTable([MINIMUM]), ...this.#removeForeignChains()];
+    this.#intactAt = table.length === 0 ? epoch : undefined;
     const device = prepareVipDevice(this.kernel);
-    this.#dropLeft();
-    this.#owed.retry(this.kernel);
+    this.#removeExpiredAddresses();
+    this.#cleanups.retry(this.kernel);
     return { made: [...table, ...device] };
   }
 
   read(): Service[] {
-    const isKnown = this.#state !== undefined && this.#knownAt === this.#others.epoch();
-    this.#lookAtRoutes();
+    const isKnown = this.#state !== undefined && this.#knownAt === this.#tableWatcher.epoch();
+    this.#pollRouteWatch();
     const state = isKnown && this.#hasItsRoutes() ? this.#state : undefined;
     return (state ?? this.#readAll()).services();
   }
 
   isQuiet(): boolean {
-    const epoch = this.#others.epoch();
-    this.#lookAtRoutes();
-    const isSame = this.#knownAt === epoch && this.#wholeAt === epoch;
+    const epoch = this.#tableWatcher.epoch();
+    this.#pollRouteWatch();
+    const isSame = this.#knownAt === epoch && this.#intactAt === epoch;
     return (
       isSame &&
       this.#state !== undefined &&
-      !this.#owed.isStuck &&
+      !this.#cleanups.isStuck &&
       this.#overdue().length === 0 &&
       this.kernel.link(VIP_DEVICE)?.up === true &&
       // The agent's own route changes also trigger the watch. Reading the routes costs a tenth of a full pass.
@@ -141,7 +141,7 @@ class NftablesDataplane implements Dataplane {
       for (const index of indexes) outcome[index] ??= error;
     };
     const error = attempt(() => {
-      for (const refused of this.#carryOut(changes, valid, done)) fail([refused.index], refused.error);
+      for (const refused of this.#applyChanges(changes, valid, done)) fail([refused.index], refused.error);
     });
     const finished = new Set(done.map(({ index }) => index));
     fail(
@@ -162,60 +162,60 @@ class NftablesDataplane implements Dataplane {
     this.kernel.nftables.run(TABLE_REMOVAL);
     removeVipRoutes(this.kernel);
     removeVipDevice(this.kernel);
-    forgetFlows(this.kernel.conntrack, services);
+    deleteFlows(this.kernel.conntrack, services);
     this.#state = undefined;
   }
 
   /** Leaves `kernel` open, because the caller owns it. */
   close(): void {
-    this.#others.close();
+    this.#tableWatcher.close();
     this.#watch?.close();
     this.#watch = undefined;
-    this.#areRoutesDoubtful = true;
+    this.#mayRoutesBeStale = true;
     this.#state = undefined;
   }
 
   #readAll(): NftablesState {
-    const epoch = this.#others.epoch();
-    this.#lookAtRoutes();
+    const epoch = this.#tableWatcher.epoch();
+    this.#pollRouteWatch();
     const state = readState(this.kernel, this.#state);
     this.#state = state;
     this.#knownAt = epoch;
-    this.#areRoutesDoubtful = false;
+    this.#mayRoutesBeStale = false;
     const since = this.clock.monotonic();
     const idle = new Map(idleAddresses(state).map((ip) => [addressKey(ip), ip]));
-    for (const key of this.#left.keys()) if (!idle.has(key)) this.#left.delete(key);
-    for (const [key, ip] of idle) if (!this.#left.has(key)) this.#left.set(key, { ip, since });
+    for (const key of this.#unused.keys()) if (!idle.has(key)) this.#unused.delete(key);
+    for (const [key, ip] of idle) if (!this.#unused.has(key)) this.#unused.set(key, { ip, since });
     return state;
   }
 
   /** Call before reading the routes, so that no change is missed. */
-  #lookAtRoutes(): void {
+  #pollRouteWatch(): void {
     if (this.#watch === undefined) {
       this.#watch = this.kernel.watchHostRoutes(VIP_DEVICE);
-      this.#areRoutesDoubtful = true;
-    } else if (this.#watch.changed()) this.#areRoutesDoubtful = true;
+      this.#mayRoutesBeStale = true;
+    } else if (this.#watch.changed()) this.#mayRoutesBeStale = true;
   }
 
   #hasItsRoutes(): boolean {
-    if (!this.#areRoutesDoubtful) return true;
+    if (!this.#mayRoutesBeStale) return true;
     if (this.#state === undefined || !hasItsRoutes(this.kernel, this.#state)) return false;
-    this.#areRoutesDoubtful = false;
+    this.#mayRoutesBeStale = false;
     return true;
   }
 
   /** Returns the rejected changes and appends the successful ones to `done`. */
-  #carryOut(changes: readonly Change[], indexes: readonly number[], done: Step[]): Refused[] {
+  #applyChanges(changes: readonly Change[], indexes: readonly number[], done: Step[]): Refused[] {
     const state = this.#state ?? this.#readAll();
     const late: number[] = [];
-    for (const part of parts(this.#steps(state, changes, indexes))) {
+    for (const part of splitIntoBatches(this.#steps(state, changes, indexes))) {
       if (attempt(() => this.#transact(part)) === undefined) done.push(...part);
       else late.push(...part.map(({ index }) => index));
     }
     if (late.length === 0) return [];
     // Another program may have changed the table, so read it again and replan.
     const refused: Refused[] = [];
-    for (const part of parts(this.#steps(this.#readAll(), changes, late))) this.#bisect(part, done, refused);
+    for (const part of splitIntoBatches(this.#steps(this.#readAll(), changes, late))) this.#bisect(part, done, refused);
     return refused;
   }
 
@@ -223,7 +223,7 @@ class NftablesDataplane implements Dataplane {
   #bisect(steps: readonly Step[], done: Step[], refused: Refused[]): void {
     const error = attempt(() => this.#transact(steps));
     if (error === undefined) done.push(...steps);
-    else if (steps.length === 1 || refused.length >= REFUSALS_MAX) {
+    else if (steps.length === 1 || refused.length >= MAX_REJECTIONS) {
       refused.push(...steps.map(({ index }) => ({ index, error })));
     } else {
       const middle = steps.length >> 1;
@@ -238,10 +238,17 @@ class NftablesDataplane implements Dataplane {
       if (change === undefined) return [];
       const owner = ownerKey(keyOf(change));
       const before = state.held(owner);
-      const after = change.do === "put" ? heldAs(change.service, before) : undefined;
+      const after = change.do === "put" ? assignSlots(change.service, before) : undefined;
       const damaged = state.damaged.has(owner);
       return [
-        { index, change, before: before?.service, after, damaged, ...toBe(state.damaged.get(owner), before, after) },
+        {
+          index,
+          change,
+          before: before?.service,
+          after,
+          damaged,
+          ...planElements(state.damaged.get(owner), before, after),
+        },
       ];
     });
   }
@@ -255,7 +262,7 @@ class NftablesDataplane implements Dataplane {
       fresh.set(addressKey(change.service.ip), addressElement(change.service.ip));
     }
     const add = [...fresh.values(), ...steps.flatMap((step) => step.add)];
-    this.#growFor(state, add);
+    this.#ensureMaps(state, add);
     this.#changeElements(
       steps.flatMap((step) => step.remove),
       add,
@@ -264,24 +271,24 @@ class NftablesDataplane implements Dataplane {
       const key = keyOf(change);
       if (after !== undefined) state.put(ownerKey(key), after);
       else state.delete(ownerKey(key), key.ip);
-      this.#noteLeft(state, key.ip);
+      this.#trackUnused(state, key.ip);
     }
   }
 
   /** Creates any missing maps that the elements need. */
-  #growFor(state: NftablesState, add: readonly SetElement[]): void {
+  #ensureMaps(state: NftablesState, add: readonly SetElement[]): void {
     const missing = new Set(add.map(({ set }) => set).filter((set) => !state.sets.has(set)));
     if (missing.size === 0) return;
-    this.#makeTable([...missing].flatMap((set) => growthOf(set) ?? []));
+    this.#makeTable([...missing].flatMap((set) => parseMapName(set) ?? []));
     for (const set of missing) state.sets.add(set);
   }
 
   /** Returns descriptions of the created objects. */
-  #makeTable(growth: readonly Growth[], slots: SlotType = "integer"): string[] {
+  #makeTable(growth: readonly MapSpec[], slots: SlotType = "integer"): string[] {
     const { nftables } = this.kernel;
-    const { made, transactions } = tableRepair(nftables.outline("inet", L4LB_TABLE), growth, slots);
+    const { made, transactions } = planTableRepair(nftables.outline("inet", L4LB_TABLE), growth, slots);
     try {
-      for (const commands of transactions) this.#others.change(0, () => nftables.run(commands));
+      for (const commands of transactions) this.#tableWatcher.change(0, () => nftables.run(commands));
     } catch (error) {
       // An error without an errno comes from libnftables, not the kernel.
       if (slots === "mark" || !(error instanceof NetError) || error.errno !== undefined) throw error;
@@ -312,7 +319,7 @@ class NftablesDataplane implements Dataplane {
     const changes = [...bySet("delete", remove), ...bySet("create", add)];
     if (changes.length === 0) return;
     const { nftables } = this.kernel;
-    this.#others.change(remove.length + add.length, () => nftables.changeElements("inet", L4LB_TABLE, changes));
+    this.#tableWatcher.change(remove.length + add.length, () => nftables.changeElements("inet", L4LB_TABLE, changes));
   }
 
   /** Adds routes for new services, and deletes the affinity and conntrack entries of removed backends. */
@@ -326,11 +333,11 @@ class NftablesDataplane implements Dataplane {
     for (const { change, before, damaged } of done) {
       const key = keyOf(change);
       const after = change.do === "put" ? change.service : undefined;
-      this.#owed.add(ownerKey(key), { key, before, after, damaged });
+      this.#cleanups.add(ownerKey(key), { key, before, after, damaged });
     }
     fail(
       indexes,
-      attempt(() => this.#owed.carryOut(this.kernel)),
+      attempt(() => this.#cleanups.run(this.kernel)),
     );
   }
 
@@ -363,24 +370,24 @@ class NftablesDataplane implements Dataplane {
     for (const ip of known) state.addresses.delete(addressKey(ip));
   }
 
-  #noteLeft(state: NftablesState, ip: Ip): void {
+  #trackUnused(state: NftablesState, ip: Ip): void {
     const key = addressKey(ip);
-    if (state.isOwned(ip)) this.#left.delete(key);
-    else if (!this.#left.has(key)) this.#left.set(key, { ip, since: this.clock.monotonic() });
+    if (state.isOwned(ip)) this.#unused.delete(key);
+    else if (!this.#unused.has(key)) this.#unused.set(key, { ip, since: this.clock.monotonic() });
   }
 
   /** Removes addresses that have been unused for `LINGER_MS`. */
-  #dropLeft(): void {
+  #removeExpiredAddresses(): void {
     const state = this.#state;
     const overdue = this.#overdue();
     if (state === undefined || overdue.length === 0) return;
     this.#dropAddresses(state, overdue);
-    for (const ip of overdue) this.#left.delete(addressKey(ip));
+    for (const ip of overdue) this.#unused.delete(addressKey(ip));
   }
 
   #overdue(): Ip[] {
     const last = this.clock.monotonic() - LINGER_MS;
-    return [...this.#left.values()].filter(({ since }) => since <= last).map(({ ip }) => ip);
+    return [...this.#unused.values()].filter(({ since }) => since <= last).map(({ ip }) => ip);
   }
 }
 
@@ -399,7 +406,7 @@ function keyOf(change: Change): ServiceKey {
 }
 
 /** Computes the element changes for a service that is currently damaged (`pieces`), intact or absent. */
-function toBe(
+function planElements(
   pieces: readonly SetElement[] | undefined,
   before: ServiceEntry | undefined,
   after: ServiceEntry | undefined,
@@ -410,7 +417,7 @@ function toBe(
 }
 
 /** Splits steps into batches that each fit in one transaction. */
-function parts(steps: readonly Step[]): Step[][] {
+function splitIntoBatches(steps: readonly Step[]): Step[][] {
   const all: Step[][] = [];
   let size = 0;
   for (const step of steps) {

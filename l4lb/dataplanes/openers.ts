@@ -10,14 +10,14 @@ import { openSocketDataplane } from "./socket.ts";
 import { nodeCgroup } from "./socket-foundation.ts";
 
 /** The agent settings that data planes use. */
-interface GivenSettings {
+interface DataplaneSettings {
   readonly l4lb_cgroup: string;
   readonly l4lb_bpf_dir: string;
   readonly l4lb_cni_dir: string;
 }
 
 /** Returns all data planes in order of preference. See docs/decisions/007-choice-of-dataplane.md. */
-export function openersOf(settings: GivenSettings): Openers {
+export function openersOf(settings: DataplaneSettings): Openers {
   const { l4lb_cgroup: cgroup, l4lb_bpf_dir: pins, l4lb_cni_dir: directory } = settings;
   const socket = () => {
     const places = { bpffs: dirname(pins), folder: basename(pins) };

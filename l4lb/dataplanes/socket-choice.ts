@@ -57,7 +57,7 @@ export function slotsOf(backends: readonly Backend[]): NewSlot[] {
 export function maglevTable(backends: readonly Backend[]): Uint16Array<ArrayBuffer> {
   const table = new Uint16Array(MH_ENTRIES).fill(NONE);
   if (backends.length === 0) return table;
-  const most = Math.max(...backends.map(({ weight }) => weight));
+  const maxWeight = Math.max(...backends.map(({ weight }) => weight));
   const order = backends.map((backend) => {
     const hash = fnv1a(backendName(backend));
     return { at: hash % MH_ENTRIES, step: (Math.floor(hash / MH_ENTRIES) % (MH_ENTRIES - 1)) + 1, credit: 0 };
@@ -65,8 +65,8 @@ export function maglevTable(backends: readonly Backend[]): Uint16Array<ArrayBuff
   for (let filled = 0; filled < MH_ENTRIES; ) {
     for (const [index, turn] of order.entries()) {
       turn.credit += backends[index]?.weight ?? 0;
-      if (turn.credit < most || filled === MH_ENTRIES) continue;
-      turn.credit -= most;
+      if (turn.credit < maxWeight || filled === MH_ENTRIES) continue;
+      turn.credit -= maxWeight;
       while (table[turn.at] !== NONE) turn.at = (turn.at + turn.step) % MH_ENTRIES;
       table[turn.at] = index;
       filled++;

@@ -1,6 +1,6 @@
 import type { ServiceKey } from "../service.ts";
 import type { SocketMaps } from "./socket-foundation.ts";
-import { CONNECTION_VALUE, ENDPOINT_BYTES, endpointAt, PAIR_BYTES, PART, PLACE_VALUE } from "./socket-layout.ts";
+import { CELL_VALUE, CONNECTION_VALUE, ENDPOINT_BYTES, endpointAt, PAIR_BYTES, PART } from "./socket-layout.ts";
 
 /** A connected socket recorded by the eBPF programs. */
 export interface Connection {
@@ -20,9 +20,9 @@ export function* connectionsIn({ connections, crowded }: SocketMaps): Generator<
   const places = viewOf(parts.values);
   for (let part = 0; part < parts.count; part++) {
     const end = (part + 1) * PART.bytes;
-    for (let place = part * PART.bytes + PART.places; place < end; place += PLACE_VALUE.bytes) {
-      const cookie = places.getBigUint64(place + PLACE_VALUE.cookie, true);
-      if (cookie !== 0n) yield connectionAt(places, place + PLACE_VALUE.connection, cookie);
+    for (let place = part * PART.bytes + PART.places; place < end; place += CELL_VALUE.bytes) {
+      const cookie = places.getBigUint64(place + CELL_VALUE.cookie, true);
+      if (cookie !== 0n) yield connectionAt(places, place + CELL_VALUE.connection, cookie);
     }
   }
   const { keys, values, count } = crowded.dump();

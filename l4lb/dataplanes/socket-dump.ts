@@ -10,7 +10,7 @@ export class MapDump {
   readonly #valueDigits: string;
   readonly #keyWidth: number;
   readonly #valueWidth: number;
-  #places: ReadonlyMap<string, number> | undefined;
+  #indexes: ReadonlyMap<string, number> | undefined;
 
   constructor(map: BpfMap) {
     const { keys, values, count } = map.dump();
@@ -37,8 +37,8 @@ export class MapDump {
 
   /** Returns the index of the entry with this hex key. */
   place(name: string): number | undefined {
-    this.#places ??= new Map(Array.from({ length: this.count }, (_, place) => [this.name(place), place]));
-    return this.#places.get(name);
+    this.#indexes ??= new Map(Array.from({ length: this.count }, (_, place) => [this.name(place), place]));
+    return this.#indexes.get(name);
   }
 
   /** Returns all keys in hex. */
@@ -53,7 +53,7 @@ export function pairName(service: string, slots: MapDump, place: number): string
 }
 
 /** Indexes the dump by version, then by slot number. */
-export function slotPlaces(slots: MapDump): ReadonlyMap<bigint, ReadonlyMap<number, number>> {
+export function indexSlots(slots: MapDump): ReadonlyMap<bigint, ReadonlyMap<number, number>> {
   const places = new Map<bigint, Map<number, number>>();
   for (let place = 0; place < slots.count; place++) {
     const offset = place * SLOT_KEY.bytes;

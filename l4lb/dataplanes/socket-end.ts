@@ -1,5 +1,5 @@
 import { inNetns } from "../../kernel/netns.ts";
-import { everyNetns, netnsCookie } from "../../kernel/netns-list.ts";
+import { netnsCookie, openAllNetns } from "../../kernel/netns-list.ts";
 import { type ConnectedSocket, SocketDiag } from "../../kernel/socket-diag.ts";
 import { hasErrno } from "../../lib/error.ts";
 import type { ServiceKey } from "../service.ts";
@@ -8,12 +8,12 @@ import type { SocketMaps } from "./socket-foundation.ts";
 import { ENDPOINT_BYTES } from "./socket-layout.ts";
 
 /** A connected socket whose backend has been removed. */
-interface Bereft extends Connection {
+interface OrphanedSocket extends Connection {
   readonly backend: ServiceKey;
 }
 
 /** Terminates connections to removed backends. */
-export class ConnectionEnder {
+export class ConnectionTerminator {
   /**
    * Sockets that were terminated, or were not found twice (disconnected or inaccessible), each with its service and
    * backend pair. Their map entries stay until the socket closes, because deleting one from user space could race with
@@ -32,10 +32,10 @@ export class ConnectionEnder {
    * CONFIG_INET_DIAG_DESTROY, connections stay open.
    */
   end(maps: SocketMaps, concerns: (service: string) => boolean): void {
-    const bereft = this.#bereft(maps, concerns);
-    const found = new Set(bereft.length > 0 ? endAll(bereft) : []);
+    const orphaned = this.#findOrphaned(maps, concerns);
+    const found = new Set(orphaned.length > 0 ? endAll(orphaned) : []);
     const missed = new Set<bigint>();
-    for (const { cookie, pair } of bereft) {
+    for (const { cookie, pair } of orphaned) {
       if (found.has(cookie) || this.#missed.has(cookie)) this.#settled.set(cookie, pair);
       else missed.add(cookie);
     }
@@ -43,31 +43,31 @@ export class ConnectionEnder {
   }
 
   /** Returns the orphaned sockets that still need handling, and prunes outdated records of handled ones. */
-  #bereft(maps: SocketMaps, concerns: (service: string) => boolean): Bereft[] {
+  #findOrphaned(maps: SocketMaps, concerns: (service: string) => boolean): OrphanedSocket[] {
     const known = new Map<string, boolean>();
     const isMember = (pair: string): boolean => {
       const is = known.get(pair) ?? maps.members.get(Uint8Array.fromHex(pair)) !== undefined;
       known.set(pair, is);
       return is;
     };
-    const bereft: Bereft[] = [];
+    const orphaned: OrphanedSocket[] = [];
     const settled = new Map<bigint, string>();
     for (const { cookie, pair, netns, backend } of connectionsIn(maps)) {
       if (this.#settled.get(cookie) === pair) {
         if (!isMember(pair)) settled.set(cookie, pair);
       } else if (backend !== undefined && concerns(pair.slice(0, 2 * ENDPOINT_BYTES)) && !isMember(pair)) {
-        bereft.push({ cookie, pair, netns, backend });
+        orphaned.push({ cookie, pair, netns, backend });
       }
     }
     this.#settled = settled;
-    return bereft;
+    return orphaned;
   }
 }
 
 /** Terminates the sockets in all namespaces and returns the cookies of those found. */
-function endAll(sockets: readonly Bereft[]): bigint[] {
+function endAll(sockets: readonly OrphanedSocket[]): bigint[] {
   const found: bigint[] = [];
-  for (const netns of everyNetns()) {
+  for (const netns of openAllNetns()) {
     try {
       const cookie = netnsCookie(netns);
       const here = cookie === undefined ? sockets : sockets.filter((socket) => socket.netns === cookie);
@@ -79,7 +79,7 @@ function endAll(sockets: readonly Bereft[]): bigint[] {
   return found;
 }
 
-function endHere(sockets: readonly Bereft[]): bigint[] {
+function endHere(sockets: readonly OrphanedSocket[]): bigint[] {
   const diag = SocketDiag.open();
   try {
     const found = connectedAmong(diag, sockets);
@@ -93,7 +93,7 @@ function endHere(sockets: readonly Bereft[]): bigint[] {
   }
 }
 
-function connectedAmong(diag: SocketDiag, sockets: readonly Bereft[]): ConnectedSocket[] {
+function connectedAmong(diag: SocketDiag, sockets: readonly OrphanedSocket[]): ConnectedSocket[] {
   const cookies = new Set(sockets.map(({ cookie }) => cookie));
   return (["tcp", "udp"] as const).flatMap((protocol) => {
     const backends = sockets.map(({ backend }) => backend).filter((backend) => backend.protocol === protocol);

@@ -2,7 +2,7 @@ import type { SocketMaps } from "./socket-foundation.ts";
 import { MAPS, type MapName, MEMBER_VALUE, SLOT_VALUE } from "./socket-layout.ts";
 
 /** The maps that only the agent configures, each with the offset of its counter field, if any. */
-const OURS: readonly (readonly [MapName, counter: number | undefined])[] = [
+const SERVICE_MAPS: readonly (readonly [MapName, counter: number | undefined])[] = [
   ["state", undefined],
   ["addresses", undefined],
   ["services", undefined],
@@ -14,7 +14,7 @@ const OURS: readonly (readonly [MapName, counter: number | undefined])[] = [
 /** Hashes the raw service maps, excluding counters, to detect drift without decoding them. */
 export function fingerprint(maps: SocketMaps): bigint {
   let print = 0n;
-  for (const [name, counter] of OURS) {
+  for (const [name, counter] of SERVICE_MAPS) {
     const { keys, values, count } = maps[name].dump();
     if (counter !== undefined) clear(values, count, MAPS[name].valueBytes, counter);
     print = Bun.hash.wyhash(values, Bun.hash.wyhash(keys, print));

@@ -2,7 +2,7 @@ import { CgroupLink } from "../../kernel/bpf/link.ts";
 import { BpfMap } from "../../kernel/bpf/map.ts";
 import { attachTypeOf, type CgroupHook, closeProgram, loadProgram, programInfoById } from "../../kernel/bpf/program.ts";
 import { linuxFiles } from "../../kernel/file.ts";
-import { closeFolder, openFolder } from "../../kernel/folder.ts";
+import { closeDirectory, openDirectory } from "../../kernel/folder.ts";
 import { cgroupRoot, mountBpfFilesystem } from "../../kernel/mounts.ts";
 import { NetError } from "../../lib/error.ts";
 import { MAPS, type MapName } from "./socket-layout.ts";
@@ -10,7 +10,7 @@ import { socketProgram } from "./socket-program.ts";
 import type { MapDescriptors } from "./socket-program-writer.ts";
 
 /** Where the programs are attached and pinned. */
-export interface SocketPlaces {
+export interface SocketPaths {
   /** A cgroup v2 directory. The programs apply to sockets created in this cgroup and its descendants. */
   readonly cgroup: string;
   /** The BPF file system's mount point. Mounted automatically if necessary. */
@@ -46,14 +46,14 @@ const HOOKS: readonly CgroupHook[] = [
  * Manages the maps and attached programs. They are pinned so that they outlive the agent. The agent also holds their
  * descriptors, which lets it restore deleted pins.
  */
-export class SocketFoundation {
+export class SocketResources {
   #maps: SocketMaps | undefined;
   readonly #links = new Map<CgroupHook, CgroupLink>();
   #names: ReadonlyMap<string, readonly string[]> | undefined;
 
   readonly #pins: string;
 
-  constructor(private readonly places: SocketPlaces) {
+  constructor(private readonly places: SocketPaths) {
     this.#pins = `${places.bpffs}/${places.folder}`;
   }
 
@@ -89,7 +89,7 @@ export class SocketFoundation {
   }
 
   /** Returns true if `prepare` has nothing to repair. */
-  stands(): boolean {
+  isIntact(): boolean {
     const cgroup = this.#cgroupId();
     const maps = this.#maps;
     if (cgroup === undefined || maps === undefined) return false;
@@ -129,7 +129,7 @@ export class SocketFoundation {
       linuxFiles.remove(this.#linkPath(hook));
     }
     for (const name of MAP_NAMES) linuxFiles.remove(this.#mapPath(name));
-    for (const folder of ["maps", "links"] as const) linuxFiles.removeDirectory(this.#folder(folder));
+    for (const folder of ["maps", "links"] as const) linuxFiles.removeDirectory(this.#directory(folder));
     linuxFiles.removeDirectory(this.#pins);
     this.#links.clear();
     this.close();
@@ -143,22 +143,22 @@ export class SocketFoundation {
   }
 
   #prepareAll(cgroup: bigint, made: string[]): void {
-    linuxFiles.makeDirectory(this.#folder("maps"), 0o700);
-    linuxFiles.makeDirectory(this.#folder("links"), 0o700);
+    linuxFiles.makeDirectory(this.#directory("maps"), 0o700);
+    linuxFiles.makeDirectory(this.#directory("links"), 0o700);
     const maps = this.#prepareMaps(made);
     for (const hook of HOOKS) this.#prepareLink(hook, maps, cgroup, made);
   }
 
-  #folder(name: "maps" | "links"): string {
+  #directory(name: "maps" | "links"): string {
     return `${this.#pins}/${name}`;
   }
 
   #mapPath(name: MapName): string {
-    return `${this.#folder("maps")}/${name}`;
+    return `${this.#directory("maps")}/${name}`;
   }
 
   #linkPath(hook: CgroupHook): string {
-    return `${this.#folder("links")}/${hook}`;
+    return `${this.#directory("links")}/${hook}`;
   }
 
   #pinnedMaps(): SocketMaps | undefined {
@@ -201,9 +201,9 @@ export class SocketFoundation {
       if (link !== pinned) pinned?.close();
       link?.close();
       linuxFiles.remove(path);
-      const anew = this.#attach(hook, maps);
-      this.#links.set(hook, anew);
-      anew.pin(path);
+      const created = this.#attach(hook, maps);
+      this.#links.set(hook, created);
+      created.pin(path);
       made.push(`BPF link ${hook}`);
       return;
     }
@@ -220,17 +220,17 @@ export class SocketFoundation {
   }
 
   #attach(hook: CgroupHook, maps: SocketMaps): CgroupLink {
-    const folder = openFolder(this.places.cgroup);
+    const folder = openDirectory(this.places.cgroup);
     try {
       return this.#load(hook, maps, (program) => CgroupLink.attach(program, folder, hook));
     } finally {
-      closeFolder(folder);
+      closeDirectory(folder);
     }
   }
 
   /** Loads a program variant that the kernel supports, and closes it after `use` returns. */
   #load<T>(hook: CgroupHook, maps: SocketMaps, use: (program: number) => T): T {
-    const program = loadKnown(hook, descriptorsOf(maps));
+    const program = loadSupportedVariant(hook, descriptorsOf(maps));
     try {
       return use(program);
     } finally {
@@ -242,7 +242,7 @@ export class SocketFoundation {
   #isOurs(id: number, hook: CgroupHook, maps: SocketMaps): boolean {
     const info = programInfoById(id);
     if (info === undefined) return false;
-    this.#names ??= new Map(HOOKS.map((each) => [each, FORMS.map((form) => nameOf(each, form))]));
+    this.#names ??= new Map(HOOKS.map((each) => [each, VARIANTS.map((form) => nameOf(each, form))]));
     const ids = new Set(Object.values(maps).map((map) => map.id));
     return this.#names.get(hook)?.includes(info.name) === true && info.maps.every((map) => ids.has(map));
   }
@@ -257,11 +257,11 @@ function descriptorsOf(maps: SocketMaps): MapDescriptors {
 }
 
 /** Values of `isRecent` to try, in order. */
-const FORMS = [true, false] as const;
+const VARIANTS = [true, false] as const;
 
-function loadKnown(hook: CgroupHook, maps: MapDescriptors): number {
+function loadSupportedVariant(hook: CgroupHook, maps: MapDescriptors): number {
   let refusal: unknown;
-  for (const isRecent of FORMS) {
+  for (const isRecent of VARIANTS) {
     const instructions = socketProgram(hook, { maps, isRecent });
     try {
       return loadProgram({ name: nameOf(hook, isRecent), hook, instructions });

@@ -71,10 +71,10 @@ function plan(before: Arrangement, service: Service): Patch | undefined {
   const going: Backend[] = [];
   const coming: Backend[] = [];
   joinBackends(backends, service.backends, (from = -1, to = -1) => {
-    const [old, young] = [backends[from], service.backends[to]];
-    if (old?.weight === young?.weight) return;
+    const [old, next] = [backends[from], service.backends[to]];
+    if (old?.weight === next?.weight) return;
     if (old !== undefined) going.push(old);
-    if (young !== undefined) coming.push(young);
+    if (next !== undefined) coming.push(next);
   });
   const count = going.length + coming.length;
   if (count === 0 || count > MAX_PATCH) return undefined;

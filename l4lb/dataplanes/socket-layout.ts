@@ -83,7 +83,7 @@ export const MEMBER_VALUE = { weight: 0, total: 8, bytes: 16 } as const;
 export const CONNECTION_VALUE = { pair: 0, netns: PAIR_BYTES, bytes: PAIR_BYTES + 8 } as const;
 
 /** A cell that holds one connection. The socket cookie stays zero until the rest is fully written. */
-export const PLACE_VALUE = { cookie: 0, connection: 8, bytes: 8 + CONNECTION_VALUE.bytes } as const;
+export const CELL_VALUE = { cookie: 0, connection: 8, bytes: 8 + CONNECTION_VALUE.bytes } as const;
 
 /**
  * Cells are indexed by the low bits of the socket cookie and grouped into parts, each an array element that can be read
@@ -91,11 +91,11 @@ export const PLACE_VALUE = { cookie: 0, connection: 8, bytes: 8 + CONNECTION_VAL
  * per cell that includes overflow into `crowded`. The socket that raises the count from zero owns the cell.
  */
 export const PART_BITS = 10;
-const PART_PLACES = 2 ** PART_BITS;
+const PART_CELLS = 2 ** PART_BITS;
 export const PART = {
   held: 0,
-  places: 8 * PART_PLACES,
-  bytes: (8 + PLACE_VALUE.bytes) * PART_PLACES,
+  places: 8 * PART_CELLS,
+  bytes: (8 + CELL_VALUE.bytes) * PART_CELLS,
 } as const;
 export const PARTS = 16;
 
@@ -105,10 +105,10 @@ export const OWNED_KEY = { endpoint: 0, cookie: 24, bytes: 32 } as const;
 export const REMEMBERED_VALUE = { endpoint: 0, time: 24, bytes: 32 } as const;
 
 /** Map capacities. LRU maps are preallocated; other hash maps allocate on demand. */
-const SERVICES_MAX = 65_536;
-const BACKENDS_MAX = 262_144;
-const CROWDED_MAX = 65_536;
-const REMEMBERED_MAX = 32_768;
+const MAX_SERVICES = 65_536;
+const MAX_BACKENDS = 262_144;
+const MAX_OVERFLOW = 65_536;
+const MAX_LRU_ENTRIES = 32_768;
 
 /** Map names, also used as pin file names. */
 export type MapName = keyof typeof MAPS;
@@ -128,16 +128,16 @@ export type MapName = keyof typeof MAPS;
  */
 export const MAPS = {
   state: map("state", "array", 4, 8, 1),
-  addresses: map("addresses", "hash", ADDRESS_BYTES, 4, SERVICES_MAX),
-  services: map("services", "hash", ENDPOINT_BYTES, SERVICE_VALUE.bytes, SERVICES_MAX),
-  slots: map("slots", "hash", SLOT_KEY.bytes, SLOT_VALUE.bytes, BACKENDS_MAX),
-  tables: map("tables", "hash", VERSION_BYTES, MH_BYTES, SERVICES_MAX),
-  members: map("members", "hash", PAIR_BYTES, MEMBER_VALUE.bytes, BACKENDS_MAX),
+  addresses: map("addresses", "hash", ADDRESS_BYTES, 4, MAX_SERVICES),
+  services: map("services", "hash", ENDPOINT_BYTES, SERVICE_VALUE.bytes, MAX_SERVICES),
+  slots: map("slots", "hash", SLOT_KEY.bytes, SLOT_VALUE.bytes, MAX_BACKENDS),
+  tables: map("tables", "hash", VERSION_BYTES, MH_BYTES, MAX_SERVICES),
+  members: map("members", "hash", PAIR_BYTES, MEMBER_VALUE.bytes, MAX_BACKENDS),
   connections: map("connections", "array", 4, PART.bytes, PARTS),
-  crowded: map("crowded", "hash", 8, CONNECTION_VALUE.bytes, CROWDED_MAX),
-  flows: map("flows", "lru-hash", OWNED_KEY.bytes, REMEMBERED_VALUE.bytes, REMEMBERED_MAX),
-  replies: map("replies", "lru-hash", OWNED_KEY.bytes, REMEMBERED_VALUE.bytes, REMEMBERED_MAX),
-  affinities: map("affinities", "lru-hash", OWNED_KEY.bytes, REMEMBERED_VALUE.bytes, REMEMBERED_MAX),
+  crowded: map("crowded", "hash", 8, CONNECTION_VALUE.bytes, MAX_OVERFLOW),
+  flows: map("flows", "lru-hash", OWNED_KEY.bytes, REMEMBERED_VALUE.bytes, MAX_LRU_ENTRIES),
+  replies: map("replies", "lru-hash", OWNED_KEY.bytes, REMEMBERED_VALUE.bytes, MAX_LRU_ENTRIES),
+  affinities: map("affinities", "lru-hash", OWNED_KEY.bytes, REMEMBERED_VALUE.bytes, MAX_LRU_ENTRIES),
 } as const satisfies Record<string, MapSpec>;
 
 function map(name: string, type: MapSpec["type"], keyBytes: number, valueBytes: number, capacity: number): MapSpec {

@@ -1,4 +1,4 @@
-import { CONNECTION_VALUE, PART, PART_BITS, PARTS, PLACE_VALUE } from "./socket-layout.ts";
+import { CELL_VALUE, CONNECTION_VALUE, PART, PART_BITS, PARTS } from "./socket-layout.ts";
 import type { ProgramWriter } from "./socket-program-writer.ts";
 
 /** Stack offsets of the socket cookie, the CONNECTION_VALUE record and 16 bytes of private scratch space. */
@@ -15,16 +15,16 @@ const SCRATCH = { held: 0, part: 8 } as const;
  * Records or replaces a socket's connection, using `crowded` if another socket occupies its cell. The cell's cookie is
  * cleared first and written last. Jumps to "allow" if the array lookup fails.
  */
-export function noteConnection(writer: ProgramWriter, stack: RecordStack): void {
+export function recordConnection(writer: ProgramWriter, stack: RecordStack): void {
   const held = stack.scratch + SCRATCH.held;
-  findPlace(writer, stack);
+  findCell(writer, stack);
   writer.store(8, "r10", held, "r0");
   if (writer.isRecent) {
     writer.move("r3", "r0").move("r0", 0).move("r1", 1).compareAndSwap("r3", 0, "r1").jumpIf("r0", "==", 0, "its own");
-    leaveUnlessOwn(writer, stack, "taken");
-    writer.store(8, "r2", PLACE_VALUE.cookie, 0).label("its own");
-    writer.copy("r2", PLACE_VALUE.connection, "r10", stack.connection, CONNECTION_VALUE.bytes);
-    writer.load(8, "r1", "r10", stack.cookie).store(8, "r2", PLACE_VALUE.cookie, "r1").jump("noted").label("taken");
+    jumpUnlessOwner(writer, stack, "taken");
+    writer.store(8, "r2", CELL_VALUE.cookie, 0).label("its own");
+    writer.copy("r2", CELL_VALUE.connection, "r10", stack.connection, CONNECTION_VALUE.bytes);
+    writer.load(8, "r1", "r10", stack.cookie).store(8, "r2", CELL_VALUE.cookie, "r1").jump("noted").label("taken");
   }
   writer.update("crowded", stack.cookie, stack.connection, true).jumpIf("r0", "==", 0, "one more");
   writer.update("crowded", stack.cookie, stack.connection).jump("noted");
@@ -35,10 +35,10 @@ export function noteConnection(writer: ProgramWriter, stack: RecordStack): void 
 /** Deletes a socket's connection record. Jumps to "allow" if the array lookup fails. */
 export function forgetConnection(writer: ProgramWriter, stack: RecordStack): void {
   const held = stack.scratch + SCRATCH.held;
-  findPlace(writer, stack);
+  findCell(writer, stack);
   writer.load(8, "r1", "r0", 0).jumpIf("r1", "==", 0, "forgotten").store(8, "r10", held, "r0");
-  leaveUnlessOwn(writer, stack, "elsewhere");
-  writer.store(8, "r2", PLACE_VALUE.cookie, 0).jump("one less");
+  jumpUnlessOwner(writer, stack, "elsewhere");
+  writer.store(8, "r2", CELL_VALUE.cookie, 0).jump("one less");
   writer.label("elsewhere").remove("crowded", stack.cookie).jumpIf("r0", "!=", 0, "forgotten");
   writer.label("one less").load(8, "r1", "r10", held).move("r2", -1);
   // The cell must be cleared before another socket can acquire it.
@@ -49,15 +49,15 @@ export function forgetConnection(writer: ProgramWriter, stack: RecordStack): voi
 
 /** Points r0 at the socket's connection record. Jumps to "allow" if there is none. */
 export function findConnection(writer: ProgramWriter, stack: RecordStack): void {
-  findPlace(writer, stack);
+  findCell(writer, stack);
   writer.load(8, "r1", "r0", 0).jumpIf("r1", "==", 0, "allow");
-  leaveUnlessOwn(writer, stack, "elsewhere");
-  writer.move("r0", "r2").compute("add", "r0", PLACE_VALUE.connection).jump("found");
+  jumpUnlessOwner(writer, stack, "elsewhere");
+  writer.move("r0", "r2").compute("add", "r0", CELL_VALUE.connection).jump("found");
   writer.label("elsewhere").lookUp("crowded", stack.cookie).jumpIf("r0", "==", 0, "allow").label("found");
 }
 
 /** Points r0 at the socket's `held` count and r2 at its cell. Clobbers r1 and r3. */
-function findPlace(writer: ProgramWriter, stack: RecordStack): void {
+function findCell(writer: ProgramWriter, stack: RecordStack): void {
   const part = stack.scratch + SCRATCH.part;
   writer
     .load(8, "r1", "r10", stack.cookie)
@@ -66,13 +66,13 @@ function findPlace(writer: ProgramWriter, stack: RecordStack): void {
   // The array lookup cannot fail, but the verifier requires the check.
   writer.store(4, "r10", part, "r1").lookUp("connections", part).jumpIf("r0", "==", 0, "allow");
   writer.load(8, "r1", "r10", stack.cookie).compute("and", "r1", 2 ** PART_BITS - 1);
-  writer.move("r3", "r1").compute("mul", "r3", PLACE_VALUE.bytes);
+  writer.move("r3", "r1").compute("mul", "r3", CELL_VALUE.bytes);
   writer.move("r2", "r0").compute("add", "r2", "r3").compute("add", "r2", PART.places);
   writer.compute("lsh", "r1", 3).compute("add", "r0", "r1");
 }
 
 /** Jumps to `elsewhere` unless the socket owns the cell at r2. Clobbers r1 and r3. */
-function leaveUnlessOwn(writer: ProgramWriter, stack: RecordStack, elsewhere: string): void {
-  writer.load(8, "r1", "r10", stack.cookie).load(8, "r3", "r2", PLACE_VALUE.cookie);
+function jumpUnlessOwner(writer: ProgramWriter, stack: RecordStack, elsewhere: string): void {
+  writer.load(8, "r1", "r10", stack.cookie).load(8, "r3", "r2", CELL_VALUE.cookie);
   writer.jumpIf("r1", "!=", "r3", elsewhere);
 }

@@ -16,7 +16,7 @@ import {
   SLOT_KEY,
   SLOT_VALUE,
 } from "./socket-layout.ts";
-import { findConnection, forgetConnection, noteConnection } from "./socket-program-record.ts";
+import { findConnection, forgetConnection, recordConnection } from "./socket-program-record.ts";
 import { type MapDescriptors, ProgramWriter } from "./socket-program-writer.ts";
 
 export interface ProgramOptions {
@@ -82,7 +82,7 @@ function choiceProgram(writer: ProgramWriter, family: Family, call: "connect" | 
   if (call === "sendmsg") keepFlow(writer);
   keepAffinity(writer);
   choose(writer);
-  if (call === "connect") noteConnection(writer, RECORD);
+  if (call === "connect") recordConnection(writer, RECORD);
   writer.lookUp("services", PAIR).jumpIf("r0", "==", 0, "undo");
   writer.load(8, "r1", "r0", SERVICE_VALUE.version).load(8, "r2", "r10", SLOT + SLOT_KEY.version);
   writer.jumpIf("r1", "==", "r2", "count");

@@ -3,7 +3,7 @@ import type { BackendCounters, ServiceCounters } from "../dataplane.ts";
 import { type Backend, backendName, compareBackends, type Service, type ServiceKey } from "../service.ts";
 import { isRandom, maglevTable, type NewSlot, slotsOf } from "./socket-choice.ts";
 import { connectionsIn } from "./socket-connections.ts";
-import { MapDump, pairName, slotPlaces } from "./socket-dump.ts";
+import { indexSlots, MapDump, pairName } from "./socket-dump.ts";
 import type { SocketMaps } from "./socket-foundation.ts";
 import {
   ENDPOINT_BYTES,
@@ -34,7 +34,7 @@ export function readServices(maps: SocketMaps): Service[] {
   const slots = new MapDump(maps.slots);
   const contents: Contents = {
     slots,
-    places: slotPlaces(slots),
+    places: indexSlots(slots),
     tables: new MapDump(maps.tables),
     members: new MapDump(maps.members),
   };
@@ -100,7 +100,7 @@ export function readCounters(maps: SocketMaps): ServiceCounters[] {
   const services = new MapDump(maps.services);
   const slots = new MapDump(maps.slots);
   const members = new MapDump(maps.members);
-  const places = slotPlaces(slots);
+  const places = indexSlots(slots);
   const active = activeByPair(maps);
   const counters: ServiceCounters[] = [];
   for (let place = 0; place < services.count; place++) {

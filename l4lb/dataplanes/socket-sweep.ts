@@ -1,11 +1,11 @@
 import type { BpfMap } from "../../kernel/bpf/map.ts";
-import { MapDump, pairName, slotPlaces } from "./socket-dump.ts";
+import { indexSlots, MapDump, pairName } from "./socket-dump.ts";
 import type { SocketMaps } from "./socket-foundation.ts";
 import { ADDRESS_BYTES, ENDPOINT_BYTES, numberValue, SERVICE_VALUE, SLOT_KEY, VERSION_BYTES } from "./socket-layout.ts";
 import { nextVersion, setNextVersion } from "./socket-version.ts";
 
 /** The result of a sweep. Services are identified by hex key. */
-export interface Swept {
+export interface SweepResult {
   /** Descriptions of the repairs. */
   readonly repaired: readonly string[];
   /** Incomplete services. Their entries are kept until the next sweep, so that reconciliation can restore them. */
@@ -16,13 +16,13 @@ export interface Swept {
  * Deletes entries left by interrupted updates and recounts the services per address. Services that were incomplete in
  * the previous sweep (`brokenBefore`) and still are get deleted.
  */
-export function sweep(maps: SocketMaps, brokenBefore: ReadonlySet<string>): Swept {
+export function sweep(maps: SocketMaps, brokenBefore: ReadonlySet<string>): SweepResult {
   const services = new MapDump(maps.services);
   const slots = new MapDump(maps.slots);
   const members = new MapDump(maps.members);
-  const whole = wholeServices(services, slots, members);
+  const whole = completeServices(services, slots, members);
   const broken = new Set<string>();
-  const isNobodys = (service: string): boolean => {
+  const isAbandoned = (service: string): boolean => {
     if (whole.has(service)) return false;
     broken.add(service);
     return brokenBefore.has(service);
@@ -30,23 +30,23 @@ export function sweep(maps: SocketMaps, brokenBefore: ReadonlySet<string>): Swep
   const versions = new Set(services.names().map((_, place) => services.valueDigits(place, VERSION_BYTES)));
   const isStray = (name: string): boolean => !versions.has(name.slice(0, 2 * VERSION_BYTES));
   const dropped = [
-    drop(maps.services, services, isNobodys),
+    drop(maps.services, services, isAbandoned),
     drop(maps.members, members, (pair) => {
       const service = pair.slice(0, 2 * ENDPOINT_BYTES);
-      return isNobodys(service) || whole.get(service)?.has(pair) === false;
+      return isAbandoned(service) || whole.get(service)?.has(pair) === false;
     }),
     drop(maps.slots, slots, isStray),
     drop(maps.tables, new MapDump(maps.tables), isStray),
   ];
   const repaired = dropped.includes(true) ? ["leftovers in BPF maps"] : [];
   if (countAddresses(maps)) repaired.push("BPF map addresses");
-  if (passVersions(maps, services, slots)) repaired.push("next version in BPF map state");
+  if (advanceVersion(maps, services, slots)) repaired.push("next version in BPF map state");
   return { repaired, broken: new Set([...broken].filter((service) => !brokenBefore.has(service))) };
 }
 
 /** Returns the services that have all their backends, each with its `members` keys. */
-function wholeServices(services: MapDump, slots: MapDump, members: MapDump): Map<string, ReadonlySet<string>> {
-  const places = slotPlaces(slots);
+function completeServices(services: MapDump, slots: MapDump, members: MapDump): Map<string, ReadonlySet<string>> {
+  const places = indexSlots(slots);
   const whole = new Map<string, ReadonlySet<string>>();
   for (let place = 0; place < services.count; place++) {
     const service = services.name(place);
@@ -80,24 +80,24 @@ function countAddresses(maps: SocketMaps): boolean {
 }
 
 /** Advances the version counter past all versions in use, in case `state` was lost. Returns true if it changed. */
-function passVersions({ state }: SocketMaps, services: MapDump, slots: MapDump): boolean {
-  let least = 0n;
+function advanceVersion({ state }: SocketMaps, services: MapDump, slots: MapDump): boolean {
+  let minVersion = 0n;
   for (let place = 0; place < services.count; place++) {
     const version = services.values.getBigUint64(place * SERVICE_VALUE.bytes + SERVICE_VALUE.version, true);
-    if (version >= least) least = version + 1n;
+    if (version >= minVersion) minVersion = version + 1n;
   }
   for (let place = 0; place < slots.count; place++) {
     const version = slots.keys.getBigUint64(place * SLOT_KEY.bytes + SLOT_KEY.version, true);
-    if (version >= least) least = version + 1n;
+    if (version >= minVersion) minVersion = version + 1n;
   }
-  if (nextVersion(state) >= least) return false;
-  setNextVersion(state, least);
+  if (nextVersion(state) >= minVersion) return false;
+  setNextVersion(state, minVersion);
   return true;
 }
 
 /** Returns true if any entry was deleted. */
-function drop(map: BpfMap, dump: MapDump, isDoomed: (name: string) => boolean): boolean {
-  const doomed = dump.names().filter(isDoomed);
-  for (const name of doomed) map.delete(Uint8Array.fromHex(name));
-  return doomed.length > 0;
+function drop(map: BpfMap, dump: MapDump, isStale: (name: string) => boolean): boolean {
+  const stale = dump.names().filter(isStale);
+  for (const name of stale) map.delete(Uint8Array.fromHex(name));
+  return stale.length > 0;
 }

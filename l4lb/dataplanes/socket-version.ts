@@ -14,7 +14,7 @@ export function setNextVersion(state: BpfMap, version: bigint): void {
 }
 
 /** Reserves `count` versions and returns the first. Reserving them before use keeps versions unique after a crash. */
-export function takeVersions(state: BpfMap, count: number): bigint {
+export function reserveVersions(state: BpfMap, count: number): bigint {
   const first = nextVersion(state);
   setNextVersion(state, first + BigInt(count));
   return first;

@@ -30,7 +30,7 @@ import {
   type WriteKey,
 } from "./socket-map-writes.ts";
 import { totalOf } from "./socket-read.ts";
-import { takeVersions } from "./socket-version.ts";
+import { reserveVersions } from "./socket-version.ts";
 
 /** A change and the current kernel state of its service. */
 interface Step {
@@ -45,33 +45,33 @@ interface Step {
 }
 
 /** One result per change, and the indexes of the changes that may have orphaned connections. */
-export interface Written {
+export interface WriteResult {
   readonly outcome: (Error | undefined)[];
-  readonly bereft: readonly number[];
+  readonly orphaning: readonly number[];
 }
 
 /**
  * Applies changes to the maps. Each service switches atomically: write the new backends, point the service at them,
  * then delete the old ones. Small changes to large services are made in place.
  */
-export function writeChanges(maps: SocketMaps, changes: readonly Change[], large: LargeServices): Written {
+export function writeChanges(maps: SocketMaps, changes: readonly Change[], large: LargeServices): WriteResult {
   const outcome = new Array<Error | undefined>(changes.length).fill(undefined);
-  const bereft: number[] = [];
+  const orphaning: number[] = [];
   for (let start = 0; start < changes.length; ) {
     const end = endOfRun(changes, start);
     const steps: Step[] = [];
     for (const [offset, change] of changes.slice(start, end).entries()) {
       const index = start + offset;
-      outcome[index] = refusalOf(change);
+      outcome[index] = validateChange(change);
       if (outcome[index] !== undefined) continue;
       const patched = large.patch(maps, change);
       if (patched === undefined) steps.push(stepOf(maps, change, index));
-      else if (patched.isBereft) bereft.push(index);
+      else if (patched.isBereft) orphaning.push(index);
     }
-    bereft.push(...writeRun(maps, steps, outcome, large));
+    orphaning.push(...writeRun(maps, steps, outcome, large));
     start = end;
   }
-  return { outcome, bereft };
+  return { outcome, orphaning };
 }
 
 /** Returns the end of the longest batch in which no service appears twice. */
@@ -88,7 +88,7 @@ function endOfRun(changes: readonly Change[], start: number): number {
 }
 
 /** Validates a change without accessing the kernel. */
-function refusalOf(change: Change): NetError | undefined {
+function validateChange(change: Change): NetError | undefined {
   if (change.do !== "put") return undefined;
   const { service } = change;
   try {
@@ -127,7 +127,7 @@ function writeRun(
   outcome: (Error | undefined)[],
   large: LargeServices,
 ): number[] {
-  let version = takeVersions(maps.state, steps.length);
+  let version = reserveVersions(maps.state, steps.length);
   const writes = new MapWrites(maps, outcome);
   const values = new Map<Step, ServiceValue>();
   for (const step of steps) {
@@ -144,15 +144,15 @@ function writeRun(
   }
   writes.flush();
   countAddresses(maps, writes, steps, outcome);
-  const bereft = steps.filter((step) => {
+  const orphaning = steps.filter((step) => {
     const failed = outcome[step.index] !== undefined;
     const value = values.get(step);
-    if (failed && value !== undefined) takeBack(writes, step, value);
+    if (failed && value !== undefined) rollBack(writes, step, value);
     else if (step.wanted !== undefined && value !== undefined) large.written(step.wanted, value);
     return !failed && deleteBefore(writes, step);
   });
   writes.flush();
-  return bereft.map(({ index }) => index);
+  return orphaning.map(({ index }) => index);
 }
 
 /**
@@ -220,7 +220,7 @@ function deleteBefore(writes: MapWrites, { key, present, before, wanted }: Step)
 }
 
 /** Rolls back a partly written change. */
-function takeBack(writes: MapWrites, { key, before, wanted }: Step, value: ServiceValue): void {
+function rollBack(writes: MapWrites, { key, before, wanted }: Step, value: ServiceValue): void {
   deleteVersion(writes, value);
   const staying = new Set(before.map(backendName));
   for (const backend of wanted?.backends ?? []) {

@@ -1,9 +1,9 @@
 import { NetError } from "../../lib/error.ts";
-import type { Change, Dataplane, Foundation, ServiceCounters } from "../dataplane.ts";
+import type { Change, Dataplane, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import type { Service } from "../service.ts";
-import { ConnectionEnder } from "./socket-end.ts";
+import { ConnectionTerminator } from "./socket-end.ts";
 import { fingerprint } from "./socket-fingerprint.ts";
-import { SocketFoundation, type SocketPlaces } from "./socket-foundation.ts";
+import { type SocketPaths, SocketResources } from "./socket-foundation.ts";
 import { LargeServices } from "./socket-large.ts";
 import { serviceKey } from "./socket-layout.ts";
 import { readCounters, readServices } from "./socket-read.ts";
@@ -14,21 +14,21 @@ import { writeChanges } from "./socket-write.ts";
  * Opens the eBPF data plane. Programs on socket system calls connect clients directly to a backend, so there is no
  * per-packet cost. Serves all processes in a cgroup, in any network namespace.
  */
-export function openSocketDataplane(places: SocketPlaces): Dataplane {
-  return new SocketDataplane(new SocketFoundation(places));
+export function openSocketDataplane(places: SocketPaths): Dataplane {
+  return new SocketDataplane(new SocketResources(places));
 }
 
 class SocketDataplane implements Dataplane {
   readonly kind = "socket";
-  readonly #ender = new ConnectionEnder();
+  readonly #ender = new ConnectionTerminator();
   readonly #large = new LargeServices();
   #broken: ReadonlySet<string> = new Set();
   /** The map fingerprint at the last read. Cleared on every write. */
   #read: bigint | undefined;
 
-  constructor(private readonly foundation: SocketFoundation) {}
+  constructor(private readonly foundation: SocketResources) {}
 
-  prepare(): Foundation {
+  prepare(): PrepareResult {
     const made = this.foundation.prepare();
     const maps = this.foundation.maps();
     if (maps === undefined) return { made };
@@ -48,7 +48,7 @@ class SocketDataplane implements Dataplane {
   isQuiet(): boolean {
     const maps = this.foundation.maps();
     if (maps === undefined || this.#read === undefined) return false;
-    if (this.#broken.size > 0 || this.#ender.isLooking || !this.foundation.stands()) return false;
+    if (this.#broken.size > 0 || this.#ender.isLooking || !this.foundation.isIntact()) return false;
     return fingerprint(maps) === this.#read;
   }
 
@@ -56,7 +56,7 @@ class SocketDataplane implements Dataplane {
     const maps = this.foundation.maps();
     if (maps === undefined) return changes.map(() => unprepared());
     this.#read = undefined;
-    const { outcome, bereft } = writeChanges(maps, changes, this.#large);
+    const { outcome, orphaning: bereft } = writeChanges(maps, changes, this.#large);
     if (bereft.length === 0) return outcome;
     const concerned = new Set(bereft.map((index) => keyOf(changes[index])));
     try {

@@ -8,15 +8,15 @@ const PROTOCOL = { tcp: 6, udp: 17 } as const;
  * Use one filtered query per service up to this count. Each query scans the kernel's table in a few milliseconds; an
  * unfiltered dump costs the agent about that much per thousand flows.
  */
-const SINGLE_MAX = 4;
+const MAX_FILTERED_QUERIES = 4;
 
 /** The backends (`backendName`) whose flows are kept, by service (`keyOfService`). */
 type Allowed = Map<string, ReadonlySet<string>>;
 
 /** Deletes all conntrack entries for removed services. */
-export function forgetFlows(conntrack: Conntrack, services: readonly ServiceKey[]): void {
-  const isDoomed = doomedBy(new Map(services.map((service) => [keyOfService(service), new Set()])));
-  for (const { family, only } of searchesFor(services)) conntrack.delete(family, isDoomed, only);
+export function deleteFlows(conntrack: Conntrack, services: readonly ServiceKey[]): void {
+  const isStale = staleFlowFilter(new Map(services.map((service) => [keyOfService(service), new Set()])));
+  for (const { family, only } of searchesFor(services)) conntrack.delete(family, isStale, only);
 }
 
 /**
@@ -26,7 +26,7 @@ export function forgetFlows(conntrack: Conntrack, services: readonly ServiceKey[
 export class FlowCleanup {
   readonly #allowed: Allowed = new Map();
   /** Services whose flows still need a scan. */
-  readonly #owed = new Map<string, ServiceKey>();
+  readonly #pending = new Map<string, ServiceKey>();
   #isRunning = false;
   #problem: Error | undefined;
 
@@ -39,16 +39,16 @@ export class FlowCleanup {
   add(key: ServiceKey, backends: Service["backends"], endsFlows: boolean): void {
     const name = keyOfService(key);
     // A scan in progress must use the latest backends.
-    if (endsFlows || this.#owed.has(name)) this.#allowed.set(name, new Set(backends.map(backendName)));
-    if (endsFlows) this.#owed.set(name, { protocol: key.protocol, ip: key.ip, port: key.port });
+    if (endsFlows || this.#pending.has(name)) this.#allowed.set(name, new Set(backends.map(backendName)));
+    if (endsFlows) this.#pending.set(name, { protocol: key.protocol, ip: key.ip, port: key.port });
   }
 
   /** Starts or retries the queued scans. */
-  async carryOut(conntrack: Conntrack): Promise<void> {
+  async run(conntrack: Conntrack): Promise<void> {
     if (this.#isRunning) return;
     this.#isRunning = true;
     try {
-      while (this.#owed.size > 0) await this.#forget(conntrack, new Map(this.#owed));
+      while (this.#pending.size > 0) await this.#forget(conntrack, new Map(this.#pending));
       this.#problem = undefined;
     } catch (error) {
       this.#problem = error instanceof Error ? error : new Error(String(error));
@@ -59,11 +59,11 @@ export class FlowCleanup {
 
   async #forget(conntrack: Conntrack, services: ReadonlyMap<string, ServiceKey>): Promise<void> {
     for (const { family, only } of searchesFor([...services.values()])) {
-      await conntrack.deleteAsync(family, doomedBy(this.#allowed), only);
+      await conntrack.deleteAsync(family, staleFlowFilter(this.#allowed), only);
     }
     for (const [name, key] of services) {
-      if (this.#owed.get(name) !== key) continue;
-      this.#owed.delete(name);
+      if (this.#pending.get(name) !== key) continue;
+      this.#pending.delete(name);
       this.#allowed.delete(name);
     }
   }
@@ -72,11 +72,13 @@ export class FlowCleanup {
 function searchesFor(services: readonly ServiceKey[]): { readonly family: Family; readonly only?: FlowDestination }[] {
   return ([4, 6] as const).flatMap((family) => {
     const own = services.filter(({ ip }) => ip.family === family);
-    return own.length > SINGLE_MAX ? [{ family }] : own.map((service) => ({ family, only: destinationOf(service) }));
+    return own.length > MAX_FILTERED_QUERIES
+      ? [{ family }]
+      : own.map((service) => ({ family, only: destinationOf(service) }));
   });
 }
 
-function doomedBy(allowed: Allowed): (flow: Flow) => boolean {
+function staleFlowFilter(allowed: Allowed): (flow: Flow) => boolean {
   return (flow) => {
     const backends = allowed.get(keyOfFlow(flow));
     return backends?.has(backendName({ ip: flow.replySource, port: flow.replySourcePort })) === false;

@@ -40,11 +40,16 @@ export interface AcmeOptions {
   readonly email: string;
   readonly clock: Clock;
   /** Sends one request without retrying. `content` is the JOSE body of a POST. `maxBytes` limits the response. */
-  readonly ask: (method: "GET" | "HEAD" | "POST", url: string, content: string, most: number) => Promise<AcmeResponse>;
+  readonly sendRequest: (
+    method: "GET" | "HEAD" | "POST",
+    url: string,
+    content: string,
+    maxBytes: number,
+  ) => Promise<AcmeResponse>;
 }
 
 /** An error or unusable response from the ACME server. */
-export class AcmeRefusal extends NetError {
+export class AcmeError extends NetError {
   /** The delay that the server requested with `Retry-After`, if any. */
   readonly waitMs: number | undefined;
 
@@ -73,7 +78,7 @@ export class AcmeClient {
   readonly #options: AcmeOptions;
   readonly #key: KeyObject;
   readonly #jwk: Json;
-  #places: Directory | undefined;
+  #endpoints: Directory | undefined;
   #account: string | undefined;
   #nonce: string | undefined;
 
@@ -90,31 +95,31 @@ export class AcmeClient {
     const { clock } = this.#options;
     const until = clock.monotonic() + ORDER_LIMIT_MS;
     const tried = `get a certificate for ${name}`;
-    this.#account ??= await this.#open();
-    const place = await this.#place("newOrder");
-    const made = await this.#post(tried, place, { identifiers: [{ type: "dns", value: name }] });
+    this.#account ??= await this.#register();
+    const endpoint = await this.#endpoint("newOrder");
+    const made = await this.#post(tried, endpoint, { identifiers: [{ type: "dns", value: name }] });
     const order = locationOf(made, tried);
     const { authorizations, finalize } = validateJson(newOrderReply, made.body, malformed);
     for (const authorization of authorizations) {
       await this.#authorize(tried, authorization, publish, until);
     }
-    await this.#until(tried, order, ["ready", "valid"], until);
+    await this.#pollUntil(tried, order, ["ready", "valid"], until);
     const pair = newKey();
     const csr = certificateRequest([name], pair).toBase64({ alphabet: "base64url", omitPadding: true });
     await this.#post(tried, finalize, { csr });
-    const ready = await this.#until(tried, order, ["valid"], until);
+    const ready = await this.#pollUntil(tried, order, ["valid"], until);
     const { certificate } = validateJson(issuedOrderReply, ready.body, malformed);
     const { body } = await this.#post(tried, certificate, undefined);
     return { pem: `${body.trim()}\n${pemOfKey(pair.privateKey)}` };
   }
 
   /** Returns the account URL. The server creates the account if the key is new. */
-  async #open(): Promise<string> {
+  async #register(): Promise<string> {
     const { email, directory } = this.#options;
     const contact = email === "" ? {} : { contact: [`mailto:${email}`] };
     const tried = `register an ACME account at ${directory}`;
-    const place = await this.#place("newAccount");
-    return locationOf(await this.#post(tried, place, { termsOfServiceAgreed: true, ...contact }), tried);
+    const endpoint = await this.#endpoint("newAccount");
+    return locationOf(await this.#post(tried, endpoint, { termsOfServiceAgreed: true, ...contact }), tried);
   }
 
   async #authorize(tried: string, url: string, publish: Publish, until: number): Promise<void> {
@@ -122,16 +127,16 @@ export class AcmeClient {
     const { status, challenges } = validateJson(statusReply, body, malformed);
     if (status === "valid") return;
     const challenge = challenges.find(({ type }) => type === CHALLENGE);
-    if (challenge === undefined) throw new AcmeRefusal(tried, "the ACME server offers no HTTP-01 challenge", undefined);
+    if (challenge === undefined) throw new AcmeError(tried, "the ACME server offers no HTTP-01 challenge", undefined);
     const { token, url: challengeUrl } = validate(httpChallenge, challenge, malformed);
     const print = createHash("sha256").update(JSON.stringify(this.#jwk)).digest("base64url");
     await publish(token, `${token}.${print}`);
     await this.#post(tried, challengeUrl, {});
-    await this.#until(tried, url, ["valid"], until);
+    await this.#pollUntil(tried, url, ["valid"], until);
   }
 
   /** Polls an order or authorization until it reaches one of `states`. */
-  async #until(tried: string, url: string, states: readonly string[], limit: number): Promise<AcmeResponse> {
+  async #pollUntil(tried: string, url: string, states: readonly string[], limit: number): Promise<AcmeResponse> {
     const { clock } = this.#options;
     for (;;) {
       const response = await this.#post(tried, url, undefined);
@@ -139,53 +144,57 @@ export class AcmeClient {
       if (states.includes(state)) return response;
       if (!["pending", "processing", "ready"].includes(state)) {
         const reason = describeProblem([error, ...challenges.map((challenge) => challenge.error)]);
-        throw new AcmeRefusal(tried, reason ?? `the server reports the status ${state}`, undefined);
+        throw new AcmeError(tried, reason ?? `the server reports the status ${state}`, undefined);
       }
       if (clock.monotonic() > limit)
-        throw new AcmeRefusal(tried, `the ACME order timed out with status ${state}`, undefined);
+        throw new AcmeError(tried, `the ACME order timed out with status ${state}`, undefined);
       const { promise, resolve } = Promise.withResolvers<void>();
-      clock.schedule(Math.min(waitOf(response, clock) ?? POLL_MS, 10 * POLL_MS), resolve);
+      clock.schedule(Math.min(parseRetryAfter(response, clock) ?? POLL_MS, 10 * POLL_MS), resolve);
       await promise;
     }
   }
 
-  async #place(name: keyof Directory): Promise<string> {
-    const { directory, ask } = this.#options;
-    if (this.#places === undefined) {
-      const response = await ask("GET", directory, "", MAX_BYTES);
-      if (response.status !== 200) throw refusalIn(`read ${directory}`, response, this.#options.clock);
-      this.#places = validateJson(directoryReply, response.body, malformed);
+  async #endpoint(name: keyof Directory): Promise<string> {
+    const { directory, sendRequest } = this.#options;
+    if (this.#endpoints === undefined) {
+      const response = await sendRequest("GET", directory, "", MAX_BYTES);
+      if (response.status !== 200) throw responseError(`read ${directory}`, response, this.#options.clock);
+      this.#endpoints = validateJson(directoryReply, response.body, malformed);
     }
-    return this.#places[name];
+    return this.#endpoints[name];
   }
 
   /** If `payload` is undefined, sends a POST-as-GET request. */
   async #post(tried: string, url: string, payload: object | undefined): Promise<AcmeResponse> {
-    const { ask, clock } = this.#options;
+    const { sendRequest, clock } = this.#options;
     const content = payload === undefined ? "" : encoded(JSON.stringify(payload));
     for (let left = NONCE_TRIES; ; left--) {
       const nonce = this.#nonce ?? (await this.#newNonce());
       this.#nonce = undefined;
-      const who = this.#account === undefined ? { jwk: this.#jwk } : { kid: this.#account };
-      const head = encoded(JSON.stringify({ alg: "ES256", nonce, url, ...who }));
+      const signer = this.#account === undefined ? { jwk: this.#jwk } : { kid: this.#account };
+      const head = encoded(JSON.stringify({ alg: "ES256", nonce, url, ...signer }));
       const signed = sign("sha256", Buffer.from(`${head}.${content}`), { key: this.#key, dsaEncoding: "ieee-p1363" });
       const message = { protected: head, payload: content, signature: signed.toString("base64url") };
-      const response = await ask("POST", url, JSON.stringify(message), MAX_BYTES);
+      const response = await sendRequest("POST", url, JSON.stringify(message), MAX_BYTES);
       this.#nonce = response.headers.get("replay-nonce") ?? undefined;
       if (response.status < 300) return response;
       // The server may have lost its accounts. Register again on the next attempt.
       if (response.body.includes("urn:ietf:params:acme:error:accountDoesNotExist")) this.#account = undefined;
       if (left === 0 || !response.body.includes("urn:ietf:params:acme:error:badNonce")) {
-        throw refusalIn(tried, response, clock);
+        throw responseError(tried, response, clock);
       }
     }
   }
 
   async #newNonce(): Promise<string> {
-    const place = await this.#place("newNonce");
-    const nonce = (await this.#options.ask("HEAD", place, "", 0)).headers.get("replay-nonce");
+    const endpoint = await this.#endpoint("newNonce");
+    const nonce = (await this.#options.sendRequest("HEAD", endpoint, "", 0)).headers.get("replay-nonce");
     if (nonce === null)
-      throw new AcmeRefusal(`request a nonce from ${place}`, "the ACME response has no Replay-Nonce header", undefined);
+      throw new AcmeError(
+        `request a nonce from ${endpoint}`,
+        "the ACME response has no Replay-Nonce header",
+        undefined,
+      );
     return nonce;
   }
 }
@@ -194,23 +203,23 @@ function encoded(text: string): string {
   return Buffer.from(text).toString("base64url");
 }
 
-function malformed(problem: string): AcmeRefusal {
-  return new AcmeRefusal("read the ACME server's reply", `malformed ACME reply (${problem})`, undefined);
+function malformed(problem: string): AcmeError {
+  return new AcmeError("read the ACME server's reply", `malformed ACME reply (${problem})`, undefined);
 }
 
 function locationOf({ headers }: AcmeResponse, tried: string): string {
   const location = headers.get("location");
-  if (location === null) throw new AcmeRefusal(tried, "the ACME response has no Location header", undefined);
+  if (location === null) throw new AcmeError(tried, "the ACME response has no Location header", undefined);
   return location;
 }
 
-function refusalIn(tried: string, response: AcmeResponse, clock: Clock): AcmeRefusal {
+function responseError(tried: string, response: AcmeResponse, clock: Clock): AcmeError {
   const reply = v.safeParse(errorReply, response.body);
   const reason = reply.success ? describeProblem([reply.output]) : undefined;
-  return new AcmeRefusal(
+  return new AcmeError(
     tried,
     reason ?? `the ACME server returned status ${response.status}`,
-    waitOf(response, clock),
+    parseRetryAfter(response, clock),
   );
 }
 
@@ -221,7 +230,7 @@ function describeProblem(problems: readonly Problem[]): string | undefined {
 }
 
 /** Converts `Retry-After`, given in seconds or as a date, to milliseconds. */
-function waitOf({ headers }: AcmeResponse, clock: Clock): number | undefined {
+function parseRetryAfter({ headers }: AcmeResponse, clock: Clock): number | undefined {
   const text = headers.get("retry-after");
   if (text === null) return undefined;
   const ms = /^\d{1,9}$/.test(text) ? Number(text) * 1000 : Date.parse(text) - clock.now();

@@ -1,13 +1,13 @@
-import type { CertificateBody, CertificateInHand } from "../../facts/fact.ts";
+import type { CertificateBody, IssuedCertificate } from "../../facts/fact.ts";
 import type { Publisher } from "../../facts/publisher.ts";
 import type { FactView, Snapshot, ViewDelta } from "../../facts/view.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
-import { identitiesOf } from "../tls/identities.ts";
-import { AcmeRefusal, type Obtained, type Publish } from "./client.ts";
-import { nextStep, type OtherWord, waitAfter } from "./plan.ts";
+import { findIdentities } from "../tls/identities.ts";
+import { AcmeError, type Obtained, type Publish } from "./client.ts";
+import { backoffMs, nextStep, type PeerState } from "./plan.ts";
 
 /** Time for a node's claim on an order to reach all load balancers. */
 const CLAIM_MS = 1000;
@@ -16,13 +16,13 @@ const SERVED_MS = 10_000;
 const POLL_MS = 50;
 const MAX_GAP_MS = 60_000;
 
-export interface AcmeKeeperOptions {
+export interface AcmeManagerOptions {
   /** This node's ID. */
   readonly self: string;
   /** The ACME server's hostname. */
   readonly server: string;
   readonly view: Pick<FactView, "snapshot" | "subscribe">;
-  readonly publisher: Pick<Publisher, "put" | "take" | "flush">;
+  readonly publisher: Pick<Publisher, "put" | "remove" | "flush">;
   /** Orders a certificate from the ACME server. */
   readonly obtain: (name: string, publish: Publish) => Promise<Obtained>;
   /** Fetches a certificate and its key from another node, in PEM format. */
@@ -40,18 +40,18 @@ export interface AcmeKeeperOptions {
 }
 
 /** Obtains and renews ACME certificates in coordination with the other load balancers. */
-export class AcmeKeeper {
-  readonly #options: AcmeKeeperOptions;
+export class AcmeManager {
+  readonly #options: AcmeManagerOptions;
   readonly #loop: Loop;
   readonly #unsubscribe: () => void;
   readonly #own = new Map<string, CertificateBody>();
-  #isAsking = false;
+  #isOrdering = false;
 
-  constructor(options: AcmeKeeperOptions) {
+  constructor(options: AcmeManagerOptions) {
     const { clock, random, view, log } = options;
     this.#options = options;
     this.#loop = startLoop({
-      run: () => this.#pass(),
+      run: () => this.#reconcile(),
       clock,
       random,
       minGapMs: POLL_MS,
@@ -66,14 +66,14 @@ export class AcmeKeeper {
   }
 
   /** Replaces the set of hostnames that need certificates. */
-  want(names: ReadonlySet<string>): void {
+  setHostnames(names: ReadonlySet<string>): void {
     const { publisher } = this.#options;
     for (const name of this.#own.keys()) {
       if (names.has(name)) continue;
       this.#own.delete(name);
-      publisher.take({ kind: "certificate", key: name });
+      publisher.remove({ kind: "certificate", key: name });
     }
-    for (const name of names) if (!this.#own.has(name)) this.#say(this.#begun(name));
+    for (const name of names) if (!this.#own.has(name)) this.#publishState(this.#restoreState(name));
     publisher.flush();
     this.#loop.request();
   }
@@ -89,33 +89,33 @@ export class AcmeKeeper {
   }
 
   /** Restores the certificate and backoff state from the agent's previous run. */
-  #begun(name: string): CertificateBody {
+  #restoreState(name: string): CertificateBody {
     const { self, server, view, store } = this.#options;
     const former = view.snapshot().certificates.get(`${self}/${name}`)?.body;
-    const has = handOf(name, store.read(name));
+    const has = summarizeCertificate(name, store.read(name));
     const refusal = former?.server === server ? former.refusal : undefined;
     return { name, server, ...(has && { has }), ...(refusal && { refusal }) };
   }
 
-  #say(body: CertificateBody): void {
+  #publishState(body: CertificateBody): void {
     const { publisher } = this.#options;
     this.#own.set(body.name, body);
     publisher.put({ kind: "certificate", key: body.name, body });
     publisher.flush();
   }
 
-  async #pass(): Promise<void> {
+  async #reconcile(): Promise<void> {
     let failure: unknown;
     for (const name of [...this.#own.keys()]) {
       const step = this.#next(name);
       if (step.kind === "fetch") await this.#fetch(name, step.node, step.has).catch((error) => (failure = error));
       // Place one order at a time to limit load on the ACME server. Fetches from peers continue meanwhile.
-      if (step.kind !== "ask" || this.#isAsking) continue;
-      this.#isAsking = true;
-      void this.#ask(name)
+      if (step.kind !== "ask" || this.#isOrdering) continue;
+      this.#isOrdering = true;
+      void this.#order(name)
         .catch((error) => this.#options.log.error("certificate not asked for", { name, problem: messageOf(error) }))
         .then(() => {
-          this.#isAsking = false;
+          this.#isOrdering = false;
           this.#loop.request();
         });
     }
@@ -127,40 +127,40 @@ export class AcmeKeeper {
     const own = this.#own.get(name);
     return own === undefined
       ? { kind: "rest" }
-      : nextStep(self, own, wordsOf(name, self, view.snapshot()), clock.now());
+      : nextStep(self, own, peerStates(name, self, view.snapshot()), clock.now());
   }
 
-  async #fetch(name: string, node: string, has: CertificateInHand): Promise<void> {
+  async #fetch(name: string, node: string, has: IssuedCertificate): Promise<void> {
     const { log, fetch } = this.#options;
-    this.#take(name, await fetch(node, name), has.fingerprint);
+    this.#store(name, await fetch(node, name), has.fingerprint);
     log.info("certificate taken over", { name, node });
   }
 
-  async #ask(name: string): Promise<void> {
+  async #order(name: string): Promise<void> {
     const { clock, log, obtain } = this.#options;
     const before = this.#own.get(name);
     if (before === undefined) return;
-    this.#say({ ...before, asking: clock.now() });
+    this.#publishState({ ...before, asking: clock.now() });
     await this.#wait(CLAIM_MS);
-    if (this.#next(name).kind !== "ask") return this.#say(before);
+    if (this.#next(name).kind !== "ask") return this.#publishState(before);
     log.info("certificate asked for", { name, server: before.server });
     try {
-      this.#take(name, (await obtain(name, (token, answer) => this.#publish(name, token, answer))).pem);
+      this.#store(name, (await obtain(name, (token, answer) => this.#publish(name, token, answer))).pem);
       log.info("certificate obtained", { name });
     } catch (error) {
-      const times = this.#refusalsOf(name) + 1;
-      const waitMs = waitAfter(times, error instanceof AcmeRefusal ? error.waitMs : undefined);
+      const times = this.#failureCount(name) + 1;
+      const waitMs = backoffMs(times, error instanceof AcmeError ? error.waitMs : undefined);
       const said = error instanceof NetError && error.said !== undefined ? error.said : messageOf(error);
       log.warn("certificate refused", { name, problem: said, again_in_s: Math.round(waitMs / 1000) });
-      this.#say({ ...before, refusal: { said: said.slice(0, 1000), times, until: clock.now() + waitMs } });
+      this.#publishState({ ...before, refusal: { said: said.slice(0, 1000), times, until: clock.now() + waitMs } });
     }
   }
 
   /** All load balancers share one failure count. */
-  #refusalsOf(name: string): number {
+  #failureCount(name: string): number {
     const { self, view } = this.#options;
-    const words = wordsOf(name, self, view.snapshot()).map(({ body }) => body);
-    return Math.max(0, ...[this.#own.get(name), ...words].map((body) => body?.refusal?.times ?? 0));
+    const states = peerStates(name, self, view.snapshot()).map(({ body }) => body);
+    return Math.max(0, ...[this.#own.get(name), ...states].map((body) => body?.refusal?.times ?? 0));
   }
 
   /** Publishes a challenge response and waits until every load balancer serves it. */
@@ -172,11 +172,11 @@ export class AcmeKeeper {
         tried: `get a certificate for ${name}`,
         said: "the hostname no longer needs a certificate",
       });
-    this.#say({ ...own, answers: [...(own.answers ?? []), answer] });
+    this.#publishState({ ...own, answers: [...(own.answers ?? []), answer] });
     const { nodes } = view.snapshot();
     const balancers = [
       self,
-      ...wordsOf(name, self, view.snapshot()).flatMap((word) => (word.isAlive ? word.node : [])),
+      ...peerStates(name, self, view.snapshot()).flatMap((peer) => (peer.isAlive ? peer.node : [])),
     ];
     let missing = balancers.flatMap((node) => nodes.get(node)?.fact.body.addresses[0] ?? []);
     for (const limit = clock.monotonic() + SERVED_MS; missing.length > 0 && clock.monotonic() < limit; ) {
@@ -187,9 +187,9 @@ export class AcmeKeeper {
     if (missing.length > 0) this.#options.log.warn("challenge not served everywhere", { name, balancers: missing });
   }
 
-  #take(name: string, pem: string, fingerprint?: string): void {
+  #store(name: string, pem: string, fingerprint?: string): void {
     const { store, server } = this.#options;
-    const has = handOf(name, pem);
+    const has = summarizeCertificate(name, pem);
     if (has === undefined || (fingerprint !== undefined && has.fingerprint !== fingerprint)) {
       throw new NetError("invalid", {
         tried: `store the certificate for ${name}`,
@@ -197,7 +197,7 @@ export class AcmeKeeper {
       });
     }
     store.write(name, pem);
-    if (this.#own.has(name)) this.#say({ name, server, has });
+    if (this.#own.has(name)) this.#publishState({ name, server, has });
   }
 
   async #wait(ms: number): Promise<void> {
@@ -222,7 +222,7 @@ export function hasChallenges({ certificates: { added, changed, removed } }: Vie
   return [...bodies, ...both].some(({ body }) => body.answers !== undefined);
 }
 
-function wordsOf(name: string, self: string, { certificates, nodes }: Snapshot): OtherWord[] {
+function peerStates(name: string, self: string, { certificates, nodes }: Snapshot): PeerState[] {
   return [...certificates.values()].flatMap(({ owner, body }) =>
     body.name === name && owner !== self
       ? [{ node: owner, isAlive: nodes.get(owner)?.liveness === "alive", body }]
@@ -231,9 +231,9 @@ function wordsOf(name: string, self: string, { certificates, nodes }: Snapshot):
 }
 
 /** Summarizes the certificate for `name`. Returns undefined unless `pem` contains both that certificate and its key. */
-function handOf(name: string, pem: string | undefined): CertificateInHand | undefined {
+function summarizeCertificate(name: string, pem: string | undefined): IssuedCertificate | undefined {
   if (pem === undefined) return undefined;
-  const [identity] = identitiesOf(new Map([[name, { text: pem }]])).identities;
+  const [identity] = findIdentities(new Map([[name, { text: pem }]])).identities;
   if (identity === undefined || !identity.certificate.names.includes(name)) return undefined;
   const { fingerprint, from, until } = identity.certificate;
   return { fingerprint, from, until };

@@ -1,4 +1,4 @@
-import type { CertificateBody, CertificateInHand } from "../../facts/fact.ts";
+import type { CertificateBody, IssuedCertificate } from "../../facts/fact.ts";
 
 /** An order older than this is considered abandoned. */
 const MAX_ORDER_MS = 600_000;
@@ -8,7 +8,7 @@ const FIRST_WAIT_MS = 300_000;
 const MAX_WAIT_MS = 86_400_000;
 
 /** The certificate state that another load balancer has published. */
-export interface OtherWord {
+export interface PeerState {
   readonly node: string;
   /** True if the node is reachable by gossip. */
   readonly isAlive: boolean;
@@ -21,32 +21,32 @@ export type Step =
   /** Another node is ordering the certificate, or a failed order is in backoff. */
   | { readonly kind: "wait" }
   /** Another node has a newer certificate. */
-  | { readonly kind: "fetch"; readonly node: string; readonly has: CertificateInHand }
+  | { readonly kind: "fetch"; readonly node: string; readonly has: IssuedCertificate }
   | { readonly kind: "ask" };
 
 /**
  * Decides without a coordinator: one load balancer orders the certificate, and the others fetch it from that node. If
  * several start an order concurrently, the node with the lowest ID proceeds.
  */
-export function nextStep(self: string, own: CertificateBody, others: readonly OtherWord[], now: number): Step {
+export function nextStep(self: string, own: CertificateBody, others: readonly PeerState[], now: number): Step {
   const alive = others.filter(({ isAlive, body }) => isAlive && body.server === own.server);
   const [best] = alive
     .flatMap(({ node, body: { has } }) => (has !== undefined && has.until > now ? [{ node, has }] : []))
     .sort((a, b) => b.has.until - a.has.until || (a.node < b.node ? -1 : 1));
   if (best !== undefined && best.has.until > (own.has?.until ?? 0)) return { kind: "fetch", ...best };
   if (own.has !== undefined && now < renewalOf(own.has)) return { kind: "rest" };
-  const words = [own, ...alive.map(({ body }) => body)];
-  if (words.some(({ refusal }) => refusal !== undefined && refusal.until > now)) return { kind: "wait" };
+  const states = [own, ...alive.map(({ body }) => body)];
+  if (states.some(({ refusal }) => refusal !== undefined && refusal.until > now)) return { kind: "wait" };
   const rivals = alive.filter(({ body: { asking } }) => asking !== undefined && now - asking < MAX_ORDER_MS);
   const isFirst = own.asking !== undefined && rivals.every(({ node }) => self < node);
   return rivals.length === 0 || isFirst ? { kind: "ask" } : { kind: "wait" };
 }
 
-export function renewalOf({ from, until }: CertificateInHand): number {
+export function renewalOf({ from, until }: IssuedCertificate): number {
   return from + (until - from) * RENEWAL;
 }
 
 /** Returns the backoff in milliseconds after consecutive failures. `wanted` is the server's minimum delay. */
-export function waitAfter(times: number, wanted = 0): number {
+export function backoffMs(times: number, wanted = 0): number {
   return Math.max(wanted, Math.min(MAX_WAIT_MS, FIRST_WAIT_MS * 3 ** (times - 1)));
 }

@@ -4,10 +4,10 @@ import { type Directive, directive } from "../directive.ts";
 import * as values from "../marathon-lb/values.ts";
 import type { Backend, Condition, Frontend, FrontendTls, HttpOptions, Rule } from "../pool.ts";
 import type { BackendDocument, FrontendDocument, LinkDocument, PoolDocument, RewriteDocument } from "./document.ts";
-import { type Matcher, matcherOf } from "./match.ts";
+import { compileMatcher, type Matcher } from "./match.ts";
 
 const COOKIE = "dcos-net-server";
-const TYPICAL_PORTS = { HTTP: 80, HTTPS: 443 } as const;
+const DEFAULT_PORTS = { HTTP: 80, HTTPS: 443 } as const;
 const CHECK = { intervalSeconds: 2, timeoutSeconds: 2, fall: 3 } as const;
 
 export interface CompileOptions {
@@ -25,12 +25,14 @@ export interface Compiled {
 
 /** Compiles a pool definition. Throws a ShapeError with the path of the invalid field. */
 export function compile({ haproxy }: PoolDocument, options: CompileOptions): Compiled {
-  const backends = haproxy.backends.map((backend, index) => within(`haproxy.backends[${index}]`, backendOf, backend));
+  const backends = haproxy.backends.map((backend, index) =>
+    within(`haproxy.backends[${index}]`, compileBackend, backend),
+  );
   const names = new Set(backends.map(({ backend: { name } }) => name));
   if (names.size < backends.length) throw new ShapeError("haproxy.backends", "two backends have the same name");
   const frontends = haproxy.frontends.map((frontend, index) => {
     const at = `haproxy.frontends[${index}]`;
-    const made = within(at, (each) => frontendOf(each, options), frontend);
+    const made = within(at, (each) => compileFrontend(each, options), frontend);
     const missing = [made.fallback, ...(made.rules ?? []).map(({ backend }) => backend)].find(
       (name) => name !== undefined && !names.has(name),
     );
@@ -53,11 +55,11 @@ function within<T, R>(at: string, make: (part: T) => R, part: T): R {
   }
 }
 
-function frontendOf(said: FrontendDocument, options: CompileOptions): Frontend {
-  const { protocol, bindAddress = "0.0.0.0", redirectToHttps, linkBackend = {}, miscStrs = [] } = said;
-  refuseText("miscStrs", miscStrs);
+function compileFrontend(spec: FrontendDocument, options: CompileOptions): Frontend {
+  const { protocol, bindAddress = "0.0.0.0", redirectToHttps, linkBackend = {}, miscStrs = [] } = spec;
+  rejectRawConfig("miscStrs", miscStrs);
   const isHttp = protocol === "HTTP" || protocol === "HTTPS";
-  const port = portOf(said);
+  const port = portOf(spec);
   const ip = tryParseIp(bindAddress);
   if (ip === undefined) throw new ShapeError("bindAddress", `${JSON.stringify(bindAddress)} is not an IP address`);
   const address = bindAddress === "0.0.0.0" || bindAddress === "::" ? "" : formatIp(ip);
@@ -65,16 +67,16 @@ function frontendOf(said: FrontendDocument, options: CompileOptions): Frontend {
   checkLinks(protocol, map);
   const rules = map.map((link, index) => within(`linkBackend.map[${index}]`, ruleOf, link));
   return {
-    name: said.name ?? `frontend_${bindAddress.replaceAll(":", "_")}_${port}`,
+    name: spec.name ?? `frontend_${bindAddress.replaceAll(":", "_")}_${port}`,
     address,
     port,
     mode: isHttp ? "http" : "tcp",
     by: map.length > 0 ? "rules" : "fallback",
     ...(rules.length > 0 && { rules }),
     ...(defaultBackend !== undefined && { fallback: defaultBackend }),
-    ...((protocol === "HTTPS" || protocol === "TLS") && { tls: tlsOf(said, options) }),
+    ...((protocol === "HTTPS" || protocol === "TLS") && { tls: tlsOf(spec, options) }),
     ...(redirectToHttps && { redirectUnless: (redirectToHttps.except ?? []).map(exceptionOf) }),
-    ...(said.bindModifier && { bindOptions: values.bindOptions(said.bindModifier) }),
+    ...(spec.bindModifier && { bindOptions: values.bindOptions(spec.bindModifier) }),
   };
 }
 
@@ -89,7 +91,7 @@ function checkLinks(protocol: FrontendDocument["protocol"], map: readonly LinkDo
 
 function portOf({ bindPort = -1, protocol }: FrontendDocument): number {
   if (bindPort > 0) return bindPort;
-  if (bindPort < 0 && (protocol === "HTTP" || protocol === "HTTPS")) return TYPICAL_PORTS[protocol];
+  if (bindPort < 0 && (protocol === "HTTP" || protocol === "HTTPS")) return DEFAULT_PORTS[protocol];
   throw new ShapeError("bindPort", "a fixed port is required, because clients must know where to connect");
 }
 
@@ -135,11 +137,11 @@ export function patternOf(at: string, pattern: string): RegExp {
   }
 }
 
-function backendOf(said: BackendDocument): Compiled["backends"][number] {
-  const { name, protocol, balance, miscStrs = [], rewriteHttp = {}, customCheck = {}, services = [] } = said;
-  refuseText("miscStrs", miscStrs);
+function compileBackend(spec: BackendDocument): Compiled["backends"][number] {
+  const { name, protocol, balance, miscStrs = [], rewriteHttp = {}, customCheck = {}, services = [] } = spec;
+  rejectRawConfig("miscStrs", miscStrs);
   const isHttp = protocol === "HTTP" || protocol === "HTTPS";
-  const matchers = services.map((service, index) => within(`services[${index}]`, matcherOf, service));
+  const matchers = services.map((service, index) => within(`services[${index}]`, compileMatcher, service));
   const isChecked = services.some(({ endpoint }) => endpoint?.check?.enabled !== false);
   const path = /(\/\S*)/.exec(customCheck.httpchkMiscStr ?? "")?.[1];
   const check =
@@ -180,7 +182,7 @@ function httpOf({ host, path: { fromPath, toPath } = {}, request = {}, response 
   };
 }
 
-function refuseText(at: string, lines: readonly string[]): void {
+function rejectRawConfig(at: string, lines: readonly string[]): void {
   if (lines.length === 0) return;
   throw new ShapeError(at, "raw HAProxy configuration is not supported; use the other fields instead");
 }

@@ -13,7 +13,7 @@ export interface DocumentDifference {
 const ANYWHERE: CompileOptions = { tls: { list: "certificates" }, certificate: (name) => name };
 
 /** Compares two versions of a pool definition, either of which may be absent. Throws a ShapeError if one is invalid. */
-export function differenceOf(before: PoolDocument | undefined, after: PoolDocument | undefined): DocumentDifference {
+export function diffDocuments(before: PoolDocument | undefined, after: PoolDocument | undefined): DocumentDifference {
   const [old, next] = [partsOf(before), partsOf(after)];
   return { live: listChanges(old.live, next.live), reload: listChanges(old.reload, next.reload) };
 }

@@ -2,7 +2,7 @@ import type { TaskFact } from "../../facts/fact.ts";
 import { atContainer, atNode } from "../../facts/reach.ts";
 import type { Task, TaskPort } from "../../facts/task.ts";
 import { ShapeError } from "../../lib/shape.ts";
-import { applicationOf, placeOf, portsOf } from "../marathon-lb/application.ts";
+import { applicationOf, portsOf, selectEndpoint } from "../marathon-lb/application.ts";
 import type { Server } from "../pool.ts";
 import type { EndpointDocument, ServiceDocument } from "./document.ts";
 
@@ -17,7 +17,7 @@ export interface Matcher {
 }
 
 /** Throws a ShapeError with the path of the invalid field. */
-export function matcherOf({ marathon, mesos, endpoint = {} }: ServiceDocument): Matcher {
+export function compileMatcher({ marathon, mesos, endpoint = {} }: ServiceDocument): Matcher {
   const weight = weightOf(endpoint.miscStr);
   if (endpoint.type === "ADDRESS") {
     const { address = "", port = -1 } = endpoint;
@@ -43,7 +43,7 @@ export function matcherOf({ marathon, mesos, endpoint = {} }: ServiceDocument): 
     weight,
     serversOf(fact, isOwn) {
       if (!tests.every((test) => test(fact.body))) return [];
-      return portsMeant(fact.body, endpoint).flatMap((port) => placeFor(fact, port, endpoint, isOwn) ?? []);
+      return selectPorts(fact.body, endpoint).flatMap((port) => serverFor(fact, port, endpoint, isOwn) ?? []);
     },
   };
 }
@@ -53,11 +53,11 @@ type Read = (task: Task) => string | undefined;
 /** Builds an exact match for each field, and a regular expression match for its `Pattern` variant. */
 function conditions(
   at: string,
-  said: Readonly<Partial<Record<string, string>>>,
+  selector: Readonly<Partial<Record<string, string>>>,
   readers: Readonly<Record<string, Read>>,
 ): ((task: Task) => boolean)[] {
   return Object.entries(readers).flatMap(([field, read]) => {
-    const [exact, pattern] = [said[field], said[`${field}Pattern`]];
+    const [exact, pattern] = [selector[field], selector[`${field}Pattern`]];
     const plain = field === "serviceID" && exact !== undefined ? `/${exact.replace(/^\/+/, "")}` : exact;
     const expression = pattern ? regularExpression(`${at}.${field}Pattern`, pattern) : undefined;
     return [
@@ -84,7 +84,7 @@ function containerOf({ id }: Task): string | undefined {
   return /\.instance-[0-9a-f-]{36}\.([^.]+)$/.exec(id)?.[1];
 }
 
-function portsMeant(task: Task, { port = -1, portName, allPorts }: EndpointDocument): TaskPort[] {
+function selectPorts(task: Task, { port = -1, portName, allPorts }: EndpointDocument): TaskPort[] {
   const ports = portsOf(task).flatMap((each) => (each?.protocol === "tcp" ? [each] : []));
   if (allPorts === true) return ports;
   if (portName) return ports.filter(({ name }) => name === portName);
@@ -93,11 +93,11 @@ function portsMeant(task: Task, { port = -1, portName, allPorts }: EndpointDocum
   return [known ?? { protocol: "tcp", host: port, container: port, vips: [] }];
 }
 
-function placeFor(fact: TaskFact, port: TaskPort, { type }: EndpointDocument, isOwn: boolean) {
+function serverFor(fact: TaskFact, port: TaskPort, { type }: EndpointDocument, isOwn: boolean) {
   const { body } = fact;
   const reach = type === "AGENT_IP" ? atNode(body) : type === "CONTAINER_IP" ? atContainer(body) : undefined;
   if (reach === undefined) {
-    const place = placeOf(fact, port, isOwn);
+    const place = selectEndpoint(fact, port, isOwn);
     return place && { ...place, task: body.id };
   }
   const [[ip], number] = [reach.addresses, reach.portOf(port)];

@@ -49,10 +49,11 @@ export class DocumentTable {
   /** Applies a delta and returns the backends whose servers changed. */
   change({ tasks, drains, nodes }: ViewDelta): ReadonlySet<string> {
     const touched = new Set<string>();
-    for (const { key } of tasks.removed) this.#take(key, undefined, touched);
-    for (const { key, after } of tasks.changed) this.#take(key, after, touched);
-    for (const { key, value } of tasks.added) this.#take(key, value, touched);
-    if (this.#drained.change(drains, nodes)) for (const [key, fact] of this.#facts) this.#take(key, fact, touched);
+    for (const { key } of tasks.removed) this.#updateTask(key, undefined, touched);
+    for (const { key, after } of tasks.changed) this.#updateTask(key, after, touched);
+    for (const { key, value } of tasks.added) this.#updateTask(key, value, touched);
+    if (this.#drained.change(drains, nodes))
+      for (const [key, fact] of this.#facts) this.#updateTask(key, fact, touched);
     return touched;
   }
 
@@ -62,7 +63,7 @@ export class DocumentTable {
     this.#members = new Map(
       this.#compiled.backends.map(({ backend, services }) => [backend.name, { backend, services, tasks: new Map() }]),
     );
-    for (const [key, fact] of this.#facts) this.#take(key, fact, new Set());
+    for (const [key, fact] of this.#facts) this.#updateTask(key, fact, new Set());
   }
 
   /** Yields the hostnames that need DNS resolution. */
@@ -108,7 +109,7 @@ export class DocumentTable {
     }
   }
 
-  #take(key: string, fact: TaskFact | undefined, touched: Set<string>): void {
+  #updateTask(key: string, fact: TaskFact | undefined, touched: Set<string>): void {
     if (fact === undefined) this.#facts.delete(key);
     else this.#facts.set(key, fact);
     for (const [name, { services, tasks }] of this.#members) {

@@ -1,5 +1,5 @@
 import type { TaskFact } from "../../facts/fact.ts";
-import { atContainer, placesOf } from "../../facts/reach.ts";
+import { atContainer, taskEndpoints } from "../../facts/reach.ts";
 import type { DiscoveryPort, Task, TaskPort } from "../../facts/task.ts";
 import { formatIp } from "../../lib/address.ts";
 
@@ -77,10 +77,10 @@ function portFor({ ports, mode }: Task, { number, scope, protocol }: DiscoveryPo
 }
 
 /** Selects a single endpoint for a task port, so that a task with several addresses gets no extra traffic. */
-export function placeOf({ body: task }: TaskFact, port: TaskPort, isOwn: boolean) {
-  const places = placesOf(task, port, isOwn);
+export function selectEndpoint({ body: task }: TaskFact, port: TaskPort, isOwn: boolean) {
+  const endpoints = taskEndpoints(task, port, isOwn);
   // Like marathon-lb, use the first address that the runtime reports.
   const order = atContainer(task).addresses;
-  const [first] = places.sort((a, b) => order.indexOf(formatIp(a.ip)) - order.indexOf(formatIp(b.ip)));
+  const [first] = endpoints.sort((a, b) => order.indexOf(formatIp(a.ip)) - order.indexOf(formatIp(b.ip)));
   return first === undefined ? undefined : { ip: formatIp(first.ip), port: first.port };
 }

@@ -69,7 +69,7 @@ export function assemble(services: readonly Service[], shared: SharedPorts): Ass
       ({ address }) => address === "" || frontend.address === "" || address === frontend.address,
     );
     if (holder === undefined) {
-      frontends.push(asking(frontend, backend, shared.tls));
+      frontends.push(withClientVerification(frontend, backend, shared.tls));
       holders.set(frontend.port, [...there, { name: application.id, address: frontend.address }]);
       continue;
     }
@@ -101,7 +101,7 @@ function withoutAuthorities(service: Service, { tls }: SharedPorts): Conflict[] 
 }
 
 /** Makes a dedicated TLS port request client certificates if its service requires them. */
-function asking(frontend: Frontend, { http }: Backend, shared: FrontendTls | undefined): Frontend {
+function withClientVerification(frontend: Frontend, { http }: Backend, shared: FrontendTls | undefined): Frontend {
   const { clientAuthorities, revision } = shared ?? {};
   if (frontend.tls === undefined || http?.clientCertificate !== true || clientAuthorities === undefined)
     return frontend;

@@ -1,7 +1,7 @@
 import type { Definition } from "./application.ts";
 
 /** One of the two applications in a blue-green deployment. */
-export interface Colour<T> {
+export interface DeploymentColor<T> {
   readonly labels: Readonly<Record<string, string>>;
   readonly definition: Definition | undefined;
   /** The running tasks, sorted by ID. */
@@ -10,7 +10,7 @@ export interface Colour<T> {
 
 /** The effective labels of a deployment, and the old tasks to drain because new tasks have replaced them. */
 export interface Merged<T> {
-  readonly labels: Colour<T>["labels"];
+  readonly labels: DeploymentColor<T>["labels"];
   readonly definition: Definition | undefined;
   readonly drained: ReadonlySet<T>;
 }
@@ -19,13 +19,13 @@ export interface Merged<T> {
  * Merges applications with the same `HAPROXY_DEPLOYMENT_GROUP` as marathon-lb does. `isHealthy` must return false for a
  * task that is still starting.
  */
-export function mergeColours<T>(
-  colours: readonly [Colour<T>, ...Colour<T>[]],
+export function mergeColors<T>(
+  colors: readonly [DeploymentColor<T>, ...DeploymentColor<T>[]],
   isHealthy: (task: T) => boolean,
 ): Merged<T> {
-  const [first, second] = [...colours].sort((a, b) => (startedAt(a) < startedAt(b) ? -1 : 1));
+  const [first, second] = [...colors].sort((a, b) => (startedAt(a) < startedAt(b) ? -1 : 1));
   if (first === undefined || second === undefined) {
-    const [{ labels, definition }] = colours;
+    const [{ labels, definition }] = colors;
     return { labels, definition, drained: new Set() };
   }
   // A canceled or partial deployment rolls back to the first application.
@@ -38,20 +38,20 @@ export function mergeColours<T>(
   return { labels: old.labels, definition: old.definition, drained: new Set(drained) };
 }
 
-function startedAt({ labels }: Colour<unknown>): string {
+function startedAt({ labels }: DeploymentColor<unknown>): string {
   return labels["HAPROXY_DEPLOYMENT_STARTED_AT"] ?? "";
 }
 
-function scaledAt({ definition }: Colour<unknown>): number {
+function scaledAt({ definition }: DeploymentColor<unknown>): number {
   return definition?.scaledAt ?? 0;
 }
 
-function instancesOf({ definition, tasks }: Colour<unknown>): number {
+function instancesOf({ definition, tasks }: DeploymentColor<unknown>): number {
   return definition?.instances ?? tasks.length;
 }
 
 /** Returns the final instance count of the deployment. */
-function targetOf({ labels }: Colour<unknown>): number {
+function targetOf({ labels }: DeploymentColor<unknown>): number {
   const target = Number(labels["HAPROXY_DEPLOYMENT_TARGET_INSTANCES"] ?? 1);
   return labels["HAPROXY_DEPLOYMENT_NEW_INSTANCES"] === undefined || !Number.isInteger(target) ? 1 : target;
 }

@@ -6,17 +6,17 @@ import type { DefinedCheck, Definition } from "./application.ts";
  * fields are treated as missing.
  */
 export function readDefinition(app: unknown): { readonly id: string; readonly definition: Definition } | undefined {
-  const id = textOf(fieldOf(app, "id"));
+  const id = asString(fieldOf(app, "id"));
   if (id === undefined) return undefined;
   const version = fieldOf(fieldOf(app, "versionInfo"), "lastScalingAt");
-  const scaledAt = Date.parse(textOf(version) ?? "");
+  const scaledAt = Date.parse(asString(version) ?? "");
   return {
     id,
     definition: {
       servicePorts: servicePortsOf(app),
-      checks: listOf(fieldOf(app, "healthChecks")).map(readCheck),
-      labels: textsOf(fieldOf(app, "labels")),
-      instances: wholeOf(fieldOf(app, "instances")) ?? 0,
+      checks: asArray(fieldOf(app, "healthChecks")).map(readCheck),
+      labels: asStringMap(fieldOf(app, "labels")),
+      instances: asUnsigned(fieldOf(app, "instances")) ?? 0,
       scaledAt: Number.isNaN(scaledAt) ? 0 : scaledAt,
     },
   };
@@ -26,60 +26,60 @@ export function readDefinition(app: unknown): { readonly id: string; readonly de
 function servicePortsOf(app: unknown): number[] {
   const container = fieldOf(app, "container");
   const docker = fieldOf(container, "docker");
-  const mappings = [fieldOf(docker, "portMappings"), fieldOf(container, "portMappings")].map(listOf);
+  const mappings = [fieldOf(docker, "portMappings"), fieldOf(container, "portMappings")].map(asArray);
   const mapped = mappings.find((list) => list.length > 0) ?? [];
   if (!isHostMode(app, docker) && mapped.length > 0) {
     return mapped.map((mapping) => portOf(fieldOf(mapping, "servicePort")) ?? 0);
   }
-  const definitions = listOf(fieldOf(app, "portDefinitions"));
+  const definitions = asArray(fieldOf(app, "portDefinitions"));
   if (definitions.length > 0) return definitions.map((definition) => portOf(fieldOf(definition, "port")) ?? 0);
-  return listOf(fieldOf(app, "ports")).map((port) => portOf(port) ?? 0);
+  return asArray(fieldOf(app, "ports")).map((port) => portOf(port) ?? 0);
 }
 
 function isHostMode(app: unknown, docker: unknown): boolean {
-  const networks = listOf(fieldOf(app, "networks"));
+  const networks = asArray(fieldOf(app, "networks"));
   if (networks.length > 0) return networks.every((network) => fieldOf(network, "mode") === "host");
-  const network = textOf(fieldOf(docker, "network"));
+  const network = asString(fieldOf(docker, "network"));
   return network === undefined || network === "HOST";
 }
 
 function readCheck(check: unknown): DefinedCheck {
   const port = portOf(fieldOf(check, "port"));
-  const index = wholeOf(fieldOf(check, "portIndex"));
-  const path = textOf(fieldOf(check, "path"));
+  const index = asUnsigned(fieldOf(check, "portIndex"));
+  const path = asString(fieldOf(check, "path"));
   return {
-    protocol: textOf(fieldOf(check, "protocol")) ?? "HTTP",
+    protocol: asString(fieldOf(check, "protocol")) ?? "HTTP",
     path: path !== undefined && /^\/[!-~]*$/.test(path) ? path : undefined,
     portIndex: index,
     port,
     intervalSeconds: secondsOf(fieldOf(check, "intervalSeconds"), 60),
     timeoutSeconds: secondsOf(fieldOf(check, "timeoutSeconds"), 20),
-    maxConsecutiveFailures: Math.min(wholeOf(fieldOf(check, "maxConsecutiveFailures")) ?? 3, 1000),
+    maxConsecutiveFailures: Math.min(asUnsigned(fieldOf(check, "maxConsecutiveFailures")) ?? 3, 1000),
   };
 }
 
 function secondsOf(value: unknown, fallback: number): number {
-  return Math.min(Math.max(wholeOf(value) ?? fallback, 1), 86_400);
+  return Math.min(Math.max(asUnsigned(value) ?? fallback, 1), 86_400);
 }
 
 function portOf(value: unknown): number | undefined {
-  const port = wholeOf(value);
+  const port = asUnsigned(value);
   return port !== undefined && port > 0 && port < 65_536 ? port : undefined;
 }
 
-function wholeOf(value: unknown): number | undefined {
+function asUnsigned(value: unknown): number | undefined {
   return typeof value === "number" && Number.isSafeInteger(value) && value >= 0 ? value : undefined;
 }
 
-function textOf(value: unknown): string | undefined {
+function asString(value: unknown): string | undefined {
   return typeof value === "string" ? value : undefined;
 }
 
-function listOf(value: unknown): readonly unknown[] {
+function asArray(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : [];
 }
 
-function textsOf(value: unknown): Readonly<Record<string, string>> {
+function asStringMap(value: unknown): Readonly<Record<string, string>> {
   const entries = typeof value === "object" && value !== null ? Object.entries(value) : [];
   return Object.fromEntries(entries.filter((entry): entry is [string, string] => typeof entry[1] === "string"));
 }

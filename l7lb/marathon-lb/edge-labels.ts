@@ -1,7 +1,7 @@
 import type { LabelProblem, Labels } from "./port.ts";
 
 /** Maps Edge-LB auto pool labels (after `edgelb.<group>.`) to their marathon-lb equivalents. */
-const SAME: Readonly<Record<string, string>> = {
+const EQUIVALENT_LABELS: Readonly<Record<string, string>> = {
   "frontend.port": "PORT",
   "frontend.certificates": "SSL_CERT",
   "frontend.redirectToHttps": "REDIRECT_TO_HTTPS",
@@ -34,39 +34,39 @@ function labelsOf(
   ports: readonly (string | undefined)[],
   refuse: (problem: LabelProblem) => void,
 ): Labels {
-  const said = (field: string): string => labels[`edgelb.${group}.${field}`]?.trim() ?? "";
-  const name = said("backend.portName");
+  const readField = (field: string): string => labels[`edgelb.${group}.${field}`]?.trim() ?? "";
+  const name = readField("backend.portName");
   const index = name === "" ? 0 : ports.indexOf(name);
   if (index < 0) {
     const label = `edgelb.${group}.backend.portName`;
     refuse({ label, problem: "does not match any task port", remedy: "use the name of a task port", closes: false });
     return {};
   }
-  const same = Object.entries(SAME).map(([field, label]) => [label, said(field)] as const);
-  const isTcp = /^(?:TCP|TLS)$/i.test(said("frontend.protocol"));
-  const [unknown] = /\b(?:hostReg|pathEnd|pathReg)(?=:)/.exec(said("frontend.rules")) ?? [];
+  const same = Object.entries(EQUIVALENT_LABELS).map(([field, label]) => [label, readField(field)] as const);
+  const isTcp = /^(?:TCP|TLS)$/i.test(readField("frontend.protocol"));
+  const [unknown] = /\b(?:hostReg|pathEnd|pathReg)(?=:)/.exec(readField("frontend.rules")) ?? [];
   if (unknown !== undefined) {
     const [label, problem] = [`edgelb.${group}.frontend.rules`, `uses ${unknown}, which is not supported in labels`];
     refuse({ label, problem, remedy: "use hostEq (*.example.com) and pathBeg, or a pool definition", closes: false });
     return {};
   }
-  const rules = isTcp ? { MODE: "tcp" } : rulesOf(said("frontend.rules") || "pathBeg:/");
+  const rules = isTcp ? { MODE: "tcp" } : rulesOf(readField("frontend.rules") || "pathBeg:/");
   if (rules === undefined) {
     const [label, problem] = [`edgelb.${group}.frontend.rules`, "uses different paths for different hostnames"];
     refuse({ label, problem, remedy: "use a separate label group for each hostname and path", closes: false });
     return {};
   }
-  const [from = "", to = ""] = said("backend.rewriteHttp.path").split(":");
+  const [from = "", to = ""] = readField("backend.rewriteHttp.path").split(":");
   const all = [
     ...same,
     ...Object.entries(rules),
     ...Object.entries({ HTTP_BACKEND_PROXYPASS_PATH: from, HTTP_BACKEND_PROXYPASS_TO: to }),
   ];
-  const isSaid = ([label, value]: readonly [string, string]): boolean => {
+  const isSet = ([label, value]: readonly [string, string]): boolean => {
     // `$AUTOCERT` is redundant, because the HTTPS port falls back to a self-signed certificate.
     return value !== "" && value !== "$AUTOCERT" && !(label === "PORT" && TYPICAL_PORTS.includes(value));
   };
-  return Object.fromEntries(all.filter(isSaid).map(([label, value]) => [`HAPROXY_${index}_${label}`, value]));
+  return Object.fromEntries(all.filter(isSet).map(([label, value]) => [`HAPROXY_${index}_${label}`, value]));
 }
 
 /** Parses `hostEq:a.example|pathBeg:/a,hostEq:b.example|pathBeg:/a`. Returns undefined if paths differ by hostname. */

@@ -13,8 +13,8 @@ const MAX_GAP_MS = 60_000;
 const FIRST_RETRY_MS = 1000;
 const MAX_RETRY_MS = 30_000;
 /** Reconnect after this much idle time, because the event stream may have failed silently. */
-const SILENCE_MS = 300_000;
-const ANSWER_MS = 46_000;
+const IDLE_TIMEOUT_MS = 300_000;
+const REQUEST_TIMEOUT_MS = 46_000;
 const MAX_BYTES = 256 << 20;
 const MAX_REDIRECTS = 3;
 /** Events that can indicate an application change. */
@@ -22,7 +22,7 @@ const EVENTS = ["api_post_event", "app_terminated_event", "deployment_success", 
 /** Events that can indicate a task change. */
 const TASK_EVENTS = ["status_update_event", "health_status_changed_event", "instance_health_changed_event"];
 
-export interface MarathonAnswer {
+export interface MarathonResponse {
   readonly status: number;
   readonly header: (name: string) => string | undefined;
   readonly body: AsyncIterable<Uint8Array>;
@@ -31,7 +31,7 @@ export interface MarathonAnswer {
 export interface MarathonOptions {
   /** One or more URLs of the same Marathon cluster, such as `http://marathon.mesos:8080`. */
   readonly urls: readonly string[];
-  readonly get: (url: string, accept: string, signal: AbortSignal) => Promise<MarathonAnswer>;
+  readonly get: (url: string, accept: string, signal: AbortSignal) => Promise<MarathonResponse>;
   readonly clock: Clock;
   readonly random: () => number;
   readonly log: Log;
@@ -44,7 +44,7 @@ export interface MarathonOptions {
   readonly onChange: () => void;
 }
 
-interface Known {
+interface DefinitionCache {
   readonly framework: string;
   readonly definitions: ReadonlyMap<string, Definition>;
 }
@@ -54,18 +54,18 @@ export class Marathon {
   readonly #options: MarathonOptions;
   readonly #loop: Loop;
   readonly #ended = new AbortController();
-  #known: Known;
+  #known: DefinitionCache;
   #text = "";
   /** Selects the URL to use. Advances after each failure. */
-  #turn = 0;
+  #urlIndex = 0;
   #problem: string | undefined;
   #readAt: number | undefined;
-  #silence: Cancel | undefined;
+  #idleTimer: Cancel | undefined;
 
   constructor(options: MarathonOptions) {
     this.#options = options;
     const saved = options.saved();
-    this.#known = saved === undefined ? { framework: "", definitions: new Map() } : knownOf(textOf(saved));
+    this.#known = saved === undefined ? { framework: "", definitions: new Map() } : parseCache(decodeUtf8(saved));
     const { clock, random } = options;
     this.#loop = startLoop({
       run: () => this.#read(),
@@ -101,7 +101,7 @@ export class Marathon {
 
   async stop(): Promise<void> {
     this.#ended.abort();
-    this.#silence?.();
+    this.#idleTimer?.();
     await this.#loop.stop();
   }
 
@@ -124,7 +124,7 @@ export class Marathon {
     this.#problem = undefined;
     if (text !== this.#text) {
       this.#text = text;
-      this.#known = knownOf(text);
+      this.#known = parseCache(text);
       save(text);
       onChange();
     }
@@ -135,12 +135,12 @@ export class Marathon {
     const problem = messageOf(error);
     if (problem !== this.#problem) this.#options.log.warn("Marathon's applications not read", { problem });
     this.#problem = problem;
-    this.#turn += 1;
+    this.#urlIndex += 1;
   }
 
   async #body(path: string): Promise<string> {
-    const signal = AbortSignal.any([this.#ended.signal, AbortSignal.timeout(ANSWER_MS)]);
-    const { body } = await this.#ask(path, "application/json", signal);
+    const signal = AbortSignal.any([this.#ended.signal, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]);
+    const { body } = await this.#request(path, "application/json", signal);
     const parts: Uint8Array[] = [];
     let size = 0;
     for await (const part of body) {
@@ -149,13 +149,13 @@ export class Marathon {
       if (size > MAX_BYTES)
         throw new NetError("exhausted", { tried: `read ${path}`, said: `the response exceeds ${MAX_BYTES} bytes` });
     }
-    return textOf(Buffer.concat(parts));
+    return decodeUtf8(Buffer.concat(parts));
   }
 
   /** Follows redirects to the Marathon leader. */
-  async #ask(path: string, accept: string, signal: AbortSignal): Promise<MarathonAnswer> {
+  async #request(path: string, accept: string, signal: AbortSignal): Promise<MarathonResponse> {
     const { urls, get } = this.#options;
-    let url = `${(urls[this.#turn % urls.length] ?? "").replace(/\/+$/, "")}${path}`;
+    let url = `${(urls[this.#urlIndex % urls.length] ?? "").replace(/\/+$/, "")}${path}`;
     for (let count = 0; ; count++) {
       const answer = await get(url, accept, signal);
       const to = answer.status >= 300 && answer.status < 400 ? answer.header("location") : undefined;
@@ -177,22 +177,22 @@ export class Marathon {
     while (!this.#ended.signal.aborted) {
       const silent = new AbortController();
       const signal = AbortSignal.any([this.#ended.signal, silent.signal]);
-      const hear = (): void => {
-        this.#silence?.();
-        this.#silence = clock.schedule(SILENCE_MS, () => silent.abort());
+      const resetIdleTimer = (): void => {
+        this.#idleTimer?.();
+        this.#idleTimer = clock.schedule(IDLE_TIMEOUT_MS, () => silent.abort());
       };
       try {
-        hear();
-        const { body } = await this.#ask(path, "text/event-stream", signal);
+        resetIdleTimer();
+        const { body } = await this.#request(path, "text/event-stream", signal);
         this.#loop.request();
         for await (const part of body) {
-          hear();
-          if (textOf(part).trim() !== "") this.#loop.request();
+          resetIdleTimer();
+          if (decodeUtf8(part).trim() !== "") this.#loop.request();
         }
       } catch {
         // The read loop reports an unreachable Marathon.
       }
-      this.#silence?.();
+      this.#idleTimer?.();
       const { promise, resolve } = Promise.withResolvers<void>();
       const cancel = clock.schedule(FIRST_RETRY_MS * (1 + 2 * random()), resolve);
       this.#ended.signal.addEventListener("abort", () => resolve(), { once: true });
@@ -202,7 +202,7 @@ export class Marathon {
   }
 }
 
-function knownOf(text: string): Known {
+function parseCache(text: string): DefinitionCache {
   try {
     const { framework, definitions } = JSON.parse(text) as {
       readonly framework: string;
@@ -214,6 +214,6 @@ function knownOf(text: string): Known {
   }
 }
 
-function textOf(bytes: Uint8Array): string {
+function decodeUtf8(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes);
 }

@@ -122,17 +122,17 @@ export function groupsOf(text: string): string[] {
 }
 
 function mode(text: string): Mode {
-  const said = text.trim().toLowerCase();
-  if (said === "http" || said === "tcp") return said;
-  throw new values.BadValue(`${values.shown(text)} is not a valid mode`, "use http or tcp");
+  const trimmed = text.trim().toLowerCase();
+  if (trimmed === "http" || trimmed === "tcp") return trimmed;
+  throw new values.BadValue(`${values.quoteValue(text)} is not a valid mode`, "use http or tcp");
 }
 
 function bindAddress(text: string): string {
-  const said = text.trim();
-  if (said === "*") return "";
-  if (tryParseIp(said) !== undefined) return said;
+  const trimmed = text.trim();
+  if (trimmed === "*") return "";
+  if (tryParseIp(trimmed) !== undefined) return trimmed;
   throw new values.BadValue(
-    `${values.shown(text)} is not an IP address`,
+    `${values.quoteValue(text)} is not an IP address`,
     "use an IP address of the load balancer, or *",
   );
 }
@@ -145,7 +145,7 @@ function certificateNames(text: string): string[] {
     const name = each.slice(each.lastIndexOf("/") + 1);
     if (/^[\w][\w.-]{0,127}$/.test(name)) return name;
     throw new values.BadValue(
-      `${values.shown(each)} is not a valid file name`,
+      `${values.quoteValue(each)} is not a valid file name`,
       "specify a file in the l7_certificates directory",
     );
   });

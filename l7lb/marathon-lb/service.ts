@@ -1,7 +1,7 @@
 import type { TaskFact } from "../../facts/fact.ts";
 import type { TaskPort } from "../../facts/task.ts";
 import type { Backend, Check, Frontend, HttpOptions, Mode, Route, Server } from "../pool.ts";
-import { type Application, type DefinedCheck, type Definition, placeOf, portsOf } from "./application.ts";
+import { type Application, type DefinedCheck, type Definition, portsOf, selectEndpoint } from "./application.ts";
 import { withEdgeLabels } from "./edge-labels.ts";
 import { type LabelProblem, type PortLabels, readPort } from "./port.ts";
 import { unreadTemplates, withTemplates } from "./templates.ts";
@@ -13,7 +13,7 @@ const HSTS_SECONDS = 15_768_000;
  * New servers wait for their first health check only if the check interval is at most this long. A longer interval
  * could keep healthy servers idle for a minute. If a server is not listening yet, HAProxy retries on another.
  */
-const PROVES_WITHIN_S = 5;
+const MAX_INITIAL_CHECK_WAIT_S = 5;
 /** The default server weight. */
 const WEIGHT = 1;
 
@@ -27,7 +27,7 @@ export interface Instance {
 }
 
 /** An application with its effective labels and its tasks. */
-export interface Described {
+export interface ApplicationState {
   readonly application: Application;
   readonly labels: Readonly<Record<string, string>>;
   readonly definition: Definition | undefined;
@@ -64,7 +64,7 @@ export interface Services {
  * Builds one service for each application port in the served groups. Invalid labels are reported and do not affect
  * other ports.
  */
-export function servicesOf(described: Described, options: ServiceOptions): Services {
+export function servicesOf(described: ApplicationState, options: ServiceOptions): Services {
   const { definition, instances } = described;
   const { templates = false } = options;
   const problems: LabelProblem[] = [];
@@ -79,11 +79,11 @@ export function servicesOf(described: Described, options: ServiceOptions): Servi
   const services: Service[] = [];
   for (let index = 0; index < count; index++) {
     const own: LabelProblem[] = [];
-    const said = readPort(labels, index, (problem) => own.push(problem));
-    if (!isMeant(said, options)) continue;
+    const portLabels = readPort(labels, index, (problem) => own.push(problem));
+    if (!isServed(portLabels, options)) continue;
     problems.push(...own);
     if (own.some(({ closes }) => closes)) continue;
-    const service = serviceOf(described, index, said, options, refuse);
+    const service = serviceOf(described, index, portLabels, options, refuse);
     if (service === undefined) continue;
     services.push(templates ? { ...service, backend: withTemplates(service.backend, labels, index, refuse) } : service);
   }
@@ -93,31 +93,31 @@ export function servicesOf(described: Described, options: ServiceOptions): Servi
   };
 }
 
-function isMeant({ enabled, groups }: PortLabels, options: ServiceOptions): boolean {
+function isServed({ enabled, groups }: PortLabels, options: ServiceOptions): boolean {
   if (!(enabled ?? !options.strict)) return false;
   return options.groups.includes("*") || groups.some((group) => options.groups.includes(group));
 }
 
 function serviceOf(
-  described: Described,
+  described: ApplicationState,
   index: number,
-  said: PortLabels,
+  portLabels: PortLabels,
   options: ServiceOptions,
   refuse: (problem: LabelProblem) => void,
 ): Service | undefined {
   const { application, definition, instances } = described;
-  const port = said.port ?? (definition?.servicePorts[index] || undefined);
-  const checkIndex = said.checkIndex === undefined ? index : wrapped(said.checkIndex, definition, index);
+  const port = portLabels.port ?? (definition?.servicePorts[index] || undefined);
+  const checkIndex = portLabels.checkIndex === undefined ? index : wrapped(portLabels.checkIndex, definition, index);
   const check = checkFor(definition?.checks ?? [], checkIndex);
   const servers = serversOf(instances, index, checkIndex, check);
   if (servers === undefined) return undefined;
-  const mode = said.mode ?? impliedMode(said, check, checkIndex !== index);
+  const mode = portLabels.mode ?? impliedMode(portLabels, check, checkIndex !== index);
   // A TCP service without a service port is unreachable.
   if (mode === "tcp" && port === undefined) return undefined;
-  const unguarded = problemOfMode(mode, said, index);
+  const unguarded = problemOfMode(mode, portLabels, index);
   if (unguarded !== undefined) return void refuse(unguarded);
   const name = nameOf(application, index, port);
-  const certificates = said.certificates.map((file) => [file, options.certificate(file)] as const);
+  const certificates = portLabels.certificates.map((file) => [file, options.certificate(file)] as const);
   const missing = certificates.find(([, path]) => path === undefined)?.[0];
   if (missing !== undefined) {
     const remedy = "add the certificate to the l7_certificates directory";
@@ -133,27 +133,27 @@ function serviceOf(
   const backend: Backend = {
     name,
     mode,
-    balance: said.balance,
+    balance: portLabels.balance,
     servers,
-    ...(said.sticky && mode === "http" && { sticky: COOKIE }),
-    ...(said.allowed.length > 0 && { allowed: said.allowed }),
+    ...(portLabels.sticky && mode === "http" && { sticky: COOKIE }),
+    ...(portLabels.allowed.length > 0 && { allowed: portLabels.allowed }),
     ...(check !== undefined && { check: checkOf(check, mode) }),
-    ...(mode === "http" && { http: httpOf(said), ...(said.http2 && { http2: true }) }),
+    ...(mode === "http" && { http: httpOf(portLabels), ...(portLabels.http2 && { http2: true }) }),
   };
   const frontend: Frontend | undefined =
     port === undefined
       ? undefined
       : {
           name,
-          address: said.address,
+          address: portLabels.address,
           port,
           mode,
           by: "fallback",
           fallback: name,
           ...(paths.length > 0 && { tls: { certificates: paths } }),
-          ...(said.bindOptions !== undefined && { bindOptions: said.bindOptions }),
+          ...(portLabels.bindOptions !== undefined && { bindOptions: portLabels.bindOptions }),
         };
-  const routes = mode === "http" ? routesOf(said, name) : [];
+  const routes = mode === "http" ? routesOf(portLabels, name) : [];
   return { application, index, backend, ...(frontend && { frontend }), routes };
 }
 
@@ -173,18 +173,18 @@ function serversOf(
   if (found.length === 0) return undefined;
   const servers = new Map<string, Server>();
   for (const { fact, port, checked, isOwn, isDrained } of found) {
-    const place = placeOf(fact, port, isOwn);
-    if (place === undefined) continue;
-    const key = `${place.ip} ${place.port}`;
+    const endpoint = selectEndpoint(fact, port, isOwn);
+    if (endpoint === undefined) continue;
+    const key = `${endpoint.ip} ${endpoint.port}`;
     // A terminating task's address may already belong to a new task.
     if ((servers.get(key)?.weight ?? 0) > 0) continue;
-    const checkPort = checked && placeOf(fact, checked, isOwn)?.port;
+    const checkPort = checked && selectEndpoint(fact, checked, isOwn)?.port;
     servers.set(key, {
-      ...place,
+      ...endpoint,
       weight: isDrained ? 0 : WEIGHT,
       task: fact.body.id,
       ...(checkPort !== undefined && { checkPort }),
-      ...((check?.intervalSeconds ?? Number.POSITIVE_INFINITY) <= PROVES_WITHIN_S &&
+      ...((check?.intervalSeconds ?? Number.POSITIVE_INFINITY) <= MAX_INITIAL_CHECK_WAIT_S &&
         fact.body.health !== "healthy" && { mustProve: true }),
     });
   }
@@ -209,15 +209,15 @@ function guardOf({ auth, clientCertificate, rateLimit }: PortLabels): string | u
   return rateLimit === undefined ? undefined : "RATE_LIMIT";
 }
 
-function problemOfMode(mode: Mode, said: PortLabels, index: number): LabelProblem | undefined {
-  const guard = guardOf(said);
+function problemOfMode(mode: Mode, portLabels: PortLabels, index: number): LabelProblem | undefined {
+  const guard = guardOf(portLabels);
   if (mode === "http" || guard === undefined) return undefined;
   const problem = `requires HTTP, but HAPROXY_${index}_MODE is tcp`;
   return { label: `HAPROXY_${index}_${guard}`, problem, remedy: "remove one of the two labels", closes: true };
 }
 
-function impliedMode(said: PortLabels, check: DefinedCheck | undefined, isOther: boolean): Mode {
-  if (said.hosts.length > 0 || guardOf(said) !== undefined || check?.protocol === "HTTP") return "http";
+function impliedMode(portLabels: PortLabels, check: DefinedCheck | undefined, isOther: boolean): Mode {
+  if (portLabels.hosts.length > 0 || guardOf(portLabels) !== undefined || check?.protocol === "HTTP") return "http";
   return isOther && check !== undefined && /HTTP/.test(check.protocol) ? "http" : "tcp";
 }
 
@@ -233,7 +233,7 @@ function checkOf(check: DefinedCheck, mode: Mode): Check {
   };
 }
 
-function httpOf(said: PortLabels): HttpOptions {
+function httpOf(portLabels: PortLabels): HttpOptions {
   const {
     auth,
     clientCertificate,
@@ -245,7 +245,7 @@ function httpOf(said: PortLabels): HttpOptions {
     hosts,
     rateLimit,
     compress,
-  } = said;
+  } = portLabels;
   const host = hosts.find((name) => !name.startsWith("*"));
   return {
     forwarded: { for: true, port: true, proto: true },
@@ -257,7 +257,7 @@ function httpOf(said: PortLabels): HttpOptions {
     ...(hsts && { hstsSeconds: HSTS_SECONDS }),
     ...(rootRedirect !== undefined && { rootRedirect }),
     ...(stripped !== undefined && {
-      rewrite: { from: stripped, to: said.strippedTo },
+      rewrite: { from: stripped, to: portLabels.strippedTo },
       ...(host !== undefined && { host }),
     }),
     ...(locationBelow !== undefined && { locationBelow }),
@@ -276,11 +276,11 @@ function routesOf({ hosts, paths, ignoreCase, weight }: PortLabels, backend: str
  */
 function nameOf({ framework, id }: Application, index: number, port: number | undefined): string {
   const isMarathon = framework === "marathon" && /^[\w./-]*$/.test(id);
-  const path = isMarathon ? id.slice(1).replaceAll("/", "_") : `${plain(framework)}:${plain(id.slice(1))}`;
+  const path = isMarathon ? id.slice(1).replaceAll("/", "_") : `${escapeName(framework)}:${escapeName(id.slice(1))}`;
   return port === undefined ? `${path}.${index}` : `${path}_${port}`;
 }
 
 /** Escapes the characters that HAProxy does not allow in names, keeping different names distinct. */
-function plain(text: string): string {
+function escapeName(text: string): string {
   return text.replace(/[^\w.-]/gu, (sign) => `:${sign.codePointAt(0)?.toString(16)}:`).slice(0, 200);
 }

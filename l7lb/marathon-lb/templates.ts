@@ -1,7 +1,7 @@
 import { type Directive, trusted } from "../directive.ts";
 import type { Backend } from "../pool.ts";
 import type { LabelProblem, Labels } from "./port.ts";
-import { BadValue, shown } from "./values.ts";
+import { BadValue, quoteValue } from "./values.ts";
 
 /** Matches the labels that override marathon-lb's configuration templates. */
 const TEMPLATE = new RegExp(
@@ -15,7 +15,7 @@ const TEMPLATE = new RegExp(
 );
 
 /** The backend templates, keyed by the suffix after `HAPROXY_0_BACKEND_`, with the condition for using each. */
-const OF_BACKEND: Readonly<Record<string, (backend: Backend) => boolean>> = {
+const BACKEND_TEMPLATES: Readonly<Record<string, (backend: Backend) => boolean>> = {
   HEAD: () => true,
   HTTP_OPTIONS: ({ mode }) => mode === "http",
   HSTS_OPTIONS: ({ http }) => http?.hstsSeconds !== undefined,
@@ -45,12 +45,15 @@ export function withTemplates(
   refuse: (problem: LabelProblem) => void,
 ): Backend {
   let result = backend;
-  for (const [name, applies] of Object.entries(OF_BACKEND)) {
+  for (const [name, applies] of Object.entries(BACKEND_TEMPLATES)) {
     const label = `HAPROXY_${index}_BACKEND_${name}`;
     const text = labels[label];
     if (text === undefined || !applies(backend)) continue;
     try {
-      result = { ...withoutOwn(result, name), extra: [...(result.extra ?? []), ...linesOf(name, text, backend)] };
+      result = {
+        ...withoutGeneratedHeaders(result, name),
+        extra: [...(result.extra ?? []), ...linesOf(name, text, backend)],
+      };
     } catch (error) {
       if (!(error instanceof BadValue)) throw error;
       refuse({ label, problem: error.message, remedy: error.remedy, closes: false });
@@ -60,7 +63,7 @@ export function withTemplates(
 }
 
 /** Drops the generated forwarding headers, because a later line cannot override them. */
-function withoutOwn(backend: Backend, name: string): Backend {
+function withoutGeneratedHeaders(backend: Backend, name: string): Backend {
   if (name !== "HTTP_OPTIONS" || backend.http === undefined) return backend;
   return { ...backend, http: { ...backend.http, forwarded: { for: false, port: false, proto: false } } };
 }
@@ -73,11 +76,11 @@ function linesOf(name: string, text: string, backend: Backend): Directive[] {
   return lines
     .map((line) => line.trim())
     .filter((line) => !/^(?:|#.*|backend \{backend\}|mode \{mode\})$/.test(line))
-    .map((line) => filled(name.startsWith("SERVER_") ? forAllServers(line) : line, backend))
+    .map((line) => expandPlaceholders(name.startsWith("SERVER_") ? forAllServers(line) : line, backend))
     .map((line) => {
       const [keyword = ""] = line.split(" ");
       if (!KEYWORDS.has(keyword))
-        throw new BadValue(`uses the unsupported keyword ${shown(keyword)}`, "remove that line");
+        throw new BadValue(`uses the unsupported keyword ${quoteValue(keyword)}`, "remove that line");
       // Slots have no static cookie values, so cookies must be dynamic.
       return trusted(keyword === "cookie" ? `${line} dynamic` : line);
     });
@@ -89,7 +92,7 @@ function forAllServers(line: string): string {
 }
 
 /** Works like Python's `str.format`, except that braces around anything other than a name are literal. */
-function filled(line: string, { name, mode, balance, check }: Backend): string {
+function expandPlaceholders(line: string, { name, mode, balance, check }: Backend): string {
   const values: Readonly<Record<string, string | number | undefined>> = {
     backend: name,
     mode,
@@ -107,7 +110,7 @@ function filled(line: string, { name, mode, balance, check }: Backend): string {
     if (key === undefined) return found.charAt(0);
     const value = Object.hasOwn(values, key) ? values[key] : undefined;
     if (value === undefined)
-      throw new BadValue(`uses the undefined placeholder ${shown(found)}`, "replace the placeholder with a value");
+      throw new BadValue(`uses the undefined placeholder ${quoteValue(found)}`, "replace the placeholder with a value");
     return String(value);
   });
 }
@@ -115,7 +118,7 @@ function filled(line: string, { name, mode, balance, check }: Backend): string {
 /** Reports ignored template labels. Only backend templates are supported, and only if `allowed` is true. */
 export function unreadTemplates(labels: Labels, allowed: boolean): LabelProblem[] {
   return Object.keys(labels).flatMap((label) => {
-    const isOfBackend = Object.hasOwn(OF_BACKEND, label.replace(/^HAPROXY_\d+_BACKEND_/, ""));
+    const isOfBackend = Object.hasOwn(BACKEND_TEMPLATES, label.replace(/^HAPROXY_\d+_BACKEND_/, ""));
     if (!TEMPLATE.test(label) || (allowed && isOfBackend)) return [];
     const problem = "contains raw HAProxy configuration, which is not allowed in this label";
     const other = isOfBackend ? "enable the l7_templates setting" : "use a pool definition";

@@ -19,15 +19,15 @@ export class BadValue extends Error {
 export function flag(text: string): boolean {
   if (/^(?:true|t|yes|y)$/i.test(text)) return true;
   if (/^(?:false|f|no|n|off|0)$/i.test(text)) return false;
-  throw new BadValue(`${shown(text)} is not a boolean`, "use true or false");
+  throw new BadValue(`${quoteValue(text)} is not a boolean`, "use true or false");
 }
 
-export function wholeNumber(text: string, least: number, most: number): number {
+export function wholeNumber(text: string, min: number, max: number): number {
   const number = /^[+-]?\d{1,9}$/.test(text.trim()) ? Number(text) : Number.NaN;
-  if (number >= least && number <= most) return number;
+  if (number >= min && number <= max) return number;
   throw new BadValue(
-    `${shown(text)} is not an integer from ${least} to ${most}`,
-    `use a value such as ${Math.max(least, 1)}`,
+    `${quoteValue(text)} is not an integer from ${min} to ${max}`,
+    `use a value such as ${Math.max(min, 1)}`,
   );
 }
 
@@ -51,7 +51,7 @@ export function hostName(text: string): string {
   const ascii = /^[\x20-\x7e]*$/.test(plain) ? plain : (URL.parse(`http://${plain}`)?.hostname ?? plain);
   if (ascii.length <= 253 && HOST.test(ascii)) return ascii;
   throw new BadValue(
-    `${shown(text)} is not a valid hostname`,
+    `${quoteValue(text)} is not a valid hostname`,
     "use names such as shop.example.com or *.shop.example.com",
   );
 }
@@ -64,7 +64,7 @@ export function path(text: string): string {
   const trimmed = text.trim();
   if (trimmed.length <= 512 && PATH.test(trimmed) && !trimmed.includes("?")) return trimmed;
   throw new BadValue(
-    `${shown(text)} is not a valid path`,
+    `${quoteValue(text)} is not a valid path`,
     "use a path that begins with / and has no spaces, such as /cart",
   );
 }
@@ -74,7 +74,8 @@ export function paths(text: string): { readonly paths: readonly string[]; readon
   const words = text.split(/\s+/).filter((each) => each !== "");
   const ignoreCase = words[0] === "-i";
   const found = (ignoreCase ? words.slice(1) : words).map(path);
-  if (found.length === 0) throw new BadValue(`${shown(text)} has no path`, "add a path after -i, such as -i /cart");
+  if (found.length === 0)
+    throw new BadValue(`${quoteValue(text)} has no path`, "add a path after -i, such as -i /cart");
   return { paths: ignoreCase ? found.map((each) => each.toLowerCase()) : found, ignoreCase };
 }
 
@@ -86,7 +87,7 @@ export function networks(text: string): string[] {
     const prefix = tryParsePrefix(each);
     if (prefix !== undefined) return formatPrefix(prefix);
     if (tryParseIp(each) !== undefined) return each;
-    throw new BadValue(`${shown(each)} is not a valid network`, "use networks such as 10.0.0.0/8 192.168.1.7");
+    throw new BadValue(`${quoteValue(each)} is not a valid network`, "use networks such as 10.0.0.0/8 192.168.1.7");
   });
 }
 
@@ -113,8 +114,8 @@ const HASHED = new RegExp(`^(?:source|uri|url_param ${NAME}|hdr\\(${NAME}\\))$`)
 
 /** Parses the name of an HAProxy load balancing algorithm. */
 export function balance(text: string): Directive {
-  const said = text.trim().replace(/\s+/g, " ");
-  const [algorithm = "", ...rest] = said.split(" ");
+  const normalized = text.trim().replace(/\s+/g, " ");
+  const [algorithm = "", ...rest] = normalized.split(" ");
   const known = [algorithm.toLowerCase(), ...rest].join(" ");
   // static-rr is roundrobin with fixed weights, but slots need to change their weights at runtime.
   if (known === "static-rr") return directive`roundrobin`;
@@ -128,7 +129,7 @@ export function balance(text: string): Directive {
       : directive`${word(name)} ${word(argument)}${CONSISTENT}`;
   }
   const remedy = "use roundrobin, leastconn, first, random, source, uri, url_param NAME or hdr(NAME)";
-  throw new BadValue(`${shown(text)} is not a supported load balancing algorithm`, remedy);
+  throw new BadValue(`${quoteValue(text)} is not a supported load balancing algorithm`, remedy);
 }
 
 /** The allowed bind options and their value patterns. These options affect only the clients of one port. */
@@ -159,11 +160,15 @@ export function bindOptions(text: string): Directive {
   while (words.length > 0) {
     const name = words.shift() ?? "";
     const remedy = `choose from ${Object.keys(BIND_OPTIONS).join(", ")}`;
-    if (!Object.hasOwn(BIND_OPTIONS, name)) throw new BadValue(`${shown(name)} is not a supported bind option`, remedy);
+    if (!Object.hasOwn(BIND_OPTIONS, name))
+      throw new BadValue(`${quoteValue(name)} is not a supported bind option`, remedy);
     const form = BIND_OPTIONS[name];
     const value = form === undefined ? undefined : (words.shift() ?? "");
     if (value !== undefined && form?.test(value) === false)
-      throw new BadValue(`${shown(value)} is not a valid value for ${name}`, "use the syntax in the HAProxy manual");
+      throw new BadValue(
+        `${quoteValue(value)} is not a valid value for ${name}`,
+        "use the syntax in the HAProxy manual",
+      );
     options.push(value === undefined ? directive`${word(name)}` : directive`${word(name)} ${word(value)}`);
   }
   return joined(options);
@@ -171,6 +176,6 @@ export function bindOptions(text: string): Directive {
 
 const CONSISTENT = directive`\n  hash-type consistent`;
 
-export function shown(text: string): string {
+export function quoteValue(text: string): string {
   return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);
 }

@@ -8,10 +8,10 @@ const WARN_MS = 14 * DAY_MS;
 const WARN_SHARE = 1 / 6;
 
 /** The virtual directory prefix that identifies ACME certificates. */
-export const FROM_ACME = "acme-server/";
+export const ACME_PREFIX = "acme-server/";
 
 /** The assignment of certificates to hostnames. */
-export interface Choice {
+export interface CertificateSelection {
   /** Served if the client sends no SNI or no certificate matches. Undefined if there are no certificates. */
   readonly fallback: Identity | undefined;
   /** The hostnames for which each identity was selected. */
@@ -22,7 +22,7 @@ export interface Choice {
  * Selects one certificate per hostname and key algorithm, so that clients can negotiate the algorithm. Prefers
  * currently valid certificates, then operator-supplied over ACME certificates, then the latest expiry.
  */
-export function choose(identities: readonly Identity[], now: number): Choice {
+export function selectCertificates(identities: readonly Identity[], now: number): CertificateSelection {
   const best = new Map<string, Identity>();
   for (const identity of identities) {
     const { names, algorithm } = identity.certificate;
@@ -50,12 +50,12 @@ function fallbackOf(identities: readonly Identity[]): Identity | undefined {
 
 function rank({ file, certificate: { from, until } }: Identity, now: number): number {
   const isGood = from <= now && now < until;
-  const isOwn = isGood && until > now + DAY_MS && !file.startsWith(FROM_ACME);
+  const isOwn = isGood && until > now + DAY_MS && !file.startsWith(ACME_PREFIX);
   return (isOwn ? 2 : isGood ? 1 : 0) * CENTURIES_MS + until;
 }
 
 /** Reports served certificates that have expired, expire soon or are not yet valid. */
-export function lifeProblems({ names }: Choice, now: number): FileProblem[] {
+export function validityProblems({ names }: CertificateSelection, now: number): FileProblem[] {
   return [...names].flatMap(([{ file, certificate }, own]) => {
     const { from, until } = certificate;
     const day = (time: number): string => new Date(time).toISOString().slice(0, 10);

@@ -1,6 +1,6 @@
 import { messageOf } from "../../lib/error.ts";
 import { isCertificate, type PemBlock, pemBlocks } from "./pem.ts";
-import { type Certificate, Memory, type PrivateKey, readCertificate, readPrivateKey } from "./x509.ts";
+import { type Certificate, ParseCache, type PrivateKey, readCertificate, readPrivateKey } from "./x509.ts";
 
 /** A file's text, or the error from reading it. */
 export type FileContent = { readonly text: string } | { readonly problem: string };
@@ -31,16 +31,16 @@ export interface Identities {
 }
 
 /** Caches of parsed PEM blocks. */
-export interface Known {
-  readonly certificates: Memory<Certificate>;
-  readonly keys: Memory<PrivateKey>;
+export interface ParseCaches {
+  readonly certificates: ParseCache<Certificate>;
+  readonly keys: ParseCache<PrivateKey>;
 }
 
-export function newKnown(): Known {
-  return { certificates: new Memory(), keys: new Memory() };
+export function createParseCaches(): ParseCaches {
+  return { certificates: new ParseCache(), keys: new ParseCache() };
 }
 
-interface Found {
+interface ParsedFile {
   readonly file: string;
   readonly certificates: readonly Certificate[];
   readonly keys: readonly PrivateKey[];
@@ -52,17 +52,22 @@ const MAX_CHAIN = 10;
  * Assembles identities from certificate files. Pairs certificates and keys by public key instead of by file name, which
  * supports the file layout of any tool.
  */
-export function identitiesOf(files: ReadonlyMap<string, FileContent>, known = newKnown()): Identities {
+export function findIdentities(files: ReadonlyMap<string, FileContent>, caches = createParseCaches()): Identities {
   const problems: FileProblem[] = [];
   const found = [...files]
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .flatMap(([file, content]) => readFile(file, content, known, (problem) => problems.push(problem)));
-  const byFolder = Map.groupBy(found, ({ file }) => file.slice(0, file.lastIndexOf("/") + 1));
-  const identities = [...byFolder.values()].flatMap((there) => identitiesIn(there, problems));
+    .flatMap(([file, content]) => readFile(file, content, caches, (problem) => problems.push(problem)));
+  const byDirectory = Map.groupBy(found, ({ file }) => file.slice(0, file.lastIndexOf("/") + 1));
+  const identities = [...byDirectory.values()].flatMap((siblings) => identitiesIn(siblings, problems));
   return { identities, problems };
 }
 
-function readFile(file: string, content: FileContent, known: Known, refuse: (problem: FileProblem) => void): Found[] {
+function readFile(
+  file: string,
+  content: FileContent,
+  caches: ParseCaches,
+  refuse: (problem: FileProblem) => void,
+): ParsedFile[] {
   if ("problem" in content) {
     refuse({ file, problem: content.problem, remedy: "make the file readable, or remove it" });
     return [];
@@ -79,23 +84,28 @@ function readFile(file: string, content: FileContent, known: Known, refuse: (pro
   const certificates = blocks.flatMap((block) => {
     if (!isCertificate(block)) return [];
     return attempt(
-      () => known.certificates.get(block.text, () => readCertificate(block)),
+      () => caches.certificates.get(block.text, () => readCertificate(block)),
       (said) =>
         refuse({ file, problem: `the file contains a corrupt certificate: ${said}`, remedy: "replace the file" }),
     );
   });
-  const keys = blocks.flatMap((block) => (/PRIVATE KEY$/.test(block.label) ? keyIn(file, block, known, refuse) : []));
+  const keys = blocks.flatMap((block) => (/PRIVATE KEY$/.test(block.label) ? keyIn(file, block, caches, refuse) : []));
   return [{ file, certificates, keys }];
 }
 
-function keyIn(file: string, block: PemBlock, known: Known, refuse: (problem: FileProblem) => void): PrivateKey[] {
+function keyIn(
+  file: string,
+  block: PemBlock,
+  caches: ParseCaches,
+  refuse: (problem: FileProblem) => void,
+): PrivateKey[] {
   if (block.label.startsWith("ENCRYPTED") || /ENCRYPTED/.test(block.text)) {
     const remedy = `remove the passphrase: openssl pkey -in ${file} -out NEW`;
     refuse({ file, problem: "the private key has a passphrase, which is not supported", remedy });
     return [];
   }
   return attempt(
-    () => known.keys.get(block.text, () => readPrivateKey(block)),
+    () => caches.keys.get(block.text, () => readPrivateKey(block)),
     () => refuse({ file, problem: "the private key is corrupt", remedy: "replace the file" }),
   );
 }
@@ -110,16 +120,16 @@ function attempt<T>(read: () => T, refused: (said: string) => void): T[] {
 }
 
 /** Pairs the certificates and keys within one directory. */
-function identitiesIn(there: readonly Found[], problems: FileProblem[]): Identity[] {
-  const keys = new Map(there.flatMap((each) => each.keys).map((key) => [key.key, key]));
-  const all = there.flatMap(({ certificates }) => certificates);
+function identitiesIn(siblings: readonly ParsedFile[], problems: FileProblem[]): Identity[] {
+  const keys = new Map(siblings.flatMap((each) => each.keys).map((key) => [key.key, key]));
+  const all = siblings.flatMap(({ certificates }) => certificates);
   const bySubject = Map.groupBy(all, ({ subject }) => subject);
   const signers = new Set(all.flatMap((other) => bySubject.get(other.issuer)?.filter((own) => own !== other) ?? []));
-  const places = there.flatMap(({ file, certificates }) =>
+  const occurrences = siblings.flatMap(({ file, certificates }) =>
     certificates.map((certificate, index) => ({ file, certificate, chain: certificates.slice(index + 1), index })),
   );
   const identities: Identity[] = [];
-  for (const same of Map.groupBy(places, ({ certificate }) => certificate.fingerprint).values()) {
+  for (const same of Map.groupBy(occurrences, ({ certificate }) => certificate.fingerprint).values()) {
     const [best] = same.sort(
       (a, b) => a.index - b.index || b.chain.length - a.chain.length || a.file.length - b.file.length,
     );
@@ -127,7 +137,7 @@ function identitiesIn(there: readonly Found[], problems: FileProblem[]): Identit
     const { file, certificate } = best;
     const key = keys.get(certificate.key);
     if (key === undefined) {
-      if (!certificate.isAuthority && !signers.has(certificate)) problems.push(withoutKey(file, there));
+      if (!certificate.isAuthority && !signers.has(certificate)) problems.push(withoutKey(file, siblings));
       continue;
     }
     if (certificate.names.length === 0) {
@@ -137,7 +147,7 @@ function identitiesIn(there: readonly Found[], problems: FileProblem[]): Identit
     }
     const chain = chainOf(certificate, (issuer) => [...best.chain, ...(bySubject.get(issuer) ?? [])]);
     const pem = [certificate, ...chain, key].map((part) => part.pem).join("");
-    identities.push({ file, files: same.map((place) => place.file), certificate, pem });
+    identities.push({ file, files: same.map((occurrence) => occurrence.file), certificate, pem });
   }
   return identities;
 }
@@ -154,9 +164,9 @@ function chainOf(certificate: Certificate, named: (subject: string) => readonly 
   return chain;
 }
 
-function withoutKey(file: string, there: readonly Found[]): FileProblem {
+function withoutKey(file: string, siblings: readonly ParsedFile[]): FileProblem {
   const stem = file.replace(/\.[^./]*$/, "");
-  const beside = there.filter(({ keys }) => keys.length > 0).map((each) => each.file);
+  const beside = siblings.filter(({ keys }) => keys.length > 0).map((each) => each.file);
   const near = beside.find((other) => other === file) ?? beside.find((other) => other.startsWith(stem));
   const wrong = near ?? (beside.length === 1 ? beside[0] : undefined);
   const remedy = "add the matching private key to the certificate file, or to a .key file in the same directory";

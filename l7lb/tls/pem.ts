@@ -32,7 +32,7 @@ export function pemOf(label: string, der: Uint8Array): string {
 }
 
 /** Splits PEM text into the certificate chain and the private key. */
-export function partsOf(text: string): { readonly chain: string; readonly key: string } {
+export function splitPem(text: string): { readonly chain: string; readonly key: string } {
   const isKey = ({ label }: PemBlock): boolean => label.endsWith("PRIVATE KEY");
   const join = (blocks: readonly PemBlock[]): string => blocks.map((block) => block.text).join("");
   const blocks = pemBlocks(text);

@@ -1,19 +1,19 @@
 import { NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
-import type { Ask } from "../control.ts";
-import { partsOf } from "./pem.ts";
-import { isTooLong, type Shelf, type Shelved } from "./shelf.ts";
+import type { SendCommand } from "../control.ts";
+import { splitPem } from "./pem.ts";
+import { type CertificateStore, isTooLong, type StoredCertificate } from "./shelf.ts";
 
 /** The number of certificates to query per request. */
-const ASKED = 50;
+const QUERY_BATCH_SIZE = 50;
 
 /** Matches HAProxy's success responses. */
 const DONE = /^(?:Success!|New empty|Transaction (?:created|updated)|Entry .* deleted)/m;
 
 export interface ProcessOptions {
-  readonly shelf: Shelf;
+  readonly certificateStore: CertificateStore;
   readonly socket: string;
-  readonly ask: Ask;
+  readonly ask: SendCommand;
   readonly log: Log;
 }
 
@@ -26,27 +26,27 @@ export class ProcessCertificates {
    */
   #known: Map<string, string> | undefined;
   /** The store contents that were last applied. */
-  #taken: ReadonlyMap<string, Shelved> | undefined;
+  #applied: ReadonlyMap<string, StoredCertificate> | undefined;
 
   constructor(options: ProcessOptions) {
     this.#options = options;
   }
 
   /** Discards the cached state after a new worker starts. */
-  began(): void {
+  reset(): void {
     this.#known = undefined;
   }
 
   /** Applies the store's contents to HAProxy. */
-  async take(): Promise<void> {
-    const { shelf } = this.#options;
-    if (this.#known !== undefined && this.#taken === shelf.shelved) return;
-    const { shelved, lines } = shelf;
-    this.#known ??= await this.#learn();
+  async sync(): Promise<void> {
+    const { certificateStore } = this.#options;
+    if (this.#known !== undefined && this.#applied === certificateStore.stored) return;
+    const { stored: shelved, lines } = certificateStore;
+    this.#known ??= await this.#readLoaded();
     const known = this.#known;
-    const there = await this.#lines();
+    const loaded = await this.#lines();
     // If HAProxy has not loaded the crt-list, no frontend uses it.
-    const wanted = there === undefined ? [] : lines;
+    const wanted = loaded === undefined ? [] : lines;
     const named = new Set(wanted.map(pathIn));
     for (const [path, { text, fingerprint }] of shelved) {
       const has = known.get(path);
@@ -55,22 +55,22 @@ export class ProcessCertificates {
     }
     await this.#list(
       wanted.filter((line) => known.has(pathIn(line))),
-      there ?? new Map(),
+      loaded ?? new Map(),
     );
     for (const path of known.keys()) {
       // HAProxy rejects the deletion while a frontend still uses the certificate.
-      if (!shelved.has(path) && (await this.#ask(`del ssl cert ${path}`)).includes("deleted")) known.delete(path);
+      if (!shelved.has(path) && (await this.#send(`del ssl cert ${path}`)).includes("deleted")) known.delete(path);
     }
-    this.#taken = shelved;
+    this.#applied = shelved;
   }
 
   /** Adds entries before removing old ones, so that every hostname always has a certificate. */
-  async #list(wanted: readonly string[], there: ReadonlyMap<string, string>): Promise<void> {
-    const { list } = this.#options.shelf;
-    for (const line of wanted) if (!there.has(line)) await this.#tell(`add ssl crt-list ${list} <<\n${line}\n`);
+  async #list(wanted: readonly string[], loaded: ReadonlyMap<string, string>): Promise<void> {
+    const { list } = this.#options.certificateStore;
+    for (const line of wanted) if (!loaded.has(line)) await this.#runCommand(`add ssl crt-list ${list} <<\n${line}\n`);
     const all = new Set(wanted);
-    for (const [line, place] of there) {
-      if (!all.has(line)) await this.#tell(`del ssl crt-list ${list} ${place}`);
+    for (const [line, place] of loaded) {
+      if (!all.has(line)) await this.#runCommand(`del ssl crt-list ${list} ${place}`);
     }
   }
 
@@ -79,7 +79,7 @@ export class ProcessCertificates {
     const { log } = this.#options;
     const file = path.slice(path.lastIndexOf("/") + 1);
     const isNew = !known.has(path);
-    const { chain, key } = partsOf(text);
+    const { chain, key } = splitPem(text);
     // Send the chain and the key separately to leave room for long chains.
     const commands = [
       `set ssl cert ${path} <<\n${chain}`,
@@ -87,25 +87,25 @@ export class ProcessCertificates {
       `commit ssl cert ${path}`,
     ];
     for (const command of isNew ? [`new ssl cert ${path}`, ...commands] : commands) {
-      const said = await this.#ask(command);
+      const said = await this.#send(command);
       if (DONE.test(said)) continue;
       log.error("certificate refused by the running balancer", { file, problem: said.trim().slice(0, 300) });
-      await this.#ask(`abort ssl cert ${path}`);
-      if (isNew) await this.#ask(`del ssl cert ${path}`);
+      await this.#send(`abort ssl cert ${path}`);
+      if (isNew) await this.#send(`del ssl cert ${path}`);
       return;
     }
     known.set(path, text);
     log.info("certificate taken", { file });
   }
 
-  async #learn(): Promise<Map<string, string>> {
-    const { shelf } = this.#options;
-    const folder = shelf.list.slice(0, shelf.list.lastIndexOf("/") + 1);
-    const paths = (await this.#ask("show ssl cert")).split("\n").filter((line) => line.startsWith(folder));
+  async #readLoaded(): Promise<Map<string, string>> {
+    const { certificateStore } = this.#options;
+    const directory = certificateStore.list.slice(0, certificateStore.list.lastIndexOf("/") + 1);
+    const paths = (await this.#send("show ssl cert")).split("\n").filter((line) => line.startsWith(directory));
     const known = new Map(paths.map((path) => [path, ""]));
-    for (let index = 0; index < paths.length; index += ASKED) {
-      const some = paths.slice(index, index + ASKED).map((path) => `show ssl cert ${path}`);
-      const said = await this.#ask(some.join(";"));
+    for (let index = 0; index < paths.length; index += QUERY_BATCH_SIZE) {
+      const some = paths.slice(index, index + QUERY_BATCH_SIZE).map((path) => `show ssl cert ${path}`);
+      const said = await this.#send(some.join(";"));
       for (const [, path = "", print = ""] of said.matchAll(/^Filename: (.*)$[\s\S]*?^SHA1 FingerPrint: (\w+)$/gm)) {
         known.set(path, print);
       }
@@ -118,7 +118,7 @@ export class ProcessCertificates {
    * loaded the list.
    */
   async #lines(): Promise<Map<string, string> | undefined> {
-    const said = await this.#ask(`show ssl crt-list -n ${this.#options.shelf.list}`);
+    const said = await this.#send(`show ssl crt-list -n ${this.#options.certificateStore.list}`);
     if (!said.startsWith("# ")) return undefined;
     return new Map(
       [...said.matchAll(/^(\/.*):(\d+) (.*)$/gm)].map(([, path, number, names]) => {
@@ -127,8 +127,8 @@ export class ProcessCertificates {
     );
   }
 
-  async #tell(command: string): Promise<void> {
-    const said = await this.#ask(command);
+  async #runCommand(command: string): Promise<void> {
+    const said = await this.#send(command);
     if (DONE.test(said)) return;
     const [tried = ""] = command.split("\n");
     throw new NetError("unavailable", {
@@ -137,7 +137,7 @@ export class ProcessCertificates {
     });
   }
 
-  #ask(command: string): Promise<string> {
+  #send(command: string): Promise<string> {
     return this.#options.ask(this.#options.socket, command);
   }
 }

@@ -1,9 +1,9 @@
 import type { Files } from "../../lib/files.ts";
 import { type Directive, directive, word } from "../directive.ts";
 
-export interface TrialOptions {
+export interface ValidatorOptions {
   /** A private directory for temporary files. */
-  readonly folder: string;
+  readonly directory: string;
   readonly files: Files;
   /** Returns HAProxy's errors for a configuration file, or undefined if the file is valid. */
   readonly check: (file: string) => Promise<string | undefined>;
@@ -13,51 +13,51 @@ export interface TrialOptions {
  * Validates certificates with HAProxy before they are used. HAProxy is stricter than the agent's parser, and one
  * rejected certificate would prevent every new worker from starting.
  */
-export class Trial {
-  readonly #options: TrialOptions;
+export class CertificateValidator {
+  readonly #options: ValidatorOptions;
   /**
    * HAProxy's error for each PEM text, or undefined if it is valid. Not persisted, because HAProxy may be upgraded
    * between agent runs.
    */
-  readonly #said = new Map<string, string | undefined>();
+  readonly #errors = new Map<string, string | undefined>();
 
-  constructor(options: TrialOptions) {
+  constructor(options: ValidatorOptions) {
     this.#options = options;
   }
 
   /** Returns HAProxy's error for a certificate and key. Undefined if they are valid or have not been checked. */
-  refusal(pem: string): string | undefined {
-    return this.#said.get(pem);
+  errorFor(pem: string): string | undefined {
+    return this.#errors.get(pem);
   }
 
   /** Validates new certificates and discards the results for any that are no longer in `pems`. */
-  async ask(pems: readonly string[]): Promise<void> {
+  async validate(pems: readonly string[]): Promise<void> {
     const present = new Set(pems);
-    for (const pem of this.#said.keys()) if (!present.has(pem)) this.#said.delete(pem);
-    await this.#judge([...present].filter((pem) => !this.#said.has(pem)));
+    for (const pem of this.#errors.keys()) if (!present.has(pem)) this.#errors.delete(pem);
+    await this.#validateBatch([...present].filter((pem) => !this.#errors.has(pem)));
   }
 
   /** Returns HAProxy's error for the client CA certificates, if any. */
-  askOfClients(authorities: string, pem: string): Promise<string | undefined> {
+  validateClientCas(authorities: string, pem: string): Promise<string | undefined> {
     return this.#try([pem], authorities);
   }
 
   /** Validates the whole batch, and bisects it on failure. */
-  async #judge(pems: readonly string[]): Promise<void> {
+  async #validateBatch(pems: readonly string[]): Promise<void> {
     if (pems.length === 0) return;
     const said = await this.#try(pems);
     if (said === undefined || pems.length === 1) {
-      for (const pem of pems) this.#said.set(pem, said);
+      for (const pem of pems) this.#errors.set(pem, said);
       return;
     }
     const half = pems.length >> 1;
-    await this.#judge(pems.slice(0, half));
-    await this.#judge(pems.slice(half));
+    await this.#validateBatch(pems.slice(0, half));
+    await this.#validateBatch(pems.slice(half));
   }
 
   async #try(pems: readonly string[], authorities?: string): Promise<string | undefined> {
-    const { files, folder, check } = this.#options;
-    const [config, clients] = [`${folder}/trial`, `${folder}/trial.clients`];
+    const { files, directory, check } = this.#options;
+    const [config, clients] = [`${directory}/trial`, `${directory}/trial.clients`];
     const paths = pems.map((_, index) => `${config}.${index}.pem`);
     try {
       for (const [index, pem] of pems.entries()) files.replace(paths[index] ?? "", pem, 0o600);

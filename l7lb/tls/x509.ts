@@ -31,7 +31,7 @@ export interface PrivateKey {
 }
 
 /** Caches parse results by text, because typically only one of many certificates changes at a time. */
-export class Memory<T> {
+export class ParseCache<T> {
   #before = new Map<string, T>();
   #now = new Map<string, T>();
 
@@ -42,7 +42,7 @@ export class Memory<T> {
   }
 
   /** Evicts the entries that were not used since the previous call. */
-  turn(): void {
+  evictUnused(): void {
     this.#before = this.#now;
     this.#now = new Map();
   }
@@ -54,7 +54,7 @@ const NAME = /^(?:\*|(?:\*\.)?[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})*)$/;
 /** Throws if the block is not a valid certificate. */
 export function readCertificate({ text }: PemBlock): Certificate {
   const found = new X509Certificate(text);
-  const judged = new WeakMap<Certificate, boolean>();
+  const verified = new WeakMap<Certificate, boolean>();
   const certificate: Certificate = {
     fingerprint: found.fingerprint.replaceAll(":", ""),
     names: namesOf(found),
@@ -62,14 +62,14 @@ export function readCertificate({ text }: PemBlock): Certificate {
     until: Date.parse(found.validTo),
     isAuthority: found.ca,
     algorithm: found.publicKey.asymmetricKeyType ?? "unknown",
-    key: nameOfKey(found.publicKey),
+    key: hashPublicKey(found.publicKey),
     subject: found.subject ?? "",
     issuer: found.issuer ?? "",
     pem: text,
     isIssuedBy(other) {
       if (other.subject !== certificate.issuer) return false;
-      const known = judged.get(other) ?? isSignedBy(found, OF_CERTIFICATE.get(other));
-      judged.set(other, known);
+      const known = verified.get(other) ?? isSignedBy(found, OF_CERTIFICATE.get(other));
+      verified.set(other, known);
       return known;
     },
   };
@@ -79,7 +79,7 @@ export function readCertificate({ text }: PemBlock): Certificate {
 
 /** Throws if the block is not a valid, unencrypted private key. */
 export function readPrivateKey({ text }: PemBlock): PrivateKey {
-  return { key: nameOfKey(createPublicKey(createPrivateKey(text))), pem: text };
+  return { key: hashPublicKey(createPublicKey(createPrivateKey(text))), pem: text };
 }
 
 function isSignedBy(certificate: X509Certificate, issuer: X509Certificate | undefined): boolean {
@@ -94,7 +94,7 @@ function namesOf({ subjectAltName, subject }: X509Certificate): string[] {
   return [...new Set(names.filter((name) => NAME.test(name)))];
 }
 
-function nameOfKey(publicKey: KeyObject): string {
+function hashPublicKey(publicKey: KeyObject): string {
   const der = publicKey.export({ type: "spki", format: "der" });
   return new Bun.CryptoHasher("sha256").update(der).digest("hex");
 }

@@ -3,7 +3,7 @@ import type { OverlayNetwork } from "./network.ts";
 import { holdingsOf, type NodeRecord } from "./registry.ts";
 import type { Assignment, Refusal } from "./types.ts";
 
-const NO_WISH = { allocateSubnet: false, mesosBridge: false, dockerBridge: false } as const;
+const EMPTY_REQUEST = { allocateSubnet: false, mesosBridge: false, dockerBridge: false } as const;
 
 /** Builds a node's assignment from its record, if any, and its rejected requests. */
 export function assignmentOf(
@@ -13,7 +13,7 @@ export function assignmentOf(
   network: OverlayNetwork,
   epoch: number,
 ): Assignment {
-  const nothing = { address: undefined, address6: undefined, vtep: undefined, subnets: new Map(), wish: NO_WISH };
+  const nothing = { address: undefined, address6: undefined, vtep: undefined, subnets: new Map(), wish: EMPTY_REQUEST };
   if (record === undefined) return { node, epoch, ...nothing, refused };
   const { ip, ip6, mac } = record.vtep;
   const length6 = network.vtepSubnet6?.length;
@@ -46,18 +46,18 @@ export function currentAssignments(all: Iterable<Assignment>): Assignment[] {
   }
   const owners = new Map<string, Assignment>();
   for (const assignment of newest.values()) {
-    for (const piece of piecesOf(assignment)) {
+    for (const piece of exclusiveResources(assignment)) {
       const owner = owners.get(piece);
       if (owner === undefined || assignment.epoch > owner.epoch) owners.set(piece, assignment);
     }
   }
   return [...newest.values()]
-    .filter((assignment) => piecesOf(assignment).every((piece) => owners.get(piece) === assignment))
+    .filter((assignment) => exclusiveResources(assignment).every((piece) => owners.get(piece) === assignment))
     .sort((a, b) => (a.node < b.node ? -1 : 1));
 }
 
 /** Returns the assignment's exclusive resources as strings. */
-function piecesOf({ vtep, subnets }: Assignment): string[] {
+function exclusiveResources({ vtep, subnets }: Assignment): string[] {
   if (vtep === undefined) return [];
   const endpoint = { ip: vtep.ip.ip, ip6: vtep.ip6?.ip, mac: vtep.mac };
   return [vtep.mac, ...holdingsOf({ vtep: endpoint, subnets }).map(({ piece }) => formatPrefix(piece))];

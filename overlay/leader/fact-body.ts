@@ -22,7 +22,7 @@ export function assignmentBody(
 ): AssignmentBody | undefined {
   const { node, epoch, vtep, address, refused } = assignment;
   const whole = refused.find(({ overlay }) => overlay === undefined);
-  if (vtep === undefined && whole !== undefined) return { node, epoch, overlays: [], refusal: sentenceOf(whole) };
+  if (vtep === undefined && whole !== undefined) return { node, epoch, overlays: [], refusal: formatRefusal(whole) };
   if (vtep === undefined || address === undefined) return undefined;
   return {
     node,
@@ -36,7 +36,7 @@ export function assignmentBody(
       ...(network.vtepMtu !== undefined && { mtu: network.vtepMtu }),
     },
     overlays: network.overlays.map((overlay) => overlayPart(overlay, assignment)),
-    ...(whole && { refusal: sentenceOf(whole) }),
+    ...(whole && { refusal: formatRefusal(whole) }),
   };
 }
 
@@ -97,11 +97,11 @@ function overlayPart(overlay: Overlay, { subnets, wish, refused }: Assignment): 
     enabled,
     mesosBridge: held !== undefined && wish.mesosBridge,
     dockerBridge: held !== undefined && wish.dockerBridge,
-    ...(refusal && { refusal: sentenceOf(refusal) }),
+    ...(refusal && { refusal: formatRefusal(refusal) }),
   };
 }
 
-function sentenceOf({ key, reason, remedy }: Refusal): string {
+function formatRefusal({ key, reason, remedy }: Refusal): string {
   return `${key}: ${reason}; ${remedy}`;
 }
 

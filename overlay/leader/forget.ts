@@ -1,5 +1,5 @@
 import { formatIp } from "../../lib/address.ts";
-import { giveBack } from "./pool.ts";
+import { releaseBlock } from "./pool.ts";
 import { type Draft, freeAddress, holdingsOf, type Registry } from "./registry.ts";
 
 const NAMES_SHOWN = 10;
@@ -15,7 +15,7 @@ export function forget(draft: Draft, id: string): void {
   for (const { key, piece } of holdingsOf(record)) {
     const pool = draft.pools.get(key);
     if (pool === undefined) throw new Error(`node ${id} holds a piece of ${key}, which is not configured`);
-    draft.pools.set(key, giveBack(pool, piece));
+    draft.pools.set(key, releaseBlock(pool, piece));
   }
   freeAddress(draft.byAddress, record);
   draft.records.delete(id);

@@ -14,10 +14,10 @@ interface Range {
  * Returns the lowest free number within the bounds, if any, in constant time. No number below the lower bound may be
  * allocated.
  */
-export function lowestFree(taken: TakenNumbers, least: bigint, most: bigint): bigint | undefined {
+export function lowestFree(taken: TakenNumbers, min: bigint, max: bigint): bigint | undefined {
   const head = taken[0];
-  const free = head === undefined || head.first > least ? least : head.end;
-  return free <= most ? free : undefined;
+  const free = head === undefined || head.first > min ? min : head.end;
+  return free <= max ? free : undefined;
 }
 
 /** Uses binary search. */

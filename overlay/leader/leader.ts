@@ -52,7 +52,7 @@ export class OverlayLeader {
   readonly #queue: Operation[] = [];
   #registry: Registry;
   #pump: Promise<void> | undefined;
-  #over: NetError | undefined;
+  #endReason: NetError | undefined;
   /** Aborts the wait for a commit. */
   #interrupt: (reason: NetError) => void = () => undefined;
   #networkProblem: string | undefined;
@@ -90,7 +90,7 @@ export class OverlayLeader {
     const unchanged = term.stored.network !== undefined && Bun.deepEquals(term.stored.network, network);
     if (!unchanged) {
       await this.reconfigure(network).catch((error: unknown) => {
-        if (this.#over !== undefined || this.#networkProblem === undefined) throw error;
+        if (this.#endReason !== undefined || this.#networkProblem === undefined) throw error;
         log.error("overlay configuration refused", { problem: this.#networkProblem });
       });
     }
@@ -103,12 +103,12 @@ export class OverlayLeader {
    */
   register(node: NodeRequest): Promise<void> {
     if (!isNodeId(node.id)) return Promise.reject(badId(node.id));
-    return this.#ask((draft) => register(draft, node, this.#options.live));
+    return this.#enqueue((draft) => register(draft, node, this.#options.live));
   }
 
   /** Releases the nodes' allocations. If any node is alive, releases nothing and rejects with a NetError `busy`. */
   forget(ids: readonly string[]): Promise<void> {
-    return this.#ask((draft) => {
+    return this.#enqueue((draft) => {
       const alive = ids.filter((id) => this.#options.live(id) !== undefined);
       if (alive.length > 0) throw aliveError(alive);
       for (const id of ids) forget(draft, id);
@@ -122,20 +122,20 @@ export class OverlayLeader {
    */
   async reconfigure(network: OverlayNetwork): Promise<void> {
     try {
-      await this.#ask((draft) => {
+      await this.#enqueue((draft) => {
         reconfigure(draft, network, this.#options.containers);
         this.#serveLive(draft);
       });
       this.#networkProblem = undefined;
     } catch (error) {
-      if (this.#over === undefined) this.#networkProblem = messageOf(error);
+      if (this.#endReason === undefined) this.#networkProblem = messageOf(error);
       throw error;
     }
   }
 
-  #ask(apply: (draft: Draft) => void): Promise<void> {
+  #enqueue(apply: (draft: Draft) => void): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    if (this.#over !== undefined) reject(this.#over);
+    if (this.#endReason !== undefined) reject(this.#endReason);
     else if (this.#queue.length >= MAX_QUEUE) reject(tooMany());
     else this.#queue.push({ apply, done: resolve, failed: reject });
     // Defer processing so that simultaneous requests share one commit.
@@ -144,7 +144,7 @@ export class OverlayLeader {
   }
 
   async #work(): Promise<void> {
-    while (this.#queue.length > 0 && this.#over === undefined) await this.#step(this.#queue.splice(0, MAX_BATCH));
+    while (this.#queue.length > 0 && this.#endReason === undefined) await this.#step(this.#queue.splice(0, MAX_BATCH));
     this.#pump = undefined;
   }
 
@@ -157,7 +157,7 @@ export class OverlayLeader {
       if (draft.changes.length > 0) await this.#store(draft.changes);
     } catch (error) {
       this.#end(asNetError(error));
-      for (const { failed } of accepted) failed(this.#over);
+      for (const { failed } of accepted) failed(this.#endReason);
       return;
     }
     const { changes, ...registry } = draft;
@@ -172,7 +172,7 @@ export class OverlayLeader {
     this.#interrupt = reject;
     this.#options.term.commit(changes).then(resolve, reject);
     await promise;
-    if (this.#over !== undefined) throw this.#over;
+    if (this.#endReason !== undefined) throw this.#endReason;
   }
 
   #publish(changes: readonly Change[], before: Registry): void {
@@ -227,8 +227,8 @@ export class OverlayLeader {
   }
 
   #end(reason: NetError): void {
-    if (this.#over !== undefined) return;
-    this.#over = reason;
+    if (this.#endReason !== undefined) return;
+    this.#endReason = reason;
     for (const { failed } of this.#queue.splice(0)) failed(reason);
     void this.#options.term.resign();
   }

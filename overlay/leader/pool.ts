@@ -15,8 +15,8 @@ export interface Pool {
   /** Prefix length of a block. Endpoints use /32 or /128. */
   readonly length: number;
   /** The lowest and highest allocatable block numbers. */
-  readonly least: bigint;
-  readonly most: bigint;
+  readonly min: bigint;
+  readonly max: bigint;
   readonly taken: TakenNumbers;
 }
 
@@ -44,58 +44,58 @@ export function emptyPools(network: OverlayNetwork): Map<string, Pool> {
 }
 
 /** Allocates the lowest free block and returns it with the updated pool. Returns undefined if the pool is exhausted. */
-export function handOut(pool: Pool): { readonly piece: Prefix; readonly rest: Pool } | undefined {
-  const number = lowestFree(pool.taken, pool.least, pool.most);
+export function allocateBlock(pool: Pool): { readonly piece: Prefix; readonly rest: Pool } | undefined {
+  const number = lowestFree(pool.taken, pool.min, pool.max);
   if (number === undefined) return undefined;
-  return { piece: pieceOf(pool, number), rest: { ...pool, taken: take(pool.taken, number) } };
+  return { piece: blockAt(pool, number), rest: { ...pool, taken: take(pool.taken, number) } };
 }
 
 /** Returns an error message if `piece` is not a valid block of this pool. */
-export function misfit(pool: Pool, piece: Prefix): string | undefined {
+export function blockProblem(pool: Pool, piece: Prefix): string | undefined {
   const number = numberOf(pool, piece);
-  if (number !== undefined && number >= pool.least && number <= pool.most) return undefined;
+  if (number !== undefined && number >= pool.min && number <= pool.max) return undefined;
   return `${formatPrefix(piece)} is not an allocatable /${pool.length} in ${formatPrefix(pool.space)}`;
 }
 
 /** Returns the pool with `piece` allocated, or undefined if that block is invalid or in use. */
 export function reserve(pool: Pool, piece: Prefix): Pool | undefined {
   const number = numberOf(pool, piece);
-  if (number === undefined || misfit(pool, piece) !== undefined || isTaken(pool.taken, number)) return undefined;
+  if (number === undefined || blockProblem(pool, piece) !== undefined || isTaken(pool.taken, number)) return undefined;
   return { ...pool, taken: take(pool.taken, number) };
 }
 
 /** Returns the pool with `piece` released. Throws if it was not allocated, which indicates a bug. */
-export function giveBack(pool: Pool, piece: Prefix): Pool {
+export function releaseBlock(pool: Pool, piece: Prefix): Pool {
   const number = numberOf(pool, piece);
   if (number === undefined) throw new Error(`${formatPrefix(piece)} is not in pool ${pool.key}`);
   return { ...pool, taken: release(pool.taken, number) };
 }
 
 export function usageOf(pool: Pool): PoolUsage {
-  const { key, space, least, most, taken } = pool;
-  return { key, space: formatPrefix(space), size: most - least + 1n, used: countTaken(taken) };
+  const { key, space, min, max, taken } = pool;
+  return { key, space: formatPrefix(space), size: max - min + 1n, used: countTaken(taken) };
 }
 
 /** Converts an address to an endpoint pool block. */
-export function endpointPiece(ip: Ip): Prefix {
+export function endpointBlock(ip: Ip): Prefix {
   return { ip, length: widthOf(ip.family) };
 }
 
 /** Excludes the network and broadcast addresses. As in DC/OS, IPv6 pools also exclude their first and last address. */
 function endpoints(space: Prefix, family: Family): Pool {
-  const most = sizeOf(space) - 2n;
-  return { key: poolKey(family), space: networkOf(space), length: widthOf(family), least: 1n, most, taken: [] };
+  const max = sizeOf(space) - 2n;
+  return { key: poolKey(family), space: networkOf(space), length: widthOf(family), min: 1n, max, taken: [] };
 }
 
 function subnets(overlay: Overlay, family: Family): Pool[] {
   const range = rangeOf(overlay, family);
   if (range === undefined) return [];
-  const most = blockCount(range.subnet, range.nodeLength) - 1n;
+  const max = blockCount(range.subnet, range.nodeLength) - 1n;
   const key = poolKey(family, overlay.name);
-  return [{ key, space: networkOf(range.subnet), length: range.nodeLength, least: 0n, most, taken: [] }];
+  return [{ key, space: networkOf(range.subnet), length: range.nodeLength, min: 0n, max, taken: [] }];
 }
 
-function pieceOf({ space, length }: Pool, number: bigint): Prefix {
+function blockAt({ space, length }: Pool, number: bigint): Prefix {
   const { family, value } = space.ip;
   return { ip: { family, value: value + (number << BigInt(widthOf(family) - length)) }, length };
 }

@@ -3,7 +3,7 @@ import { NetError } from "../../lib/error.ts";
 import type { NodeSubnets, Overlay, OverlayRange } from "../cluster.ts";
 import { overlayOf, rangeOf } from "../subnet.ts";
 import type { OverlayNetwork } from "./network.ts";
-import { emptyPools, endpointPiece, misfit, poolKey } from "./pool.ts";
+import { blockProblem, emptyPools, endpointBlock, poolKey } from "./pool.ts";
 import { type Draft, type NodeRecord, putRecord, type Registry, registryOf } from "./registry.ts";
 
 /** Returns a node's last reported container count for an overlay, if any. */
@@ -74,7 +74,7 @@ function endpointObstacles(records: readonly NodeRecord[], next: OverlayNetwork)
     if (pool === undefined) return [];
     const nodes = records.filter(({ vtep }) => {
       const ip = family === 4 ? vtep.ip : vtep.ip6;
-      return ip !== undefined && misfit(pool, endpointPiece(ip)) !== undefined;
+      return ip !== undefined && blockProblem(pool, endpointBlock(ip)) !== undefined;
     });
     const reason = `tunnel endpoints lie outside ${formatPrefix(pool.space)}`;
     const remedy = "choose a range that includes the current range";
@@ -142,7 +142,7 @@ function misfitObstacles(
   const pool = emptyPools(next).get(poolKey(family, overlay.name));
   const nodes = holders.filter((record) => {
     const held = subnetOf(record, overlay.name, family);
-    return held !== undefined && (pool === undefined || misfit(pool, held) !== undefined);
+    return held !== undefined && (pool === undefined || blockProblem(pool, held) !== undefined);
   });
   const reason = `allocated subnets are not /${range.nodeLength} blocks of ${formatPrefix(range.subnet)}`;
   const remedy = "keep the prefix and include the current range, or add another overlay and retire this one";

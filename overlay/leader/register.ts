@@ -1,7 +1,7 @@
 import { contains, equalIp, type Family, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import type { NodeSubnets, Overlay } from "../cluster.ts";
 import { overlayOf, rangeOf, vtepMac } from "../subnet.ts";
-import { handOut, type Pool, poolKey } from "./pool.ts";
+import { allocateBlock, type Pool, poolKey } from "./pool.ts";
 import { type Draft, type NodeRecord, putRecord } from "./registry.ts";
 import type { NodeRequest, Refusal } from "./types.ts";
 
@@ -22,8 +22,8 @@ export function register(draft: Draft, node: NodeRequest, live: LiveNodes): void
   const refusals = problem === undefined ? [] : [problem];
   if (problem === undefined || known !== undefined) {
     const pools = new Map<string, Pool>();
-    const placed = problem === undefined ? place(draft, pools, node, known, refusals) : known;
-    if (placed !== undefined) settle(draft, pools, known, addSubnets(draft, pools, placed, node, refusals), node);
+    const placed = problem === undefined ? allocateEndpoint(draft, pools, node, known, refusals) : known;
+    if (placed !== undefined) saveRecord(draft, pools, known, addSubnets(draft, pools, placed, node, refusals), node);
   }
   if (refusals.length === 0) draft.refusals.delete(node.id);
   else draft.refusals.set(node.id, refusals);
@@ -62,7 +62,7 @@ function ownSpace({ vtepSubnet, vtepSubnet6, overlays }: Draft["network"], node:
  * Returns the updated record with an endpoint in each configured family, or undefined if a new node cannot get one.
  * Collects modified pools in `pools`.
  */
-function place(
+function allocateEndpoint(
   draft: Draft,
   pools: Map<string, Pool>,
   node: NodeRequest,
@@ -123,7 +123,7 @@ function claim(
   for (const family of families) {
     const key = poolKey(family, overlay);
     const pool = pools.get(key) ?? draft.pools.get(key);
-    const got = pool === undefined ? undefined : handOut(pool);
+    const got = pool === undefined ? undefined : allocateBlock(pool);
     if (pool !== undefined && got === undefined) {
       refusals.push(exhausted(pool, overlay));
       return undefined;
@@ -137,7 +137,7 @@ function claim(
 }
 
 /** Writes the record to the draft if it has changed. */
-function settle(
+function saveRecord(
   draft: Draft,
   pools: ReadonlyMap<string, Pool>,
   known: NodeRecord | undefined,
@@ -173,7 +173,7 @@ function sameIp(a: Ip | undefined, b: Ip | undefined): boolean {
   return a === undefined || b === undefined ? a === b : equalIp(a, b);
 }
 
-function exhausted({ key, space, most, least }: Pool, overlay: string | undefined): Refusal {
+function exhausted({ key, space, max: most, min: least }: Pool, overlay: string | undefined): Refusal {
   const reason = `all ${most - least + 1n} entries of ${key} ${formatPrefix(space)} are allocated`;
   const remedy = "forget decommissioned nodes, or widen the range in the configuration";
   return refusal("exhausted", key, overlay, reason, remedy);

@@ -2,8 +2,8 @@ import { formatIp, type Ip, type Prefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { NodeSubnets } from "../cluster.ts";
 import type { OverlayNetwork } from "./network.ts";
-import { emptyPools, endpointPiece, type Pool, poolKey, reserve } from "./pool.ts";
-import type { NodeWish, Refusal } from "./types.ts";
+import { emptyPools, endpointBlock, type Pool, poolKey, reserve } from "./pool.ts";
+import type { AllocationRequest, Refusal } from "./types.ts";
 
 /** A node's stored allocations. */
 export interface NodeRecord {
@@ -13,7 +13,7 @@ export interface NodeRecord {
   readonly address6: Ip | undefined;
   /** True if another node has taken over this address. */
   readonly superseded: boolean;
-  readonly wish: NodeWish;
+  readonly wish: AllocationRequest;
   /** Uses the prefix lengths of the endpoint pools. */
   readonly vtep: { readonly ip: Ip; readonly ip6: Ip | undefined; readonly mac: string };
   /** By overlay name. */
@@ -86,8 +86,8 @@ export function registryOf(network: OverlayNetwork, records: Iterable<NodeRecord
 
 /** Returns each allocated block with its pool key. */
 export function holdingsOf({ vtep, subnets }: Pick<NodeRecord, "vtep" | "subnets">): Holding[] {
-  const holdings: Holding[] = [{ key: poolKey(4), piece: endpointPiece(vtep.ip) }];
-  if (vtep.ip6 !== undefined) holdings.push({ key: poolKey(6), piece: endpointPiece(vtep.ip6) });
+  const holdings: Holding[] = [{ key: poolKey(4), piece: endpointBlock(vtep.ip) }];
+  if (vtep.ip6 !== undefined) holdings.push({ key: poolKey(6), piece: endpointBlock(vtep.ip6) });
   for (const [overlay, { v4, v6 }] of subnets) {
     if (v4 !== undefined) holdings.push({ key: poolKey(4, overlay), piece: v4 });
     if (v6 !== undefined) holdings.push({ key: poolKey(6, overlay), piece: v6 });

@@ -12,7 +12,7 @@ import { isObject } from "../../lib/object.ts";
 import type { NodeSubnets } from "../cluster.ts";
 import { type OverlayNetwork, parseOverlayNetwork } from "./network.ts";
 import type { Change, NodeRecord } from "./registry.ts";
-import { isNodeId, type NodeWish } from "./types.ts";
+import { type AllocationRequest, isNodeId } from "./types.ts";
 
 /** Storage format version. A store with a newer version is never modified. */
 export const STORED_FORMAT = 1;
@@ -68,7 +68,7 @@ export function readRecord(value: unknown): NodeRecord {
     address: ip(record["address"], `address of ${id}`),
     address6: optional(record["address6"], (part) => ip(part, `address6 of ${id}`)),
     superseded: record["superseded"] === true,
-    wish: readWish(record["wish"], id),
+    wish: readAllocationRequest(record["wish"], id),
     vtep: {
       ip: ip(vtep["ip"], `endpoint of ${id}`, 4),
       ip6: optional(vtep["ip6"], (part) => ip(part, `endpoint of ${id}`, 6)),
@@ -129,7 +129,7 @@ export function unreadable(source: string, said: string): NetError {
   return new NetError("invalid", { tried: `read ${source}`, said, remedy });
 }
 
-function readWish(value: unknown, id: string): NodeWish {
+function readAllocationRequest(value: unknown, id: string): AllocationRequest {
   const wish = object(value, `wish of ${id}`);
   return {
     allocateSubnet: wish["allocateSubnet"] === true,

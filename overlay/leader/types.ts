@@ -3,7 +3,7 @@ import type { NodeSubnets, Vtep } from "../cluster.ts";
 import type { OverlayNetwork } from "./network.ts";
 
 /** A node's allocation request, with the fields of the DC/OS `AgentNetworkConfig`. */
-export interface NodeWish {
+export interface AllocationRequest {
   /** Requests a subnet in each enabled overlay. By default, masters request only a tunnel endpoint. */
   readonly allocateSubnet: boolean;
   /** The lower half of each subnet is for Mesos and CNI. */
@@ -19,7 +19,7 @@ export interface NodeRequest {
   /** Underlay address. */
   readonly address: Ip;
   readonly address6: Ip | undefined;
-  readonly wish: NodeWish;
+  readonly wish: AllocationRequest;
 }
 
 /** The reason that all or part of a request was denied. */
@@ -45,7 +45,7 @@ export interface Assignment {
   readonly vtep: Vtep | undefined;
   /** By overlay name. */
   readonly subnets: ReadonlyMap<string, NodeSubnets>;
-  readonly wish: NodeWish;
+  readonly wish: AllocationRequest;
   readonly refused: readonly Refusal[];
 }
 
@@ -66,7 +66,7 @@ export interface OverlayStatus {
 }
 
 /** By default, agents request subnets and both bridges, and masters request only a tunnel endpoint. */
-export function defaultWish(role: "agent" | "master"): NodeWish {
+export function defaultAllocationRequest(role: "agent" | "master"): AllocationRequest {
   const agent = role === "agent";
   return { allocateSubnet: agent, mesosBridge: agent, dockerBridge: agent };
 }

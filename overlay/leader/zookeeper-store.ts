@@ -41,7 +41,7 @@ export function zooKeeperStore(options: ZooKeeperStoreOptions): LeaderStore {
     async lead(signal, onWaiting = () => {}, above = () => 0) {
       const session = await ZooKeeperSession.open(options, signal);
       try {
-        const candidate = await elected(session, options, signal, onWaiting);
+        const candidate = await waitForElection(session, options, signal, onWaiting);
         return await beginTerm(session, options, candidate, above());
       } catch (error) {
         await session.close();
@@ -55,7 +55,7 @@ export function zooKeeperStore(options: ZooKeeperStoreOptions): LeaderStore {
  * Joins the election and resolves to the candidate's path once elected. Watches only the preceding candidate, to avoid
  * a thundering herd. Also polls, because a hung server can lose notifications.
  */
-async function elected(
+async function waitForElection(
   session: ZooKeeperSession,
   { url, name, clock, sessionMs }: ZooKeeperStoreOptions,
   signal: AbortSignal,
@@ -79,16 +79,16 @@ async function elected(
     const isThere = watched === before || (await session.watch(`${election}/${before}`, () => wake()));
     watched = before;
     onWaiting();
-    if (isThere) await earliest(changed, session, clock, sessionMs / 2, signal);
+    if (isThere) await waitForChange(changed, session, clock, sessionMs / 2, signal);
   }
 }
 
 /** Waits for `changed` or the timeout. Rejects if the session ends or the candidacy is canceled. */
-async function earliest(
+async function waitForChange(
   changed: Promise<void>,
   session: ZooKeeperSession,
   clock: Clock,
-  longestMs: number,
+  timeoutMs: number,
   signal: AbortSignal,
 ): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
@@ -96,7 +96,7 @@ async function earliest(
   if (signal.aborted) abort();
   signal.addEventListener("abort", abort);
   const forgetEnd = session.whenEnded(reject);
-  const cancel = clock.schedule(longestMs, resolve);
+  const cancel = clock.schedule(timeoutMs, resolve);
   void changed.then(resolve);
   try {
     await promise;

@@ -18,7 +18,7 @@ import { assignmentBody } from "../../overlay/leader/fact-body.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../overlay/leader/network.ts";
 import { register } from "../../overlay/leader/register.ts";
 import { draftOf, registryOf } from "../../overlay/leader/registry.ts";
-import { defaultWish } from "../../overlay/leader/types.ts";
+import { defaultAllocationRequest } from "../../overlay/leader/types.ts";
 import { sampleTask } from "../support/facts.ts";
 
 export const TASKS_OF_NODE = 10;
@@ -173,7 +173,7 @@ function assignmentsFor(nodes: readonly Machine[]): Statement[] {
   const network = parseOverlayNetwork({ ...DEFAULT_NETWORK, vtep_subnet: TUNNEL_ENDS });
   const draft = draftOf(registryOf(network, []));
   for (const { id, address } of nodes) {
-    const node = { id, address: parseIp(address), address6: undefined, wish: defaultWish("agent") };
+    const node = { id, address: parseIp(address), address6: undefined, wish: defaultAllocationRequest("agent") };
     register(draft, node, () => undefined);
   }
   return nodes.flatMap(({ id }): Statement[] => {
@@ -198,7 +198,7 @@ function nodeBody({ id, address }: Machine, isMaster: boolean): NodeBody {
     name: `${id}.example`,
     role: isMaster ? "master" : "agent",
     addresses: [address],
-    wish: defaultWish("agent"),
+    wish: defaultAllocationRequest("agent"),
     versions: { "dcos-net": "0.1.0", linux: "6.1.0" },
     speaks: { agents: [id], ...(isMaster ? { overlayEpoch: EPOCH } : {}) },
   };

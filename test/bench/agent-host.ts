@@ -1,5 +1,5 @@
 import { mkdirSync, writeFileSync } from "node:fs";
-import { askApi } from "../../api/client.ts";
+import { requestApi } from "../../api/client.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { EXECUTABLE } from "../support/lab.ts";
@@ -84,7 +84,7 @@ async function isWhole(): Promise<boolean> {
   const tasks = nodes * TASKS_OF_NODE;
   if (counts?.peers !== nodes || members?.alive !== nodes + 1) return false;
   if (runs === "vips" && vips?.services !== tasks / TASKS_OF_APP) return false;
-  const page = await askApi(API, "/v1/tasks?limit=1").catch(() => ({}));
+  const page = await requestApi(API, "/v1/tasks?limit=1").catch(() => ({}));
   return (page as { total?: number }).total === tasks;
 }
 

@@ -3,7 +3,7 @@ import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
 import { parseNodesFile } from "../../overlay/nodes-file.ts";
 import type { KernelState, Plan } from "../../overlay/plan.ts";
 import { connectedRoute, planOverlay } from "../../overlay/plan.ts";
-import { type DesiredState, tableOf } from "../../overlay/table.ts";
+import { computeDesiredState, type DesiredState } from "../../overlay/table.ts";
 
 /** One node's desired state in a cluster with both default overlays. */
 export interface OverlayBench {
@@ -18,7 +18,7 @@ export function overlayBench(peers: number): OverlayBench {
   const self = cluster.nodes[0];
   if (self === undefined) throw new Error("a cluster has at least one node");
   const underlay = { dev: "eth0", linkMtu: 1500, pathMtu: undefined };
-  return { cluster, self, desired: tableOf({ cluster, self, underlay, ipv6: true }) };
+  return { cluster, self, desired: computeDesiredState({ cluster, self, underlay, ipv6: true }) };
 }
 
 export function nodesFile(nodes: number): string {

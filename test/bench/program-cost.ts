@@ -3,7 +3,7 @@ import { CgroupLink } from "../../kernel/bpf/link.ts";
 import { type CgroupHook, closeProgram } from "../../kernel/bpf/program.ts";
 import { bpf, bpfAttribute } from "../../kernel/bpf/syscall.ts";
 import { systemCall, trySystemCall } from "../../kernel/ffi.ts";
-import { closeFolder, openFolder } from "../../kernel/folder.ts";
+import { closeDirectory, openDirectory } from "../../kernel/folder.ts";
 import { withPlainProgram } from "../support/socket-place.ts";
 
 /** From enum bpf_cmd in linux/bpf.h. Run time is the only supported statistic. */
@@ -27,7 +27,7 @@ export async function programCost(
   action: () => Promise<unknown>,
 ): Promise<number> {
   const counting = systemCall("enable BPF run time statistics", "bpf", BPF_ENABLE_STATS, bpfAttribute({}), 4);
-  const folder = openFolder(cgroup);
+  const folder = openDirectory(cgroup);
   const watched = hooks.map((hook) => {
     const link = CgroupLink.pinned(`${pins}/links/${hook}`);
     if (link === undefined) throw new Error(`no link ${hook}`);
@@ -49,7 +49,7 @@ export async function programCost(
       link.close();
       idle.close();
     }
-    closeFolder(folder);
+    closeDirectory(folder);
     trySystemCall("close", counting);
   }
 }

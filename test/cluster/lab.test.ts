@@ -2,7 +2,7 @@ import { closeSync, existsSync, openSync, readdirSync, readFileSync, writeFileSy
 import { join } from "node:path";
 import { expect } from "chai";
 import type { PeerView } from "../../bin/overlay-view.ts";
-import { homeNetnsOf, isAlive, processesIn, processOf } from "../../host/process.ts";
+import { isAlive, majorityNetnsOf, processesIn, processOf } from "../../host/process.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import {
@@ -416,7 +416,7 @@ describeLab("labs", function () {
     await labs.ok("lab", "run", "--lab", "gone", "--node", "1", "--name", "stubborn", "--", ...stubborn);
     const { nodes, containers } = await labs.json<LabStatus>("lab", "status", "--lab", "gone");
     const pids = [...nodes.map(({ agent }) => agent.pid), ...containers.map(({ pid }) => pid)];
-    const namespaces = new Set(pids.flatMap((pid = 0) => homeNetnsOf(pid) ?? []));
+    const namespaces = new Set(pids.flatMap((pid = 0) => majorityNetnsOf(pid) ?? []));
     expect(namespaces.size).to.equal(3);
     const processes = [...pids.flatMap((pid = 0) => processOf(pid) ?? []), ...processesIn(namespaces)];
     expect(mountsWith(labs.root)).to.have.lengthOf(4);

@@ -31,7 +31,7 @@ function listen(mesos: FakeMesos, token: string) {
       new MesosMasterSource({ ...common, leader: redirectingMasters([mesos.master.url], caller) }),
       new MesosAgentSource({ ...common, base: mesos.agent.url, nodeAddress: "10.0.0.9", hearsMaster: () => true }),
     ],
-    member: { id: "node", view, publisher, forgetUnsaid: () => {} },
+    member: { id: "node", view, publisher, withdrawStale: () => {} },
     clock: systemClock,
     log: { debug() {}, info() {}, warn() {}, error() {} },
     claim: () => {},

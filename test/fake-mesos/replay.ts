@@ -1,4 +1,4 @@
-import type { HttpAnswer, HttpSend } from "../../facts/sources/mesos-http.ts";
+import type { HttpResponse, HttpSend } from "../../facts/sources/mesos-http.ts";
 import { encodeRecord } from "./record.ts";
 
 /** A captured stream: whole `.recordio` bytes, or JSON lines put into records. */
@@ -40,7 +40,7 @@ export function answerWith(
   status: number,
   body: AsyncIterable<Uint8Array>,
   headers: Readonly<Record<string, string>> = {},
-): HttpAnswer {
+): HttpResponse {
   return { status, body, header: (name) => headers[name] };
 }
 

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import { readAttributes } from "../../kernel/attribute.ts";
-import { flowOf } from "../../kernel/conntrack-linux.ts";
+import { decodeFlow } from "../../kernel/conntrack-linux.ts";
 import { encodeCommands } from "../../kernel/nft/batch.ts";
 import { decodeElements } from "../../kernel/nft/dump.ts";
 import { readRawElements } from "../../kernel/nft/elements.ts";
@@ -80,7 +80,7 @@ describe("nftables and connection tracking under random input", () => {
   it("flows of any bytes are flows, nothing, or a NetError", () => {
     fc.assert(
       fc.property(attributes, (bytes) => {
-        const flow = decoded(() => flowOf(readAttributes(bytes)));
+        const flow = decoded(() => decodeFlow(readAttributes(bytes)));
         if (flow !== undefined) expect(flow.sourcePort).to.be.within(0, 65535);
       }),
       RUNS,

@@ -35,7 +35,7 @@ describe("RecordIO under fuzzing", () => {
         const { got, error } = read(decoder, pieces(bytes, places));
         expect(error).to.equal(undefined);
         expect(got.map((record) => record.toHex())).to.deep.equal(contents.map((content) => content.toHex()));
-        expect(decoder.atBorder).to.equal(true);
+        expect(decoder.atBoundary).to.equal(true);
       }),
       { numRuns: 2_000 },
     );

@@ -1,6 +1,6 @@
 import { release } from "node:os";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
-import { MAX_SCHEDULER } from "../../l4lb/dataplanes/ipvs-service.ts";
+import { MAX_BACKENDS_BY_SCHEDULER } from "../../l4lb/dataplanes/ipvs-service.ts";
 import { forgetsAtOnce } from "../support/forgets-at-once.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
@@ -16,7 +16,7 @@ vipBehaviour({
     masqueradeByIptables(node);
     return openIpvsDataplane(forgetsAtOnce(node), { release: release(), random });
   },
-  balances: MAX_SCHEDULER,
+  balances: MAX_BACKENDS_BY_SCHEDULER,
   connections: 2000,
   countsReused: false,
   damages: [

@@ -1,6 +1,6 @@
 import { release } from "node:os";
 import { expect } from "chai";
-import { Scratch, SERVER, SERVER_PORT, TrialNetwork } from "../../host/trial-network.ts";
+import { ScratchNamespaces, SERVER, SERVER_PORT, TrialNetwork } from "../../host/trial-network.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { delayPackets } from "../../kernel/qdisc.ts";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
@@ -36,7 +36,7 @@ describe("what needs modules that small kernels lack", () => {
   });
 
   it("packets are delayed", () => {
-    using scratch = new Scratch(openLinux());
+    using scratch = new ScratchNamespaces(openLinux());
     const network = new TrialNetwork(scratch);
     delayPackets(network.host, "server", 80);
     expect(network.host.enter(() => Bun.spawnSync(["tc", "qdisc"]).stdout.toString())).to.include("delay 80ms");
@@ -46,7 +46,7 @@ describe("what needs modules that small kernels lack", () => {
   });
 
   it("preflight's connection passes through IPVS", () => {
-    using scratch = new Scratch(openLinux());
+    using scratch = new ScratchNamespaces(openLinux());
     const network = new TrialNetwork(scratch);
     expect(() => network.balance((kernel) => openIpvsDataplane(kernel, { release: release(), random }))).to.not.throw();
   });

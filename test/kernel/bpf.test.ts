@@ -7,7 +7,7 @@ import { CgroupLink } from "../../kernel/bpf/link.ts";
 import { BpfMap, type MapSpec } from "../../kernel/bpf/map.ts";
 import { attachTypeOf, closeProgram, loadProgram, programInfo, programInfoById } from "../../kernel/bpf/program.ts";
 import { linuxFiles } from "../../kernel/file.ts";
-import { closeFolder, openFolder } from "../../kernel/folder.ts";
+import { closeDirectory, openDirectory } from "../../kernel/folder.ts";
 import { cgroupRoot, mountBpfFilesystem, mounts } from "../../kernel/mounts.ts";
 import { NetError } from "../../lib/error.ts";
 import { skipBecause } from "../support/needs-root.ts";
@@ -175,8 +175,8 @@ describe("eBPF on the real kernel", () => {
   });
 
   it("attaches, updates, reopens and detaches a pinned link", () => {
-    const folder = openFolder(place.cgroup);
-    undo.push(() => closeFolder(folder));
+    const folder = openDirectory(place.cgroup);
+    undo.push(() => closeDirectory(folder));
     const link = withPlainProgram("connect4", (program) => CgroupLink.attach(program, folder, "connect4"));
     undo.push(() => link.close());
     const first = link.info();
@@ -199,11 +199,11 @@ describe("eBPF on the real kernel", () => {
   });
 
   it("cannot attach to a path that is not a cgroup", () => {
-    const folder = openFolder("/proc");
+    const folder = openDirectory("/proc");
     const error = refused(() =>
       withPlainProgram("connect4", (program) => CgroupLink.attach(program, folder, "connect4")),
     );
-    closeFolder(folder);
+    closeDirectory(folder);
     expect(error.message).to.include("attach a BPF program to cgroup hook connect4");
   });
 

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { readForeignRules } from "../../diagnosis/firewall/read.ts";
-import { verdictOf } from "../../diagnosis/firewall/verdict.ts";
+import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
 import { EchoSocket } from "../../kernel/echo.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
@@ -90,10 +90,10 @@ describe("kernel queries for diagnosis", () => {
       "add rule inet other input udp dport 64000 jump site",
       "add rule inet other site counter drop",
     ]);
-    const { dropper } = verdictOf(kernel.enter(readForeignRules), flow);
+    const { dropper } = evaluateRuleset(kernel.enter(readForeignRules), flow);
     expect(dropper).to.deep.include({ family: "inet", table: "other", chain: "site", text: "drop" });
     kernel.nftables.run([`delete rule inet other site handle ${dropper?.handle}`]);
-    expect(verdictOf(kernel.enter(readForeignRules), flow)).to.deep.equal({ suspects: [] });
+    expect(evaluateRuleset(kernel.enter(readForeignRules), flow)).to.deep.equal({ suspects: [] });
   });
 
   it("lists listening sockets with their addresses and dual-stack status", () => {
@@ -102,7 +102,7 @@ describe("kernel queries for diagnosis", () => {
     const servers = [listen("127.0.0.1", 8080), listen("::", 8081)];
     const diag = kernel.enter(() => SocketDiag.open());
     try {
-      const found = diag.waiting().map(({ protocol, ip, port, isDual }) => [protocol, formatIp(ip), port, isDual]);
+      const found = diag.listening().map(({ protocol, ip, port, isDual }) => [protocol, formatIp(ip), port, isDual]);
       expect(found).to.have.deep.members([
         ["tcp", "127.0.0.1", 8080, false],
         ["tcp", "::", 8081, true],

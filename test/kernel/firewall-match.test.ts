@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { readForeignRules } from "../../diagnosis/firewall/read.ts";
-import { verdictOf } from "../../diagnosis/firewall/verdict.ts";
+import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { eventually, SOON_MS } from "../support/lab.ts";
 import { Namespaces } from "../support/namespaces.ts";
@@ -70,7 +70,7 @@ describe("firewall match evaluation against the kernel", () => {
         ]);
         sender.send("probe", FLOW.port, FLOW.from);
         const [dropped] = await eventually(SOON_MS, counters, (packets) => packets.includes(1));
-        const { dropper, suspects } = verdictOf(kernel.enter(readForeignRules), FLOW);
+        const { dropper, suspects } = evaluateRuleset(kernel.enter(readForeignRules), FLOW);
         if (suspects.length > 0) expect(match).to.be.oneOf(OTHERS);
         else expect(dropper !== undefined, match).to.equal(dropped === 1);
       }

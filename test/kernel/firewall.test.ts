@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import type { FirewallEntry } from "../../firewall/commands.ts";
 import { addFirewall, checkFirewall, gcFirewall, removeFirewall } from "../../firewall/firewall.ts";
-import { allowLoopback, forgetUdpFlows, openHostPorts } from "../../firewall/host-ports.ts";
+import { allowLoopback, flushUdpFlows, openHostPorts } from "../../firewall/host-ports.ts";
 import { MAC_SPOOF, macSpoofEntry } from "../../firewall/macspoof.ts";
 import { MASQUERADE, masqueradeEntries } from "../../firewall/masquerade.ts";
 import type { Owner } from "../../firewall/owner.ts";
@@ -256,12 +256,12 @@ describe("firewall on the real kernel", () => {
       const second = ports(JOB, [mapping("udp", 5353, 80)]);
       add(second);
       expect(await client.ask(), "the old flow still holds").to.equal("web sees 192.0.2.2");
-      forgetUdpFlows(net.host, removed);
+      flushUdpFlows(net.host, removed);
       expect(await client.ask()).to.equal("job sees 192.0.2.2");
-      forgetUdpFlows(net.host, remove(JOB));
+      flushUdpFlows(net.host, remove(JOB));
       expect(await client.ask(PROBE_MS)).to.equal("no answer");
       add(first);
-      forgetUdpFlows(net.host, elementsOf(first));
+      flushUdpFlows(net.host, elementsOf(first));
       expect(await client.ask(), "also a flow that began while nobody listened").to.equal("web sees 192.0.2.2");
     } finally {
       client.close();
@@ -276,7 +276,7 @@ describe("firewall on the real kernel", () => {
     expect(await askUdp(net.job, "192.0.2.2", 99)).to.equal("outside sees 192.0.2.1");
     const flows = () => net.host.conntrack.list(4).filter(({ destinationPort }) => destinationPort === 99).length;
     expect(flows()).to.equal(1);
-    forgetUdpFlows(net.host, elementsOf(ports(WEB, [mapping("udp", 99, 80)])));
+    flushUdpFlows(net.host, elementsOf(ports(WEB, [mapping("udp", 99, 80)])));
     expect(flows()).to.equal(1);
   });
 

@@ -1,10 +1,10 @@
 import { expect } from "chai";
-import { additionCommands, type FirewallEntry, removal } from "../../firewall/commands.ts";
+import { additionCommands, type FirewallEntry, planRemoval } from "../../firewall/commands.ts";
 import { macSpoofEntry } from "../../firewall/macspoof.ts";
 import { masqueradeEntries } from "../../firewall/masquerade.ts";
 import { hostPortsEntries } from "../../firewall/portmap-rules.ts";
 import { encodeCommands } from "../../kernel/nft/batch.ts";
-import { type Growth, tableRepair } from "../../l4lb/dataplanes/nftables-table.ts";
+import { type MapSpec, planTableRepair } from "../../l4lb/dataplanes/nftables-table.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { type FirewallNetwork, openFirewallNetwork, ruleset } from "./firewall-network.ts";
@@ -42,13 +42,13 @@ function everyEntry(): FirewallEntry[] {
 
 /** Returns the virtual IP rules that use map lookups, for a table that has grown. */
 function vipCommands(): string[] {
-  const growth = ([4, 6] as const).flatMap((family): Growth[] => [
+  const growth = ([4, 6] as const).flatMap((family): MapSpec[] => [
     { kind: "random", family, number: 3 },
     { kind: "hash", family, number: 251 },
     // nft 1.0.6 aborts on the rules that record IPv6 client affinity.
     ...(family === 4 ? ([{ kind: "affine", family, number: 300 }] as const) : []),
   ]);
-  return tableRepair(undefined, growth).transactions.flat();
+  return planTableRepair(undefined, growth).transactions.flat();
 }
 
 describe("nft commands encoded directly as netlink", () => {
@@ -105,7 +105,7 @@ describe("nft commands encoded directly as netlink", () => {
     expect(ruleset(net.host)).to.include("10.88.0.9");
     const held = (nftables.elements(family, name, "containers") ?? []).map((each) => ({ ...each, set: "containers" }));
     const isGone = ({ comment }: { comment: string | undefined }) => comment === "dcos web-2 eth0";
-    nftables.run(removal(more.table, held, nftables.chains(family, name) ?? [], isGone).commands);
+    nftables.run(planRemoval(more.table, held, nftables.chains(family, name) ?? [], isGone).commands);
     expect(ruleset(net.host)).to.equal(before);
   });
 

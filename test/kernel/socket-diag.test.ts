@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { openLinux } from "../../kernel/linux.ts";
 import { createNetns, deleteNetns, openNetns, ownNetns } from "../../kernel/netns.ts";
-import { everyNetns, netnsCookie } from "../../kernel/netns-list.ts";
+import { netnsCookie, openAllNetns } from "../../kernel/netns-list.ts";
 import { type Destination, SocketDiag } from "../../kernel/socket-diag.ts";
 import { parseIp } from "../../lib/address.ts";
 import { eventually, SOON_MS } from "../support/lab.ts";
@@ -129,7 +129,7 @@ describe("socket diagnostics", () => {
     const path = join(folder, "kept");
     createNetns(path);
     undo.push(() => deleteNetns(path));
-    const all = everyNetns();
+    const all = openAllNetns();
     undo.push(() => {
       for (const netns of all) netns.close();
     });

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { answer } from "../../cni/answer.ts";
+import { executeCall } from "../../cni/answer.ts";
 import { lockAttachment } from "../../cni/attachment-lock.ts";
 import { bridgePlugin } from "../../cni/bridge.ts";
 import { hostLinkName } from "../../cni/container-link.ts";
@@ -27,7 +27,7 @@ export interface Answer {
 }
 
 const plugin = bridgePlugin("dcos", "under test", true);
-const PROGRAM = { name: "dcos", load: () => ({ plugin, answer }) };
+const PROGRAM = { name: "dcos", load: () => ({ plugin, answer: executeCall }) };
 
 /** A host namespace, a container namespace and the leases of one test. */
 export class BridgeBench {

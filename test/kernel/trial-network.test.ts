@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import { withTrial } from "../../agent/l4lb/trial.ts";
+import { withSelfTest } from "../../agent/l4lb/trial.ts";
 import { preflight } from "../../bin/preflight.ts";
-import { Scratch } from "../../host/trial-network.ts";
+import { ScratchNamespaces } from "../../host/trial-network.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { chooseDataplane } from "../../l4lb/choose-dataplane.ts";
@@ -20,8 +20,8 @@ describe("probes with real packets", () => {
     const sound = (kernel: Kernel) => openNftablesDataplane(kernel, systemClock);
     const idle = (kernel: Kernel) => Object.assign(sound(kernel), { apply: () => [undefined] });
     const reasonWith = (first: typeof sound) => {
-      using scratch = new Scratch(openLinux());
-      const openers = withTrial(
+      using scratch = new ScratchNamespaces(openLinux());
+      const openers = withSelfTest(
         new Map([
           ["nftables", first],
           ["ipvs", sound],

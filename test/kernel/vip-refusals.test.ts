@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
-import { VipKeeper } from "../../l4lb/apply.ts";
+import { VipReconciler } from "../../l4lb/apply.ts";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { newVipMetrics } from "../../l4lb/metric.ts";
 import { serviceName } from "../../l4lb/service.ts";
@@ -75,7 +75,7 @@ describe("virtual IP reconciler with failing calls to the real kernel", () => {
     const { kernel, close } = open();
     const failures: Failure[] = [];
     const plane = planeOf(failingKernel(kernel, () => failures.shift()));
-    const keeper = new VipKeeper({ dataplane: plane, metrics: newVipMetrics(), monotonic: () => 0 });
+    const keeper = new VipReconciler({ dataplane: plane, metrics: newVipMetrics(), monotonic: () => 0 });
     try {
       keeper.reconcile(new Map(), true);
       failures.push({ errno: "ENOBUFS", isDone: true }, { errno: "ENOBUFS", isDone: false });

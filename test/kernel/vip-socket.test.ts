@@ -2,7 +2,7 @@ import { existsSync, readdirSync, rmSync } from "node:fs";
 import { CgroupLink } from "../../kernel/bpf/link.ts";
 import { BpfMap } from "../../kernel/bpf/map.ts";
 import type { CgroupHook } from "../../kernel/bpf/program.ts";
-import { closeFolder, openFolder } from "../../kernel/folder.ts";
+import { closeDirectory, openDirectory } from "../../kernel/folder.ts";
 import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";
 import { MAPS, type MapName } from "../../l4lb/dataplanes/socket-layout.ts";
 import {
@@ -127,11 +127,11 @@ vipBehaviour({
   ],
   foreign: {
     make() {
-      const folder = openFolder(place().cgroup);
+      const folder = openDirectory(place().cgroup);
       for (const hook of ["connect4", "release"] as const) {
         foreign.push(withPlainProgram(hook, (program) => CgroupLink.attach(program, folder, hook)));
       }
-      closeFolder(folder);
+      closeDirectory(folder);
     },
     look: () => foreign.map((each) => JSON.stringify(each.info(), (_, value) => String(value))).join("\n"),
   },

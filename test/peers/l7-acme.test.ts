@@ -4,7 +4,7 @@ import { expect } from "chai";
 import { RunningL7 } from "../../agent/l7lb/start.ts";
 import { ClusterMember } from "../../cluster/member.ts";
 import { PoolDocuments } from "../../cluster/pool-documents.ts";
-import { Whispers } from "../../cluster/whisper.ts";
+import { PeerRpc } from "../../cluster/whisper.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";
 import { linuxFiles } from "../../kernel/file.ts";
@@ -41,7 +41,7 @@ class Node {
     const log = jsonLog("test", "info", () => new Date(), write);
     const endpoint = `${this.address}:${port}`;
     const common = { clock: systemClock, log };
-    const whispers: Whispers = new Whispers(
+    const peerRpc: PeerRpc = new PeerRpc(
       { ...common, keys: () => ({ primary: KEY, others: [] }), members: () => member.members() },
       (_, wire) => ({ receive: () => wire.end(), drain() {}, closed() {} }),
     );
@@ -55,7 +55,7 @@ class Node {
       state: undefined,
       random,
       onChange: () => {},
-      visit: (from, wire) => whispers.visit(from, wire),
+      visit: (from, wire) => peerRpc.accept(from, wire),
     });
     this.member = member;
     const { body } = nodeFact(member.id);
@@ -72,7 +72,7 @@ class Node {
         self: { id: member.id, addresses: [this.address] },
         isSettled: true,
         facts: member,
-        whispers,
+        peerRpc,
         pools: new PoolDocuments(member, Date.now),
       } as never,
     });

@@ -6,10 +6,10 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { l7LabelsOf } from "../../facts/l7-labels.ts";
 import { FactView } from "../../facts/view.ts";
-import { configOf, configText } from "../../l7lb/config.ts";
+import { buildConfig, configText } from "../../l7lb/config.ts";
 import { LabelTable } from "../../l7lb/marathon-lb/table.ts";
-import { MAPS, mapFile, type Places } from "../../l7lb/places.ts";
-import { mapsOf, mapText } from "../../l7lb/routes.ts";
+import { type HaproxyEnvironment, MAPS, mapFile } from "../../l7lb/places.ts";
+import { buildMaps, mapText } from "../../l7lb/routes.ts";
 import { planSlots } from "../../l7lb/slots.ts";
 import { sampleTask, taskFact } from "../support/facts.ts";
 import { describePeer } from "../support/peer-needs.ts";
@@ -89,7 +89,7 @@ const application = fc.record({ name: fc.oneof(nasty, fc.constant("web")), label
 
 describePeer("layer 7: user input", { programs: ["haproxy"] }, () => {
   const folder = mkdtempSync(join(tmpdir(), "l7-text-"));
-  const places: Places = {
+  const places: HaproxyEnvironment = {
     config: `${folder}/haproxy.cfg`,
     maps: folder,
     runtimeSocket: `${folder}/r`,
@@ -135,7 +135,7 @@ describePeer("layer 7: user input", { programs: ["haproxy"] }, () => {
 
 function write(
   applications: readonly { name: string; labels: Readonly<Record<string, string | undefined>> }[],
-  places: Places,
+  places: HaproxyEnvironment,
 ): string {
   const view = new FactView();
   for (const [index, { name, labels: said }] of applications.entries()) {
@@ -157,11 +157,11 @@ function write(
   const { pool } = table.assembled();
   const slots = [...pool.backends].map(([name, { servers }]) => [name, planSlots([undefined], servers).after] as const);
   const text = configText(
-    configOf(pool, places, () => 1),
+    buildConfig(pool, places, () => 1),
     new Map(slots),
   );
   writeFileSync(places.config, text);
-  const maps = mapsOf(pool);
+  const maps = buildMaps(pool);
   for (const name of MAPS) writeFileSync(mapFile(places, name), mapText(maps[name]));
   return text;
 }

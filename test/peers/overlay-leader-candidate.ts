@@ -5,7 +5,7 @@ import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { startCampaign } from "../../overlay/leader/campaign.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../overlay/leader/network.ts";
-import { defaultWish, type NodeRequest } from "../../overlay/leader/types.ts";
+import { defaultAllocationRequest, type NodeRequest } from "../../overlay/leader/types.ts";
 import { zooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
 import { seededRandom } from "../support/random.ts";
@@ -37,7 +37,7 @@ const campaign = startCampaign({
 
 createInterface({ input: process.stdin }).on("line", (line) => {
   const [id = "", address = ""] = line.split(" ");
-  const fact = { id, address: parseIp(address), address6: undefined, wish: defaultWish("agent") };
+  const fact = { id, address: parseIp(address), address6: undefined, wish: defaultAllocationRequest("agent") };
   nodes.set(id, fact);
   campaign.observe(fact);
 });

@@ -12,7 +12,7 @@ import type { Publication } from "../../overlay/leader/leader.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../overlay/leader/network.ts";
 import type { Change, NodeRecord } from "../../overlay/leader/registry.ts";
 import type { Term } from "../../overlay/leader/store.ts";
-import { defaultWish, type NodeRequest } from "../../overlay/leader/types.ts";
+import { defaultAllocationRequest, type NodeRequest } from "../../overlay/leader/types.ts";
 import { zooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
 import { Cable } from "../support/cable.ts";
@@ -40,7 +40,15 @@ function record(id: string, low: number): NodeRecord {
   const address = parseIp(`10.0.${low >> 8}.${low & 255}`);
   const ip = parseIp(`44.128.${low >> 8}.${low & 255}`);
   const vtep = { ip, ip6: undefined, mac };
-  return { id, address, address6: undefined, superseded: false, wish: defaultWish("agent"), vtep, subnets: new Map() };
+  return {
+    id,
+    address,
+    address6: undefined,
+    superseded: false,
+    wish: defaultAllocationRequest("agent"),
+    vtep,
+    subnets: new Map(),
+  };
 }
 
 function put(id: string, low: number): Change {
@@ -48,7 +56,7 @@ function put(id: string, low: number): Change {
 }
 
 function fact(id: string, address: string): NodeRequest {
-  return { id, address: parseIp(address), address6: undefined, wish: defaultWish("agent") };
+  return { id, address: parseIp(address), address6: undefined, wish: defaultAllocationRequest("agent") };
 }
 
 async function codeOf(promise: Promise<unknown>): Promise<string> {

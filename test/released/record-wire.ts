@@ -2,8 +2,8 @@ import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
-import { askToJoin } from "../../cluster/join/ask.ts";
-import { keyOfToken } from "../../cluster/join/token.ts";
+import { requestJoin } from "../../cluster/join/ask.ts";
+import { deriveTokenKey } from "../../cluster/join/token.ts";
 import { encodePacket, NEWEST_VERSION } from "../../gossip/codec.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";
 import { DatagramSealer, SESSION_BYTES } from "../../gossip/seal.ts";
@@ -66,9 +66,9 @@ export async function captureJoin(netns: string, token: string): Promise<JoinCap
   });
   await once(relay.listen(0, "127.0.0.1"), "listening");
   try {
-    const response = await askToJoin({
+    const response = await requestJoin({
       endpoint: `127.0.0.1:${(relay.address() as AddressInfo).port}`,
-      key: keyOfToken(token),
+      key: deriveTokenKey(token),
       question: { release: VERSION, name: "n4", id: "n4-000000000000", trial: false },
       randomBytes,
       limitMs: SOON_MS,

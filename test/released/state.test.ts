@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { expect } from "chai";
 import { readMembership } from "../../bin/membership/settings-file.ts";
 import { savedId } from "../../cluster/identity.ts";
-import { keyOfToken } from "../../cluster/join/token.ts";
+import { deriveTokenKey } from "../../cluster/join/token.ts";
 import { JoinTokens } from "../../cluster/join/tokens.ts";
 import { DockerStore } from "../../cnm-driver/store.ts";
 import { decodeFact } from "../../facts/codec.ts";
@@ -15,10 +15,10 @@ import { readStatus } from "../../host/status-file.ts";
 import { linuxFiles as files } from "../../kernel/file.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { readDocument } from "../../l7lb/edge-lb/document.ts";
-import { identitiesOf } from "../../l7lb/tls/identities.ts";
+import { findIdentities } from "../../l7lb/tls/identities.ts";
 import { jsonLog } from "../../lib/log.ts";
 import { Journal } from "../../migrate/journal.ts";
-import { isOver } from "../../migrate/steps.ts";
+import { isComplete } from "../../migrate/steps.ts";
 import { backupText, parseBackup } from "../../overlay/leader/backup.ts";
 import { fileStore } from "../../overlay/leader/file-store.ts";
 import { storedNetwork, storedRecord } from "../../overlay/leader/stored.ts";
@@ -112,12 +112,12 @@ describe("stored state of earlier releases", () => {
     const tokens = new JoinTokens(files, dirname(path), () => Date.parse(stored[0].created));
     expect(tokens.list()).to.deep.equal(stored);
     expect(tokens.list().map((token) => tokens.problemOf(token))).to.deep.equal(["revoked", undefined]);
-    const key = keyOfToken(recording.json<JoinCapture>("join.json").token);
+    const key = deriveTokenKey(recording.json<JoinCapture>("join.json").token);
     expect(tokens.find(key.fingerprint)).to.deep.equal(key);
   });
 
   itReads("the ACME certificates", "*/state/l7/acme/*/certificates/*.pem", (path) => {
-    const { identities, problems } = identitiesOf(new Map([[path, { text: readText(path) }]]));
+    const { identities, problems } = findIdentities(new Map([[path, { text: readText(path) }]]));
     expect(problems).to.deep.equal([]);
     expect(identities.flatMap(({ certificate }) => certificate.names)).to.deep.equal(["acme.test"]);
   });
@@ -136,9 +136,9 @@ describe("stored state of earlier releases", () => {
   itReads("the migration journals", "*/migration.json", async (path) => {
     const stored = readJson(path);
     const journal = Journal.open(files, dirname(path));
-    expect(journal && isOver(journal)).to.equal(true);
+    expect(journal && isComplete(journal)).to.equal(true);
     // Rewriting the journal reveals any field that was dropped while reading it.
-    await journal?.note(stored.done.at(-1), true);
+    await journal?.recordStep(stored.done.at(-1), true);
     expect(readJson(path)).to.deep.include(stored);
   });
 });

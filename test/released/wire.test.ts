@@ -1,12 +1,12 @@
 import { expect } from "chai";
-import { parseAnswer, parseQuestion, parseWelcome } from "../../cluster/join/conversation.ts";
-import { keyOfToken } from "../../cluster/join/token.ts";
+import { parseJoinEnvelope, parseJoinRequest, parseJoinResponse } from "../../cluster/join/conversation.ts";
+import { deriveTokenKey } from "../../cluster/join/token.ts";
 import { secretFingerprint } from "../../cluster/join/welcome.ts";
 import { decodePacket } from "../../gossip/codec.ts";
 import { deriveClusterKey, FINGERPRINT_BYTES } from "../../gossip/key.ts";
 import { DatagramOpener, MAGIC } from "../../gossip/seal.ts";
 import { type Role, STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
-import { VISIT } from "../../gossip/transport.ts";
+import { RPC_MAGIC } from "../../gossip/transport.ts";
 import { MESSAGES, SENDER } from "../golden/gossip-packets.ts";
 import type { GossipCapture, JoinCapture } from "./record-wire.ts";
 import { Recording } from "./recording.ts";
@@ -34,8 +34,8 @@ for (const recording of Recording.containing("gossip.json")) {
 for (const recording of Recording.containing("join.json")) {
   describe(`the join handshake of release ${recording.release}`, () => {
     const capture = recording.json<JoinCapture>("join.json");
-    const key = keyOfToken(capture.token);
-    const preamble = VISIT.toHex() + key.fingerprint.toHex();
+    const key = deriveTokenKey(capture.token);
+    const preamble = RPC_MAGIC.toHex() + key.fingerprint.toHex();
     const client = Uint8Array.fromHex(capture.client.slice(preamble.length));
     const server = Uint8Array.fromHex(capture.server);
 
@@ -48,13 +48,13 @@ for (const recording of Recording.containing("join.json")) {
     it("reads every field of the request", () => {
       expect(capture.client.slice(0, preamble.length)).to.equal(preamble);
       const request = decrypt("acceptor", server, client);
-      expect(parseQuestion(request)).to.deep.equal(JSON.parse(request.toString()));
+      expect(parseJoinRequest(request)).to.deep.equal(JSON.parse(request.toString()));
     });
 
     it("reads every field of the response and derives the same cluster key", () => {
       const envelope = decrypt("initiator", client, server);
-      expect(parseAnswer(envelope)).to.deep.equal(JSON.parse(envelope.toString()));
-      const response = parseWelcome(JSON.stringify(capture.response));
+      expect(parseJoinEnvelope(envelope)).to.deep.equal(JSON.parse(envelope.toString()));
+      const response = parseJoinResponse(JSON.stringify(capture.response));
       expect(response).to.deep.equal(capture.response);
       expect(secretFingerprint(Uint8Array.fromBase64(response.secret), "")).to.equal(response.fingerprint);
     });

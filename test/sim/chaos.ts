@@ -36,10 +36,10 @@ export function chaos(options: ChaosOptions): ChaosResult {
   for (let count = 0; count < options.nodes; count++) world.addHost();
   for (const host of world.hosts) world.start(host, seedsOf(world));
   world.run(5_000);
-  const mishaps = mishapsIn(world, ({ name }) => invariants.violations.push(`a copy of ${name} takes its name`));
+  const faults = createFaults(world, ({ name }) => invariants.violations.push(`a copy of ${name} takes its name`));
   for (let second = 0; second < options.seconds; second++) {
     for (let count = 0; count < 3; count++) writeSome(world, pick(world, world.up()));
-    const mishap = mishaps[Math.floor(world.random() * mishaps.length)];
+    const mishap = faults[Math.floor(world.random() * faults.length)];
     mishap?.();
     world.run(1_000);
     invariants.checkBounds();
@@ -100,7 +100,7 @@ function writeSome(world: World, host: Host | undefined): void {
 }
 
 /** `onDuplicate` is called if a clone fails to detect the original host. */
-function mishapsIn(world: World, onDoubled: (host: Host) => void): (() => void)[] {
+function createFaults(world: World, onDuplicate: (host: Host) => void): (() => void)[] {
   const awake = (): Host | undefined =>
     pick(
       world,
@@ -135,9 +135,9 @@ function mishapsIn(world: World, onDoubled: (host: Host) => void): (() => void)[
   const isRoom = (): boolean => newHosts++ < MAX_NEW_HOSTS;
   const reinstall = (host: Host): void => {
     if (!isRoom()) return;
-    const anew = world.reinstall(host);
+    const reinstalled = world.reinstall(host);
     world.run(Math.floor(world.random() * 3_000));
-    world.start(anew, seedsOf(world));
+    world.start(reinstalled, seedsOf(world));
   };
   /** Clones a running host. The clone must detect the original, then runs as a separate node. */
   const copy = (host: Host): void => {
@@ -145,7 +145,7 @@ function mishapsIn(world: World, onDoubled: (host: Host) => void): (() => void)[
     world.heal();
     world.save(host);
     const found = world.searchOriginal(host, seedsOf(world));
-    if (found === undefined) onDoubled(host);
+    if (found === undefined) onDuplicate(host);
     const own = world.addHost(`copy-${world.hosts.length}`);
     own.saved = host.saved;
     world.start(own, seedsOf(world));

@@ -53,10 +53,10 @@ export class Invariants {
     const up = this.#world.up();
     let published = 0;
     for (const owner of up) {
-      const truth = textOf(owner, owner.name);
+      const truth = serializeFacts(owner, owner.name);
       published += truth.length;
       for (const reader of up) {
-        if (textOf(reader, owner.name) !== truth)
+        if (serializeFacts(reader, owner.name) !== truth)
           this.#broken(`${reader.name} has other facts of ${owner.name} than itself`);
       }
     }
@@ -134,7 +134,7 @@ export class Invariants {
 }
 
 /** Serializes a node's copy of an owner's facts for comparison. */
-function textOf({ node }: Host, owner: string): string {
+function serializeFacts({ node }: Host, owner: string): string {
   const facts = node?.replica.facts(owner) ?? [];
   return facts
     .map(({ key, value }) => `${key}=${value?.toBase64()}`)

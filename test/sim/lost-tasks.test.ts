@@ -3,7 +3,7 @@ import { changesFromGossip } from "../../facts/gossiped.ts";
 import { Publisher } from "../../facts/publisher.ts";
 import { keyOfTask } from "../../facts/task.ts";
 import { FactView } from "../../facts/view.ts";
-import { defaultWish } from "../../overlay/leader/types.ts";
+import { defaultAllocationRequest } from "../../overlay/leader/types.ts";
 import { sampleTask } from "../support/facts.ts";
 import { type Host, World } from "./world.ts";
 
@@ -45,7 +45,7 @@ describe("tasks on a failed node in a simulated cluster", () => {
         publisher.put({ kind: "task", key: keyOfTask(body), body });
       }
       const own = { name: host.name, role: "agent", addresses: [addressOf(host)] } as const;
-      const body = { ...own, wish: defaultWish("agent"), versions: {}, speaks: { agents: [] } };
+      const body = { ...own, wish: defaultAllocationRequest("agent"), versions: {}, speaks: { agents: [] } };
       publisher.put({ kind: "node", key: host.name, body });
       publisher.flush();
     };

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { memberRecord } from "../../gossip/member.ts";
 import { Membership } from "../../gossip/membership.ts";
 import type { Packet } from "../../gossip/message.ts";
-import { NamesakeSearch } from "../../gossip/namesake.ts";
+import { DuplicateSearch } from "../../gossip/namesake.ts";
 import { GossipNode } from "../../gossip/node.ts";
 import { Replica } from "../../gossip/replica.ts";
 import { Suspicion } from "../../gossip/suspicion.ts";
@@ -96,8 +96,8 @@ describe("simulator invariants", () => {
       const { name, address, generation, incarnation } = record;
       const known = world.hosts.find((host) => host.name === this.self.name)?.node?.members.get(name);
       const isDead = source === "self" && known?.state === "dead";
-      const news = isDead ? memberRecord(name, address, generation, incarnation + 1, "alive") : record;
-      learn.call(this, news, source, by, seconds);
+      const update = isDead ? memberRecord(name, address, generation, incarnation + 1, "alive") : record;
+      learn.call(this, update, source, by, seconds);
     };
     broken(Membership.prototype, "learn", believe, () => {
       expect(replayOfTheDead(world)).to.contain("as alive, which is dead");
@@ -144,7 +144,7 @@ describe("simulator invariants", () => {
     };
     expect(violations()).to.equal("10.0.0.1:62501");
     broken(
-      NamesakeSearch.prototype,
+      DuplicateSearch.prototype,
       "receive",
       () => [],
       () => expect(violations()).to.equal("none"),

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { DockerStore } from "../../cnm-driver/store.ts";
-import { loadSnapshot, saveSnapshot, savingSnapshot } from "../../gossip/snapshot.ts";
+import { loadSnapshot, saveSnapshot, saveSnapshotInSteps } from "../../gossip/snapshot.ts";
 import { formatPrefix } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
@@ -104,7 +104,7 @@ class Host {
       if (this.#random() < 0.5) {
         await saveSnapshot(files, SNAPSHOT, state);
         this.#savedAt = savedAt;
-      } else for (const step of savingSnapshot(files, SNAPSHOT, state)) await step;
+      } else for (const step of saveSnapshotInSteps(files, SNAPSHOT, state)) await step;
     }
   }
 

@@ -9,7 +9,7 @@ interface Line {
 }
 
 /** A bounded log of a run's most recent events, for debugging failures. */
-export class Story {
+export class EventLog {
   readonly #now: () => number;
   readonly #lines: Line[] = [];
   #next = 0;

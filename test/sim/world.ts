@@ -2,13 +2,13 @@ import { COMMON_VERSION, decodePacket, encodePacket, NEWEST_VERSION } from "../.
 import { hashNumber } from "../../gossip/hash.ts";
 import type { Outgoing, Packet, Via } from "../../gossip/message.ts";
 import { Names } from "../../gossip/names.ts";
-import { NamesakeSearch } from "../../gossip/namesake.ts";
+import { DuplicateSearch } from "../../gossip/namesake.ts";
 import { type GossipEvent, GossipNode } from "../../gossip/node.ts";
 import type { ValueChange } from "../../gossip/replica.ts";
 import { DEFAULT_SETTINGS, type GossipSettings, WIRE } from "../../gossip/settings.ts";
 import type { NodeState } from "../../gossip/state.ts";
 import { seededRandom } from "../support/random.ts";
-import { Story } from "./story.ts";
+import { EventLog } from "./story.ts";
 import { Wheel } from "./wheel.ts";
 
 /** Per-packet overhead of encryption and the IP and UDP headers, in bytes. */
@@ -48,7 +48,7 @@ export interface Host {
   address: string;
   node: GossipNode | undefined;
   /** The duplicate name search that a clone runs before it starts its node. */
-  search: NamesakeSearch | undefined;
+  search: DuplicateSearch | undefined;
   /** Set if the machine was reinstalled, so this name never returns. */
   isGone: boolean;
   /** Time of the node's last start or stop. */
@@ -75,7 +75,7 @@ export class World {
   readonly names = new Names();
   readonly hosts: Host[] = [];
   readonly settings: GossipSettings;
-  readonly story: Story;
+  readonly story: EventLog;
   readonly random: () => number;
   /** Called for each node event. */
   readonly listeners: ((host: Host, event: GossipEvent) => void)[] = [];
@@ -103,7 +103,7 @@ export class World {
     this.settings = options.settings ?? DEFAULT_SETTINGS;
     this.loss = options.loss ?? 0;
     this.random = seededRandom(options.seed);
-    this.story = new Story(() => this.now);
+    this.story = new EventLog(() => this.now);
   }
 
   /** Adds a host without starting its node. */
@@ -151,9 +151,9 @@ export class World {
   reinstall(host: Host): Host {
     if (host.node !== undefined) this.kill(host);
     host.isGone = true;
-    const anew = this.addHost(`${host.name}.anew-${this.hosts.length}`, host.address);
-    this.story.tell(host.name, `is reinstalled as ${anew.name}`);
-    return anew;
+    const reinstalled = this.addHost(`${host.name}.anew-${this.hosts.length}`, host.address);
+    this.story.tell(host.name, `is reinstalled as ${reinstalled.name}`);
+    return reinstalled;
   }
 
   /** Clones a host and its disk, then runs the duplicate name search. Reports the original's address if found. */
@@ -164,7 +164,7 @@ export class World {
     copy.isGone = true;
     let found: string | undefined;
     let isOver = false;
-    copy.search = new NamesakeSearch({
+    copy.search = new DuplicateSearch({
       name,
       address: copy.address,
       former,

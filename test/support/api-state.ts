@@ -8,7 +8,7 @@ import { FactView } from "../../facts/view.ts";
 import type { VipState } from "../../l4lb/report.ts";
 import type { TlsReport } from "../../l7lb/tls/report.ts";
 import type { LoopStatus } from "../../lib/loop.ts";
-import type { Unfinished } from "../../lib/retries.ts";
+import type { PendingRetry } from "../../lib/retries.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import { drainFact, nodeFact } from "./facts.ts";
 import { observeState, ROWS } from "./features.ts";
@@ -31,7 +31,7 @@ export interface SampleState {
   master: MasterState | undefined;
   loop: LoopStatus;
   sources: SourceState[];
-  unfinished: Unfinished[];
+  unfinished: PendingRetry[];
   dns: DnsState | undefined;
   vips: VipState | undefined;
   tls: TlsReport | undefined;

@@ -1,4 +1,4 @@
-import { answer } from "../../cni/answer.ts";
+import { executeCall } from "../../cni/answer.ts";
 import { CniError } from "../../cni/error.ts";
 import type { Host, Plugin } from "../../cni/protocol.ts";
 import { serve } from "../../cni/serve.ts";
@@ -90,7 +90,7 @@ export function callPlugin(
   const told: string[] = [];
   let ticks = 0;
   const exitCode = serve(
-    { name: plugin.name, load: () => ({ plugin, answer }) },
+    { name: plugin.name, load: () => ({ plugin, answer: executeCall }) },
     {
       env: { ...ENVIRONMENT, ...env },
       readStdin: (limit) => bounded(bytesOf(stdin), limit),

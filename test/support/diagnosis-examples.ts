@@ -1,4 +1,4 @@
-import type { DropperSeen, MissingSeen, Observations, PathSeen } from "../../diagnosis/observations.ts";
+import type { BlockingRule, Observations, PathObservation, UnreachableNode } from "../../diagnosis/observations.ts";
 import type { BalancerObservations } from "../../diagnosis/rows/balancers.ts";
 import type { TlsObservations } from "../../diagnosis/rows/certificates.ts";
 import type { DnsObservations } from "../../diagnosis/rows/dns.ts";
@@ -9,7 +9,7 @@ type Example = Observations & DnsObservations & VipObservations & TlsObservation
 /** Wall clock of the examples. */
 export const SEEN_AT = Date.parse("2026-01-01T12:00:00Z");
 
-const PATH: PathSeen = {
+const PATH: PathObservation = {
   node: "n2-84c6",
   name: "n2",
   endpoint: "44.128.0.2",
@@ -20,7 +20,7 @@ const PATH: PathSeen = {
   clockMs: 0,
   full: { bytes: 1450, passes: true },
 };
-const MISSING: MissingSeen = {
+const MISSING: UnreachableNode = {
   node: "n2-84c6",
   name: "n2",
   address: "192.168.7.12",
@@ -30,7 +30,7 @@ const MISSING: MissingSeen = {
   answersPings: true,
   port: "no answer",
 };
-const DROPPER: DropperSeen = {
+const DROPPER: BlockingRule = {
   family: "inet",
   table: "filter",
   chain: "input",

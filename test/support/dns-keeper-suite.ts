@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { DnsKeeper, type DnsKeeperOptions } from "../../dns/apply.ts";
+import { DnsReconciler, type DnsReconcilerOptions } from "../../dns/apply.ts";
 import { DEVICE_ALIAS } from "../../dns/device.ts";
 import { NOTRACK_TABLE } from "../../dns/notrack.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
@@ -23,8 +23,8 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
 
   afterEach(() => close());
 
-  const keeper = (changes: Partial<DnsKeeperOptions> = {}) =>
-    new DnsKeeper({ kernel, device: DEVICE, addresses: ADDRESSES, untracked: ADDRESSES, port: 53, ...changes });
+  const keeper = (changes: Partial<DnsReconcilerOptions> = {}) =>
+    new DnsReconciler({ kernel, device: DEVICE, addresses: ADDRESSES, untracked: ADDRESSES, port: 53, ...changes });
   const globals = () =>
     kernel
       .addresses(DEVICE)

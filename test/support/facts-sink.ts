@@ -28,7 +28,7 @@ export class RecordingSink implements SourceSink {
     this.rest = error.message;
   }
 
-  over(rest: NetError | undefined): void {
+  problemResolved(rest: NetError | undefined): void {
     this.rest = rest?.message;
   }
 

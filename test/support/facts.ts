@@ -3,8 +3,8 @@ import type {
   CertificateFact,
   DrainFact,
   Fact,
+  NodeAuthority,
   NodeFact,
-  NodeVoice,
   StatusFact,
   TaskFact,
   VipFact,
@@ -41,7 +41,7 @@ export function taskFact(owner: string, body: Task, version = 1, observedAt = 10
 }
 
 /** The fact of node `owner`, which speaks for whom `speaks` says. */
-export function nodeFact(owner: string, speaks: Partial<NodeVoice> = {}, version = 1): NodeFact {
+export function nodeFact(owner: string, speaks: Partial<NodeAuthority> = {}, version = 1): NodeFact {
   return {
     kind: "node",
     owner,

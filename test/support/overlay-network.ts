@@ -5,7 +5,7 @@ import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel, Netns, Operation } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { formatIp, type Ip, offsetIp, parsePrefix } from "../../lib/address.ts";
-import { overlayKeeper } from "../../overlay/apply.ts";
+import { createOverlayReconciler } from "../../overlay/apply.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import type { DesiredState } from "../../overlay/table.ts";
@@ -78,7 +78,7 @@ function buildNodes(cluster: Cluster, room: (name: string) => Room): NodeRoom[] 
     plug(fabric, name, place, "eth0", "switch");
     place.kernel.apply([{ do: "address.add", address: { dev: "eth0", address: { ip: address, length: 24 } } }]);
     const { kernel } = place;
-    const keeper = overlayKeeper({ kernel, files: linuxFiles, metrics: newOverlayMetrics(), cni: undefined });
+    const keeper = createOverlayReconciler({ kernel, files: linuxFiles, metrics: newOverlayMetrics(), cni: undefined });
     const reconcile = () => keeper.reconcile(cluster, name);
     return { ...place, desired: reconcile().desired, reconcile };
   });

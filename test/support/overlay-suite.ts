@@ -5,7 +5,7 @@ import { expect } from "chai";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel, Operation } from "../../kernel/kernel.ts";
 import { formatPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
-import { type OverlayKeeper, overlayKeeper } from "../../overlay/apply.ts";
+import { createOverlayReconciler, type OverlayReconciler } from "../../overlay/apply.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import { parseNodesFile } from "../../overlay/nodes-file.ts";
@@ -31,7 +31,7 @@ export function testCluster(count: number, file: object = {}): Cluster {
 /** One host under test: an empty namespace with an underlay link `eth0`, 10.0.0.1/24 and MTU 1500. */
 interface Host {
   readonly kernel: Kernel;
-  readonly keeper: OverlayKeeper;
+  readonly keeper: OverlayReconciler;
   readonly metrics: OverlayMetrics;
   readonly cniDir: string;
 }
@@ -92,7 +92,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
       const { desired } = reconcile(cluster);
       reconcile(cluster);
       for (let round = 0; round < 3; round++) host.kernel.changed();
-      expect(host.keeper.disturbed()).to.equal(false);
+      expect(host.keeper.hasDrift()).to.equal(false);
       const steps = harm(desired);
       for (const step of steps) {
         host.kernel.apply([step]);
@@ -131,7 +131,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     const cluster = testCluster(2, { overlays: ISOLATED.slice(0, 1) });
     reconcile(cluster);
     host.kernel.nftables.run(isolation);
-    expect(host.keeper.disturbed()).to.equal(true);
+    expect(host.keeper.hasDrift()).to.equal(true);
     reconcile(cluster);
     expect(host.kernel.nftables.table("inet", "dcos_overlay")).to.equal(undefined);
   });
@@ -141,10 +141,10 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     const { desired } = reconcile(cluster);
     for (const { path, value } of desired.sysctls) {
       host.kernel.setSysctl(path, value === "1" ? "0" : "1");
-      expect(host.keeper.disturbed()).to.equal(true);
+      expect(host.keeper.hasDrift()).to.equal(true);
       reconcile(cluster);
       expect(host.kernel.sysctl(path)).to.equal(value);
-      expect(host.keeper.disturbed()).to.equal(false);
+      expect(host.keeper.hasDrift()).to.equal(false);
     }
     expectInForce(host.kernel, desired);
   });
@@ -155,10 +155,10 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     const listing = host.kernel.nftables.table("inet", "dcos_overlay");
     for (const command of ["flush chain inet dcos_overlay from_isolated", "delete table inet dcos_overlay"]) {
       host.kernel.nftables.run([command]);
-      expect(host.keeper.disturbed()).to.equal(true);
+      expect(host.keeper.hasDrift()).to.equal(true);
       reconcile(cluster);
       expect(host.kernel.nftables.table("inet", "dcos_overlay")).to.equal(listing);
-      expect(host.keeper.disturbed()).to.equal(false);
+      expect(host.keeper.hasDrift()).to.equal(false);
     }
   });
 
@@ -166,7 +166,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     const cluster = testCluster(2);
     reconcile(cluster);
     rmSync(join(host.cniDir, "dcos.conf"));
-    expect(host.keeper.disturbed()).to.equal(true);
+    expect(host.keeper.hasDrift()).to.equal(true);
     reconcile(cluster);
     expect(readdirSync(host.cniDir)).to.include("dcos.conf");
   });
@@ -399,7 +399,7 @@ function prepare(kernel: Kernel): void {
 function newKeeper(kernel: Kernel, folder: string) {
   const metrics = newOverlayMetrics();
   const cni = { dir: join(folder, "net.d"), dataDir: undefined };
-  return { metrics, keeper: overlayKeeper({ kernel, files: linuxFiles, metrics, cni }) };
+  return { metrics, keeper: createOverlayReconciler({ kernel, files: linuxFiles, metrics, cni }) };
 }
 
 /** Ways to harm each kind of object, one operation for each object of the table. */

@@ -1,6 +1,6 @@
 import { RunningHistory } from "../../agent/diagnosis/history.ts";
 import type { ApiState } from "../../api/state.ts";
-import { Journal } from "../../diagnosis/journal.ts";
+import { FindingTracker } from "../../diagnosis/journal.ts";
 import { recordsAt } from "../../dns/answer.ts";
 import { DCOS_RANGES, Names } from "../../dns/names.ts";
 import { aliases } from "../../dns/naming.ts";
@@ -127,7 +127,7 @@ export class PageCluster {
             return liveness === "alive" ? seen : { ...seen, lost: 20, silentMs: 40_000 };
           }),
     };
-    const journal = new Journal(() => observeState(this.state), systemClock, ROWS);
+    const journal = new FindingTracker(() => observeState(this.state), systemClock, ROWS);
   }
 
   stop(): Promise<void> {

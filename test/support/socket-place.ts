@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { BpfAssembler } from "../../kernel/bpf/assembler.ts";
 import { attachTypeOf, type CgroupHook, closeProgram, loadProgram } from "../../kernel/bpf/program.ts";
 import { addressOf, systemCall } from "../../kernel/ffi.ts";
-import { closeFolder, openFolder } from "../../kernel/folder.ts";
+import { closeDirectory, openDirectory } from "../../kernel/folder.ts";
 import { mountBpfFilesystem, mounts } from "../../kernel/mounts.ts";
-import type { SocketPlaces } from "../../l4lb/dataplanes/socket-foundation.ts";
+import type { SocketPaths } from "../../l4lb/dataplanes/socket-foundation.ts";
 
 const PREFIX = "dcos-net-socket";
 const BPF_PROG_ATTACH = 8;
@@ -14,7 +14,7 @@ const BPF_PROG_DETACH = 9;
 const BPF_PROG_QUERY = 16;
 
 /** A control group and a BPF file system for one test: what is attached and pinned there goes with them. */
-export interface SocketPlace extends SocketPlaces {
+export interface SocketPlace extends SocketPaths {
   /** Where the pins of a data plane are. */
   readonly pins: string;
   close(): void;
@@ -106,7 +106,7 @@ export function withPlainProgram<T>(hook: CgroupHook, action: (program: number) 
 
 /** Numbers of the programs that are attached to a control group itself (BPF_PROG_QUERY). */
 export function programsOf(cgroup: string, hook: CgroupHook): number[] {
-  const folder = openFolder(cgroup);
+  const folder = openDirectory(cgroup);
   try {
     const ids = new Uint8Array(new ArrayBuffer(4 * 64));
     const attribute = new Uint8Array(new ArrayBuffer(64));
@@ -119,14 +119,14 @@ export function programsOf(cgroup: string, hook: CgroupHook): number[] {
     const found = new DataView(ids.buffer);
     return Array.from({ length: view.getUint32(24, true) }, (_, index) => found.getUint32(4 * index, true));
   } finally {
-    closeFolder(folder);
+    closeDirectory(folder);
   }
 }
 
 /** Attaches a program to a control group in the old way, which lets none beside it (BPF_PROG_ATTACH, flags 0), while
  *  `action` runs. */
 export function withExclusiveProgram<T>(cgroup: string, hook: CgroupHook, action: () => T): T {
-  const folder = openFolder(cgroup);
+  const folder = openDirectory(cgroup);
   const attribute = (program: number): Uint8Array =>
     new Uint8Array(Uint32Array.of(folder, program, attachTypeOf(hook), 0).buffer);
   const attach = (program: number): number =>
@@ -136,6 +136,6 @@ export function withExclusiveProgram<T>(cgroup: string, hook: CgroupHook, action
     return action();
   } finally {
     systemCall("detach a program", "bpf", BPF_PROG_DETACH, attribute(0), 16);
-    closeFolder(folder);
+    closeDirectory(folder);
   }
 }

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { Kernel, Route } from "../../kernel/kernel.ts";
-import { VipKeeper } from "../../l4lb/apply.ts";
+import { VipReconciler } from "../../l4lb/apply.ts";
 import type { Dataplane } from "../../l4lb/dataplane.ts";
 import { newVipMetrics } from "../../l4lb/metric.ts";
 import { type Service, serviceName } from "../../l4lb/service.ts";
@@ -21,7 +21,7 @@ const SERVICES: readonly Service[] = [
  *  the next pass puts it back and names something, and that all is as before. Returns what was deleted. */
 export function keeps(open: () => Dataplane, node: Kernel, list: () => readonly VipDamage[]): string[] {
   const dataplane = open();
-  const keeper = new VipKeeper({ dataplane, metrics: newVipMetrics(), monotonic: () => 0 });
+  const keeper = new VipReconciler({ dataplane, metrics: newVipMetrics(), monotonic: () => 0 });
   const wanted = new Map(SERVICES.map((each) => [serviceName(each), each]));
   const done: string[] = [];
   try {

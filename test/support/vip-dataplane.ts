@@ -1,4 +1,4 @@
-import type { BackendCounters, Change, Dataplane, Foundation, ServiceCounters } from "../../l4lb/dataplane.ts";
+import type { BackendCounters, Change, Dataplane, PrepareResult, ServiceCounters } from "../../l4lb/dataplane.ts";
 import { backendName, type Service, serviceName } from "../../l4lb/service.ts";
 import { NetError } from "../../lib/error.ts";
 
@@ -25,7 +25,7 @@ export class MemoryDataplane implements Dataplane {
     this.services.set(serviceName(service), service);
   }
 
-  prepare(): Foundation {
+  prepare(): PrepareResult {
     if (this.hasTable) return { made: [] };
     this.hasTable = true;
     return { made: ["table"] };

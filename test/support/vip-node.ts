@@ -1,6 +1,6 @@
 import { type FactChange, FactView } from "../../facts/view.ts";
 import { vipKey } from "../../facts/vip-key.ts";
-import type { ClaimWord } from "../../l4lb/own-claims.ts";
+import type { ClaimUpdate } from "../../l4lb/own-claims.ts";
 import type { VipState } from "../../l4lb/report.ts";
 import type { VipSettings } from "../../l4lb/settings.ts";
 import { Vips } from "../../l4lb/vips.ts";
@@ -78,7 +78,7 @@ export class VipNode {
   }
 
   /** As gossip does it: what a node says comes back as a fact. */
-  #publish(words: readonly ClaimWord[]): void {
+  #publish(words: readonly ClaimUpdate[]): void {
     this.view.apply(
       words.map(({ key: { name, family }, claim }): FactChange => {
         if (claim === undefined) return { type: "remove", owner: "n1", name: `vip/${family}/${name}` };

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { VipKeeper } from "../../l4lb/apply.ts";
+import { VipReconciler } from "../../l4lb/apply.ts";
 import type { Dataplane } from "../../l4lb/dataplane.ts";
 import { newVipMetrics } from "../../l4lb/metric.ts";
 import type { ServiceChange } from "../../l4lb/rows.ts";
@@ -71,7 +71,7 @@ function tryOut(kernel: Kernel, planeOf: (kernel: Kernel) => Dataplane, rounds: 
   };
   const metrics = newVipMetrics();
   const dataplane = planeOf(failingKernel(kernel, decide));
-  const keeper = new VipKeeper({ dataplane, metrics, monotonic: () => 0 });
+  const keeper = new VipReconciler({ dataplane, metrics, monotonic: () => 0 });
   const seen = { refusals: 0, failedPasses: 0 };
   let before = new Map<string, Service>();
   for (const { wanted, isNews, failures } of rounds) {

@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { type Backend, compareBackends, type Service, serviceName, WEIGHT_MAX } from "../../l4lb/service.ts";
+import { type Backend, compareBackends, MAX_WEIGHT, type Service, serviceName } from "../../l4lb/service.ts";
 import { type Family, formatIp, parseIp } from "../../lib/address.ts";
 import { BACKEND_PORT } from "./vip-network.ts";
 
@@ -56,6 +56,6 @@ function backendOf(family: Family): fc.Arbitrary<Backend> {
   return fc.record({
     ip: fc.integer({ min: 1, max: 5 }).map((number) => parseIp(family === 4 ? `10.99.0.${number}` : `fd99::${number}`)),
     port: fc.constantFrom(1, 8080, 65_535),
-    weight: fc.oneof(fc.constantFrom(0, 1, 1, 1, WEIGHT_MAX), fc.integer({ min: 0, max: WEIGHT_MAX })),
+    weight: fc.oneof(fc.constantFrom(0, 1, 1, 1, MAX_WEIGHT), fc.integer({ min: 0, max: MAX_WEIGHT })),
   });
 }

@@ -1,7 +1,7 @@
 import { Fragment } from "preact";
 import type { HistoryEntry, HistoryMinute } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
-import { Said, Shape } from "../state.tsx";
+import { StatusIcon, UserText } from "../state.tsx";
 import { watched } from "../stream.ts";
 import { clockText } from "../time.tsx";
 import type { View, ViewProps } from "../view.ts";
@@ -43,7 +43,7 @@ function Body({ address, answers }: ViewProps) {
 }
 
 /** Consecutive changes of the same kind within this period are grouped. */
-const TOGETHER_MS = 10_000;
+const GROUP_WINDOW_MS = 10_000;
 const NAMED = 4;
 
 /** Lists changes, newest first. Similar changes, such as the loss of all tasks on a node, share one line. */
@@ -63,7 +63,7 @@ function grouped(entries: readonly HistoryEntry[]): HistoryEntry[][] {
   for (const entry of entries) {
     const group = groups.at(-1);
     const first = group?.[0];
-    if (first?.text === entry.text && first.kind === entry.kind && first.at - entry.at < TOGETHER_MS)
+    if (first?.text === entry.text && first.kind === entry.kind && first.at - entry.at < GROUP_WINDOW_MS)
       group?.push(entry);
     else groups.push([entry]);
   }
@@ -80,24 +80,24 @@ function Change({ group }: { readonly group: readonly HistoryEntry[] }) {
   return (
     <li class={condition}>
       <time dateTime={new Date(at).toISOString()}>{clockText(at, true)}</time>
-      <Shape condition={condition} />
+      <StatusIcon condition={condition} />
       <span>
         {[...objects].slice(0, NAMED).map(([object, link], index) => (
           <Fragment key={object}>
             {index > 0 && ", "}
             {link === undefined ? (
-              <Said text={object} />
+              <UserText text={object} />
             ) : (
               <a href={`#/${link}`}>
-                <Said text={object} />
+                <UserText text={object} />
               </a>
             )}
           </Fragment>
         ))}
-        {objects.size > NAMED && ` and ${objects.size - NAMED} more`} <Said text={text} />
+        {objects.size > NAMED && ` and ${objects.size - NAMED} more`} <UserText text={text} />
         {group.length > objects.size && ` (${group.length} times)`}
         {place !== undefined && (
-          <span class="faint"> on {places.size === 1 ? <Said text={place} /> : `${places.size} nodes`}</span>
+          <span class="faint"> on {places.size === 1 ? <UserText text={place} /> : `${places.size} nodes`}</span>
         )}
       </span>
     </li>
@@ -108,9 +108,9 @@ function Change({ group }: { readonly group: readonly HistoryEntry[] }) {
 function Chart({ minutes, until }: { readonly minutes: readonly HistoryMinute[]; readonly until: number }) {
   const last = minutes.at(-1)?.at ?? 0;
   const known = new Map(minutes.map((minute) => [minute.at, minute]));
-  const most = Math.max(1, ...minutes.map(({ changes }) => changes));
+  const peak = Math.max(1, ...minutes.map(({ changes }) => changes));
   // A square root scale keeps a single change visible next to thousands.
-  const heightOf = (count: number): string => (count === 0 ? "0" : `${Math.max(4, 100 * Math.sqrt(count / most))}%`);
+  const heightOf = (count: number): string => (count === 0 ? "0" : `${Math.max(4, 100 * Math.sqrt(count / peak))}%`);
   const hour = Array.from({ length: MINUTES_SHOWN }, (_, index) => last - (MINUTES_SHOWN - 1 - index) * MINUTE_MS);
   return (
     <section class="hour" aria-label="Changes in the last hour">

@@ -1,7 +1,7 @@
 import type { L7Row, L7View } from "../../api/ui/shape.ts";
 import type { Address } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
-import { Few, Said, State } from "../state.tsx";
+import { State, TruncatedList, UserText } from "../state.tsx";
 import { watched } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
 import { dateText } from "../time.tsx";
@@ -9,7 +9,7 @@ import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
 const COLUMNS: readonly Column<L7Row>[] = [
-  { head: "Application", cell: ({ backend }) => <Said text={backend} />, meaning: "The HAProxy backend name." },
+  { head: "Application", cell: ({ backend }) => <UserText text={backend} />, meaning: "The HAProxy backend name." },
   {
     head: "State",
     cell: ({ condition, state }) => <State is={condition}>{state}</State>,
@@ -17,7 +17,7 @@ const COLUMNS: readonly Column<L7Row>[] = [
   },
   {
     head: "Routes",
-    cell: ({ reachedBy }) => <Few texts={reachedBy} />,
+    cell: ({ reachedBy }) => <TruncatedList texts={reachedBy} />,
     kind: "code",
     meaning: "The hostnames, paths and ports that route to the application.",
   },
@@ -33,11 +33,11 @@ const COLUMNS: readonly Column<L7Row>[] = [
   },
   {
     head: "Tasks",
-    cell: ({ tasks }) => <Few texts={tasks} most={2} />,
+    cell: ({ tasks }) => <TruncatedList texts={tasks} most={2} />,
     kind: "extra",
     meaning: "The tasks that serve requests.",
   },
-  { head: "Pool", cell: ({ pool }) => <Said text={pool} />, kind: "extra", meaning: "The load balancer pool." },
+  { head: "Pool", cell: ({ pool }) => <UserText text={pool} />, kind: "extra", meaning: "The load balancer pool." },
 ];
 
 const asked = ({ query }: Address) => watched("l7", listQuery(query));
@@ -51,7 +51,7 @@ function Body({ address, answers }: ViewProps) {
       {view.problems.map(({ object, problem, remedy }) => (
         <p class="trouble" key={`${object} ${problem}`}>
           <State is="degraded">
-            <Said text={`${object}: ${problem}; ${remedy}`} />
+            <UserText text={`${object}: ${problem}; ${remedy}`} />
           </State>
         </p>
       ))}
@@ -79,7 +79,7 @@ function Certificates({ certificates }: L7View) {
       columns={[
         {
           head: "Names",
-          cell: ({ names }) => <Few texts={names} />,
+          cell: ({ names }) => <TruncatedList texts={names} />,
           meaning: "The hostnames that the certificate covers.",
         },
         {

@@ -1,8 +1,8 @@
 import type { NamesView, NameView, Upstream } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
-import { go } from "../go.ts";
-import { Few, Said, State } from "../state.tsx";
+import { navigate } from "../go.ts";
+import { State, TruncatedList, UserText } from "../state.tsx";
 import { watched } from "../stream.ts";
 import { type Column, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
@@ -16,11 +16,11 @@ const askedName = (address: Address) => watched("name", { name: nameIn(address),
 type Answered = NameView["records"][number];
 
 const COLUMNS: readonly Column<Answered>[] = [
-  { head: "Answer", cell: ({ data }) => <Said text={data} />, kind: "code", meaning: "The record data." },
+  { head: "Answer", cell: ({ data }) => <UserText text={data} />, kind: "code", meaning: "The record data." },
   { head: "Type", cell: ({ type }) => type, meaning: "The DNS record type." },
   {
     head: "Source",
-    cell: ({ origins: [origin] }) => <Said text={origin?.of ?? "unknown"} />,
+    cell: ({ origins: [origin] }) => <UserText text={origin?.of ?? "unknown"} />,
     meaning: "The task, node or other object that the record represents.",
   },
   {
@@ -47,8 +47,9 @@ function Body({ address, answers }: ViewProps) {
   const type = typeIn(address);
   const server = name === "" ? answers.of(watched("names")) : undefined;
   const answer = name === "" ? undefined : answers.of(askedName(address));
-  const refusal = name === "" ? undefined : answers.refusalOf(askedName(address));
-  const ask = (query: Readonly<Record<string, string>>): void => go(linkTo(["names"], { name, type, ...query }), true);
+  const refusal = name === "" ? undefined : answers.errorOf(askedName(address));
+  const ask = (query: Readonly<Record<string, string>>): void =>
+    navigate(linkTo(["names"], { name, type, ...query }), true);
   return (
     <>
       <h1>DNS</h1>
@@ -95,7 +96,7 @@ function Answer({ asked, name, status, zone, records, upstreams, reason, type }:
         {zone !== undefined && <span class="faint">in the local zone {zone}</span>}
         {name !== asked && (
           <span>
-            alias for <Said text={name} />
+            alias for <UserText text={name} />
           </span>
         )}
         {reason !== undefined && <span>{reason}</span>}
@@ -140,11 +141,11 @@ function Server({ listening, waiting, problems, zones, forwarded }: NamesView) {
       <h2>Local DNS server</h2>
       <p class="summary">
         <span>
-          listening on <Few texts={listening} most={4} />
+          listening on <TruncatedList texts={listening} most={4} />
         </span>
         {waiting.length > 0 && (
           <State is="degraded">
-            waiting to bind <Few texts={waiting} />
+            waiting to bind <TruncatedList texts={waiting} />
           </State>
         )}
       </p>

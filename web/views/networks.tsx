@@ -1,7 +1,7 @@
 import type { NetworkRow } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
-import { Few, Said, State } from "../state.tsx";
+import { State, TruncatedList, UserText } from "../state.tsx";
 import { watched } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
@@ -11,7 +11,7 @@ import { STATUS_CONDITION } from "./node.tsx";
 const COLUMNS: readonly Column<NetworkRow>[] = [
   {
     head: "Network",
-    cell: ({ name }) => <Said text={name} />,
+    cell: ({ name }) => <UserText text={name} />,
     meaning: "The name that containers use to join the network.",
   },
   {
@@ -22,7 +22,8 @@ const COLUMNS: readonly Column<NetworkRow>[] = [
   },
   {
     head: "Range",
-    cell: ({ ranges, kind }) => (kind === "other" ? <span class="none">runtime-managed</span> : <Few texts={ranges} />),
+    cell: ({ ranges, kind }) =>
+      kind === "other" ? <span class="none">runtime-managed</span> : <TruncatedList texts={ranges} />,
     kind: "code",
     meaning: "The network's address range. Not available for networks that a container runtime manages.",
   },
@@ -91,12 +92,12 @@ function Body({ address, answers }: ViewProps) {
   return (
     <>
       <h1>
-        <Said text={name} /> {network === undefined && <State is="unknown">not in use</State>}
+        <UserText text={name} /> {network === undefined && <State is="unknown">not in use</State>}
       </h1>
       <p class="summary">
         {network !== undefined && network.ranges.length > 0 && (
           <span class="code">
-            <Few texts={network.ranges} />
+            <TruncatedList texts={network.ranges} />
           </span>
         )}
         <a href={linkTo(["tasks"], { network: name })}>
@@ -110,7 +111,7 @@ function Body({ address, answers }: ViewProps) {
             caption="Subnets by node"
             rows={view.rows}
             columns={[
-              { head: "Node", cell: ({ node }) => <Said text={node} />, meaning: "The node that owns the subnet." },
+              { head: "Node", cell: ({ node }) => <UserText text={node} />, meaning: "The node that owns the subnet." },
               {
                 head: "State",
                 cell: ({ status, error, state }) =>
@@ -125,7 +126,7 @@ function Body({ address, answers }: ViewProps) {
               },
               {
                 head: "Subnets",
-                cell: ({ subnets }) => <Few texts={subnets} />,
+                cell: ({ subnets }) => <TruncatedList texts={subnets} />,
                 kind: "code",
                 meaning: "The container subnets that the leader allocated to the node.",
               },

@@ -2,7 +2,7 @@ import type { Condition, NodeView } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
 import { Value } from "../explain.tsx";
-import { Few, Said, State } from "../state.tsx";
+import { State, TruncatedList, UserText } from "../state.tsx";
 import { watched } from "../stream.ts";
 import { Pager, Table } from "../table.tsx";
 import { Age } from "../time.tsx";
@@ -30,7 +30,7 @@ function Body({ address, answers }: ViewProps) {
   if (view.node === undefined)
     return (
       <p class="empty">
-        No node has the ID <Said text={idOf(address)} />. <a href={linkTo(["nodes"])}>All nodes</a>
+        No node has the ID <UserText text={idOf(address)} />. <a href={linkTo(["nodes"])}>All nodes</a>
       </p>
     );
   return (
@@ -40,7 +40,7 @@ function Body({ address, answers }: ViewProps) {
         caption="Overlays on this node"
         rows={view.overlays}
         columns={[
-          { head: "Overlay", cell: ({ name }) => <Said text={name} />, meaning: "The overlay name." },
+          { head: "Overlay", cell: ({ name }) => <UserText text={name} />, meaning: "The overlay name." },
           {
             head: "State",
             cell: ({ state, error }) => (
@@ -52,7 +52,7 @@ function Body({ address, answers }: ViewProps) {
           },
           {
             head: "Subnets",
-            cell: ({ subnets }) => <Few texts={subnets} />,
+            cell: ({ subnets }) => <TruncatedList texts={subnets} />,
             kind: "code",
             meaning: "The node's container subnets.",
           },
@@ -89,7 +89,7 @@ function Head({ node, addresses, versions }: NodeView) {
   return (
     <>
       <h1>
-        <Said text={name} /> <State is={NODE_CONDITION[state]}>{state}</State>
+        <UserText text={name} /> <State is={NODE_CONDITION[state]}>{state}</State>
       </h1>
       {trouble !== undefined && (
         <p class="trouble">
@@ -117,7 +117,7 @@ function Head({ node, addresses, versions }: NodeView) {
         <dt>Addresses</dt>
         <dd class="code">
           <Value explanation={explained("Addresses", "The node's underlay addresses, in order of preference.")}>
-            <Few texts={addresses} most={6} />
+            <TruncatedList texts={addresses} most={6} />
           </Value>
         </dd>
         {tunnel !== undefined && (

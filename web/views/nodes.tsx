@@ -1,7 +1,7 @@
 import type { Condition, NodePath, NodeRow, NodeState } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
-import { Few, Said, State } from "../state.tsx";
+import { State, TruncatedList, UserText } from "../state.tsx";
 import { watched } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
 import { Age } from "../time.tsx";
@@ -21,7 +21,7 @@ const COLUMNS: readonly Column<NodeRow>[] = [
     head: "Node",
     cell: ({ name, self, leader }) => (
       <>
-        <Said text={name} />
+        <UserText text={name} />
         {leader && <span class="tag">leader</span>}
         {self && <span class="tag">this node</span>}
       </>
@@ -47,7 +47,7 @@ const COLUMNS: readonly Column<NodeRow>[] = [
   { head: "Address", cell: ({ address }) => address, kind: "code", meaning: "The primary underlay address." },
   {
     head: "Subnets",
-    cell: ({ subnets }) => <Few texts={subnets} most={2} />,
+    cell: ({ subnets }) => <TruncatedList texts={subnets} most={2} />,
     kind: "extra code",
     meaning: "The overlay subnets that the leader allocated to the node.",
     fact: ({ assignment }) => assignment,

@@ -1,9 +1,9 @@
 import type { ComponentChildren } from "preact";
-import type { Condition, Need, NowView, Problem } from "../../api/ui/shape.ts";
+import type { AttentionItem, Condition, OverviewView, Problem } from "../../api/ui/shape.ts";
 import { linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
 import { Command, type Explanation, Value } from "../explain.tsx";
-import { Said, Shape, State } from "../state.tsx";
+import { State, StatusIcon, UserText } from "../state.tsx";
 import { watched } from "../stream.ts";
 import { Age } from "../time.tsx";
 import type { View, ViewProps } from "../view.ts";
@@ -37,7 +37,7 @@ function Body({ answers }: ViewProps) {
             <h2>Needs attention</h2>
             <ol class="needs">
               {needs.map((need) => (
-                <OneNeed key={need.link} {...need} />
+                <AttentionRow key={need.link} {...need} />
               ))}
             </ol>
           </section>
@@ -54,23 +54,23 @@ function Body({ answers }: ViewProps) {
 }
 
 /** Summarizes the cluster's health in one line. */
-function Verdict({ problems, needs, leader, newsAt }: NowView) {
+function Verdict({ problems, needs, leader, newsAt }: OverviewView) {
   const countOf = (severity: Problem["severity"]): number =>
     problems.filter((problem) => problem.severity === severity).length;
   const [failing, degraded] = [countOf("failing"), countOf("degraded")];
-  const looks = needs.length === 1 ? "1 item needs attention" : `${needs.length} items need attention`;
+  const attentionText = needs.length === 1 ? "1 item needs attention" : `${needs.length} items need attention`;
   const condition = failing > 0 ? "failing" : degraded + needs.length > 0 ? "degraded" : "ok";
   const said = [failing > 0 ? `${failing} failing` : "", degraded > 0 ? `${degraded} degraded` : ""].filter(Boolean);
   return (
     <div>
       <h1 class={`verdict ${condition}`}>
-        <Shape condition={condition} />
-        {said.join(", ") || (needs.length > 0 ? looks : "No problems detected")}
+        <StatusIcon condition={condition} />
+        {said.join(", ") || (needs.length > 0 ? attentionText : "No problems detected")}
       </h1>
       <p class="summary faint">
         <span>{leader === undefined ? "No overlay leader" : <Leader {...leader} />}</span>
         {newsAt !== undefined && (
-          <Value explanation={NEWS}>
+          <Value explanation={LAST_UPDATE}>
             Last update <Age at={newsAt} /> ago
           </Value>
         )}
@@ -79,16 +79,16 @@ function Verdict({ problems, needs, leader, newsAt }: NowView) {
   );
 }
 
-const KIND: Readonly<Record<Need["kind"], string>> = { node: "Node", vip: "Virtual IP", task: "Task" };
+const KIND: Readonly<Record<AttentionItem["kind"], string>> = { node: "Node", vip: "Virtual IP", task: "Task" };
 
-function OneNeed({ condition, kind, object, text, link }: Need) {
+function AttentionRow({ condition, kind, object, text, link }: AttentionItem) {
   return (
     <li>
-      <Shape condition={condition} />
+      <StatusIcon condition={condition} />
       <span class="faint">{KIND[kind]}</span>
       <span>
         <a href={`#/${link}`}>
-          <Said text={object} />
+          <UserText text={object} />
         </a>{" "}
         {text}
       </span>
@@ -96,11 +96,11 @@ function OneNeed({ condition, kind, object, text, link }: Need) {
   );
 }
 
-function Leader({ id, name }: NonNullable<NowView["leader"]>) {
+function Leader({ id, name }: NonNullable<OverviewView["leader"]>) {
   return (
     <>
       <a href={nodeLink({ id })}>
-        <Said text={name} />
+        <UserText text={name} />
       </a>{" "}
       is the overlay leader
     </>
@@ -114,9 +114,9 @@ function OneProblem({ severity, object, cause, remedy, impact, since }: Problem)
       <div>
         <p>
           <strong>
-            <Said text={object} />
+            <UserText text={object} />
           </strong>{" "}
-          <Said text={cause} />
+          <UserText text={cause} />
           <span class="faint">
             {" "}
             for <Age at={Date.parse(since)} />
@@ -139,37 +139,37 @@ function Remedy({ text }: { readonly text: string }) {
 }
 
 /** Shows totals as tiles that link to their views. */
-function Numbers({ nodes, tasks, vips, dns, networks, sources }: NowView) {
-  const troubled = sources.filter(({ problem }) => problem !== undefined).length;
+function Numbers({ nodes, tasks, vips, dns, networks, sources }: OverviewView) {
+  const failingSources = sources.filter(({ problem }) => problem !== undefined).length;
   return (
     <ul class="numbers">
       <Tile label="Nodes" link={["nodes"]} number={nodes.alive} word="alive">
-        <Wrong is="failing" number={nodes.unreachable + nodes.unknown} word="unreachable" />
-        <Wrong is="unknown" number={nodes.remembered} word="not contacted yet" />
-        <Wrong is="unknown" number={nodes.left} word="left" />
+        <ProblemCount is="failing" number={nodes.unreachable + nodes.unknown} word="unreachable" />
+        <ProblemCount is="unknown" number={nodes.remembered} word="not contacted yet" />
+        <ProblemCount is="unknown" number={nodes.left} word="left" />
       </Tile>
       <Tile label="Tasks" link={["tasks"]} number={tasks.running} word="running">
-        <Wrong is="failing" number={tasks.unhealthy} word="unhealthy" />
-        <Wrong is="unknown" number={tasks.lost} word="unreachable" />
-        <Wrong is="degraded" number={troubled} word="sources failing" />
+        <ProblemCount is="failing" number={tasks.unhealthy} word="unhealthy" />
+        <ProblemCount is="unknown" number={tasks.lost} word="unreachable" />
+        <ProblemCount is="degraded" number={failingSources} word="sources failing" />
       </Tile>
       {vips !== undefined && (
         <Tile label="Virtual IPs" link={["vips"]} number={vips.ok} word="ok">
-          <Wrong is="failing" number={vips.failing} word="failing" />
-          <Wrong is="degraded" number={vips.degraded} word="degraded" />
+          <ProblemCount is="failing" number={vips.failing} word="failing" />
+          <ProblemCount is="degraded" number={vips.degraded} word="degraded" />
         </Tile>
       )}
       <Tile label="Networks" link={["networks"]} number={networks} word="in use" />
       {dns !== undefined && (
         <Tile label="DNS" link={["names"]} number={dns.names} word="names">
-          <Wrong is="degraded" number={dns.waiting} word="addresses not bound" />
+          <ProblemCount is="degraded" number={dns.waiting} word="addresses not bound" />
         </Tile>
       )}
     </ul>
   );
 }
 
-const NEWS: Explanation = {
+const LAST_UPDATE: Explanation = {
   title: "Last update",
   of: "the cluster view",
   meaning: "The time since this node last received a new fact. A long time is normal in an idle cluster.",
@@ -196,7 +196,15 @@ function Tile(props: {
   );
 }
 
-function Wrong({ is, number, word }: { readonly is: Condition; readonly number: number; readonly word: string }) {
+function ProblemCount({
+  is,
+  number,
+  word,
+}: {
+  readonly is: Condition;
+  readonly number: number;
+  readonly word: string;
+}) {
   if (number === 0) return null;
   return (
     <State is={is}>
@@ -205,4 +213,4 @@ function Wrong({ is, number, word }: { readonly is: Condition; readonly number: 
   );
 }
 
-export const NOW: View = { title: "Overview", asks: () => [watched("now")], Body };
+export const OVERVIEW: View = { title: "Overview", asks: () => [watched("now")], Body };

@@ -1,12 +1,12 @@
-import type { Found } from "../../api/ui/shape.ts";
+import type { SearchResult } from "../../api/ui/shape.ts";
 import type { Address } from "../address.ts";
 import { linkTo } from "../address.ts";
-import { Said } from "../state.tsx";
+import { UserText } from "../state.tsx";
 import { watched } from "../stream.ts";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
-const KIND: Readonly<Record<Found["kind"], string>> = {
+const KIND: Readonly<Record<SearchResult["kind"], string>> = {
   node: "Node",
   task: "Task",
   vip: "Virtual IP",
@@ -25,7 +25,7 @@ function Body({ address, answers }: ViewProps) {
     <>
       <h1>
         <span>
-          {total === 0 ? "Nothing" : total.toLocaleString()} found for <Said text={text} />
+          {total === 0 ? "Nothing" : total.toLocaleString()} found for <UserText text={text} />
         </span>
         {/[a-z]\.[a-z]/i.test(text) && <a href={linkTo(["names"], { name: text })}>Look up in DNS</a>}
       </h1>
@@ -34,10 +34,10 @@ function Body({ address, answers }: ViewProps) {
           <li key={link}>
             <span class="faint">{KIND[kind]}</span>
             <a href={`#/${link}`}>
-              <Said text={name} />
+              <UserText text={name} />
             </a>
             <span>
-              <Said text={about} />
+              <UserText text={about} />
             </span>
           </li>
         ))}

@@ -1,37 +1,37 @@
 import type { Rows, TaskRow } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
-import { Few, Said, State } from "../state.tsx";
+import { State, TruncatedList, UserText } from "../state.tsx";
 import { watched } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
 /** Returns the label for a task's state. */
-function wordOf({ lost, health, state }: TaskRow): string {
+function stateLabel({ lost, health, state }: TaskRow): string {
   if (lost) return "node unreachable";
   if (state === "running") return health === "unknown" ? "running" : health;
   return state === "killing" ? "stopping" : "starting";
 }
 
 const COLUMNS: readonly Column<TaskRow>[] = [
-  { head: "Task", cell: ({ name }) => <Said text={name} />, meaning: "The task name assigned by the framework." },
+  { head: "Task", cell: ({ name }) => <UserText text={name} />, meaning: "The task name assigned by the framework." },
   {
     head: "State",
-    cell: (task) => <State is={task.condition}>{wordOf(task)}</State>,
+    cell: (task) => <State is={task.condition}>{stateLabel(task)}</State>,
     meaning:
       "The state reported by the runtime and the health check. A task on an unreachable node may still be running.",
   },
   {
     head: "Node",
-    cell: ({ node }) => <Said text={node} />,
+    cell: ({ node }) => <UserText text={node} />,
     link: ({ nodeId }) => linkTo(["nodes", nodeId]),
     meaning: "The node that runs the task.",
   },
   {
     head: "Addresses",
     cell: ({ addresses }) =>
-      addresses.length === 0 ? <span class="none">host network</span> : <Few texts={addresses} most={2} />,
+      addresses.length === 0 ? <span class="none">host network</span> : <TruncatedList texts={addresses} most={2} />,
     kind: "code",
     meaning: "The container addresses reported by the runtime. A task without addresses uses the host network.",
     command: ({ addresses: [address], name }) =>
@@ -39,21 +39,21 @@ const COLUMNS: readonly Column<TaskRow>[] = [
   },
   {
     head: "Ports",
-    cell: ({ ports }) => <Few texts={ports} most={2} />,
+    cell: ({ ports }) => <TruncatedList texts={ports} most={2} />,
     kind: "extra code",
     meaning:
       "Host port → container port, followed by the port name. A single number means that the port is not mapped.",
   },
   {
     head: "Virtual IPs",
-    cell: ({ vips }) => <Few texts={vips} most={2} />,
+    cell: ({ vips }) => <TruncatedList texts={vips} most={2} />,
     kind: "extra code",
     meaning: "The virtual IP labels that register the task as a backend.",
     command: COMMANDS.vips,
   },
   {
     head: "Framework",
-    cell: ({ framework }) => <Said text={framework} />,
+    cell: ({ framework }) => <UserText text={framework} />,
     kind: "extra",
     meaning: "The framework that started the task.",
   },
@@ -121,18 +121,18 @@ function OneTask({ task }: { readonly task: TaskRow }) {
   return (
     <>
       <h1>
-        <Said text={name} /> <State is={condition}>{wordOf(task)}</State>
+        <UserText text={name} /> <State is={condition}>{stateLabel(task)}</State>
       </h1>
       <TaskTable tasks={{ rows: [task], from: 0, total: 1 }} caption="Task details" />
       <p class="links">
         {networks.map((network) => (
           <a key={network} href={linkTo(["networks", network])}>
-            Network <Said text={network} />
+            Network <UserText text={network} />
           </a>
         ))}
         {vips.map((vip) => (
           <a key={vip} href={linkTo(["vips"], { search: vip.replace(/^\/|:\d+$/g, "") })}>
-            Virtual IP <Said text={vip} />
+            Virtual IP <UserText text={vip} />
           </a>
         ))}
       </p>

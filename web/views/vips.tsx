@@ -2,7 +2,7 @@ import type { BackendRow, Condition, Hop, VipRowView } from "../../api/ui/shape.
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
 import { Command, Value } from "../explain.tsx";
-import { Few, Said, State } from "../state.tsx";
+import { State, TruncatedList, UserText } from "../state.tsx";
 import { watched } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
@@ -51,7 +51,7 @@ const COLUMNS: readonly Column<VipRowView>[] = [
   },
   {
     head: "Address",
-    cell: ({ addresses }) => <Few texts={addresses} most={1} />,
+    cell: ({ addresses }) => <TruncatedList texts={addresses} most={1} />,
     kind: "extra code",
     meaning: "The address that the name resolves to on every node.",
   },
@@ -62,10 +62,10 @@ const ZONE = ".l4lb.thisdcos.directory";
 /** Shows a virtual IP name without the common zone suffix. */
 function ShortName({ name }: { readonly name: string }) {
   const [before, port] = name.split(ZONE);
-  if (port === undefined) return <Said text={name} />;
+  if (port === undefined) return <UserText text={name} />;
   return (
     <>
-      <Said text={before ?? ""} />
+      <UserText text={before ?? ""} />
       <span class="faint">{port}</span>
     </>
   );
@@ -140,13 +140,13 @@ const BACKEND_COLUMNS: readonly Column<BackendRow>[] = [
   },
   {
     head: "Task",
-    cell: ({ tasks }) => <Few texts={tasks.map(({ name }) => name)} most={1} />,
+    cell: ({ tasks }) => <TruncatedList texts={tasks.map(({ name }) => name)} most={1} />,
     link: ({ tasks: [task] }) => linkTo(["tasks", task?.key ?? ""]),
     meaning: "The task that provides the backend.",
   },
   {
     head: "Node",
-    cell: ({ tasks }) => <Few texts={tasks.map(({ node }) => node)} most={1} />,
+    cell: ({ tasks }) => <TruncatedList texts={tasks.map(({ node }) => node)} most={1} />,
     link: ({ tasks: [task] }) => linkTo(["nodes", task?.nodeId ?? ""]),
     meaning: "The node that runs the task.",
   },
@@ -232,13 +232,13 @@ function Chain({ hops, name }: { readonly hops: readonly Hop[]; readonly name: s
             <li key={hop} class={first === broken && broken !== undefined ? "broken" : undefined}>
               <State is={condition}>{hop}</State>
               <div>
-                <Said text={first?.text ?? "not checked"} />
+                <UserText text={first?.text ?? "not checked"} />
                 {others.length > 0 && (
                   <details>
                     <summary>{others.length} more</summary>
                     {others.map(({ text }) => (
                       <p key={text}>
-                        <Said text={text} />
+                        <UserText text={text} />
                       </p>
                     ))}
                   </details>

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { type Access, checkChange, type Owner } from "../../../api/access.ts";
+import { type Access, authorizeWrite, type Owner } from "../../../api/access.ts";
 import { HttpError } from "../../../api/http-error.ts";
 import { ANYONE } from "../../support/api-state.ts";
 
@@ -21,7 +21,7 @@ describe("API write access", () => {
     });
     const all = { ...ANYONE, names: NAMES, ownerOf: () => owner, ...access };
     try {
-      checkChange(request, { address: "127.0.0.1", port: 40_000 }, all, "drain");
+      authorizeWrite(request, { address: "127.0.0.1", port: 40_000 }, all, "drain");
       return undefined;
     } catch (error) {
       expect(error).to.be.instanceOf(HttpError).that.includes({ status: 403, code: "permission" });

@@ -1,10 +1,10 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { Bucket } from "../../../api/bucket.ts";
+import { TokenBucket } from "../../../api/bucket.ts";
 
 describe("the token bucket", () => {
   it("allows a burst, reports the wait time, and then allows another request", () => {
-    const bucket = new Bucket(3, 10, 0);
+    const bucket = new TokenBucket(3, 10, 0);
     expect([0, 0, 0, 0].map(() => bucket.take(0))).to.deep.equal([0, 0, 0, 100]);
     expect(bucket.take(50)).to.equal(50);
     expect(bucket.take(100)).to.equal(0);
@@ -15,7 +15,7 @@ describe("the token bucket", () => {
     const gaps = fc.array(fc.integer({ min: 0, max: 500 }), { maxLength: 200 });
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 20 }), fc.integer({ min: 1, max: 50 }), gaps, (burst, perSecond, times) => {
-        const bucket = new Bucket(burst, perSecond, 0);
+        const bucket = new TokenBucket(burst, perSecond, 0);
         let now = 0;
         let passed = 0;
         for (const gap of times) {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { askApi } from "../../../api/client.ts";
+import { requestApi } from "../../../api/client.ts";
 
 /** The response of the DC/OS 2.1 daemon to GET /v1/vips. */
 const VIPS = [
@@ -9,7 +9,7 @@ const VIPS = [
 async function refusalOf(headers: Record<string, string>): Promise<string> {
   const server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => Response.json(VIPS, { headers }) });
   try {
-    return await askApi({ address: "127.0.0.1", port: server.port ?? 0 }, "/v1/vips").then(
+    return await requestApi({ address: "127.0.0.1", port: server.port ?? 0 }, "/v1/vips").then(
       (answer) => `answered ${JSON.stringify(answer)}`,
       (error) => String(error.message).replace(/:\d+/, ""),
     );

@@ -7,7 +7,7 @@ import { metricsPage } from "../../../api/metrics.ts";
 import type { Route } from "../../../api/route.ts";
 import { routes } from "../../../api/routes.ts";
 import { startApi } from "../../../api/server.ts";
-import { Traffic } from "../../../api/traffic.ts";
+import { RequestCounter } from "../../../api/traffic.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import { jsonLog } from "../../../lib/log.ts";
@@ -48,7 +48,7 @@ describe("event streams", () => {
     all = routes(
       FEATURES,
       sample.state,
-      metricsPage(METRICS, { state: sample.state, traffic: new Traffic(), loopDelays: loopDelays() }),
+      metricsPage(METRICS, { state: sample.state, traffic: new RequestCounter(), loopDelays: loopDelays() }),
       events,
     );
   });

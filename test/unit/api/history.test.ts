@@ -19,7 +19,7 @@ describe("the change history", () => {
       { type: "put", fact: nodeFact("n1", { agents: ["n1"] }) },
       { type: "put", fact: nodeFact("n2", { agents: ["n2"] }) },
     ]);
-    view.subscribe((delta, snapshot) => history.note(delta, snapshot));
+    view.subscribe((delta, snapshot) => history.recordDelta(delta, snapshot));
   });
 
   const told = (until?: number) =>
@@ -61,9 +61,9 @@ describe("the change history", () => {
       remedy: "",
       since: "",
     } as const;
-    history.noteFindings([finding]);
-    history.noteFindings([finding]);
-    history.noteFindings([]);
+    history.recordFindings([finding]);
+    history.recordFindings([finding]);
+    history.recordFindings([]);
     expect(told()).to.deep.equal(["/var resolved: it is full", "/var it is full", "n2.example drained"]);
   });
 

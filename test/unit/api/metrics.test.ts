@@ -3,7 +3,7 @@ import { expect } from "chai";
 import { Counter, Gauge, Histogram as PrometheusHistogram, Registry } from "prom-client";
 import { loopDelays } from "../../../api/loop-delay.ts";
 import { METRICS_TYPE, metricsPage } from "../../../api/metrics.ts";
-import { Traffic } from "../../../api/traffic.ts";
+import { RequestCounter } from "../../../api/traffic.ts";
 import { Histogram } from "../../../lib/histogram.ts";
 import { register } from "../../../overlay/leader/register.ts";
 import { draftOf, registryOf } from "../../../overlay/leader/registry.ts";
@@ -14,7 +14,7 @@ import { METRICS } from "../../support/features.ts";
 import { network, node } from "../overlay/leader/fixture.ts";
 
 /** Parses the output into a map from series to value. */
-async function render(sample: SampleState, traffic = new Traffic()): Promise<Map<string, number>> {
+async function render(sample: SampleState, traffic = new RequestCounter()): Promise<Map<string, number>> {
   const text = await metricsPage(METRICS, { state: sample.state, traffic, loopDelays: loopDelays() }).render();
   const lines = text.split("\n").filter((line) => line !== "" && !line.startsWith("#"));
   return new Map(
@@ -83,7 +83,7 @@ describe("GET /metrics", () => {
 
   it("reads current values on each scrape and drops stale series", async () => {
     const sample = sampleState();
-    const traffic = new Traffic();
+    const traffic = new RequestCounter();
     const page = metricsPage(METRICS, { state: sample.state, traffic, loopDelays: loopDelays() });
     sample.sources.push({ name: "file", tasks: 1, problem: undefined });
     traffic.count("/health", 200);
@@ -99,7 +99,7 @@ describe("GET /metrics", () => {
     const sample = sampleState();
     sample.learn(taskFact("m1", sampleTask()), statusFact("m1", "dcos"));
     sample.sources.push({ name: 'a "quoted" \\ name\nof two lines', tasks: 4, problem: undefined });
-    const traffic = new Traffic();
+    const traffic = new RequestCounter();
     traffic.count("/health", 503);
     sample.dns = dnsState().dns;
     const sources = { state: sample.state, traffic, loopDelays: loopDelays() };
@@ -146,7 +146,7 @@ describe("GET /metrics", () => {
     sample.dns = { ...dnsState().dns, times: () => new Map([["", { durations, failures: 1 }]]) };
     const text = await metricsPage(METRICS, {
       state: sample.state,
-      traffic: new Traffic(),
+      traffic: new RequestCounter(),
       loopDelays: loopDelays(),
     }).render();
     const ours = text.split("\n").filter((line) => line.includes(name));

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { once, pageOf, readPage } from "../../../api/page.ts";
+import { memoByObject, pageOf, readPage } from "../../../api/page.ts";
 
 describe("pagination", () => {
   it("defaults to 100 entries and accepts limits from 1 to 1000", () => {
@@ -46,7 +46,7 @@ describe("pagination", () => {
 describe("memoization by object", () => {
   it("computes the value once per object", () => {
     let computed = 0;
-    const size = once((list: readonly string[]) => {
+    const size = memoByObject((list: readonly string[]) => {
       computed += 1;
       return list.length;
     });

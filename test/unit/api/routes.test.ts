@@ -5,7 +5,7 @@ import { Events } from "../../../api/events.ts";
 import { loopDelays } from "../../../api/loop-delay.ts";
 import { metricsPage } from "../../../api/metrics.ts";
 import { routes } from "../../../api/routes.ts";
-import { Traffic } from "../../../api/traffic.ts";
+import { RequestCounter } from "../../../api/traffic.ts";
 import { sampleState } from "../../support/api-state.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 import { METRICS } from "../../support/features.ts";
@@ -17,7 +17,7 @@ describe("API routes", () => {
   const all = routes(
     FEATURES,
     state,
-    metricsPage(METRICS, { state, traffic: new Traffic(), loopDelays: loopDelays() }),
+    metricsPage(METRICS, { state, traffic: new RequestCounter(), loopDelays: loopDelays() }),
     events,
   );
   const names = all.map(({ method, path }) => `${method} ${path}`);

@@ -2,7 +2,7 @@ import { request } from "node:http";
 import { connect } from "node:net";
 import { expect } from "chai";
 import { FEATURES } from "../../../agent/features.ts";
-import { askApi, askPages } from "../../../api/client.ts";
+import { requestAllPages, requestApi } from "../../../api/client.ts";
 import { type Api, startApi } from "../../../api/server.ts";
 import type { TaskPage } from "../../../api/tasks.ts";
 import { systemClock } from "../../../lib/clock.ts";
@@ -98,7 +98,7 @@ describe("the HTTP API on a loopback port", () => {
   }
 
   it("serves every listed route", async () => {
-    const { routes } = (await askApi(at(), "/")) as { routes: string[] };
+    const { routes } = (await requestApi(at(), "/")) as { routes: string[] };
     expect(routes).to.include("GET /health");
     sample.dns = dnsState().dns;
     sample.vips = new VipNode().running();
@@ -332,10 +332,10 @@ describe("the HTTP API on a loopback port", () => {
 
   it("binds only its configured address and releases the port on stop", async () => {
     const { port } = api;
-    const elsewhere = rejectionOf(askApi({ address: "127.0.0.2", port }, "/v1/version"));
+    const elsewhere = rejectionOf(requestApi({ address: "127.0.0.2", port }, "/v1/version"));
     expect((await elsewhere).said).to.equal("connection refused");
     await api.stop();
-    expect(await rejectionOf(askApi({ address: "127.0.0.1", port }, "/v1/version"))).to.include({
+    expect(await rejectionOf(requestApi({ address: "127.0.0.1", port }, "/v1/version"))).to.include({
       code: "unavailable",
     });
     api = await startApi({
@@ -379,8 +379,8 @@ describe("the HTTP API on a loopback port", () => {
 
   describe("with the API client", () => {
     it("returns responses and rethrows API errors", async () => {
-      expect(await askApi(at(), "/v1/version")).to.deep.equal({ Service: "dcos-net", Version: VERSION });
-      const error = await rejectionOf(askApi(at(), "/v1/nodes/forget", { nodes: ["nobody"] }));
+      expect(await requestApi(at(), "/v1/version")).to.deep.equal({ Service: "dcos-net", Version: VERSION });
+      const error = await rejectionOf(requestApi(at(), "/v1/nodes/forget", { nodes: ["nobody"] }));
       expect(error).to.be.instanceOf(NetError);
       expect(error).to.include({ code: "not-found", tried: "forget nodes", said: "unknown node ID nobody" });
     });
@@ -389,7 +389,7 @@ describe("the HTTP API on a loopback port", () => {
       const facts = Array.from({ length: 1500 }, (_, index) => taskFact("m1", sampleTask({ id: `t${index}` })));
       sample.learn(...facts);
       const filters = { framework: "marathon", name: undefined };
-      const tasks = await askPages(at(), "/v1/tasks", filters, (page: TaskPage) => page.tasks);
+      const tasks = await requestAllPages(at(), "/v1/tasks", filters, (page: TaskPage) => page.tasks);
       expect(new Set(tasks.map(({ id }) => id)).size).to.equal(1500);
       expect(tasks).to.have.lengthOf(1500);
     });
@@ -398,7 +398,7 @@ describe("the HTTP API on a loopback port", () => {
       const before = process.env["http_proxy"];
       process.env["http_proxy"] = "http://127.0.0.1:1";
       try {
-        expect(await askApi(at(), "/v1/version")).to.include({ Service: "dcos-net" });
+        expect(await requestApi(at(), "/v1/version")).to.include({ Service: "dcos-net" });
       } finally {
         if (before === undefined) delete process.env["http_proxy"];
         else process.env["http_proxy"] = before;
@@ -409,7 +409,7 @@ describe("the HTTP API on a loopback port", () => {
       const other = Bun.serve({ port: 0, hostname: "127.0.0.1", fetch: () => new Response("<html>") });
       try {
         const { port = 0 } = other;
-        const error = await rejectionOf(askApi({ address: "127.0.0.1", port }, "/v1/nodes"));
+        const error = await rejectionOf(requestApi({ address: "127.0.0.1", port }, "/v1/nodes"));
         expect(error).to.include({ code: "unsupported" });
         expect(error.said).to.include("not a dcos-net agent");
       } finally {
@@ -436,7 +436,7 @@ it("the API works with the system clock", async () => {
     log,
   });
   try {
-    expect(await askApi({ address: "127.0.0.1", port: api.port }, "/v1/nodes")).to.have.lengthOf(1);
+    expect(await requestApi({ address: "127.0.0.1", port: api.port }, "/v1/nodes")).to.have.lengthOf(1);
   } finally {
     await api.stop();
   }

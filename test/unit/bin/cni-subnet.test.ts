@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { freeSubnet, sharedSubnets } from "../../../bin/cni-subnet.ts";
+import { findFreeSubnet, findSubnetConflicts } from "../../../bin/cni-subnet.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { formatPrefix, parsePrefix } from "../../../lib/address.ts";
 
@@ -23,7 +23,7 @@ describe("subnet selection for sample networks", () => {
     cniDir,
     kernel: { routes: () => routes.map(([dst, dev]) => ({ dst: parsePrefix(dst), dev })) },
   });
-  const free = (name: string, ...routes: readonly RouteText[]) => formatPrefix(freeSubnet(name, place(...routes)));
+  const free = (name: string, ...routes: readonly RouteText[]) => formatPrefix(findFreeSubnet(name, place(...routes)));
 
   it("selects a distinct subnet per network, and keeps it when a network is recreated", () => {
     const first = free("a");
@@ -44,7 +44,7 @@ describe("subnet selection for sample networks", () => {
   it("reports a requested subnet that is already in use", () => {
     configure("shop", "10.5.0.0/16");
     const shared = (name: string) =>
-      sharedSubnets(name, [parsePrefix("10.5.7.0/24"), parsePrefix("10.6.0.0/24")], place());
+      findSubnetConflicts(name, [parsePrefix("10.5.7.0/24"), parsePrefix("10.6.0.0/24")], place());
     expect(shared("web")).to.deep.equal(["10.5.7.0/24 is also used by network shop (10.5.0.0/16)"]);
     expect(shared("shop")).to.deep.equal([]);
   });

@@ -1,5 +1,10 @@
 import { expect } from "chai";
-import { claimedEpoch, clusterFromFacts, isWhole, underlayAddresses } from "../../../cluster/facts-cluster.ts";
+import {
+  claimedEpoch,
+  clusterFromFacts,
+  hasCompleteAssignments,
+  underlayAddresses,
+} from "../../../cluster/facts-cluster.ts";
 import type { Fact } from "../../../facts/fact.ts";
 import { FactView } from "../../../facts/view.ts";
 import { formatIp, formatPrefix, parseIp } from "../../../lib/address.ts";
@@ -88,7 +93,7 @@ describe("a cluster built from facts", () => {
 
   it("is complete once the leader declares all assignments published", () => {
     const view = viewOf(facts(4));
-    expect(isWhole(view.snapshot())).to.equal(false);
+    expect(hasCompleteAssignments(view.snapshot())).to.equal(false);
     const { body, ...head } = nodeFact("n1");
     const claim = (epoch: number): Fact => ({
       ...head,
@@ -96,9 +101,9 @@ describe("a cluster built from facts", () => {
       body: { ...body, speaks: { agents: [], overlayEpoch: epoch } },
     });
     view.apply([{ type: "put", fact: claim(3) }]);
-    expect(isWhole(view.snapshot())).to.equal(false);
+    expect(hasCompleteAssignments(view.snapshot())).to.equal(false);
     view.apply([{ type: "put", fact: claim(4) }]);
-    expect(isWhole(view.snapshot())).to.equal(true);
+    expect(hasCompleteAssignments(view.snapshot())).to.equal(true);
     expect(claimedEpoch(view.snapshot())).to.equal(4);
   });
 

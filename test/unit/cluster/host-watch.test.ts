@@ -26,7 +26,7 @@ describe("HostWatch", () => {
       files,
       facts: { name, addresses },
       lookup: async () => route.source,
-      wish: () => wish,
+      criteria: () => wish,
       onChange: (facts) => void told.push(facts),
     });
     const last = () => told.map((facts) => `${facts.name} ${formatIp(facts.addresses.address)}`).at(-1);
@@ -35,20 +35,20 @@ describe("HostWatch", () => {
 
   it("reports an address change, and a problem while the host has no address", async () => {
     const { address, watch, last } = await start("web01");
-    await watch.look();
+    await watch.poll();
     expect([last(), watch.problem]).to.deep.equal([undefined, undefined]);
     address("delete", "10.0.0.1/24");
-    await watch.look();
+    await watch.poll();
     expect(watch.problem).to.match(/cannot find the address of this node: this host has: no IPv4 address; set/);
     address("add", "10.0.0.77/24");
-    await watch.look();
+    await watch.poll();
     expect([last(), watch.problem]).to.deep.equal(["web01 10.0.0.77", undefined]);
   });
 
   it("keeps the current address when a second link appears", async () => {
     const { address, watch, last } = await start("web01");
     address("add", "10.1.0.1/24", "eth1");
-    await watch.look();
+    await watch.poll();
     expect([last(), watch.problem]).to.deep.equal([undefined, undefined]);
   });
 
@@ -57,7 +57,7 @@ describe("HostWatch", () => {
     wish.advertise = "10.0.0.1";
     address("delete", "10.0.0.1/24");
     address("add", "10.0.0.2/24");
-    await watch.look();
+    await watch.poll();
     expect(watch.problem).to.match(/cannot use 10\.0\.0\.1 as the address of this node: this host has: 10\.0\.0\.2/);
   });
 
@@ -67,7 +67,7 @@ describe("HostWatch", () => {
     host.wish.toward.push("10.0.0.2");
     const poll = (source: string | undefined) => {
       host.route.source = source;
-      return host.watch.look();
+      return host.watch.poll();
     };
     await poll("10.0.0.1");
     return { ...host, poll };
@@ -126,10 +126,10 @@ describe("HostWatch", () => {
   it("replaces an address that was guessed at startup once a route to a peer appears", async () => {
     const { address, watch, last, wish, route } = await start("web01");
     wish.toward.push("10.1.0.2");
-    await watch.look();
+    await watch.poll();
     address("add", "10.1.0.1/24", "eth1");
     route.source = "10.1.0.1";
-    await watch.look();
+    await watch.poll();
     expect(last()).to.equal("web01 10.1.0.1");
   });
 
@@ -140,7 +140,7 @@ describe("HostWatch", () => {
     ] as const) {
       const { watch, last, files } = await start(name);
       files.write(HOST_NAME, "db7\n");
-      await watch.look();
+      await watch.poll();
       expect(last()).to.equal(after);
     }
   });

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { type IdentityOptions, ownId, savedId } from "../../../cluster/identity.ts";
+import { type IdentityOptions, resolveNodeId, savedId } from "../../../cluster/identity.ts";
 import { deriveClusterKey } from "../../../gossip/key.ts";
 import { memberRecord } from "../../../gossip/member.ts";
 import { GossipNode } from "../../../gossip/node.ts";
@@ -34,7 +34,7 @@ describe("the node ID", () => {
   });
 
   const id = (name: string, changes: Partial<IdentityOptions> = {}) =>
-    ownId({
+    resolveNodeId({
       files: linuxFiles,
       stateDir: folder,
       name,

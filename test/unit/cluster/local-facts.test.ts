@@ -27,7 +27,7 @@ describe("LocalFacts", () => {
     const own = facts();
     publish(own, "a", "b");
     expect(tasksOf(own)).to.deep.equal(["a", "b"]);
-    own.publisher.take({ kind: "task", key: keyOfTask(sampleTask({ id: "a" })) });
+    own.publisher.remove({ kind: "task", key: keyOfTask(sampleTask({ id: "a" })) });
     own.publisher.flush();
     expect(tasksOf(own)).to.deep.equal(["b"]);
   });
@@ -39,9 +39,9 @@ describe("LocalFacts", () => {
     const after = facts(before);
     expect(tasksOf(after)).to.deep.equal(["a", "b", "c"]);
     publish(after, "b", "d");
-    after.forgetUnsaid(["node"]);
+    after.withdrawStale(["node"]);
     expect(tasksOf(after)).to.deep.equal(["a", "b", "c", "d"]);
-    after.forgetUnsaid(["task"]);
+    after.withdrawStale(["task"]);
     expect(tasksOf(after)).to.deep.equal(["b", "d"]);
     expect(tasksOf(facts(after))).to.deep.equal(["b", "d"]);
   });

@@ -32,10 +32,10 @@ describe("Mesos task sources", () => {
     const source = mesosAgentSource(optionsOf({ mesos_agent: mesos.url }));
     const sink = new Collector();
     try {
-      expect(source?.voice?.()).to.deep.equal({ agents: [] });
+      expect(source?.authority?.()).to.deep.equal({ agents: [] });
       source?.start(sink);
       await until(() => sink.replaced === 1, "the first set");
-      expect(source?.voice?.()).to.deep.equal({ agents: ["A"] });
+      expect(source?.authority?.()).to.deep.equal({ agents: ["A"] });
     } finally {
       await source?.stop();
       await mesos.stop();
@@ -53,7 +53,7 @@ describe("Mesos task sources", () => {
       const before = Date.now();
       source?.start(sink);
       await until(() => sink.replaced === 1, "the first set");
-      expect(source?.voice?.().masterSince).to.be.within(before, Date.now());
+      expect(source?.authority?.().masterSince).to.be.within(before, Date.now());
     } finally {
       await source?.stop();
       await master.stop();

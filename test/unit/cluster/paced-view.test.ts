@@ -13,7 +13,8 @@ async function deltasOf(tasks: number, readerMs: number): Promise<number[]> {
     clock.spend(readerMs);
   });
   const paced = new PacedView(view, clock, () => {});
-  for (let id = 0; id < tasks; id++) paced.take([{ type: "put", fact: taskFact("n1", sampleTask({ id: `t${id}` })) }]);
+  for (let id = 0; id < tasks; id++)
+    paced.enqueue([{ type: "put", fact: taskFact("n1", sampleTask({ id: `t${id}` })) }]);
   await clock.advance(250);
   expect(clock.pending()).to.equal(0);
   return sizes;

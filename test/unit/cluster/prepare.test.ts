@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { wishOf } from "../../../cluster/prepare.ts";
-import { defaultWish } from "../../../overlay/leader/types.ts";
+import { allocationRequestFor } from "../../../cluster/prepare.ts";
+import { defaultAllocationRequest } from "../../../overlay/leader/types.ts";
 
 describe("a node's allocation request", () => {
   for (const [role, subnets, as] of [
@@ -10,8 +10,8 @@ describe("a node's allocation request", () => {
     ["master", "yes", "agent"],
   ] as const) {
     it(`is the ${as} default for role ${role} and overlay_subnets ${subnets}`, () => {
-      expect(defaultWish("agent")).to.not.deep.equal(defaultWish("master"));
-      expect(wishOf({ role, overlay_subnets: subnets })).to.deep.equal(defaultWish(as));
+      expect(defaultAllocationRequest("agent")).to.not.deep.equal(defaultAllocationRequest("master"));
+      expect(allocationRequestFor({ role, overlay_subnets: subnets })).to.deep.equal(defaultAllocationRequest(as));
     });
   }
 });

@@ -1,13 +1,13 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { rememberedAllocations } from "../../../cluster/remembered.ts";
+import { allocationsFromView } from "../../../cluster/remembered.ts";
 import { FactView } from "../../../facts/view.ts";
 import { formatIp } from "../../../lib/address.ts";
 import { assignmentOf } from "../../../overlay/leader/assignment.ts";
 import { assignmentBody } from "../../../overlay/leader/fact-body.ts";
 import { register } from "../../../overlay/leader/register.ts";
 import { draftOf, registryOf } from "../../../overlay/leader/registry.ts";
-import { defaultWish } from "../../../overlay/leader/types.ts";
+import { defaultAllocationRequest } from "../../../overlay/leader/types.ts";
 import { assignmentFact, nodeFact } from "../../support/facts.ts";
 import { network, node } from "../overlay/leader/fixture.ts";
 
@@ -20,7 +20,7 @@ describe("allocations recovered from the view", () => {
         const view = new FactView();
         for (const [number, each] of roles.entries()) {
           const { id, address, ...rest } = node(`n${number}`, `10.0.0.${number + 1}`);
-          register(draft, { ...rest, id, address, wish: defaultWish(each) }, () => undefined);
+          register(draft, { ...rest, id, address, wish: defaultAllocationRequest(each) }, () => undefined);
           const fact = nodeFact(id);
           view.apply([{ type: "put", fact: { ...fact, body: { ...fact.body, addresses: [formatIp(address)] } } }]);
         }
@@ -31,7 +31,7 @@ describe("allocations recovered from the view", () => {
           });
           if (body !== undefined) view.apply([{ type: "put", fact: { ...assignmentFact("m", id, 5), body } }]);
         }
-        const remembered = rememberedAllocations(view.snapshot());
+        const remembered = allocationsFromView(view.snapshot());
         expect(remembered?.epoch).to.equal(5);
         expect(remembered?.network).to.deep.equal(draft.network);
         expect(remembered?.records).to.have.deep.members([...draft.records.values()]);
@@ -51,13 +51,13 @@ describe("allocations recovered from the view", () => {
     }
     view.apply([{ type: "owner", owner: "present", liveness: "alive" }]);
     view.apply([{ type: "owner", owner: "former", liveness: "unreachable" }]);
-    const records = rememberedAllocations(view.snapshot())?.records ?? [];
+    const records = allocationsFromView(view.snapshot())?.records ?? [];
     const shown = records.map(({ id, superseded }) => `${id} ${superseded}`);
     expect(shown).to.have.members(["silent true", "former true", "present false"]);
     registryOf(network(), records);
   });
 
   it("are undefined if no node has an assignment", () => {
-    expect(rememberedAllocations(new FactView().snapshot())).to.equal(undefined);
+    expect(allocationsFromView(new FactView().snapshot())).to.equal(undefined);
   });
 });

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { Settling } from "../../../cluster/settling.ts";
+import { InitialSync } from "../../../cluster/settling.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
 const ALONE = { hasCaughtUp: false, isCatchingUp: false, hasHeard: false, expectsOthers: false };
@@ -7,9 +7,9 @@ const ALONE = { hasCaughtUp: false, isCatchingUp: false, hasHeard: false, expect
 describe("the initial sync", () => {
   const settledIn = async (seconds: number, signs: typeof ALONE) => {
     const clock = fakeClock();
-    const settling = new Settling(clock);
+    const settling = new InitialSync(clock);
     await clock.advance(seconds * 1000);
-    return settling.look(signs);
+    return settling.update(signs);
   };
 
   it("completes as soon as a peer has the same content", async () => {
@@ -37,9 +37,9 @@ describe("the initial sync", () => {
   });
 
   it("stays complete", () => {
-    const settling = new Settling(fakeClock());
-    settling.look({ ...ALONE, hasCaughtUp: true });
-    expect(settling.look(ALONE)).to.equal(true);
+    const settling = new InitialSync(fakeClock());
+    settling.update({ ...ALONE, hasCaughtUp: true });
+    expect(settling.update(ALONE)).to.equal(true);
     expect(settling.isSettled).to.equal(true);
   });
 });

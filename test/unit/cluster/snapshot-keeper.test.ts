@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { formerState, SnapshotKeeper } from "../../../cluster/snapshot-keeper.ts";
+import { loadPreviousState, SnapshotWriter } from "../../../cluster/snapshot-keeper.ts";
 import { encodeSnapshot } from "../../../gossip/snapshot.ts";
 import type { SavedLog } from "../../../gossip/state.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
@@ -16,7 +16,7 @@ const MIN_GAP_MS = 250;
 describe("the snapshot writer", () => {
   let folder: string;
   let clock: FakeClock;
-  let keeper: SnapshotKeeper;
+  let keeper: SnapshotWriter;
   let retries: Retries;
   let problems: string[];
   let saves: number;
@@ -42,7 +42,7 @@ describe("the snapshot writer", () => {
     // A real flush takes wall-clock time, which the fake clock cannot advance.
     const files = { ...linuxFiles, flush: async () => {} };
     retries = new Retries(clock, log);
-    keeper = new SnapshotKeeper({ path: path(), state, files, clock, random: () => 0.5, log, retries });
+    keeper = new SnapshotWriter({ path: path(), state, files, clock, random: () => 0.5, log, retries });
     await clock.advance(0);
   });
   afterEach(async () => {
@@ -50,11 +50,11 @@ describe("the snapshot writer", () => {
     rmSync(folder, { recursive: true });
   });
 
-  const saved = () => formerState(linuxFiles, path(), log)?.savedAt;
+  const saved = () => loadPreviousState(linuxFiles, path(), log)?.savedAt;
 
   it("saves shortly after a change and coalesces changes", async () => {
     const before = saves;
-    for (let change = 0; change < 100; change++) keeper.note();
+    for (let change = 0; change < 100; change++) keeper.scheduleSave();
     await clock.advance(1000);
     expect(saves).to.equal(before + 1);
     expect(saved()).to.equal(saves);
@@ -69,17 +69,17 @@ describe("the snapshot writer", () => {
   it("yields to the event loop during a large save", async () => {
     logs = [logOf("a", 10), logOf("b", 5000)];
     const before = saves;
-    keeper.note();
+    keeper.scheduleSave();
     let turns = 0;
     inEachTurn(() => ++turns < 1000 && saved() !== before + 1);
     await clock.advance(MIN_GAP_MS);
     expect(turns).to.be.within(15, 100);
-    expect(formerState(linuxFiles, path(), log)?.logs).to.deep.equal(logs);
+    expect(loadPreviousState(linuxFiles, path(), log)?.logs).to.deep.equal(logs);
   });
 
   it("aborts a running save on stop and writes a final snapshot instead", async () => {
     logs = [logOf("a", 5000)];
-    keeper.note();
+    keeper.scheduleSave();
     let turns = 0;
     let stopped: Promise<void> | undefined;
     inEachTurn(() => {
@@ -95,10 +95,10 @@ describe("the snapshot writer", () => {
 
   it("saves within seconds of a change even if the previous save took a second", async () => {
     saveMs = 1000;
-    keeper.note();
+    keeper.scheduleSave();
     await clock.advance(2000);
     const before = saves;
-    keeper.note();
+    keeper.scheduleSave();
     await clock.advance(8000);
     expect(saves).to.equal(before + 1);
     expect(saved()).to.equal(saves);
@@ -112,7 +112,7 @@ describe("the snapshot writer", () => {
 
   it("reports and retries a failed save", async () => {
     rmSync(join(folder, "state"), { recursive: true });
-    keeper.note();
+    keeper.scheduleSave();
     await clock.advance(1000);
     expect(retries.list().map(({ what }) => what)).to.deep.equal(["save the cluster snapshot"]);
     linuxFiles.makeDirectory(join(folder, "state"));

@@ -1,10 +1,10 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import type { NodeFacts } from "../../../cluster/node-facts.ts";
-import { TaskSources, type TaskVoice } from "../../../cluster/task-sources.ts";
+import { type TaskAuthority, TaskSources } from "../../../cluster/task-sources.ts";
 import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.ts";
 import { Publisher } from "../../../facts/publisher.ts";
-import type { Source, SourceSink, SourceVoice, TaskEnd } from "../../../facts/sources/source.ts";
+import type { Source, SourceAuthority, SourceSink, TaskEnd } from "../../../facts/sources/source.ts";
 import { keyOfTask, refOf, type Task, taskKey } from "../../../facts/task.ts";
 import { FactView } from "../../../facts/view.ts";
 import type { Log } from "../../../lib/log.ts";
@@ -35,7 +35,7 @@ class Observer implements Source {
     this.#agent = agent;
   }
 
-  voice(): SourceVoice {
+  authority(): SourceAuthority {
     if (this.#observer === "master") return { masterSince: this.#since };
     return { agents: this.#told === undefined ? [] : [this.#agent] };
   }
@@ -72,7 +72,7 @@ class Observer implements Source {
       if (put.length + removed.length > 0) this.#sink?.change({ put, removed });
     }
     this.#moment = moment;
-    if (this.#observer === "node") this.#sink?.whole?.(moment);
+    if (this.#observer === "node") this.#sink?.confirmComplete?.(moment);
   }
 }
 
@@ -107,12 +107,12 @@ function startNode(clock: FakeClock, index: number, kinds: readonly ("node" | "m
   });
   const { id: agent, addresses } = agentOf(index);
   const observers = kinds.map((kind) => new Observer(kind, agent));
-  const claim = (speaks: TaskVoice): void => {
+  const claim = (speaks: TaskAuthority): void => {
     const { body } = nodeFact(id, speaks);
     publisher.put({ kind: "node", key: id, body: { ...body, addresses } });
     publisher.flush();
   };
-  const member = { id, view, publisher, forgetUnsaid: () => {} };
+  const member = { id, view, publisher, withdrawStale: () => {} };
   const sources = new TaskSources({ sources: observers, member, clock, log: SILENT, claim });
   sources.start();
   return { id, view, member, sources, observers, writes, taken: new Map() };
@@ -200,7 +200,7 @@ class World {
   /** Finds leftover facts about ended tasks, unless an observer has missed the end. */
   leftovers(): unknown[] {
     if (this.#observers.some(({ isBroken }) => isBroken)) return [];
-    return this.#nodes.flatMap(({ view }) => this.#ends.flatMap((end) => [...view.wordsOf(taskKey(end))]));
+    return this.#nodes.flatMap(({ view }) => this.#ends.flatMap((end) => [...view.taskReports(taskKey(end))]));
   }
 
   async stop(): Promise<void> {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { Whispers } from "../../../cluster/whisper.ts";
+import { PeerRpc } from "../../../cluster/whisper.ts";
 import { deriveClusterKey } from "../../../gossip/key.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { jsonLog } from "../../../lib/log.ts";
@@ -15,7 +15,7 @@ describe("peer RPC", () => {
       () => new Date(0),
       () => {},
     );
-    const whispers = new Whispers(
+    const whispers = new PeerRpc(
       { keys: () => ({ primary, others: [] }), members: () => [], clock: systemClock, log },
       () => {
         throw new Error("a member is no stranger");
@@ -23,7 +23,7 @@ describe("peer RPC", () => {
     );
     let ended = 0;
     const begin = () => {
-      const visitor = whispers.visit("10.0.0.2:50000", { write: ({ length }) => length, end: () => void ended++ });
+      const visitor = whispers.accept("10.0.0.2:50000", { write: ({ length }) => length, end: () => void ended++ });
       visitor.receive(primary.fingerprint);
       return visitor;
     };

@@ -1,13 +1,13 @@
 import { expect } from "chai";
 import {
   CNI_VERSIONS,
+  formatVersionResponse,
   isAtLeast,
   isVerb,
   NEWEST_VERSION,
   negotiateVersion,
   requireVerb,
   type Verb,
-  versionAnswer,
 } from "../../../cni/version.ts";
 import { cniErrorOf } from "../../support/cni-host.ts";
 
@@ -72,8 +72,8 @@ describe("isVerb", () => {
 
 describe("versionAnswer", () => {
   it("is one line with the newest version and all supported ones", () => {
-    expect(versionAnswer()).to.match(/^\{.*\}\n$/);
-    expect(JSON.parse(versionAnswer())).to.deep.equal({
+    expect(formatVersionResponse()).to.match(/^\{.*\}\n$/);
+    expect(JSON.parse(formatVersionResponse())).to.deep.equal({
       cniVersion: NEWEST_VERSION,
       supportedVersions: [...CNI_VERSIONS],
     });

@@ -1,10 +1,10 @@
 import { expect } from "chai";
 import { diagnose } from "../../../diagnosis/diagnose.ts";
-import type { Row } from "../../../diagnosis/row.ts";
+import type { DiagnosisRule } from "../../../diagnosis/row.ts";
 
 const NOW = Date.parse("2026-01-01T00:00:00Z");
 
-function row(kind: string, found: Partial<ReturnType<typeof one>>, more: Partial<Row> = {}): Row {
+function row(kind: string, found: Partial<ReturnType<typeof one>>, more: Partial<DiagnosisRule> = {}): DiagnosisRule {
   return { kind, severity: "degraded", find: () => [{ ...one(kind), ...found }], ...more };
 }
 
@@ -12,7 +12,7 @@ function one(object: string): { object: string; cause: string; remedy: string; s
   return { object, cause: "broken", remedy: "mend it" };
 }
 
-const kindsOf = (rows: readonly Row[]) => diagnose({}, () => NOW, rows).map(({ kind }) => kind);
+const kindsOf = (rows: readonly DiagnosisRule[]) => diagnose({}, () => NOW, rows).map(({ kind }) => kind);
 
 describe("diagnose", () => {
   it("sorts by severity, then by age", () => {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { DnsKeeper } from "../../../dns/apply.ts";
+import { DnsReconciler } from "../../../dns/apply.ts";
 import { NOTRACK_TABLE } from "../../../dns/notrack.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
@@ -20,7 +20,7 @@ describe("DNS reconciliation with kernel limitations and failures", () => {
   ] as const) {
     it(`creates a ${kind} link if the kernel ${dummy ? "has" : "lacks"} dummy devices`, () => {
       const kernel = openFake({ dummy });
-      const keeper = new DnsKeeper({ kernel, ...parts });
+      const keeper = new DnsReconciler({ kernel, ...parts });
       keeper.pass();
       expect([keeper.kind, kernel.link("spartan")?.kind]).to.deep.equal([kind, kind]);
     });
@@ -29,7 +29,7 @@ describe("DNS reconciliation with kernel limitations and failures", () => {
   for (const point of ["link.add", "address.add", "nftables"] as const) {
     it(`completes the other steps if ${point} fails, then throws and retries in the next pass`, () => {
       const kernel = openFake();
-      const keeper = new DnsKeeper({ kernel, ...parts });
+      const keeper = new DnsReconciler({ kernel, ...parts });
       kernel.failNext("EPERM", point);
       expect(() => keeper.pass()).to.throw("EPERM");
       const isLater = point !== "nftables";

@@ -23,7 +23,7 @@ describe("cookies", () => {
   it("are valid for one hour, and only from the original address", () => {
     const cookies = new ServerCookies(SECRET);
     const cookie = cookies.option(fromHex("2464c4abcf10c957"), source, NOW).subarray(4);
-    const good = (now: number, at = source, given = cookie): boolean => cookies.isGood(given, at, now);
+    const good = (now: number, at = source, given = cookie): boolean => cookies.isValid(given, at, now);
     expect([NOW, NOW + 3600, NOW - 300].map((now) => good(now))).to.deep.equal([true, true, true]);
     expect([NOW + 3601, NOW - 301].map((now) => good(now))).to.deep.equal([false, false]);
     expect(good(NOW, ipBytes(parseIp("198.51.100.101")))).to.equal(false);
@@ -33,7 +33,7 @@ describe("cookies", () => {
       const changed = cookie.map((byte, at) => (at === index ? byte ^ 1 : byte));
       expect(good(NOW, source, changed), `byte ${index}`).to.equal(false);
     }
-    expect(new ServerCookies(new Uint8Array(16)).isGood(cookie, source, NOW)).to.equal(false);
+    expect(new ServerCookies(new Uint8Array(16)).isValid(cookie, source, NOW)).to.equal(false);
   });
 
   it("have the lengths that RFC 7873 allows", () => {

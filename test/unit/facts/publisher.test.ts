@@ -21,7 +21,7 @@ function loop() {
     now: () => 1000 + batches.length,
     write: (values) => {
       batches.push(values);
-      view.apply(changesFromGossip("node-a", values, onProblem, (bytes) => publisher.writes(bytes)));
+      view.apply(changesFromGossip("node-a", values, onProblem, (bytes) => publisher.factForBytes(bytes)));
     },
   });
   return { view, publisher, batches, problems, onProblem };
@@ -58,7 +58,7 @@ describe("Publisher", () => {
       publisher.put({ kind: "status", key: "dcos", body: { overlay: "dcos", state: "ok" } });
       publisher.flush();
     }
-    publisher.take({ kind: "status", key: "other" });
+    publisher.remove({ kind: "status", key: "other" });
     publisher.flush();
     expect(batches).to.have.length(1);
     const loose = sampleTask({ addresses: [{ address: "fd00:0::1" }] });
@@ -82,7 +82,7 @@ describe("Publisher", () => {
       if (value === undefined) throw new Error("a fact was taken back");
       const fact = decodeFact(value);
       expect(tasks.get(fact.key)).to.deep.equal(fact);
-      expect(publisher.writes(value)).to.equal(undefined);
+      expect(publisher.factForBytes(value)).to.equal(undefined);
     }
   });
 
@@ -116,11 +116,11 @@ describe("Publisher", () => {
   it("tracks the current statements", () => {
     const { publisher } = loop();
     const { kind, key, body } = nodeFact("node-a");
-    expect(publisher.says("node/node-a")).to.equal(false);
+    expect(publisher.hasStatement("node/node-a")).to.equal(false);
     publisher.put({ kind, key, body });
-    expect(publisher.says("node/node-a")).to.equal(true);
-    publisher.take({ kind, key });
-    expect(publisher.says("node/node-a")).to.equal(false);
+    expect(publisher.hasStatement("node/node-a")).to.equal(true);
+    publisher.remove({ kind, key });
+    expect(publisher.hasStatement("node/node-a")).to.equal(false);
   });
 
   it("withdraws a fact that becomes invalid and reports the error", () => {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { placesOf } from "../../../facts/reach.ts";
+import { taskEndpoints } from "../../../facts/reach.ts";
 import type { Task, TaskPort } from "../../../facts/task.ts";
 import { backendName } from "../../../l4lb/service.ts";
 import { sampleTask } from "../../support/facts.ts";
@@ -9,7 +9,7 @@ const MAPPED: TaskPort = { protocol: "tcp", host: 31_000, container: 80, vips: [
 const CONTAINER: TaskPort = { protocol: "tcp", container: 80, vips: [] };
 
 function places(said: Partial<Task>, port: TaskPort, isOwn = false): string[] {
-  return placesOf(sampleTask({ agent: NODE, ...said }), port, isOwn).map(backendName);
+  return taskEndpoints(sampleTask({ agent: NODE, ...said }), port, isOwn).map(backendName);
 }
 
 describe("task endpoints", () => {

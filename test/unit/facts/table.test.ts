@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { isQuiet } from "../../../facts/delta.ts";
+import { hasNoChanges } from "../../../facts/delta.ts";
 import { Table } from "../../../facts/table.ts";
 
 const word = (owner: string, number: number) => ({ owner, number });
@@ -20,7 +20,7 @@ describe("Table", () => {
     expect(table.settle()).to.deep.equal({ added: [{ key: "a", value: word("y", 3) }], changed: [], removed: [] });
     table.put("a", word("y", 5));
     table.put("a", word("y", 3));
-    expect(isQuiet(table.settle())).to.equal(true);
+    expect(hasNoChanges(table.settle())).to.equal(true);
   });
 
   it("reports the previous and current values", () => {
@@ -43,6 +43,6 @@ describe("Table", () => {
     table.drop("a", "x");
     table.drop("a", "nobody");
     expect(table.candidates("a")).to.deep.equal([]);
-    expect([isQuiet(table.settle()), table.shown.size]).to.deep.equal([true, 0]);
+    expect([hasNoChanges(table.settle()), table.shown.size]).to.deep.equal([true, 0]);
   });
 });

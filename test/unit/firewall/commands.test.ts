@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { additionCommands, type FirewallTable, isStale, removal } from "../../../firewall/commands.ts";
+import { additionCommands, type FirewallTable, isStale, planRemoval } from "../../../firewall/commands.ts";
 
 const TABLE: FirewallTable = {
   family: "ip",
@@ -23,7 +23,7 @@ describe("firewall commands", () => {
       key,
       data: [],
     }));
-    const entry = { table: TABLE, owner: OWNER, chains: [], elements, addresses: [], rivals: [] };
+    const entry = { table: TABLE, owner: OWNER, chains: [], elements, addresses: [], conflicts: [] };
     expect(additionCommands(entry, [])).to.deep.equal([
       'create element ip t s { "drop" . 02:00:00:00:00:05 comment "dcos web-1 eth0" }',
       'create element ip t s { "eth0" comment "dcos web-1 eth0" }',
@@ -39,7 +39,7 @@ describe("firewall commands", () => {
       held("10.0.0.3", "net-25", "a"),
     ];
     const present = ["base", "net-24", "net-24.plain", "net-25", "net-25.0f", "net-25.0f-1"];
-    expect(removal(TABLE, elements, present, ({ comment }) => comment === "a")).to.deep.equal({
+    expect(planRemoval(TABLE, elements, present, ({ comment }) => comment === "a")).to.deep.equal({
       commands: [
         "delete element ip t m { 10.0.0.1 }",
         "delete element ip t m { 10.0.0.3 }",
@@ -52,8 +52,8 @@ describe("firewall commands", () => {
 
   it("delete a table that is or becomes empty", () => {
     const gone = { commands: ["delete table ip t"], left: undefined };
-    expect(removal(TABLE, [held("10.0.0.1", "net-24", "a")], ["net-24"], () => true)).to.deep.equal(gone);
-    expect(removal(TABLE, [], [], () => true)).to.deep.equal(gone);
+    expect(planRemoval(TABLE, [held("10.0.0.1", "net-24", "a")], ["net-24"], () => true)).to.deep.equal(gone);
+    expect(planRemoval(TABLE, [], [], () => true)).to.deep.equal(gone);
   });
 
   it("match stale elements only on the exact network", () => {

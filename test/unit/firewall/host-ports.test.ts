@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { forgetUdpFlows } from "../../../firewall/host-ports.ts";
+import { flushUdpFlows } from "../../../firewall/host-ports.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 
@@ -30,7 +30,7 @@ function left(flows: readonly ReturnType<typeof flow>[], set: string, key: reado
     { do: "address.add", address: { dev: "out", address: parsePrefix("2001:db8::1/64"), noDad: true } },
   ]);
   for (const each of flows) kernel.addFlow(each);
-  forgetUdpFlows(kernel, [{ set, key, data }]);
+  flushUdpFlows(kernel, [{ set, key, data }]);
   return [...kernel.conntrack.list(4), ...kernel.conntrack.list(6)];
 }
 

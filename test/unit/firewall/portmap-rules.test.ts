@@ -139,9 +139,9 @@ describe("the host port commands", () => {
   });
 
   it("treat wildcard and specific bindings of one port as conflicts", () => {
-    expect(entries([HTTP])[0]?.rivals).to.deep.equal([{ set: "bound", suffix: ["tcp", "8080"] }]);
+    expect(entries([HTTP])[0]?.conflicts).to.deep.equal([{ set: "bound", suffix: ["tcp", "8080"] }]);
     const [bound] = entries([{ ...HTTP, hostIp: parseIp("192.0.2.1") }]);
-    expect(bound?.rivals).to.deep.equal([{ set: "ports", suffix: ["tcp", "8080"] }]);
+    expect(bound?.conflicts).to.deep.equal([{ set: "ports", suffix: ["tcp", "8080"] }]);
   });
 
   it("describe elements to an operator", () => {

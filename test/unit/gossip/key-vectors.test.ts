@@ -3,17 +3,17 @@
 import { createPrivateKey } from "node:crypto";
 import { expect } from "chai";
 import { KeyAgreement } from "../../../cluster/join/agreement.ts";
-import { Door } from "../../../cluster/join/door.ts";
-import { keyOfToken } from "../../../cluster/join/token.ts";
+import { JoinServer } from "../../../cluster/join/door.ts";
+import { deriveTokenKey } from "../../../cluster/join/token.ts";
 import { JoinTokens } from "../../../cluster/join/tokens.ts";
-import { Whispers } from "../../../cluster/whisper.ts";
+import { PeerRpc } from "../../../cluster/whisper.ts";
 import { openWith } from "../../../gossip/cipher.ts";
 import { type ClusterKey, derive, deriveClusterKey } from "../../../gossip/key.ts";
 import { memberRecord } from "../../../gossip/member.ts";
 import { DatagramOpener, DatagramSealer } from "../../../gossip/seal.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../../gossip/snapshot.ts";
 import { StreamSeal } from "../../../gossip/stream-seal.ts";
-import { VISIT } from "../../../gossip/transport.ts";
+import { RPC_MAGIC } from "../../../gossip/transport.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Log } from "../../../lib/log.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";
@@ -35,15 +35,15 @@ const ALICE = agreementWith("77076d0a7318a57d3c16c17251b26645df4c2f87ebc0992ab17
 const BOB = agreementWith("5dab087e624a8a4b79e17f8b83800ee66f3bb1292618b6fd1c2f8b27ff88e0eb");
 
 /** Delivers a request vector and decrypts both layers of the response, which varies with the server's ephemeral key. */
-function exchange(server: Pick<Door, "visit">, primary: ClusterKey, request: string): string {
+function exchange(server: Pick<JoinServer, "accept">, primary: ClusterKey, request: string): string {
   const client = new StreamSeal("initiator", { primary, others: [] }, hex(vectors.nonces.initiator));
   const frames: Uint8Array[] = [];
   const write = (bytes: Uint8Array): number => {
     frames.push(...client.receive(bytes));
     return bytes.length;
   };
-  expect(VISIT.toHex()).to.equal(request.slice(0, 6));
-  server.visit("10.0.0.2:50000", { write, end() {} }).receive(hex(request).subarray(VISIT.length));
+  expect(RPC_MAGIC.toHex()).to.equal(request.slice(0, 6));
+  server.accept("10.0.0.2:50000", { write, end() {} }).receive(hex(request).subarray(RPC_MAGIC.length));
   expect(frames).to.have.lengthOf(1);
   const response = JSON.parse(Buffer.concat(frames).toString());
   expect(response).to.have.all.keys("key", "sealed");
@@ -79,7 +79,7 @@ describe("known-answer vectors", () => {
     expect({
       withIdentity: encode(RING.primary),
       withoutIdentity: encode(deriveClusterKey(hex(vectors.secret), undefined)),
-      token: encode(keyOfToken(vectors.token)),
+      token: encode(deriveTokenKey(vectors.token)),
     }).to.deep.equal(vectors.keys);
   });
 
@@ -127,22 +127,22 @@ describe("known-answer vectors", () => {
       seeds: [],
       ranges: [],
     };
-    const server = new Door({
+    const server = new JoinServer({
       tokens,
       clock: fakeClock(),
       log: SILENT,
       randomBytes: () => hex(vectors.nonces.acceptor),
-      welcome(request) {
+      buildResponse(request) {
         expect(request).to.deep.equal({ release: "0.1.0", name: "b", trial: false, key: ALICE.publicKey });
         return response;
       },
     });
-    expect(JSON.parse(exchange(server, keyOfToken(vectors.token), vectors.joinRequest))).to.deep.equal(response);
+    expect(JSON.parse(exchange(server, deriveTokenKey(vectors.token), vectors.joinRequest))).to.deep.equal(response);
   });
 
   it("match a peer RPC request, which is valid only for the server's random nonce", () => {
     const options = { keys: () => RING, members: () => [], clock: fakeClock(), log: SILENT };
-    const server = new Whispers(options, () => expect.fail("the cluster key was not recognized"));
+    const server = new PeerRpc(options, () => expect.fail("the cluster key was not recognized"));
     server.listen((request) => request.toUpperCase());
     const { getRandomValues } = crypto;
     Object.assign(crypto, { getRandomValues: () => hex(vectors.nonces.acceptor) });

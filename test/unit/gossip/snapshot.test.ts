@@ -9,7 +9,7 @@ import {
   encodeSnapshot,
   loadSnapshot,
   saveSnapshot,
-  savingSnapshot,
+  saveSnapshotInSteps,
 } from "../../../gossip/snapshot.ts";
 import type { NodeState } from "../../../gossip/state.ts";
 import { Writer } from "../../../gossip/wire.ts";
@@ -45,12 +45,12 @@ describe("the snapshot", () => {
       const path = join(directory, "facts");
       const state = { ...STATE, logs: [logOf("b", 5000), logOf("empty", 0), logOf("c", 10)] };
       await saveSnapshot(linuxFiles, path, STATE);
-      const abandoned = savingSnapshot(linuxFiles, path, state);
+      const abandoned = saveSnapshotInSteps(linuxFiles, path, state);
       for (let step = 0; step < 12; step++) abandoned.next();
       expect(readdirSync(directory)).to.have.members(["facts", "facts.part"]);
       abandoned.return();
       expect(readdirSync(directory)).to.deep.equal(["facts"]);
-      const whole = savingSnapshot(linuxFiles, path, state);
+      const whole = saveSnapshotInSteps(linuxFiles, path, state);
       let steps = 0;
       for (const step of whole) {
         await step;

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import fc from "fast-check";
-import { type Config, judgeConfig, KEYS, readConfig, SCHEMA, variableOf } from "../../../host/config.ts";
+import { type Config, inspectConfig, KEYS, readConfig, SCHEMA, variableOf } from "../../../host/config.ts";
 import { NetError } from "../../../lib/error.ts";
 
 const FILE = "/etc/example.json";
@@ -105,7 +105,7 @@ describe("the configuration", () => {
   });
 
   it("keeps valid settings when others are invalid", () => {
-    const { config, origins, problems } = judgeConfig({
+    const { config, origins, problems } = inspectConfig({
       text: '{"run_dir": "/x", "dns_port": -1}',
       file: FILE,
       env: {},
@@ -115,7 +115,11 @@ describe("the configuration", () => {
   });
 
   it("warns about a duplicate key and uses the last value", () => {
-    const { config, problems, oddities } = judgeConfig({
+    const {
+      config,
+      problems,
+      warnings: oddities,
+    } = inspectConfig({
       text: '{"dns_port": 1,\n"dns_port": 2}',
       file: FILE,
       env: {},

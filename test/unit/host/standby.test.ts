@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { processOf } from "../../../host/process.ts";
-import { endStandby, findStandby, standbyPath } from "../../../host/standby.ts";
+import { findStandby, standbyPath, stopStandby } from "../../../host/standby.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 
 describe("the standby responder", () => {
@@ -19,9 +19,9 @@ describe("the standby responder", () => {
     const own = processOf(child.pid);
     writeFileSync(standbyPath(directory), JSON.stringify(own));
     expect(findStandby(linuxFiles, directory)).to.deep.equal(own);
-    expect(endStandby(linuxFiles, directory)).to.equal(true);
+    expect(stopStandby(linuxFiles, directory)).to.equal(true);
     await child.exited;
-    expect(endStandby(linuxFiles, directory)).to.equal(false);
+    expect(stopStandby(linuxFiles, directory)).to.equal(false);
   });
 
   it("is not confused with a process that reuses its PID", () => {

@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import { allocate, held, release } from "../../../ipam/allocate.ts";
+import { allocate, heldAddresses, release } from "../../../ipam/allocate.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { addresses, makeScratch, netErrorOf, rangeSets, type Scratch } from "../../support/ipam-scratch.ts";
 
@@ -76,7 +76,7 @@ describe("ipam/allocate", () => {
     expect(addresses(leases)).to.deep.equal(["10.0.0.2/24", "fd01::1/64"]);
     expect(leases.map(({ gateway }) => gateway && formatIp(gateway))).to.deep.equal(["10.0.0.1", "fd01::ffff"]);
     expect(leases.map(({ set }) => set)).to.deep.equal([0, 1]);
-    expect(held(scratch.store(), eth0("a")).map(formatIp)).to.deep.equal(["10.0.0.2", "fd01::1"]);
+    expect(heldAddresses(scratch.store(), eth0("a")).map(formatIp)).to.deep.equal(["10.0.0.2", "fd01::1"]);
   });
 
   it("allocates nothing and keeps the markers if any range set is exhausted", () => {
@@ -93,7 +93,7 @@ describe("ipam/allocate", () => {
     allocate(scratch.store(), sets, { id: "a", ifname: "eth0" });
     allocate(scratch.store(), sets, { id: "a", ifname: "eth1" });
     expect(release(scratch.store(), { id: "a", ifname: "eth0" }).map(formatIp)).to.deep.equal(["10.0.0.2"]);
-    expect(held(scratch.store(), { id: "a", ifname: "eth1" }).map(formatIp)).to.deep.equal(["10.0.0.3"]);
+    expect(heldAddresses(scratch.store(), { id: "a", ifname: "eth1" }).map(formatIp)).to.deep.equal(["10.0.0.3"]);
   });
 
   it("releases all interfaces of a container when none is named", () => {
@@ -110,7 +110,7 @@ describe("ipam/allocate", () => {
 
   it("changes nothing when releasing an unknown container or network", () => {
     expect(release(scratch.store(), eth0("a"))).to.deep.equal([]);
-    expect(held(scratch.store(), eth0("a"))).to.deep.equal([]);
+    expect(heldAddresses(scratch.store(), eth0("a"))).to.deep.equal([]);
     expect(() => readFileSync(join(scratch.path, "lock"))).to.throw("ENOENT");
     allocate(scratch.store(), rangeSets(["10.0.0.0/24"]), eth0("b"));
     expect(release(scratch.store(), eth0("a"))).to.deep.equal([]);

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from "node:fs"
 import { join } from "node:path";
 import { expect } from "chai";
 import fc from "fast-check";
-import { allocate, held, release } from "../../../ipam/allocate.ts";
+import { allocate, heldAddresses, release } from "../../../ipam/allocate.ts";
 import { collectGarbage } from "../../../ipam/gc.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { formatIp, type Ip, parseIp } from "../../../lib/address.ts";
@@ -83,7 +83,7 @@ class Twins {
         this.#forget((id) => id === step.owner);
         break;
       case "check":
-        this.#compareList(step.owner, held(this.#store(), this.#eth0(step.owner)));
+        this.#compareList(step.owner, heldAddresses(this.#store(), this.#eth0(step.owner)));
         break;
       case "collect":
         collectGarbage(this.#store(), step.owners.map(this.#eth0));

@@ -1,7 +1,7 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import { allocate, held, release } from "../../../ipam/allocate.ts";
+import { allocate, heldAddresses, release } from "../../../ipam/allocate.ts";
 import { openStore } from "../../../ipam/store.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
@@ -81,7 +81,7 @@ describe("ipam/store", () => {
 
     it("honors legacy leases that contain only a container ID", () => {
       writeFileSync(file("10.0.0.2"), "old\n");
-      expect(held(scratch.store(), eth0("old")).map(formatIp)).to.deep.equal(["10.0.0.2"]);
+      expect(heldAddresses(scratch.store(), eth0("old")).map(formatIp)).to.deep.equal(["10.0.0.2"]);
       expect(netErrorOf(() => take("old")).message).to.contain("10.0.0.2 has been allocated to old");
       expect(give("old")).to.deep.equal(["10.0.0.2"]);
       expect(scratch.leases()).to.deep.equal({});
@@ -98,7 +98,7 @@ describe("ipam/store", () => {
       take("10.0.0.3");
       take("b");
       expect(readFileSync(file("last_reserved_ip.0"), "utf8")).to.equal("10.0.0.3");
-      expect(held(scratch.store(), eth0("b")).map(formatIp)).to.deep.equal(["10.0.0.3"]);
+      expect(heldAddresses(scratch.store(), eth0("b")).map(formatIp)).to.deep.equal(["10.0.0.3"]);
       expect(give("10.0.0.3")).to.deep.equal(["10.0.0.2"]);
       expect(give("10.0.0.3")).to.deep.equal([]);
       expect(readFileSync(file("last_reserved_ip.0"), "utf8")).to.equal("10.0.0.3");
@@ -237,7 +237,7 @@ describe("ipam/store", () => {
     it("recognizes another program's leases once they have been indexed", () => {
       take("a");
       writeFileSync(file("10.0.0.9"), "reference\r\neth0");
-      held(scratch.store(), eth0("a"));
+      heldAddresses(scratch.store(), eth0("a"));
       allocate(scratch.store({ bootId: "boot-2" }), sets, eth0("b"));
       expect(Object.keys(scratch.leases())).to.deep.equal(["10.0.0.3"]);
     });
@@ -248,14 +248,14 @@ describe("ipam/store", () => {
       writeFileSync(file("10.0.0.2"), "a\r\neth0");
       const later = Date.now() / 1000 + 60;
       utimesSync(file("10.0.0.2"), later, later);
-      expect(held(scratch.store({ bootId: "boot-2" }), eth0("a")).map(formatIp)).to.deep.equal(["10.0.0.2"]);
+      expect(heldAddresses(scratch.store({ bootId: "boot-2" }), eth0("a")).map(formatIp)).to.deep.equal(["10.0.0.2"]);
     });
 
     it("keeps the current boot's leases on subsequent operations", () => {
       take("a");
       const single = { bootId: "boot-2" };
       allocate(scratch.store(single), sets, eth0("a"));
-      expect(held(scratch.store(single), eth0("a")).map(formatIp)).to.deep.equal(["10.0.0.3"]);
+      expect(heldAddresses(scratch.store(single), eth0("a")).map(formatIp)).to.deep.equal(["10.0.0.3"]);
       expect(release(scratch.store(single), eth0("a")).map(formatIp)).to.deep.equal(["10.0.0.3"]);
     });
 
@@ -273,7 +273,7 @@ describe("ipam/store", () => {
       expect(() => allocate(failing, fixed, eth0("a"))).to.throw("no space");
       const next = scratch.store({ bootId: "boot-2" });
       expect(addresses(allocate(next, fixed, eth0("a")))).to.deep.equal(["10.0.0.2/32"]);
-      expect(held(scratch.store({ bootId: "boot-2" }), eth0("a")).map(formatIp)).to.deep.equal(["10.0.0.2"]);
+      expect(heldAddresses(scratch.store({ bootId: "boot-2" }), eth0("a")).map(formatIp)).to.deep.equal(["10.0.0.2"]);
     });
   });
 });

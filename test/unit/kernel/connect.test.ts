@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { beginConnect, type Connecting } from "../../../kernel/connect.ts";
+import { beginConnect, type ConnectAttempt } from "../../../kernel/connect.ts";
 import { parseIp } from "../../../lib/address.ts";
 
-async function outcomeOf(connecting: Connecting): Promise<string> {
+async function outcomeOf(connecting: ConnectAttempt): Promise<string> {
   try {
     for (;;) {
       const outcome = connecting.outcome();

@@ -25,7 +25,7 @@ describe("DatagramPoll", () => {
   });
 
   function ready(): boolean[] {
-    return fds.map((_, index) => poll.hasSome(index));
+    return fds.map((_, index) => poll.isReady(index));
   }
 
   it("times out if no datagram arrives", () => {

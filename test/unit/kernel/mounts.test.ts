@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { mountsIn } from "../../../kernel/mounts.ts";
+import { parseMountinfo } from "../../../kernel/mounts.ts";
 
 describe("mountinfo parser", () => {
   it("reads the path and type with any number of optional fields", () => {
@@ -11,7 +11,7 @@ describe("mountinfo parser", () => {
       "42 29 8:2 / /srv rw,relatime shared:4 - ext4 /dev/vdb ro,errors=remount-ro",
       "",
     ].join("\n");
-    expect(mountsIn(text)).to.deep.equal([
+    expect(parseMountinfo(text)).to.deep.equal([
       { path: "/sys/fs/cgroup/unified", type: "cgroup2", isReadOnly: false },
       { path: "/sys/fs/bpf", type: "bpf", isReadOnly: false },
       { path: "/run/netns/a b", type: "nsfs", isReadOnly: false },
@@ -21,6 +21,6 @@ describe("mountinfo parser", () => {
   });
 
   it("skips incomplete lines", () => {
-    expect(mountsIn("what is this\n- -\n")).to.deep.equal([]);
+    expect(parseMountinfo("what is this\n- -\n")).to.deep.equal([]);
   });
 });

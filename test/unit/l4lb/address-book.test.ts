@@ -18,7 +18,7 @@ const claim = (owner: string, name: string, address: string, since: number, reac
 
 function addressOf(book: AddressBook, name: string): string | undefined {
   book.settle();
-  const standing = book.standing(name);
+  const standing = book.assignment(name);
   return standing && formatIp(standing.address);
 }
 
@@ -37,7 +37,7 @@ const step = fc.oneof(
     }),
   },
   fc.record({ do: fc.constant("withdraw" as const), owner, name }),
-  fc.record({ do: fc.constantFrom("want" as const, "unwant" as const), name }),
+  fc.record({ do: fc.constantFrom("addName" as const, "removeName" as const), name }),
 );
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 
@@ -50,7 +50,7 @@ function take(book: AddressBook, step: Step): void {
 describe("AddressBook", () => {
   it("uses a name's hashed address until a node claims a different one", () => {
     const book = new AddressBook(POOL);
-    book.want("a");
+    book.addName("a");
     expect(addressOf(book, "a")).to.equal(formatIp(firstAddress("a", POOL)));
     book.claim(claim("n1", "a", "11.0.0.3", 10));
     expect(addressOf(book, "a")).to.equal("11.0.0.3");
@@ -60,7 +60,7 @@ describe("AddressBook", () => {
 
   it("never assigns a node's address to a name, even if the name had it first", () => {
     const book = new AddressBook(POOL);
-    book.want("a");
+    book.addName("a");
     const hashed = firstAddress("a", POOL);
     book.reserve("n1", hashed);
     const other = addressOf(book, "a");
@@ -75,7 +75,7 @@ describe("AddressBook", () => {
 
   it("gives a contested address to the earlier claim and moves the other name", () => {
     const book = new AddressBook(POOL);
-    for (const name of ["a", "b"]) book.want(name);
+    for (const name of ["a", "b"]) book.addName(name);
     book.claim(claim("n1", "a", "11.0.0.3", 20));
     book.claim(claim("n2", "b", "11.0.0.3", 10));
     expect(addressOf(book, "b")).to.equal("11.0.0.3");
@@ -84,7 +84,7 @@ describe("AddressBook", () => {
 
   it("falls back to a name's next available claim if its earliest claim loses", () => {
     const book = new AddressBook(POOL);
-    for (const name of ["a", "b"]) book.want(name);
+    for (const name of ["a", "b"]) book.addName(name);
     book.claim(claim("n1", "b", "11.0.0.3", 5));
     book.claim(claim("n1", "a", "11.0.0.3", 10));
     book.claim(claim("n2", "a", "11.0.0.4", 30));
@@ -93,7 +93,7 @@ describe("AddressBook", () => {
 
   it("uses claims from unreachable nodes only if no reachable node has one", () => {
     const book = new AddressBook(POOL);
-    book.want("a");
+    book.addName("a");
     book.claim(claim("n1", "a", "11.0.0.3", 5, false));
     expect(addressOf(book, "a")).to.equal("11.0.0.3");
     book.claim(claim("n2", "a", "11.0.0.4", 30));
@@ -104,7 +104,7 @@ describe("AddressBook", () => {
     const book = new AddressBook(POOL);
     const first = firstAddress("a", POOL);
     book.take(first);
-    book.want("a");
+    book.addName("a");
     expect(addressOf(book, "a")).to.equal(formatIp(offsetIp(first, 1) ?? first));
     book.claim(claim("n1", "a", formatIp(first), 5));
     expect(addressOf(book, "a")).to.equal(formatIp(first));
@@ -112,7 +112,7 @@ describe("AddressBook", () => {
 
   it("ignores claims outside the pool", () => {
     const book = new AddressBook(POOL);
-    book.want("a");
+    book.addName("a");
     book.claim(claim("n1", "a", "10.0.0.1", 5));
     expect(addressOf(book, "a")).to.equal(formatIp(firstAddress("a", POOL)));
   });
@@ -136,7 +136,7 @@ describe("AddressBook", () => {
           expect(text(book, name)).to.equal(text(anew, name));
           expect(told.get(name)).to.equal(text(book, name));
         }
-        const addresses = NAMES.flatMap((name) => book.standing(name)?.address.value ?? []);
+        const addresses = NAMES.flatMap((name) => book.assignment(name)?.address.value ?? []);
         expect(new Set(addresses).size).to.equal(addresses.length);
       }),
       { numRuns: 1000 },
@@ -145,6 +145,6 @@ describe("AddressBook", () => {
 });
 
 function text(book: AddressBook, name: string): string | undefined {
-  const standing = book.standing(name);
+  const standing = book.assignment(name);
   return standing && `${formatIp(standing.address)} ${standing.since}`;
 }

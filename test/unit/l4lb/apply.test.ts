@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { refusalError, VipKeeper } from "../../../l4lb/apply.ts";
+import { refusalError, VipReconciler } from "../../../l4lb/apply.ts";
 import { newVipMetrics } from "../../../l4lb/metric.ts";
 import { type Service, serviceName } from "../../../l4lb/service.ts";
 import { parseIp } from "../../../lib/address.ts";
@@ -26,7 +26,7 @@ const change = (before: Service | undefined, after: Service | undefined) => {
 function bench() {
   const dataplane = new MemoryDataplane();
   const metrics = newVipMetrics();
-  return { dataplane, metrics, keeper: new VipKeeper({ dataplane, metrics, monotonic: () => 0 }) };
+  return { dataplane, metrics, keeper: new VipReconciler({ dataplane, metrics, monotonic: () => 0 }) };
 }
 
 const ONE = service(80, [1, 1]);
@@ -35,25 +35,25 @@ const OTHER = service(81, [3, 1]);
 
 describe("VipReconciler", () => {
   it("syncs the kernel with the table and is idempotent", () => {
-    const { dataplane, keeper, metrics } = bench();
-    keeper.reconcile(wanted(TWO, OTHER), true);
+    const { dataplane, keeper: reconciler, metrics } = bench();
+    reconciler.reconcile(wanted(TWO, OTHER), true);
     expect(dataplane.content()).to.deep.equal([
       "tcp 11.0.0.1:80 → 9.0.0.1:80*1 9.0.0.2:80*1",
       "tcp 11.0.0.1:81 → 9.0.0.3:80*1",
     ]);
     const asked = dataplane.log.length;
-    expect(keeper.reconcile(wanted(TWO, OTHER), true)).to.deep.equal({ repaired: [], refused: [] });
+    expect(reconciler.reconcile(wanted(TWO, OTHER), true)).to.deep.equal({ repaired: [], refused: [] });
     expect([dataplane.log.length, metrics.changes, metrics.repairs]).to.deep.equal([asked, 2, 0]);
   });
 
   it("applies updates without reading the kernel", () => {
-    const { dataplane, keeper } = bench();
-    keeper.reconcile(wanted(ONE), true);
-    keeper.change(change(ONE, TWO), true);
-    keeper.change(change(undefined, OTHER), true);
-    keeper.change(change(TWO, undefined), true);
+    const { dataplane, keeper: reconciler } = bench();
+    reconciler.reconcile(wanted(ONE), true);
+    reconciler.change(change(ONE, TWO), true);
+    reconciler.change(change(undefined, OTHER), true);
+    reconciler.change(change(TWO, undefined), true);
     expect(dataplane.content()).to.deep.equal(["tcp 11.0.0.1:81 → 9.0.0.3:80*1"]);
-    expect([dataplane.reads, keeper.has("tcp 11.0.0.1:80"), keeper.has("tcp 11.0.0.1:81")]).to.deep.equal([
+    expect([dataplane.reads, reconciler.has("tcp 11.0.0.1:80"), reconciler.has("tcp 11.0.0.1:81")]).to.deep.equal([
       1,
       false,
       true,
@@ -61,57 +61,57 @@ describe("VipReconciler", () => {
   });
 
   it("defers removals until the table is complete", () => {
-    const { dataplane, keeper } = bench();
+    const { dataplane, keeper: reconciler } = bench();
     for (const each of [TWO, OTHER]) dataplane.services.set(serviceName(each), each);
     const drained = service(80, [1, 0]);
-    keeper.reconcile(wanted(drained), false);
-    keeper.change(change(drained, undefined), false);
+    reconciler.reconcile(wanted(drained), false);
+    reconciler.change(change(drained, undefined), false);
     expect(dataplane.content()).to.deep.equal([
       "tcp 11.0.0.1:80 → 9.0.0.1:80*0 9.0.0.2:80*1",
       "tcp 11.0.0.1:81 → 9.0.0.3:80*1",
     ]);
-    keeper.reconcile(wanted(drained), true);
+    reconciler.reconcile(wanted(drained), true);
     expect(dataplane.content()).to.deep.equal(["tcp 11.0.0.1:80 → 9.0.0.1:80*0"]);
   });
 
   it("repairs and reports drift", () => {
-    const { dataplane, keeper, metrics } = bench();
-    keeper.reconcile(wanted(TWO, OTHER), true);
+    const { dataplane, keeper: reconciler, metrics } = bench();
+    reconciler.reconcile(wanted(TWO, OTHER), true);
     dataplane.services.delete(serviceName(OTHER));
     dataplane.services.set(serviceName(TWO), ONE);
     dataplane.hasTable = false;
-    const { repaired } = keeper.reconcile(wanted(TWO, OTHER), true);
+    const { repaired } = reconciler.reconcile(wanted(TWO, OTHER), true);
     expect(repaired).to.deep.equal(["table", "service tcp 11.0.0.1:80", "service tcp 11.0.0.1:81"]);
     expect(dataplane.content()).to.have.length(2);
     expect(metrics.repairs).to.equal(3);
   });
 
   it("does not count the first pass or new services as repairs", () => {
-    const { dataplane, keeper } = bench();
+    const { dataplane, keeper: reconciler } = bench();
     dataplane.services.set(serviceName(OTHER), OTHER);
-    expect(keeper.reconcile(wanted(ONE), true).repaired).to.deep.equal([]);
-    expect(keeper.reconcile(wanted(TWO), true).repaired).to.deep.equal([]);
+    expect(reconciler.reconcile(wanted(ONE), true).repaired).to.deep.equal([]);
+    expect(reconciler.reconcile(wanted(TWO), true).repaired).to.deep.equal([]);
   });
 
   it("reports rejected changes and retries them on the next pass", () => {
-    const { dataplane, keeper, metrics } = bench();
-    keeper.reconcile(wanted(ONE), true);
+    const { dataplane, keeper: reconciler, metrics } = bench();
+    reconciler.reconcile(wanted(ONE), true);
     dataplane.refuses.add("tcp 11.0.0.1:81");
-    const refused = keeper.change([...change(undefined, OTHER), ...change(ONE, TWO)], true);
+    const refused = reconciler.change([...change(undefined, OTHER), ...change(ONE, TWO)], true);
     expect(refused.map((each) => each.service)).to.deep.equal(["tcp 11.0.0.1:81"]);
     expect(refusalError(refused)?.message).to.equal("cannot set up tcp 11.0.0.1:81: cannot put tcp 11.0.0.1:81: no");
-    expect([...keeper.refusals().keys()]).to.deep.equal(["tcp 11.0.0.1:81"]);
+    expect([...reconciler.refusals().keys()]).to.deep.equal(["tcp 11.0.0.1:81"]);
     expect([metrics.refusals, metrics.pending]).to.deep.equal([1, 1]);
-    expect(keeper.reconcile(wanted(TWO, OTHER), true).refused).to.have.length(1);
+    expect(reconciler.reconcile(wanted(TWO, OTHER), true).refused).to.have.length(1);
     dataplane.refuses.clear();
-    expect(keeper.reconcile(wanted(TWO, OTHER), true)).to.deep.equal({ repaired: [], refused: [] });
-    expect([dataplane.content().length, keeper.refusals().size, metrics.pending]).to.deep.equal([2, 0, 0]);
+    expect(reconciler.reconcile(wanted(TWO, OTHER), true)).to.deep.equal({ repaired: [], refused: [] });
+    expect([dataplane.content().length, reconciler.refusals().size, metrics.pending]).to.deep.equal([2, 0, 0]);
   });
 
   it("deletes before adding so that freed resources can be reused", () => {
-    const { dataplane, keeper } = bench();
-    keeper.reconcile(wanted(ONE), true);
-    keeper.change([...change(undefined, OTHER), ...change(ONE, undefined)], true);
+    const { dataplane, keeper: reconciler } = bench();
+    reconciler.reconcile(wanted(ONE), true);
+    reconciler.change([...change(undefined, OTHER), ...change(ONE, undefined)], true);
     expect(dataplane.log.slice(-2)).to.deep.equal(["delete tcp 11.0.0.1:80", "put tcp 11.0.0.1:81"]);
   });
 });

@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import type { PortBalance } from "../../../facts/task.ts";
-import { type Balance, readBalance } from "../../../l4lb/balance.ts";
+import { type BalanceOptions, readBalance } from "../../../l4lb/balance.ts";
 
-function read(said: PortBalance | undefined): { balance: Balance; problems: string[] } {
+function read(said: PortBalance | undefined): { balance: BalanceOptions; problems: string[] } {
   const problems: string[] = [];
   const balance = readBalance(said, (label, problem) => problems.push(`${label} ${problem}`));
   return { balance, problems };

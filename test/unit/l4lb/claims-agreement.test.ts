@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import type { VipPool } from "../../../l4lb/address.ts";
-import { AddressBook, type SaidClaim } from "../../../l4lb/address-book.ts";
+import { AddressBook, type PublishedClaim } from "../../../l4lb/address-book.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { byLevel } from "../../support/level.ts";
 
@@ -15,7 +15,7 @@ type NodeId = (typeof NODES)[number];
 interface Word {
   readonly version: number;
   readonly hosts: ReadonlySet<string>;
-  readonly claims: ReadonlyMap<string, Pick<SaidClaim, "address" | "since">>;
+  readonly claims: ReadonlyMap<string, Pick<PublishedClaim, "address" | "since">>;
 }
 
 /** A node and its view of all nodes, including itself. */
@@ -36,7 +36,7 @@ class Member {
   book(reaches: (owner: string) => boolean): AddressBook {
     const book = new AddressBook(POOL);
     for (const [owner, { hosts, claims }] of this.heard) {
-      for (const name of hosts) book.want(name);
+      for (const name of hosts) book.addName(name);
       for (const [name, claim] of claims) book.claim({ owner, name, ...claim, reachable: reaches(owner) });
     }
     book.settle();
@@ -47,9 +47,9 @@ class Member {
   speak(reaches: (owner: string) => boolean, now: number, hosts = this.word.hosts): boolean {
     this.heard.set(this.id, { ...this.word, hosts });
     const book = this.book(reaches);
-    const claims = new Map<string, Pick<SaidClaim, "address" | "since">>();
+    const claims = new Map<string, Pick<PublishedClaim, "address" | "since">>();
     for (const name of hosts) {
-      const standing = book.standing(name);
+      const standing = book.assignment(name);
       if (standing !== undefined) claims.set(name, { address: standing.address, since: standing.since ?? now });
     }
     const { version, claims: before } = this.word;
@@ -131,7 +131,7 @@ class World {
     const hosted = NODES.filter(this.reaches(id)).flatMap((node) => [...this.member(node).word.hosts]);
     return new Map(
       [...new Set(hosted)].sort().map((name) => {
-        const standing = book.standing(name);
+        const standing = book.assignment(name);
         if (standing === undefined) throw new Error(`${name} has no address on ${id}`);
         return [name, formatIp(standing.address)];
       }),

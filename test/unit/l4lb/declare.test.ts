@@ -1,13 +1,13 @@
 import { expect } from "chai";
 import type { Task, TaskPort } from "../../../facts/task.ts";
-import { declare } from "../../../l4lb/declare.ts";
+import { parseTaskVips } from "../../../l4lb/declare.ts";
 import { backendName } from "../../../l4lb/service.ts";
 import { sampleTask } from "../../support/facts.ts";
 
 const port = (said: Partial<TaskPort>): TaskPort => ({ protocol: "tcp", container: 80, vips: [], ...said });
 
 function declared(task: Partial<Task>, families: readonly (4 | 6)[] = [4, 6]) {
-  const { memberships, problems } = declare(sampleTask(task), false, new Set(families));
+  const { memberships, problems } = parseTaskVips(sampleTask(task), false, new Set(families));
   const vips = memberships.map(({ id, places }) => `${id} → ${places.map(backendName).join(" ")}`);
   return { vips, problems };
 }

@@ -1,10 +1,10 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { readVipLabel, vipText } from "../../../l4lb/label.ts";
+import { formatVip, readVipLabel } from "../../../l4lb/label.ts";
 
 function read(value: string, framework = "marathon"): string {
   const found = readVipLabel(value, framework);
-  return "problem" in found ? found.problem : vipText({ protocol: "tcp", ...found });
+  return "problem" in found ? found.problem : formatVip({ protocol: "tcp", ...found });
 }
 
 describe("readVipLabel", () => {

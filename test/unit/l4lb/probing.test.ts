@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import { firstAddress, nextAddress, poolSize, type VipPool } from "../../../l4lb/address.ts";
-import { Probing } from "../../../l4lb/probing.ts";
+import { ProbingAllocator } from "../../../l4lb/probing.ts";
 import { parseIp } from "../../../lib/address.ts";
 
 const POOL: VipPool = { min: parseIp("11.0.0.0"), max: parseIp("11.0.0.7") };
@@ -37,7 +37,7 @@ function expected(names: Iterable<string>, taken: ReadonlyMap<bigint, number>): 
 
 /** Records and applies operations. */
 class Trial {
-  readonly probing = new Probing(POOL);
+  readonly probing = new ProbingAllocator(POOL);
   readonly names = new Set<string>();
   readonly taken = new Map<bigint, number>();
   /** The addresses according to the reported changes. */

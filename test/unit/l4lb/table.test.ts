@@ -178,7 +178,7 @@ describe("VipTable", () => {
     ];
     expect([...(bench.last?.services.keys() ?? [])].sort()).to.deep.equal(changed);
     expect(bench.last?.names).to.deep.include({ name: "app.marathon", family: 4 });
-    expect(bench.table.standing({ name: "app.marathon", family: 4 })?.since).to.equal(1000);
+    expect(bench.table.assignment({ name: "app.marathon", family: 4 })?.since).to.equal(1000);
   });
 
   it("reports which names have a local backend", () => {
@@ -302,12 +302,12 @@ describe("VipTable consistency", () => {
             else told.set(name, after);
           }
         }
-        const anew = tableOf(() => bench.now);
-        anew.begin(bench.view.snapshot());
-        const wanted = [...anew.rows].map(({ service }) => textOf(service)).sort();
+        const rebuilt = tableOf(() => bench.now);
+        rebuilt.begin(bench.view.snapshot());
+        const wanted = [...rebuilt.rows].map(({ service }) => textOf(service)).sort();
         expect(bench.services()).to.deep.equal(wanted);
         expect([...told.values()].map(textOf).sort()).to.deep.equal(wanted);
-        expect(bench.problems().sort()).to.deep.equal([...anew.problems()].sort());
+        expect(bench.problems().sort()).to.deep.equal([...rebuilt.problems()].sort());
       }),
       { numRuns: 500 },
     );

@@ -6,7 +6,7 @@ import { FactView } from "../../../facts/view.ts";
 import { type Service, serviceName } from "../../../l4lb/service.ts";
 import { VipTable } from "../../../l4lb/table.ts";
 import { traceVip } from "../../../l4lb/trace.ts";
-import type { KernelView, TraceHop, VipQuestion } from "../../../l4lb/trace-words.ts";
+import type { KernelView, TraceHop, VipTraceQuery } from "../../../l4lb/trace-words.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { drainFact, nodeFact, sampleTask, taskFact, vipFact } from "../../support/facts.ts";
 
@@ -36,7 +36,7 @@ function task(number: number, said: Partial<Task> = {}, owner = "n2"): Fact {
   return taskFact(owner, sampleTask({ id: `app.${number}`, addresses, agent, ports: [port()], ...said }));
 }
 
-function trace(scene: Scene, question: Partial<VipQuestion> = {}): readonly TraceHop[] {
+function trace(scene: Scene, question: Partial<VipTraceQuery> = {}): readonly TraceHop[] {
   const view = new FactView();
   const facts = [nodeFact("n2", { agents: ["n2"] }), ...(scene.facts ?? [task(1)])];
   view.apply([...facts.map((fact) => ({ type: "put", fact }) as const), ...(scene.changes ?? [])]);
@@ -62,7 +62,7 @@ function trace(scene: Scene, question: Partial<VipQuestion> = {}): readonly Trac
   ).hops;
 }
 
-function broken(scene: Scene, question: Partial<VipQuestion> = {}): string {
+function broken(scene: Scene, question: Partial<VipTraceQuery> = {}): string {
   const hop = trace(scene, question).find(({ ok }) => !ok);
   return hop === undefined ? "nothing" : `${hop.hop}: ${hop.text}`;
 }
@@ -81,7 +81,7 @@ describe("traceVip", () => {
   });
 
   const unreachable: FactChange = { type: "owner", owner: "n2", liveness: "unreachable" };
-  const FAULTS: readonly [fault: string, Scene, named: string, Partial<VipQuestion>?][] = [
+  const FAULTS: readonly [fault: string, Scene, named: string, Partial<VipTraceQuery>?][] = [
     [
       "an unknown name",
       {},

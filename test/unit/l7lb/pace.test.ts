@@ -1,11 +1,11 @@
 import { expect } from "chai";
-import { Pace } from "../../../l7lb/pace.ts";
+import { ReloadLimiter } from "../../../l7lb/pace.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
 describe("the reload rate limit", () => {
   it("allows a short burst, then one reload every five seconds", async () => {
     const clock = fakeClock();
-    const pace = new Pace(clock);
+    const pace = new ReloadLimiter(clock);
     const times: number[] = [];
     for (let count = 0; count < 7; count++) {
       while (pace.wait() > 0) await clock.advance(pace.wait());
@@ -17,7 +17,7 @@ describe("the reload rate limit", () => {
 
   it("restores the burst allowance after an idle period", async () => {
     const clock = fakeClock();
-    const pace = new Pace(clock);
+    const pace = new ReloadLimiter(clock);
     for (let count = 0; count < 4; count++) pace.take();
     await clock.advance(60_000);
     for (let count = 0; count < 4; count++) {

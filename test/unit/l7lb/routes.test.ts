@@ -1,11 +1,11 @@
 import { expect } from "chai";
 import type { Route } from "../../../l7lb/pool.ts";
-import { mapsOf } from "../../../l7lb/routes.ts";
+import { buildMaps } from "../../../l7lb/routes.ts";
 
 const route = (host: string, path: string, backend: string, more: Partial<Route> = {}): Route => {
   return { host, path, backend, ignoreCase: false, weight: 0, ...more };
 };
-const mapped = (...routes: Route[]) => mapsOf({ routes, applications: new Map() });
+const mapped = (...routes: Route[]) => buildMaps({ routes, applications: new Map() });
 
 describe("HAProxy maps", () => {
   it("keep overlapping paths for longest-prefix matching", () => {
@@ -52,7 +52,7 @@ describe("HAProxy maps", () => {
       ["/shop evil", "one"],
       ["/x\n/shop", "two"],
     ]);
-    expect(mapsOf({ routes: [], applications }).applications).to.deep.equal([["/shop", "shop"]]);
+    expect(buildMaps({ routes: [], applications }).applications).to.deep.equal([["/shop", "shop"]]);
   });
 
   it("separate case-insensitive paths and list the longest wildcard first", () => {

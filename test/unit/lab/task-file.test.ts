@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { tasksOf } from "../../../facts/sources/file-definition.ts";
+import { parseTaskDefinitions } from "../../../facts/sources/file-definition.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { type LabTask, removeTaskFile, writeTaskFile } from "../../../lab/task-file.ts";
 
@@ -26,7 +26,7 @@ describe("the task file of a lab's container", () => {
     };
     writeTaskFile(linuxFiles, directory, { ...whole, ...changes });
     const [name = ""] = readdirSync(directory);
-    const { tasks } = tasksOf(JSON.parse(readFileSync(join(directory, name), "utf8")), name, AGENT);
+    const { tasks } = parseTaskDefinitions(JSON.parse(readFileSync(join(directory, name), "utf8")), name, AGENT);
     return tasks[0];
   }
 

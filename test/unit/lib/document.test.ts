@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import { readDocument, repeatedKeys, syntaxOf } from "../../../lib/document.ts";
-import { Mistake } from "../../../lib/encoding.ts";
+import { DocumentError } from "../../../lib/encoding.ts";
 
 const FILE = '{\n  "name": "café",\n  "ports": [80, 443]\n}\n';
 const VALUE = { name: "café", ports: [80, 443] };
@@ -14,11 +14,11 @@ function utf16(text: string, order: "le" | "be", mark: boolean): Uint8Array {
 }
 const utf8 = (text: string) => new TextEncoder().encode(text);
 
-function mistakeIn(content: Uint8Array | string, syntax: "json" | "yaml" = "json"): Mistake {
+function mistakeIn(content: Uint8Array | string, syntax: "json" | "yaml" = "json"): DocumentError {
   try {
     readDocument(content, syntax);
   } catch (error) {
-    if (error instanceof Mistake) return error;
+    if (error instanceof DocumentError) return error;
     throw error;
   }
   throw new Error("it was accepted");
@@ -124,7 +124,7 @@ describe("document parser", () => {
       ['{"a": 1,\n "b": [1, {\n "c": 2}]}', "json"],
       ["a: 1\nb: [1, {\n c: 2}]", "yaml"],
     ] as const) {
-      const { placeOf } = readDocument(text, syntax);
+      const { positionOf: placeOf } = readDocument(text, syntax);
       expect([placeOf("b").line, placeOf("b[1].c").line, placeOf("b[1].d").line, placeOf("x").line]).to.deep.equal([
         2, 3, 2, 1,
       ]);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { inTurns } from "../../../lib/turns.ts";
+import { forEachSliced } from "../../../lib/turns.ts";
 
 /** Busy-waits for the given number of milliseconds. */
 function work(ms: number): void {
@@ -10,14 +10,14 @@ function work(ms: number): void {
 describe("time slicing", () => {
   it("processes all items in order", async () => {
     const done: number[] = [];
-    await inTurns(Array(1000).keys(), (item) => done.push(item));
+    await forEachSliced(Array(1000).keys(), (item) => done.push(item));
     expect(done).to.deep.equal([...Array(1000).keys()]);
   });
 
   it("yields to the event loop between slices for any number of jobs", async () => {
     const order: string[] = [];
     const busy = ["a", "b", "c"].map((name) =>
-      inTurns(Array(4).keys(), () => {
+      forEachSliced(Array(4).keys(), () => {
         order.push(name);
         // Each step uses a full time slice.
         work(9);
@@ -31,10 +31,10 @@ describe("time slicing", () => {
 
   it("continues other jobs if one fails", async () => {
     const done: number[] = [];
-    const failed = inTurns([1], () => {
+    const failed = forEachSliced([1], () => {
       throw new Error("no");
     }).catch(String);
-    await inTurns([2], (item) => done.push(item));
+    await forEachSliced([2], (item) => done.push(item));
     expect([await failed, ...done]).to.deep.equal(["Error: no", 2]);
   });
 });

@@ -17,7 +17,7 @@ describe("the migration journal", () => {
 
   it("persists completed steps and the original state", async () => {
     expect(Journal.open(linuxFiles, folder)).to.equal(undefined);
-    await (await Journal.begin(linuxFiles, folder, BEFORE)).note("settings", true);
+    await (await Journal.begin(linuxFiles, folder, BEFORE)).recordStep("settings", true);
     const journal = Journal.open(linuxFiles, folder);
     expect(journal?.isDone("settings")).to.equal(true);
     expect(journal?.isDone("agent")).to.equal(false);
@@ -50,7 +50,7 @@ describe("the migration journal", () => {
     const path = join(folder, "migration.json");
     for (const content of [stored, { ...stored, state: { agents: [{ ip: "10.0.0.1" }] }, future: true }]) {
       writeFileSync(path, JSON.stringify(content));
-      await Journal.open(linuxFiles, folder)?.note("settings", true);
+      await Journal.open(linuxFiles, folder)?.recordStep("settings", true);
       expect(readFileSync(path, "utf8")).to.equal(`${JSON.stringify(content, null, 2)}\n`);
     }
   });

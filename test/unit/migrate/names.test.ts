@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { patienceMs } from "../../../migrate/names.ts";
+import { resolverTimeoutMs } from "../../../migrate/names.ts";
 
 describe("the resolver timeout", () => {
   const three = "nameserver 198.51.100.1\nnameserver 198.51.100.2\nnameserver 198.51.100.3\n";
@@ -11,6 +11,6 @@ describe("the resolver timeout", () => {
     ["more servers than are looked at", `options timeout:1 attempts:1\n${three}${three}`, 3000],
   ];
   for (const [what, text, expected] of cases) {
-    it(`is derived from resolv.conf: ${what}`, () => expect(patienceMs(text)).to.equal(expected));
+    it(`is derived from resolv.conf: ${what}`, () => expect(resolverTimeoutMs(text)).to.equal(expected));
   }
 });

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { messageOf } from "../../../lib/error.ts";
 import { Journal } from "../../../migrate/journal.ts";
-import { applySteps, isOver, STEPS, type Step, undoSteps, type Work } from "../../../migrate/steps.ts";
+import { applySteps, isComplete, STEPS, type Step, type StepContext, undoSteps } from "../../../migrate/steps.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";
 
 /** Released versions store these names in the journal. Do not reword them. */
@@ -20,9 +20,12 @@ async function beginMigration() {
         started.push(name);
         if (name === failAt) throw new Error("interrupted");
       };
-      return { name, says: name, apply: action, undo: action };
+      return { name, message: name, apply: action, undo: action };
     });
-    const outcome = await direction({ journal: journal() } as Work, () => {}, steps).then(() => "completed", messageOf);
+    const outcome = await direction({ journal: journal() } as StepContext, () => {}, steps).then(
+      () => "completed",
+      messageOf,
+    );
     expect(outcome).to.include(failAt === undefined ? "completed" : "interrupted");
     return started;
   };
@@ -35,7 +38,7 @@ describe("migration steps", () => {
     files.makeDirectory("/state", 0o700);
     files.replace("/state/migration.json", JSON.stringify({ version: 1, done: NAMES, saved: {}, ...BEFORE }));
     const journal = Journal.open(files, "/state");
-    expect(journal && isOver(journal)).to.equal(true);
+    expect(journal && isComplete(journal)).to.equal(true);
     expect(STEPS.map(({ name }) => name)).to.deep.equal(NAMES);
   });
 

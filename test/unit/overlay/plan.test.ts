@@ -3,7 +3,7 @@ import type { Link, Operation } from "../../../kernel/kernel.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { parseNodesFile } from "../../../overlay/nodes-file.ts";
 import { isEmpty, type KernelState, planOverlay } from "../../../overlay/plan.ts";
-import { type DesiredState, tableOf } from "../../../overlay/table.ts";
+import { computeDesiredState, type DesiredState } from "../../../overlay/table.ts";
 import { settled } from "../../bench/overlay.ts";
 
 function tableFor(nodes: number, file: object = {}): DesiredState {
@@ -11,7 +11,12 @@ function tableFor(nodes: number, file: object = {}): DesiredState {
   const cluster = parseNodesFile(JSON.stringify({ nodes: list, ...file }));
   const self = cluster.nodes[0];
   if (self === undefined) throw new Error("the file has nodes");
-  return tableOf({ cluster, self, underlay: { dev: "eth0", linkMtu: 1500, pathMtu: undefined }, ipv6: true });
+  return computeDesiredState({
+    cluster,
+    self,
+    underlay: { dev: "eth0", linkMtu: 1500, pathMtu: undefined },
+    ipv6: true,
+  });
 }
 
 const DESIRED = tableFor(3);

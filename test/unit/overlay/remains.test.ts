@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
-import { overlayKeeper } from "../../../overlay/apply.ts";
+import { createOverlayReconciler } from "../../../overlay/apply.ts";
 import { ISOLATION_TABLE, isolationRemoval } from "../../../overlay/isolation.ts";
 import { newOverlayMetrics } from "../../../overlay/metric.ts";
 import { overlayRemains } from "../../../overlay/remains.ts";
@@ -42,7 +42,7 @@ describe("overlayRemains", () => {
 
   const remains = () => overlayRemains(kernel, linuxFiles, dir);
   const bringUp = () =>
-    overlayKeeper({
+    createOverlayReconciler({
       kernel,
       files: linuxFiles,
       metrics: newOverlayMetrics(),

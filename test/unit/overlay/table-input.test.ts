@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { parsePrefix } from "../../../lib/address.ts";
 import { parseNodesFile } from "../../../overlay/nodes-file.ts";
-import { surroundings } from "../../../overlay/observe.ts";
+import { readHostNetwork } from "../../../overlay/observe.ts";
 import { ROUTE_PROTOCOL } from "../../../overlay/table.ts";
 import { tableInputOf } from "../../../overlay/table-input.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
@@ -23,7 +23,7 @@ function host(protocol: number, mtu: number) {
     { do: "address.add", address: { dev: "eth0", address: parsePrefix("10.0.0.1/24") } },
     { do: "route.add", route: { dst: parsePrefix("10.0.1.0/24"), dev: "eth0", mtu, protocol } },
   ]);
-  return surroundings(kernel);
+  return readHostNetwork(kernel);
 }
 
 describe("tableInputOf", () => {

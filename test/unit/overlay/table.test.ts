@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { formatIp, formatPrefix, parseIp, parsePrefix } from "../../../lib/address.ts";
 import { parseNodesFile } from "../../../overlay/nodes-file.ts";
-import { type DesiredState, gatewayOf, type TableInput, tableOf } from "../../../overlay/table.ts";
+import { computeDesiredState, type DesiredState, gatewayOf, type TableInput } from "../../../overlay/table.ts";
 
 const NODES = [
   { name: "n1", address: "10.0.0.1" },
@@ -13,7 +13,7 @@ function tableFor(file: object = {}, input: Partial<TableInput> = {}): DesiredSt
   const cluster = parseNodesFile(JSON.stringify({ nodes: NODES, ...file }));
   const self = cluster.nodes[0];
   if (self === undefined) throw new Error("the file has nodes");
-  return tableOf({ cluster, self, underlay: UNDERLAY, ipv6: true, ...input });
+  return computeDesiredState({ cluster, self, underlay: UNDERLAY, ipv6: true, ...input });
 }
 
 /** The table's objects as the `ip` and `bridge` commands print them. */

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { parseIp } from "../../../lib/address.ts";
 import { parseNodesFile } from "../../../overlay/nodes-file.ts";
 import { type KernelState, planOverlay } from "../../../overlay/plan.ts";
-import { tableOf } from "../../../overlay/table.ts";
+import { computeDesiredState } from "../../../overlay/table.ts";
 import { type Trace, traceAddress } from "../../../overlay/trace.ts";
 import { settled } from "../../bench/overlay.ts";
 
@@ -16,7 +16,7 @@ function trace(address: string, changes: Partial<KernelState> = {}, ipv6 = true)
   const self = cluster.nodes[0];
   if (self === undefined) throw new Error("the file has nodes");
   const underlay = { dev: "eth0", linkMtu: 1500, pathMtu: undefined };
-  const desired = tableOf({ cluster, self, underlay, ipv6 });
+  const desired = computeDesiredState({ cluster, self, underlay, ipv6 });
   const plan = planOverlay(desired, { ...settled(desired), ...changes });
   return traceAddress(parseIp(address), { cluster, self, desired, plan });
 }

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { RunningAcme } from "../../../../agent/l7lb/acme.ts";
-import type { Answer } from "../../../../cluster/whisper.ts";
+import type { RequestHandler } from "../../../../cluster/whisper.ts";
 import { type Config, SCHEMA } from "../../../../host/config.ts";
 import { NetError } from "../../../../lib/error.ts";
 import type { Log } from "../../../../lib/log.ts";
@@ -14,16 +14,16 @@ const DEFAULTS = Object.fromEntries(Object.entries(SCHEMA).map(([key, { fallback
 describe("certificate transfer between nodes", () => {
   let acme: RunningAcme;
   let facts: ReturnType<typeof localFacts>;
-  let respond: Answer;
+  let respond: RequestHandler;
   const request = (node: unknown, certificate: unknown) => respond(JSON.stringify({ node, certificate }));
   const serve = (node: string, name: string) => facts.view.apply([{ type: "put", fact: certificateFact(node, name) }]);
 
   beforeEach(() => {
     const files = new FakeDisk().files();
     facts = localFacts("self", SILENT);
-    const whispers = {
+    const peerRpc = {
       ask: () => expect.fail("unexpected request to a peer"),
-      listen(handler: Answer): void {
+      listen(handler: RequestHandler): void {
         respond = handler;
       },
     };
@@ -32,7 +32,7 @@ describe("certificate transfer between nodes", () => {
       config,
       files,
       log: SILENT,
-      source: { ...sourceOf(facts, []), whispers },
+      source: { ...sourceOf(facts, []), peerRpc },
       isCovered: () => false,
     });
     for (const name of ["a.example", "b.example", "account"])

@@ -5,7 +5,7 @@ import { expect } from "chai";
 import { RunningDocuments } from "../../../../agent/l7lb/documents.ts";
 import { type Config, SCHEMA } from "../../../../host/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
-import type { Shelf } from "../../../../l7lb/tls/shelf.ts";
+import type { CertificateStore } from "../../../../l7lb/tls/shelf.ts";
 import type { Log } from "../../../../lib/log.ts";
 import { localFacts, sourceOf } from "../../../support/l7-source.ts";
 
@@ -24,7 +24,7 @@ describe("a pool definition with a reserved name", () => {
       files: linuxFiles,
       log: SILENT,
       source,
-      shelf: {} as Shelf,
+      certificateStore: {} as CertificateStore,
       taken: ["external"],
       onChange() {},
       config: { ...defaults, run_dir: `${folder}/run`, state_dir: `${folder}/state` },

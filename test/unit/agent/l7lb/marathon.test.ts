@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { marathonOf } from "../../../../agent/l7lb/marathon.ts";
+import { startMarathonClient } from "../../../../agent/l7lb/marathon.ts";
 import { readConfig } from "../../../../host/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { jsonLog } from "../../../../lib/log.ts";
@@ -13,7 +13,7 @@ describe("the l7_marathon setting", () => {
   );
   const use = (urls: string) => {
     const { config } = readConfig({ text: JSON.stringify({ l7_marathon: urls }), file: "config.json", env: {} });
-    return marathonOf({ config, files: linuxFiles, log, onChange: () => {} });
+    return startMarathonClient({ config, files: linuxFiles, log, onChange: () => {} });
   };
 
   it("disables the Marathon client if empty", () => {

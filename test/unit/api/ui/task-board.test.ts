@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { taskBoard } from "../../../../api/ui/task-board.ts";
+import { getTaskIndex } from "../../../../api/ui/task-board.ts";
 import { type FactChange, FactView } from "../../../../facts/view.ts";
 import { assignmentFact, nodeFact, sampleTask, taskFact } from "../../../support/facts.ts";
 
@@ -32,12 +32,12 @@ describe("the task index", () => {
         const state = { facts: () => view.snapshot() };
         for (const [index, each] of steps.entries()) {
           view.apply([changeOf(each, index + 2)]);
-          taskBoard(state);
+          getTaskIndex(state);
         }
-        const [followed, fresh] = [taskBoard(state), taskBoard({ facts: () => view.snapshot() })];
+        const [followed, fresh] = [getTaskIndex(state), getTaskIndex({ facts: () => view.snapshot() })];
         expect(followed.sorted).to.deep.equal(fresh.sorted);
         expect(followed.networks).to.deep.equal(fresh.networks);
-        for (const place of ["n1", "n2"]) expect(followed.onPlaces([place])).to.equal(fresh.onPlaces([place]));
+        for (const place of ["n1", "n2"]) expect(followed.countOnNodes([place])).to.equal(fresh.countOnNodes([place]));
         const { tasks, lostTasks } = view.snapshot();
         expect(followed.sorted).to.have.lengthOf(tasks.size + lostTasks.size);
       }),

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import type { NodeEntry } from "../../../../api/nodes.ts";
 import type { Api } from "../../../../api/server.ts";
-import { idOf, nodeLines } from "../../../../bin/commands/node.ts";
+import { nodeLines, resolveNodeId } from "../../../../bin/commands/node.ts";
 import { registryOf } from "../../../../overlay/leader/registry.ts";
 import { member, type SampleState, sampleState } from "../../../support/api-state.ts";
 import { runCommand } from "../../../support/command-line.ts";
@@ -104,9 +104,9 @@ describe("node lookup and formatting", () => {
 
   it("matches by ID, then by unique name", () => {
     const nodes = [entry("a", "b"), entry("b", "c"), entry("x", "twin"), entry("y", "twin")];
-    expect(idOf("b", nodes)).to.equal("b");
-    expect(idOf("c", nodes)).to.equal("b");
-    expect(() => idOf("twin", nodes)).to.throw("several nodes have this name: x, y");
+    expect(resolveNodeId("b", nodes)).to.equal("b");
+    expect(resolveNodeId("c", nodes)).to.equal("b");
+    expect(() => resolveNodeId("twin", nodes)).to.throw("several nodes have this name: x, y");
   });
 
   it("lists rejected allocation requests below the table", () => {

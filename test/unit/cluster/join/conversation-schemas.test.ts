@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { parseAnswer, parseQuestion, parseWelcome } from "../../../../cluster/join/conversation.ts";
+import { parseJoinEnvelope, parseJoinRequest, parseJoinResponse } from "../../../../cluster/join/conversation.ts";
 
 const QUESTION = { release: "1", key: "k", name: "n", trial: false };
 const WELCOME = {
@@ -16,18 +16,20 @@ const encode = (value: object): Uint8Array => Buffer.from(JSON.stringify(value))
 
 describe("join message validation", () => {
   it("ignores fields from newer releases", () => {
-    expect(parseQuestion(encode({ ...QUESTION, future: 1 }))).to.deep.equal(QUESTION);
-    expect(parseAnswer(encode({ key: "k", sealed: "s", future: 1 }))).to.deep.equal({ key: "k", sealed: "s" });
-    expect(parseWelcome(JSON.stringify({ ...WELCOME, future: 1 }))).to.deep.equal(WELCOME);
+    expect(parseJoinRequest(encode({ ...QUESTION, future: 1 }))).to.deep.equal(QUESTION);
+    expect(parseJoinEnvelope(encode({ key: "k", sealed: "s", future: 1 }))).to.deep.equal({ key: "k", sealed: "s" });
+    expect(parseJoinResponse(JSON.stringify({ ...WELCOME, future: 1 }))).to.deep.equal(WELCOME);
   });
 
   it("replaces control characters in displayed text", () => {
-    expect(parseQuestion(encode({ ...QUESTION, name: "a\nb" })).name).to.equal("a?b");
+    expect(parseJoinRequest(encode({ ...QUESTION, name: "a\nb" })).name).to.equal("a?b");
   });
 
   it("names the malformed field", () => {
-    expect(() => parseQuestion(encode({ ...QUESTION, key: "k".repeat(4097) }))).to.throw("key: has more than 4096");
-    expect(() => parseAnswer(encode({ refusal: { said: "no" } }))).to.throw("refusal.remedy: is missing");
-    expect(() => parseWelcome(JSON.stringify({ ...WELCOME, settings: [] }))).to.throw("settings: expected an object");
+    expect(() => parseJoinRequest(encode({ ...QUESTION, key: "k".repeat(4097) }))).to.throw("key: has more than 4096");
+    expect(() => parseJoinEnvelope(encode({ refusal: { said: "no" } }))).to.throw("refusal.remedy: is missing");
+    expect(() => parseJoinResponse(JSON.stringify({ ...WELCOME, settings: [] }))).to.throw(
+      "settings: expected an object",
+    );
   });
 });

@@ -2,15 +2,15 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { askToJoin } from "../../../../cluster/join/ask.ts";
-import type { Question, Welcome } from "../../../../cluster/join/conversation.ts";
-import { Door } from "../../../../cluster/join/door.ts";
-import { datagramsPass } from "../../../../cluster/join/echo.ts";
-import { keyOfToken } from "../../../../cluster/join/token.ts";
+import { requestJoin } from "../../../../cluster/join/ask.ts";
+import type { JoinRequest, JoinResponse } from "../../../../cluster/join/conversation.ts";
+import { JoinServer } from "../../../../cluster/join/door.ts";
+import { checkUdpConnectivity } from "../../../../cluster/join/echo.ts";
+import { deriveTokenKey } from "../../../../cluster/join/token.ts";
 import { JoinTokens } from "../../../../cluster/join/tokens.ts";
 import { deriveClusterKey } from "../../../../gossip/key.ts";
 import { GossipNode } from "../../../../gossip/node.ts";
-import { startTransport, type Transport, VISIT } from "../../../../gossip/transport.ts";
+import { RPC_MAGIC, startTransport, type Transport } from "../../../../gossip/transport.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { systemClock } from "../../../../lib/clock.ts";
 import { NetError } from "../../../../lib/error.ts";
@@ -23,7 +23,7 @@ import { REPLY_MS } from "../../../support/wait.ts";
 const random = seededRandom(SEED);
 
 const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
-const WELCOME: Welcome = {
+const WELCOME: JoinResponse = {
   node: "node-a",
   release: "1",
   time: 0,
@@ -41,7 +41,7 @@ describe("the join server", () => {
   let endpoint: string;
   let transport: Transport;
   let logged: string[];
-  let welcome: (question: Question) => Welcome;
+  let welcome: (question: JoinRequest) => JoinResponse;
 
   /** Starts a member, optionally without a join server to simulate an older release. */
   const start = async (hasDoor: boolean): Promise<void> => {
@@ -60,7 +60,13 @@ describe("the join server", () => {
       () => new Date(0),
       (line) => void logged.push(line),
     );
-    const door = new Door({ tokens, clock: systemClock, randomBytes, log, welcome: (question) => welcome(question) });
+    const door = new JoinServer({
+      tokens,
+      clock: systemClock,
+      randomBytes,
+      log,
+      buildResponse: (question) => welcome(question),
+    });
     const keys = { primary: deriveClusterKey(randomBytes(32), undefined), others: [] };
     transport = await startTransport({
       node: new GossipNode(options),
@@ -69,7 +75,7 @@ describe("the join server", () => {
       clock: systemClock,
       log,
       randomBytes,
-      visit: hasDoor ? (from, wire) => door.visit(from, wire) : undefined,
+      visit: hasDoor ? (from, wire) => door.accept(from, wire) : undefined,
     });
   };
 
@@ -87,9 +93,9 @@ describe("the join server", () => {
   });
 
   const ask = (given = token, trial = false) =>
-    askToJoin({
+    requestJoin({
       endpoint,
-      key: keyOfToken(given),
+      key: deriveTokenKey(given),
       randomBytes,
       limitMs: REPLY_MS,
       question: { release: "1", name: "node-b", trial },
@@ -144,14 +150,14 @@ describe("the join server", () => {
   });
 
   it("accepts a fragmented handshake", async () => {
-    const bytes = Buffer.concat([VISIT, new Uint8Array(4)]);
+    const bytes = Buffer.concat([RPC_MAGIC, new Uint8Array(4)]);
     const answer = await talk(...[...bytes].map((byte) => Uint8Array.of(byte)));
-    expect([...answer]).to.deep.equal([...VISIT, 1]);
+    expect([...answer]).to.deep.equal([...RPC_MAGIC, 1]);
   });
 
   it("closes the connection if garbage follows a valid token fingerprint", async () => {
-    const { fingerprint } = keyOfToken(token);
-    expect(await talk(Buffer.concat([VISIT, fingerprint, new Uint8Array(100).fill(7)]))).to.have.length(0);
+    const { fingerprint } = deriveTokenKey(token);
+    expect(await talk(Buffer.concat([RPC_MAGIC, fingerprint, new Uint8Array(100).fill(7)]))).to.have.length(0);
     expect(tokens.list()[0]?.joined).to.deep.equal([]);
   });
 
@@ -163,7 +169,7 @@ describe("the join server", () => {
   });
 
   it("responds to the UDP connectivity test", async () => {
-    expect(await datagramsPass(endpoint, await freePort())).to.equal(true);
+    expect(await checkUdpConnectivity(endpoint, await freePort())).to.equal(true);
   });
 
   it("is reported as unsupported if an older release rejects the connection", async () => {
@@ -171,6 +177,6 @@ describe("the join server", () => {
     await start(false);
     expect(await refusal(ask())).to.contain("its release does not support join tokens");
     expect(logged.join("")).to.contain("gossip from a stranger was refused").and.contain("unsupported format 74");
-    expect(await datagramsPass(endpoint, await freePort())).to.equal(false);
+    expect(await checkUdpConnectivity(endpoint, await freePort())).to.equal(false);
   });
 });

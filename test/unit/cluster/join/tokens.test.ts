@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { keyOfToken } from "../../../../cluster/join/token.ts";
+import { deriveTokenKey } from "../../../../cluster/join/token.ts";
 import { JoinTokens } from "../../../../cluster/join/tokens.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 
@@ -20,13 +20,13 @@ describe("JoinTokens", () => {
   });
   afterEach(() => rmSync(dir, { recursive: true }));
 
-  const found = (token: string) => tokens.find(keyOfToken(token).fingerprint);
+  const found = (token: string) => tokens.find(deriveTokenKey(token).fingerprint);
 
   it("returns a token's key until the token expires", () => {
     const { token } = tokens.create(HOUR_MS, undefined, random);
-    expect(found(token)).to.deep.equal(keyOfToken(token));
+    expect(found(token)).to.deep.equal(deriveTokenKey(token));
     now += HOUR_MS - 1;
-    expect(found(token)).to.deep.equal(keyOfToken(token));
+    expect(found(token)).to.deep.equal(deriveTokenKey(token));
     now += 1;
     expect(found(token)).to.equal("expired");
   });
@@ -35,16 +35,16 @@ describe("JoinTokens", () => {
     const { token, record } = tokens.create(HOUR_MS, undefined, random);
     const content = () => readFileSync(join(dir, "join-tokens.json"), "utf8");
     expect(content()).not.to.contain(token.slice("dcosnet-".length));
-    expect(content()).to.contain(keyOfToken(token).material.toHex());
+    expect(content()).to.contain(deriveTokenKey(token).material.toHex());
     expect(tokens.revoke(record.id)).to.deep.equal([record.id]);
-    expect(content()).not.to.contain(keyOfToken(token).material.toHex());
+    expect(content()).not.to.contain(deriveTokenKey(token).material.toHex());
     expect(found(token)).to.equal("revoked");
     expect(tokens.revoke(record.id)).to.deep.equal([]);
   });
 
   it("counts token uses", () => {
     const { token } = tokens.create(HOUR_MS, 2, random);
-    const { fingerprint } = keyOfToken(token);
+    const { fingerprint } = deriveTokenKey(token);
     expect(tokens.use(fingerprint, "one")).to.equal(undefined);
     expect(tokens.use(fingerprint, "two")).to.equal(undefined);
     expect(tokens.use(fingerprint, "three")).to.equal("used");
@@ -54,7 +54,7 @@ describe("JoinTokens", () => {
 
   it("truncates hostnames, so that a client cannot fill the token file", () => {
     const { token } = tokens.create(HOUR_MS, undefined, random);
-    expect(tokens.use(keyOfToken(token).fingerprint, "x".repeat(4096))).to.equal(undefined);
+    expect(tokens.use(deriveTokenKey(token).fingerprint, "x".repeat(4096))).to.equal(undefined);
     expect(tokens.list()[0]?.joined).to.deep.equal(["x".repeat(64)]);
   });
 

@@ -4,9 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { KeyAgreement } from "../../../../cluster/join/agreement.ts";
-import { keyOfToken } from "../../../../cluster/join/token.ts";
+import { deriveTokenKey } from "../../../../cluster/join/token.ts";
 import { JoinTokens } from "../../../../cluster/join/tokens.ts";
-import { clusterDoor, SHARED_SETTINGS } from "../../../../cluster/join/welcome.ts";
+import { createJoinServer, SHARED_SETTINGS } from "../../../../cluster/join/welcome.ts";
 import type { KnownMember } from "../../../../cluster/member.ts";
 import { STREAM_NONCE_BYTES, StreamSeal } from "../../../../gossip/stream-seal.ts";
 import { type Config, SCHEMA } from "../../../../host/config.ts";
@@ -46,14 +46,14 @@ describe("the cluster secret in a join response", () => {
       () => new Date(0),
       (line) => void logged.push(line),
     );
-    const server = clusterDoor({
+    const server = createJoinServer({
       config: { ...DEFAULTS, state_dir: directory, cluster_secret_file: `${directory}/secret` },
       files: linuxFiles,
       log,
       member: () => ({ ...MEMBER, view: localFacts("a", log).view, members: () => [MEMBER] }),
       cluster: () => ({ cluster: CLUSTER }),
     });
-    const primary = keyOfToken(token);
+    const primary = deriveTokenKey(token);
     const client = new StreamSeal("initiator", { primary, others: [] }, randomBytes(STREAM_NONCE_BYTES));
     const agreement = new KeyAgreement();
     let text = "";
@@ -61,7 +61,7 @@ describe("the cluster secret in a join response", () => {
       text += Buffer.concat(client.receive(bytes)).toString();
       return bytes.length;
     };
-    const connection = server.visit("10.0.0.2:50000", { write, end() {} });
+    const connection = server.accept("10.0.0.2:50000", { write, end() {} });
     connection.receive(Buffer.concat([primary.fingerprint, client.hello()]));
     afterHandshake?.();
     connection.receive(

@@ -1,11 +1,11 @@
 import { expect } from "chai";
-import { fits, type Truth } from "../../../../diagnosis/firewall/match.ts";
+import { evaluateMatch, type MatchResult } from "../../../../diagnosis/firewall/match.ts";
 import type { Flow } from "../../../../diagnosis/firewall/ruleset.ts";
 
 const FLOW: Flow = { hook: "input", incoming: "eth0", from: "10.0.0.2", protocol: "udp", port: 64_000 };
 const header = (protocol: string, field: string): object => ({ payload: { protocol, field } });
-const equalAndUnequal = (left: unknown, right: unknown): Truth[] =>
-  ["==", "!="].map((op) => fits({ op, left, right }, FLOW));
+const equalAndUnequal = (left: unknown, right: unknown): MatchResult[] =>
+  ["==", "!="].map((op) => evaluateMatch({ op, left, right }, FLOW));
 
 describe("firewall match evaluation", () => {
   it("treats != as the opposite of == for fields that the packet has", () => {

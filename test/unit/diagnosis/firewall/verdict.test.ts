@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { Chain, Flow, Rule } from "../../../../diagnosis/firewall/ruleset.ts";
-import { verdictOf } from "../../../../diagnosis/firewall/verdict.ts";
+import { evaluateRuleset } from "../../../../diagnosis/firewall/verdict.ts";
 
 const TUNNEL: Flow = { hook: "input", incoming: "eth0", from: "10.0.0.2", protocol: "udp", port: 64_000 };
 const OUT: Flow = { hook: "forward", incoming: "m-dcos", outgoing: "vtep1024", from: "9.0.0.2", protocol: "tcp" };
@@ -29,10 +29,10 @@ function chain(name: string, rules: readonly Rule[], base: Partial<Chain> = {}):
 }
 
 function droppedBy(chains: readonly Chain[], flow: Flow): string | undefined {
-  return verdictOf({ chains }, flow).dropper?.text;
+  return evaluateRuleset({ chains }, flow).dropper?.text;
 }
 function suspects(chains: readonly Chain[], flow: Flow): string[] {
-  return verdictOf({ chains }, flow).suspects.map(({ text }) => text);
+  return evaluateRuleset({ chains }, flow).suspects.map(({ text }) => text);
 }
 
 describe("firewall ruleset evaluation", () => {

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { type EchoPort, PathProber } from "../../../../diagnosis/paths/prober.ts";
-import { decodeWord, encodeWord } from "../../../../diagnosis/paths/word.ts";
+import { decodeProbePayload, encodeProbePayload } from "../../../../diagnosis/paths/word.ts";
 import type { Echo } from "../../../../kernel/echo.ts";
 import { formatIp, type Ip, parseIp } from "../../../../lib/address.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
@@ -26,7 +26,7 @@ class FakeNetwork implements EchoPort {
   }
 
   request(from: string, clockMs: number): void {
-    const content = encodeWord({ session: 9, sequence: 1, bytes: 64, at: this.#clock.now() + clockMs });
+    const content = encodeProbePayload({ session: 9, sequence: 1, bytes: 64, at: this.#clock.now() + clockMs });
     this.#came.push({ type: "request", from: parseIp(from), identifier: 9, content, at: this.#clock.now() });
   }
 
@@ -142,8 +142,8 @@ describe("tunnel probes", () => {
 describe("the probe payload", () => {
   it("round-trips and is not confused with other pings", () => {
     const word = { session: 2 ** 32 - 1, sequence: 7, bytes: 1450, at: 1_800_000_000_000.25 };
-    expect(decodeWord(encodeWord(word))).to.deep.equal(word);
-    expect(decodeWord(new Uint8Array(56))).to.equal(undefined);
-    expect(decodeWord(new Uint8Array(3))).to.equal(undefined);
+    expect(decodeProbePayload(encodeProbePayload(word))).to.deep.equal(word);
+    expect(decodeProbePayload(new Uint8Array(56))).to.equal(undefined);
+    expect(decodeProbePayload(new Uint8Array(3))).to.equal(undefined);
   });
 });

@@ -4,7 +4,7 @@ import { Responder } from "../../../../dns/fast/responder.ts";
 import { SharedTable } from "../../../../dns/fast/table.ts";
 import { type Answer, relay } from "../../../../dns/forward/answer.ts";
 import { type Question, questionOf, writeQuestion } from "../../../../dns/forward/question.ts";
-import { judge } from "../../../../dns/forward/validate.ts";
+import { validateResponse } from "../../../../dns/forward/validate.ts";
 import { decodeQuery } from "../../../../dns/message.ts";
 import { limitOf } from "../../../../dns/respond.ts";
 import { decoded, queryBytes } from "../../../support/dns.ts";
@@ -18,7 +18,7 @@ const BORN = 1000;
 
 function answerFor(question: Question, options: Parameters<typeof answerTo>[1]): Answer {
   const sent = writeQuestion(question, { edns: true, mixedCase: true }, random);
-  const judged = judge(answerTo(sent.message, options), sent, false);
+  const judged = validateResponse(answerTo(sent.message, options), sent, false);
   if (judged.verdict !== "answer") throw new Error(judged.verdict);
   return judged.answer;
 }

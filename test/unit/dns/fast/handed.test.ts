@@ -1,17 +1,17 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { type Handed, HandedQueries } from "../../../../dns/fast/handed.ts";
+import { type DeferredQuery, QueryRing } from "../../../../dns/fast/handed.ts";
 
 /** The maximum query size that a worker accepts. */
 const MAX_LENGTH = 2048;
 
-function queryOf(number: number, length: number): Handed {
+function queryOf(number: number, length: number): DeferredQuery {
   const message = Uint8Array.from({ length }, (_, index) => number + index);
   return { fd: number % 1000, message, source: Uint8Array.from({ length: 28 }, (_, index) => number * 3 + index) };
 }
 
 /** Enqueues a query from a nonzero buffer offset, as a worker does. */
-function put(queries: HandedQueries, { fd, message, source }: Handed): boolean {
+function put(queries: QueryRing, { fd, message, source }: DeferredQuery): boolean {
   const input = new Uint8Array(message.length + 64);
   input.set(message, 32);
   const sources = new Uint8Array(96);
@@ -21,9 +21,9 @@ function put(queries: HandedQueries, { fd, message, source }: Handed): boolean {
 
 describe("the query ring", () => {
   it("delivers queries intact and in order across wraparound", () => {
-    const writer = new HandedQueries();
-    const reader = new HandedQueries(writer.memory);
-    const waiting: Handed[] = [];
+    const writer = new QueryRing();
+    const reader = new QueryRing(writer.memory);
+    const waiting: DeferredQuery[] = [];
     let number = 0;
     const step = fc.oneof(
       { weight: 9, arbitrary: fc.record({ length: fc.nat(MAX_LENGTH), count: fc.integer({ min: 1, max: 60 }) }) },
@@ -46,7 +46,7 @@ describe("the query ring", () => {
   });
 
   it("rejects queries when full and accepts them after draining", () => {
-    const queries = new HandedQueries();
+    const queries = new QueryRing();
     let held = 0;
     while (put(queries, queryOf(held, MAX_LENGTH))) held++;
     expect(held).to.be.greaterThan(100);
@@ -55,21 +55,21 @@ describe("the query ring", () => {
   });
 
   it("requests only one wakeup until it is drained", () => {
-    const queries = new HandedQueries();
+    const queries = new QueryRing();
     put(queries, queryOf(1, 40));
-    expect([queries.mustTell(), queries.mustTell()]).to.deep.equal([true, false]);
+    expect([queries.requestWakeup(), queries.requestWakeup()]).to.deep.equal([true, false]);
     expect([...queries.take()].length).to.equal(1);
-    expect(queries.mustTell()).to.equal(true);
+    expect(queries.requestWakeup()).to.equal(true);
   });
 
   it("defers queries that arrive during a drain to the next drain", () => {
-    const queries = new HandedQueries();
+    const queries = new QueryRing();
     put(queries, queryOf(1, 40));
     const taken: number[] = [];
     for (const { fd } of queries.take()) {
       taken.push(fd);
       put(queries, queryOf(2, 40));
-      expect(queries.mustTell()).to.equal(true);
+      expect(queries.requestWakeup()).to.equal(true);
     }
     expect(taken).to.deep.equal([1]);
     expect([...queries.take()].map(({ fd }) => fd)).to.deep.equal([2]);

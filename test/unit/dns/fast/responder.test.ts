@@ -24,7 +24,7 @@ class Both {
   cut(message: Uint8Array): Uint8Array {
     const output = new Uint8Array(2048);
     this.#responder.respond(message, 0, message.length, output, 0);
-    return output.slice(0, this.#responder.cut(output, 0));
+    return output.slice(0, this.#responder.truncate(output, 0));
   }
 
   fast(message: Uint8Array): Uint8Array | undefined {

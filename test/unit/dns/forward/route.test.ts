@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { Routes, refuseOwn } from "../../../../dns/forward/route.ts";
+import { Routes, rejectSelfForwarding } from "../../../../dns/forward/route.ts";
 import { isUnder } from "../../../../dns/name.ts";
 import { endpoint } from "../../../support/dns-upstream.ts";
 
@@ -31,9 +31,13 @@ describe("forward zone routing", () => {
 
   it("rejects the server's own endpoints as upstreams", () => {
     const own = [endpoint("198.51.100.1"), endpoint("fd01::1")];
-    expect(() => refuseOwn([{ zone: "", upstreams: [endpoint("198.51.100.1")] }], own)).to.throw(/198.51.100.1:53/);
-    expect(() => refuseOwn([{ zone: "a", upstreams: [endpoint("fd01::1")] }], own)).to.throw(/\[fd01::1\]:53/);
-    refuseOwn([{ zone: "", upstreams: [endpoint("198.51.100.1", 5353)] }], own);
+    expect(() => rejectSelfForwarding([{ zone: "", upstreams: [endpoint("198.51.100.1")] }], own)).to.throw(
+      /198.51.100.1:53/,
+    );
+    expect(() => rejectSelfForwarding([{ zone: "a", upstreams: [endpoint("fd01::1")] }], own)).to.throw(
+      /\[fd01::1\]:53/,
+    );
+    rejectSelfForwarding([{ zone: "", upstreams: [endpoint("198.51.100.1", 5353)] }], own);
   });
 
   it("limits the number of upstreams per zone", () => {

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { orderOf, Upstream } from "../../../../dns/forward/upstream.ts";
+import { rankUpstreams, Upstream } from "../../../../dns/forward/upstream.ts";
 import { endpoint } from "../../../support/dns-upstream.ts";
 
 const fresh = (last = 1) => new Upstream(endpoint(`192.0.2.${last}`));
@@ -23,7 +23,7 @@ describe("an upstream", () => {
     expect(upstream.isDown).to.equal(false);
     const other = fresh(2);
     other.answered(100);
-    expect(orderOf([upstream, other], 10, half)[0]).to.equal(other);
+    expect(rankUpstreams([upstream, other], 10, half)[0]).to.equal(other);
   });
 
   it("has a cost that decays to its latency after a failure", () => {
@@ -56,7 +56,7 @@ describe("an upstream", () => {
     const [looping, down] = [fresh(1), fresh(2)];
     looping.failed(0, "loop", "loops");
     for (let now = 0; now < 9; now++) down.failed(now, "timeout", "nothing");
-    expect(orderOf([looping, down], 9, half)).to.deep.equal([down]);
+    expect(rankUpstreams([looping, down], 9, half)).to.deep.equal([down]);
     expect(looping.status().health).to.equal("loop");
   });
 

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import * as packet from "dns-packet";
 import fc from "fast-check";
 import { writeQuestion } from "../../../../dns/forward/question.ts";
-import { judge } from "../../../../dns/forward/validate.ts";
+import { validateResponse } from "../../../../dns/forward/validate.ts";
 import { a, answerTo, soa } from "../../../support/dns-upstream.ts";
 import { seededRandom } from "../../../support/random.ts";
 import { SEED } from "../../../support/seed.ts";
@@ -11,12 +11,12 @@ const random = seededRandom(SEED);
 
 const QUESTION = { name: "www.example.org", type: 1, dnssecOk: false, checkingDisabled: false };
 const sent = writeQuestion(QUESTION, { edns: true, mixedCase: true }, random);
-const verdict = (bytes: Uint8Array, overUdp = true) => judge(bytes, sent, overUdp).verdict;
+const verdict = (bytes: Uint8Array, overUdp = true) => validateResponse(bytes, sent, overUdp).verdict;
 const good = answerTo(sent.message, { answers: [a("www.example.org", "192.0.2.7")] });
 
 describe("a message from an upstream", () => {
   it("is accepted if its ID and question match", () => {
-    const judged = judge(good, sent, true);
+    const judged = validateResponse(good, sent, true);
     if (judged.verdict !== "answer") throw new Error(judged.verdict);
     expect(judged.answer).to.deep.include({ rcode: 0, answers: 1, authority: 0, additional: 0, lifetime: 300 });
   });
@@ -65,7 +65,7 @@ describe("a message from an upstream", () => {
 
   it("is cached for its record TTL, or according to the SOA if negative", () => {
     const lifetime = (options: Parameters<typeof answerTo>[1]) => {
-      const judged = judge(answerTo(sent.message, options), sent, true);
+      const judged = validateResponse(answerTo(sent.message, options), sent, true);
       return judged.verdict === "answer" ? judged.answer.lifetime : undefined;
     };
     const cname = { type: "CNAME", name: "www.example.org", ttl: 20, data: "x.example.org" } as const;

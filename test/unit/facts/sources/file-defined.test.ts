@@ -54,10 +54,10 @@ describe("DefinedTasks", () => {
   it("reports a duplicate task under the overridden file", () => {
     const defined = new DefinedTasks();
     defined.set("b.json", [task(1), task(2)]);
-    expect(defined.twice().size).to.equal(0);
+    expect(defined.duplicates().size).to.equal(0);
     defined.set("a.json", [task(2)]);
-    expect([...defined.twice()]).to.deep.equal([["b.json", { id: "task.2", other: "a.json" }]]);
+    expect([...defined.duplicates()]).to.deep.equal([["b.json", { id: "task.2", other: "a.json" }]]);
     defined.set("a.json", []);
-    expect(defined.twice().size).to.equal(0);
+    expect(defined.duplicates().size).to.equal(0);
   });
 });

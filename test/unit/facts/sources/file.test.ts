@@ -33,9 +33,9 @@ describe("the file source", () => {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  function start(lookEveryMs = NEVER): void {
+  function start(pollIntervalMs = NEVER): void {
     const clock = systemClock;
-    const options = { directory, agent: AGENT, files: linuxFiles, watch: watchDirectory, clock, lookEveryMs };
+    const options = { directory, agent: AGENT, files: linuxFiles, watch: watchDirectory, clock, pollIntervalMs };
     source = fileSource({ ...options, random });
     source.start(sink);
   }

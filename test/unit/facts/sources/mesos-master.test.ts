@@ -96,7 +96,7 @@ describe("MesosMasterSource", () => {
     expect(sink.deltas.length).to.be.greaterThan(20);
     expect(Math.max(...sink.deltas.map(({ put }) => put.length))).to.be.at.most(50);
     expect(pauses).to.be.greaterThan(20);
-    expect(source.voice().masterSince, "only now it is complete").to.be.a("number");
+    expect(source.authority().masterSince, "only now it is complete").to.be.a("number");
   });
 
   it("tracks task updates, including address changes", async () => {
@@ -197,7 +197,7 @@ describe("MesosMasterSource", () => {
     leader.state = leader.state.successor();
     leader.endStreams();
     await passUntil(() => source.status().unconfirmed === 1, "the new snapshot");
-    expect(source.voice().masterSince).to.be.lessThan(source.status().since ?? 0);
+    expect(source.authority().masterSince).to.be.lessThan(source.status().since ?? 0);
     const [task = {}, agentAdded = {}] = leader.state.reregister(agent, running);
     leader.emit([agentAdded]);
     await Bun.sleep(20);

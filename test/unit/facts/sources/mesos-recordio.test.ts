@@ -24,9 +24,9 @@ describe("RecordDecoder", () => {
   it("yields complete records, including empty ones, and buffers the rest", () => {
     const decoder = new RecordDecoder(100);
     expect(push(decoder, "5\nhello0\n3\nab")).to.deep.equal(["hello", ""]);
-    expect(decoder.atBorder).to.equal(false);
+    expect(decoder.atBoundary).to.equal(false);
     expect(push(decoder, "c")).to.deep.equal(["abc"]);
-    expect(decoder.atBorder).to.equal(true);
+    expect(decoder.atBoundary).to.equal(true);
   });
 
   it("accepts a length split across chunks", () => {

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { Message, Netlink, Request } from "../../../../kernel/netlink.ts";
-import { readElements, steadyDump } from "../../../../kernel/nft/dump.ts";
+import { dumpUntilStable, readElements } from "../../../../kernel/nft/dump.ts";
 import { fieldTypesNamed } from "../../../../kernel/nft/fields.ts";
 
 const KEY = fieldTypesNamed("ipv4_addr") ?? [];
@@ -27,7 +27,7 @@ describe("reading set elements", () => {
 });
 
 describe("dumping a set during a resize", () => {
-  const read = (...dumps: string[]) => steadyDump(() => [...(dumps.shift() ?? "")], String).join("");
+  const read = (...dumps: string[]) => dumpUntilStable(() => [...(dumps.shift() ?? "")], String).join("");
 
   it("retries, because a duplicate implies a skipped element", () => {
     expect(read("abca", "dcba", "never asked for")).to.equal("dcba");

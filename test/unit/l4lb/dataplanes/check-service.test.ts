@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { BACKENDS_MAX, checkService } from "../../../../l4lb/dataplanes/check-service.ts";
+import { checkService, MAX_BACKENDS } from "../../../../l4lb/dataplanes/check-service.ts";
 import type { Service } from "../../../../l4lb/service.ts";
 import { parseIp } from "../../../../lib/address.ts";
 import { service } from "../../../support/vip-services.ts";
@@ -23,7 +23,7 @@ describe("checkService", () => {
     const good = service("tcp 11.0.0.1:80", ["10.88.0.11"]);
     const [backend] = good.backends;
     if (backend === undefined) throw new Error("no backend");
-    const many = Array.from({ length: BACKENDS_MAX + 1 }, () => backend);
+    const many = Array.from({ length: MAX_BACKENDS + 1 }, () => backend);
     const other = { ...backend, port: backend.port - 1 };
     const wrong: readonly (readonly [Partial<Service>, RegExp])[] = [
       [{ port: 0 }, /0 is not a valid port/],

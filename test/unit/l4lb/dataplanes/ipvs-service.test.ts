@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { ipvsKey, readService, serviceKey, stepsTo } from "../../../../l4lb/dataplanes/ipvs-service.ts";
+import { ipvsKey, planOperations, readService, serviceKey } from "../../../../l4lb/dataplanes/ipvs-service.ts";
 import { serviceName } from "../../../../l4lb/service.ts";
 import { openFake } from "../../../fake-kernel/kernel.ts";
 import { services } from "../../../support/vip-services.ts";
@@ -23,11 +23,11 @@ describe("IPVS service operations", () => {
           return state && key && readService(key, state, ipvs.destinations(state));
         };
         for (const goal of [first, wanted]) {
-          const steps = stepsTo(goal, read(), () => chance);
+          const steps = planOperations(goal, read(), () => chance);
           const refused = ipvs.attempt(steps).filter((error) => error !== undefined);
           expect(refused).to.deep.equal([]);
           expect(read()).to.deep.equal(goal);
-          expect(stepsTo(goal, read(), () => chance)).to.deep.equal([]);
+          expect(planOperations(goal, read(), () => chance)).to.deep.equal([]);
         }
       }),
     );

@@ -1,10 +1,16 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { elementsOf, leadOf, ownerKey, ownerOf, serviceOf } from "../../../../l4lb/dataplanes/nftables-elements.ts";
+import {
+  buildSlotMap,
+  decodeService,
+  elementsOf,
+  ownerKey,
+  ownerOf,
+} from "../../../../l4lb/dataplanes/nftables-elements.ts";
 import type { Service } from "../../../../l4lb/service.ts";
 import { service, services } from "../../../support/vip-services.ts";
 
-const placed = (each: Service) => elementsOf({ service: each, lead: leadOf(each) });
+const placed = (each: Service) => elementsOf({ service: each, lead: buildSlotMap(each) });
 
 describe("nftables service elements", () => {
   it("use four-byte registers, in network byte order except for the slot number", () => {
@@ -27,7 +33,7 @@ describe("nftables service elements", () => {
         for (const each of all) {
           const elements = placed(each);
           const { family } = each.ip;
-          expect(serviceOf(family, elements)).to.deep.equal(each);
+          expect(decodeService(family, elements)).to.deep.equal(each);
           expect(new Set(elements.map(({ element }) => ownerOf(family, element.key)))).to.deep.equal(
             new Set([ownerKey(each)]),
           );
@@ -39,13 +45,13 @@ describe("nftables service elements", () => {
 
   it("decode to undefined without a valid header element", () => {
     const [named, ...others] = placed(service("tcp 11.0.0.1:80", ["10.88.0.11"]));
-    expect(serviceOf(4, others)).to.equal(undefined);
+    expect(decodeService(4, others)).to.equal(undefined);
     for (const comment of ["", "wlc", "best 0", "wlc 1234567"]) {
-      expect(serviceOf(4, [{ set: "services4", element: { key: named?.element.key ?? "", comment } }])).to.equal(
+      expect(decodeService(4, [{ set: "services4", element: { key: named?.element.key ?? "", comment } }])).to.equal(
         undefined,
       );
     }
     const sctp = (named?.element.key ?? "").replace("06000000", "84000000");
-    expect(serviceOf(4, [{ set: "services4", element: { key: sctp, comment: "wlc 0" } }])).to.equal(undefined);
+    expect(decodeService(4, [{ set: "services4", element: { key: sctp, comment: "wlc 0" } }])).to.equal(undefined);
   });
 });

@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import { openNftablesDataplane } from "../../../../l4lb/dataplanes/nftables.ts";
-import { elementsOf, type ServiceEntry, targetDigits } from "../../../../l4lb/dataplanes/nftables-elements.ts";
-import { heldAs, heldBy } from "../../../../l4lb/dataplanes/nftables-large.ts";
+import { elementsOf, encodeTarget, type ServiceEntry } from "../../../../l4lb/dataplanes/nftables-elements.ts";
+import { assignSlots, recoverSlots } from "../../../../l4lb/dataplanes/nftables-large.ts";
 import { slotCounts } from "../../../../l4lb/dataplanes/nftables-slots.ts";
 import type { Service } from "../../../../l4lb/service.ts";
 import { openFake } from "../../../fake-kernel/kernel.ts";
@@ -36,15 +36,15 @@ describe("nftables slot map of a large service", () => {
     fc.assert(
       fc.property(many, changes, (first, later) => {
         let weights = first;
-        let held = heldAs(weighted(weights), undefined);
+        let held = assignSlots(weighted(weights), undefined);
         for (const [index, changed] of later) {
           const before = held;
           weights = weights.with(Math.min(index, weights.length - 1), changed);
           const wanted = weighted(weights);
-          held = heldAs(wanted, before);
+          held = assignSlots(wanted, before);
           const due = slotCounts(wanted.backends.map((each) => each.weight));
           const counts = countsOf(held);
-          expect(wanted.backends.map((each) => counts.get(targetDigits(each)) ?? 0)).to.deep.equal(due);
+          expect(wanted.backends.map((each) => counts.get(encodeTarget(each)) ?? 0)).to.deep.equal(due);
           const targets = held.lead?.targets ?? [];
           const size = Number(held.lead?.set.split("_")[1]);
           expect(targets.length).to.be.within(size / 2 + 1, size);
@@ -58,11 +58,11 @@ describe("nftables slot map of a large service", () => {
 
   it("is recovered from its elements in any order, but not from mismatched elements", () => {
     const wanted = weighted([...new Array<number>(400).fill(1), 0, 5]);
-    const held = heldAs(wanted, heldAs(weighted(new Array<number>(450).fill(1)), undefined));
+    const held = assignSlots(wanted, assignSlots(weighted(new Array<number>(450).fill(1)), undefined));
     const elements = elementsOf(held);
-    expect(heldBy(wanted, elements.toReversed())).to.deep.equal(held);
+    expect(recoverSlots(wanted, elements.toReversed())).to.deep.equal(held);
     const slot = elements.findIndex(({ set }) => set.startsWith("large"));
-    expect(heldBy(wanted, elements.toSpliced(slot, 1)), "one slot less").to.equal(undefined);
+    expect(recoverSlots(wanted, elements.toSpliced(slot, 1)), "one slot less").to.equal(undefined);
   });
 
   it("is updated incrementally, adopted by a new instance and repaired after drift", () => {

@@ -1,10 +1,10 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import { slotCounts, slotsOf } from "../../../../l4lb/dataplanes/nftables-slots.ts";
-import { compareBackends, type Service, WEIGHT_MAX } from "../../../../l4lb/service.ts";
+import { compareBackends, MAX_WEIGHT, type Service } from "../../../../l4lb/service.ts";
 import { parseIp } from "../../../../lib/address.ts";
 
-const weight = fc.oneof(fc.constantFrom(0, 1, 1, 2, 3, WEIGHT_MAX), fc.integer({ min: 0, max: WEIGHT_MAX }));
+const weight = fc.oneof(fc.constantFrom(0, 1, 1, 2, 3, MAX_WEIGHT), fc.integer({ min: 0, max: MAX_WEIGHT }));
 const weights = fc.array(weight, { minLength: 1, maxLength: 40 }).filter((list) => list.some((each) => each > 0));
 
 function hashed(list: readonly number[]): Service {
@@ -17,7 +17,7 @@ describe("nftables slots", () => {
   it("match small weights exactly, reduced by their greatest common divisor", () => {
     expect(slotCounts([1, 2, 3])).to.deep.equal([1, 2, 3]);
     expect(slotCounts([100, 200, 0])).to.deep.equal([1, 2, 0]);
-    expect(slotCounts([WEIGHT_MAX])).to.deep.equal([1]);
+    expect(slotCounts([MAX_WEIGHT])).to.deep.equal([1]);
     expect(slotCounts(new Array<number>(1000).fill(7)), "a thousand equal ones").to.deep.equal(
       new Array<number>(1000).fill(1),
     );

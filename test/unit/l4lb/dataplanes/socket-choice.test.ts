@@ -2,13 +2,13 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { maglevTable, slotsOf } from "../../../../l4lb/dataplanes/socket-choice.ts";
 import { MH_ENTRIES } from "../../../../l4lb/dataplanes/socket-layout.ts";
-import { type Backend, WEIGHT_MAX } from "../../../../l4lb/service.ts";
+import { type Backend, MAX_WEIGHT } from "../../../../l4lb/service.ts";
 
 function backends(weights: readonly number[]): Backend[] {
   return weights.map((weight, index) => ({ ip: { family: 4, value: 0x0a000001n + BigInt(index) }, port: 80, weight }));
 }
 
-const weights = fc.array(fc.oneof(fc.integer({ min: 0, max: 5 }), fc.integer({ min: 0, max: WEIGHT_MAX })), {
+const weights = fc.array(fc.oneof(fc.integer({ min: 0, max: 5 }), fc.integer({ min: 0, max: MAX_WEIGHT })), {
   maxLength: 40,
 });
 

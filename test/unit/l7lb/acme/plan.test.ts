@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { CertificateBody } from "../../../../facts/fact.ts";
-import { nextStep, type OtherWord, waitAfter } from "../../../../l7lb/acme/plan.ts";
+import { backoffMs, nextStep, type PeerState } from "../../../../l7lb/acme/plan.ts";
 
 const DAY = 86_400_000;
 const NOW = 1000 * DAY;
@@ -12,10 +12,10 @@ const aged = (days: number) => ({
   until: NOW + (90 - days) * DAY,
 });
 const word = (said: Partial<CertificateBody> = {}): CertificateBody => ({ name: "a.example", server: "ca", ...said });
-const other = (node: string, said: Partial<CertificateBody>, isAlive = true): OtherWord => {
+const other = (node: string, said: Partial<CertificateBody>, isAlive = true): PeerState => {
   return { node, isAlive, body: word(said) };
 };
-const stepOf = (own: CertificateBody, ...others: OtherWord[]): string => {
+const stepOf = (own: CertificateBody, ...others: PeerState[]): string => {
   const step = nextStep("m", own, others, NOW);
   return step.kind === "fetch" ? `fetch ${step.node}` : step.kind;
 };
@@ -53,7 +53,7 @@ describe("ACME order coordination", () => {
     expect(stepOf(word({ refusal }))).to.equal("wait");
     expect(stepOf(word(), other("z", { refusal }))).to.equal("wait");
     expect(stepOf(word({ refusal: { ...refusal, until: NOW - 1 } }))).to.equal("ask");
-    expect([1, 2, 3, 20].map((times) => waitAfter(times) / 60_000)).to.deep.equal([5, 15, 45, 1440]);
-    expect(waitAfter(1, 7 * DAY)).to.equal(7 * DAY);
+    expect([1, 2, 3, 20].map((times) => backoffMs(times) / 60_000)).to.deep.equal([5, 15, 45, 1440]);
+    expect(backoffMs(1, 7 * DAY)).to.equal(7 * DAY);
   });
 });

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { Marathon, type MarathonAnswer } from "../../../../l7lb/marathon-lb/marathon.ts";
+import { Marathon, type MarathonResponse } from "../../../../l7lb/marathon-lb/marathon.ts";
 import type { Log } from "../../../../lib/log.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
 
@@ -12,9 +12,9 @@ class Fake {
   readonly asked: string[] = [];
   readonly streams: ((text: string | undefined) => void)[] = [];
   port = 10_001;
-  answer: (url: string) => Partial<MarathonAnswer> | undefined = () => undefined;
+  answer: (url: string) => Partial<MarathonResponse> | undefined = () => undefined;
 
-  get = async (url: string, _: string, signal: AbortSignal): Promise<MarathonAnswer> => {
+  get = async (url: string, _: string, signal: AbortSignal): Promise<MarathonResponse> => {
     const { pathname, host } = new URL(url);
     this.asked.push(`${host}${pathname}`);
     const special = this.answer(url);

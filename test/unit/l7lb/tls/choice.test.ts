@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { choose, lifeProblems } from "../../../../l7lb/tls/choice.ts";
+import { selectCertificates, validityProblems } from "../../../../l7lb/tls/choice.ts";
 import type { Identity } from "../../../../l7lb/tls/identities.ts";
 
 const DAY = 86_400_000;
@@ -29,7 +29,7 @@ function identity(
 }
 
 function chosen(...identities: Identity[]) {
-  const { fallback, names } = choose(identities, NOW);
+  const { fallback, names } = selectCertificates(identities, NOW);
   return { fallback: fallback?.file, names: Object.fromEntries([...names].map(([{ file }, all]) => [file, all])) };
 }
 
@@ -68,7 +68,9 @@ describe("certificate selection", () => {
 
   it("scales the expiry warning to the certificate's lifetime", () => {
     const problems = (...days: [number, number]): string[] =>
-      lifeProblems(choose([identity("a.pem", ["a.example"], days)], NOW), NOW).map(({ problem }) => problem);
+      validityProblems(selectCertificates([identity("a.pem", ["a.example"], days)], NOW), NOW).map(
+        ({ problem }) => problem,
+      );
     expect(problems(-70, 20)).to.deep.equal([]);
     expect(problems(-77, 13)).to.deep.equal(["the certificate expires on 2030-06-28"]);
     expect(problems(-4, 2)).to.deep.equal([]);

@@ -1,13 +1,13 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { type FileContent, identitiesOf } from "../../../../l7lb/tls/identities.ts";
+import { type FileContent, findIdentities } from "../../../../l7lb/tls/identities.ts";
 import { selfSigned } from "../../../../l7lb/tls/make.ts";
-import { partsOf } from "../../../../l7lb/tls/pem.ts";
+import { splitPem } from "../../../../l7lb/tls/pem.ts";
 
 const ISSUED_AT = Date.UTC(2026, 0, 1);
 const GOOD = selfSigned("good.example", ISSUED_AT);
 const OTHER = selfSigned("other.example", ISSUED_AT);
-const { chain, key } = partsOf(GOOD);
+const { chain, key } = splitPem(GOOD);
 
 /** Generates truncated, scrambled and unrelated files. */
 const anyText = fc.oneof(
@@ -26,9 +26,9 @@ describe("certificate discovery", () => {
     fc.assert(
       fc.property(fc.array(anyFile, { maxLength: 5 }), (others) => {
         const files = new Map(others.map((content, index) => [`file${index}.pem`, content]));
-        const { identities } = identitiesOf(new Map([...files, ["good.pem", { text: GOOD }]]));
+        const { identities } = findIdentities(new Map([...files, ["good.pem", { text: GOOD }]]));
         const good = identities.filter(({ certificate }) => certificate.names.includes("good.example"));
-        expect(good.map(({ pem }) => partsOf(pem))).to.deep.equal([{ chain, key }]);
+        expect(good.map(({ pem }) => splitPem(pem))).to.deep.equal([{ chain, key }]);
       }),
     );
   });
@@ -38,16 +38,16 @@ describe("certificate discovery", () => {
       ["a/cert.pem", { text: chain }],
       ["b/key.pem", { text: key }],
     ]);
-    expect(identitiesOf(files).identities).to.deep.equal([]);
-    expect(identitiesOf(new Map([...files, ["a/key.pem", { text: key }]])).identities).to.have.length(1);
+    expect(findIdentities(files).identities).to.deep.equal([]);
+    expect(findIdentities(new Map([...files, ["a/key.pem", { text: key }]])).identities).to.have.length(1);
   });
 
   it("reports a mismatched certificate and key", () => {
     const files = new Map([
       ["shop.crt", { text: chain }],
-      ["shop.key", { text: partsOf(OTHER).key }],
+      ["shop.key", { text: splitPem(OTHER).key }],
     ]);
-    expect(identitiesOf(files).problems.map(({ file, problem }) => [file, problem])).to.deep.equal([
+    expect(findIdentities(files).problems.map(({ file, problem }) => [file, problem])).to.deep.equal([
       ["shop.crt", "the private key in shop.key does not match the certificate"],
     ]);
   });

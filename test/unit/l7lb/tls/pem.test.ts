@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { partsOf, pemBlocks, pemOf } from "../../../../l7lb/tls/pem.ts";
+import { pemBlocks, pemOf, splitPem } from "../../../../l7lb/tls/pem.ts";
 
 const CERTIFICATE = pemOf("CERTIFICATE", new Uint8Array(100).fill(7));
 const KEY = pemOf("EC PRIVATE KEY", new Uint8Array(50).fill(9));
@@ -21,6 +21,6 @@ describe("PEM parsing", () => {
   });
 
   it("accepts certificates and the key in any order", () => {
-    expect(partsOf(KEY + CERTIFICATE + CERTIFICATE)).to.deep.equal({ chain: CERTIFICATE + CERTIFICATE, key: KEY });
+    expect(splitPem(KEY + CERTIFICATE + CERTIFICATE)).to.deep.equal({ chain: CERTIFICATE + CERTIFICATE, key: KEY });
   });
 });

@@ -5,7 +5,7 @@ import { DEFAULT_NETWORK, type OverlayNetwork, parseOverlayNetwork } from "../..
 import type { Change, NodeRecord } from "../../../../overlay/leader/registry.ts";
 import type { LeaderStore, Term } from "../../../../overlay/leader/store.ts";
 import { type StoredState, withChanges } from "../../../../overlay/leader/stored.ts";
-import { defaultWish, type NodeRequest } from "../../../../overlay/leader/types.ts";
+import { defaultAllocationRequest, type NodeRequest } from "../../../../overlay/leader/types.ts";
 
 export const quiet: Log = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -16,7 +16,7 @@ export function network(changes: object = {}): OverlayNetwork {
 
 /** A node that requests subnets and both bridges. */
 export function node(id: string, address: string, changes: Partial<NodeRequest> = {}): NodeRequest {
-  return { id, address: parseIp(address), address6: undefined, wish: defaultWish("agent"), ...changes };
+  return { id, address: parseIp(address), address6: undefined, wish: defaultAllocationRequest("agent"), ...changes };
 }
 
 /** The NetError that `action` throws. */

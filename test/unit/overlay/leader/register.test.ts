@@ -3,7 +3,7 @@ import { formatIp, formatPrefix } from "../../../../lib/address.ts";
 import { forget } from "../../../../overlay/leader/forget.ts";
 import { type LiveNodes, register } from "../../../../overlay/leader/register.ts";
 import { type Draft, draftOf, type NodeRecord, registryOf } from "../../../../overlay/leader/registry.ts";
-import { defaultWish } from "../../../../overlay/leader/types.ts";
+import { defaultAllocationRequest } from "../../../../overlay/leader/types.ts";
 import { network, node } from "./fixture.ts";
 
 const nobody: LiveNodes = () => undefined;
@@ -83,13 +83,17 @@ describe("registering a node", () => {
 
   it("allocates only an endpoint to a master by default", () => {
     const state = draft();
-    register(state, node("m", "10.0.0.1", { wish: defaultWish("master") }), nobody);
+    register(state, node("m", "10.0.0.1", { wish: defaultAllocationRequest("master") }), nobody);
     expect(shown(state.records.get("m"))).to.deep.equal({
       vtep: "44.128.0.1",
       vtep6: "fd01:a::1",
       mac: "70:b3:d5:80:00:01",
     });
-    register(state, node("m", "10.0.0.1", { wish: { ...defaultWish("master"), allocateSubnet: true } }), nobody);
+    register(
+      state,
+      node("m", "10.0.0.1", { wish: { ...defaultAllocationRequest("master"), allocateSubnet: true } }),
+      nobody,
+    );
     expect(shown(state.records.get("m"))).to.deep.include({ dcos: ["9.0.0.0/24"] });
   });
 

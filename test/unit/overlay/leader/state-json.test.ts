@@ -9,7 +9,7 @@ import {
   poolUsage,
   type StatusOf,
 } from "../../../../overlay/leader/state-json.ts";
-import { defaultWish } from "../../../../overlay/leader/types.ts";
+import { defaultAllocationRequest } from "../../../../overlay/leader/types.ts";
 import { network, node } from "./fixture.ts";
 
 const ok: StatusOf = (id, overlay) => ({ node: id, overlay, status: "STATUS_OK", error: undefined, containers: 0 });
@@ -83,7 +83,7 @@ describe("the JSON of the overlay endpoints", () => {
   it("leaves out empty lists and absent values", () => {
     expect(masterState(registryOf(network(), []), 1, ok)).to.have.all.keys("network");
     const draft = draftOf(registryOf(network(), []));
-    register(draft, node("m", "10.0.0.1", { wish: defaultWish("master") }), () => undefined);
+    register(draft, node("m", "10.0.0.1", { wish: defaultAllocationRequest("master") }), () => undefined);
     const text = JSON.stringify(masterState(draft, 1, silent));
     expect(text).not.to.match(/"(?:state|subnet|mesos_bridge|docker_bridge|exhausted)":\{?[^"]*(?:null|\[\])/);
     expect(text).not.to.include('"state"').and.not.to.include("mesos_bridge");
