@@ -1,7 +1,7 @@
 import type { ApiExtension } from "../api/routes.ts";
 import type { ApiState, FeatureState } from "../api/state.ts";
 import type { BoundProcess } from "../diagnosis/observations.ts";
-import type { DiagnosisRule } from "../diagnosis/row.ts";
+import type { DiagnosisRule } from "../diagnosis/rule.ts";
 import type { Host } from "../host/cleanup/host.ts";
 import type { ManagedResource } from "../host/cleanup/resource.ts";
 import type { Config } from "../host/config.ts";

@@ -1,4 +1,4 @@
-import { forEachSliced } from "../lib/turns.ts";
+import { forEachSliced } from "../lib/time-slice.ts";
 
 /** Number of characters to buffer before encoding a chunk. */
 const PIECE_CHARACTERS = 1 << 16;

@@ -50,7 +50,7 @@ export async function startApi({ state, extensions, address, port, access, clock
     import("./metrics.ts"),
     import("./routes.ts"),
     import("./traffic.ts"),
-    import("./ui/task-board.ts"),
+    import("./ui/task-index.ts"),
   ]);
   const traffic = new RequestCounter();
   const delays = loopDelays();

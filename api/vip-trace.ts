@@ -1,5 +1,5 @@
 import { backendsOf } from "../l4lb/row.ts";
-import type { TraceHop, VipTraceQuery } from "../l4lb/trace-words.ts";
+import type { TraceHop, VipTraceQuery } from "../l4lb/trace-types.ts";
 import { type Family, formatIp } from "../lib/address.ts";
 import { nearest } from "../lib/nearest.ts";
 import { readChoice, readNumber, readQuery } from "./query.ts";

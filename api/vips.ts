@@ -5,7 +5,7 @@ import { backendsOf, type Member, type VipBackend, type VipRow } from "../l4lb/r
 import { backendName, serviceName } from "../l4lb/service.ts";
 import { formatIp } from "../lib/address.ts";
 import { VIP_ZONE } from "../lib/dcos-names.ts";
-import { forEachSliced } from "../lib/turns.ts";
+import { forEachSliced } from "../lib/time-slice.ts";
 import { ERROR_CAUSES } from "./error-cause.ts";
 import { HttpError } from "./http-error.ts";
 import { readChoice, readQuery } from "./query.ts";

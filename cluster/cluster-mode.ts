@@ -14,11 +14,13 @@ import { ContainerCounter } from "./containers.ts";
 import { Drains } from "./drains.ts";
 import { affectsOverlay, claimedEpoch, clusterFromFacts, hasCompleteAssignments } from "./facts-cluster.ts";
 import { type HostFacts, HostWatch } from "./host-watch.ts";
-import { createJoinServer } from "./join/welcome.ts";
+import { InitialSync } from "./initial-sync.ts";
+import { createJoinServer } from "./join/response.ts";
 import { Leadership } from "./leadership.ts";
 import { ClusterMember, type KnownMember } from "./member.ts";
 import type { OwnAddresses } from "./own-address.ts";
 import { OwnFacts } from "./own-facts.ts";
+import { PeerRpc } from "./peer-rpc.ts";
 import { PoolDocuments } from "./pool-documents.ts";
 import {
   addressCriteria,
@@ -30,8 +32,7 @@ import {
   prepare,
 } from "./prepare.ts";
 import type { MemberSettings } from "./settings.ts";
-import { InitialSync } from "./settling.ts";
-import { loadPreviousState, SnapshotWriter } from "./snapshot-keeper.ts";
+import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
 import type {
   ClusterSource,
   ClusterSummary,
@@ -44,7 +45,6 @@ import type {
 import { taskSources } from "./sources.ts";
 import { openStore, storePath } from "./store.ts";
 import type { SourceReport, TaskAuthority, TaskSources } from "./task-sources.ts";
-import { PeerRpc } from "./whisper.ts";
 
 /** Minimum time to batch changes before recomputing the cluster. */
 const BATCH_DELAY_MS = 20;

@@ -1,4 +1,4 @@
-import { DuplicateSearch } from "../gossip/namesake.ts";
+import { DuplicateSearch } from "../gossip/duplicate-search.ts";
 import type { NodeState } from "../gossip/state.ts";
 import { startTransport, type TransportOptions } from "../gossip/transport.ts";
 import { replaceDurably } from "../lib/durable.ts";

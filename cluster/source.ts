@@ -6,9 +6,9 @@ import type { Registry } from "../overlay/leader/registry.ts";
 import type { Drains } from "./drains.ts";
 import type { KnownMember, MemberCounts } from "./member.ts";
 import type { NodeFacts } from "./node-facts.ts";
+import type { PeerRpc } from "./peer-rpc.ts";
 import type { PoolDocuments } from "./pool-documents.ts";
 import type { SourceReport } from "./task-sources.ts";
-import type { PeerRpc } from "./whisper.ts";
 
 /** The desired cluster state for the kernel. Immutable, so callers can detect changes by object identity. */
 export interface KnownCluster {

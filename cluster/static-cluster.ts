@@ -15,7 +15,7 @@ import { NodesFile } from "./nodes.ts";
 import { OwnFacts } from "./own-facts.ts";
 import { PoolDocuments } from "./pool-documents.ts";
 import type { StaticSettings } from "./settings.ts";
-import { loadPreviousState, SnapshotWriter } from "./snapshot-keeper.ts";
+import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
 import type { ClusterSource, KnownCluster, OwnNode, PassOutcome } from "./source.ts";
 import { taskSources } from "./sources.ts";
 import { addressesOf, STATIC_REQUEST, staticChanges, staticFacts } from "./static-facts.ts";

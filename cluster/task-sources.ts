@@ -11,9 +11,9 @@ import type { NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
-import { WorkQueue } from "./in-parts.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { TaskSettings } from "./settings.ts";
+import { WorkQueue } from "./work-queue.ts";
 
 /** Dependencies of a task source. */
 export interface SourceOptions {

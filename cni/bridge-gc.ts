@@ -5,10 +5,10 @@ import { isAttachmentIdle } from "./attachment-lock.ts";
 import { readBridgeConfig } from "./bridge-config.ts";
 import { gcAttachmentFirewall } from "./bridge-firewall.ts";
 import { aliasOf, networkAlias, unlabelledNumber } from "./container-link.ts";
-import { runAllSteps } from "./in-turn.ts";
 import { ipamGc } from "./ipam.ts";
 import type { Call, Host } from "./protocol.ts";
 import { readRuntimeRequest } from "./request.ts";
+import { runAllSteps } from "./run-all-steps.ts";
 
 /**
  * Implements GC for the bridge plugins. Removes the network's links, firewall entries and leases that have no valid

@@ -17,11 +17,11 @@ import {
   gatewayPrefixes,
   joinBridge,
 } from "./container-link.ts";
-import { runAllSteps } from "./in-turn.ts";
 import { ipamAdd, ipamDel, ipamStatus, isExternalIpam } from "./ipam.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
 import { readMesosNetworkInfo, readRuntimeRequest } from "./request.ts";
 import { checkConvertible, EMPTY_RESULT, type Result } from "./result.ts";
+import { runAllSteps } from "./run-all-steps.ts";
 import { requireNetns } from "./sandbox.ts";
 
 const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");

@@ -4,11 +4,11 @@ import { hasErrno, messageOf } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { asFlag, asObject, asText, type ConfigObject, field, optional, unexpected } from "./config.ts";
 import { CNI_ERROR, CniError, OWN_ERROR } from "./error.ts";
-import { runAllSteps } from "./in-turn.ts";
 import { type MapperDelegate, readDelegate } from "./port-mapper-delegate.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
 import type { Result } from "./result.ts";
 import { readPrevResult } from "./result-reader.ts";
+import { runAllSteps } from "./run-all-steps.ts";
 import { inSandbox, requireNetns } from "./sandbox.ts";
 
 const DEFAULT_DIRECTORY = "/var/run/dcos/cni/l4lb";

@@ -1,7 +1,7 @@
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { checkFirewall } from "../firewall/firewall.ts";
-import { removeLegacyMappings } from "../firewall/former.ts";
 import { closeHostPorts, collectHostPorts, openHostPorts } from "../firewall/host-ports.ts";
+import { removeLegacyMappings } from "../firewall/legacy-rules.ts";
 import type { Owner } from "../firewall/owner.ts";
 import { DEFAULT_NAT_OPTIONS, type HostPortsRequest, hostPortsEntries } from "../firewall/portmap-rules.ts";
 import { messageOf } from "../lib/error.ts";
@@ -9,12 +9,12 @@ import type { Parser } from "../lib/shape.ts";
 import { asText, field, listOf, required, unexpected } from "./config.ts";
 import { checkInterfaceName } from "./environment.ts";
 import { CniError, toCniError } from "./error.ts";
-import { runAllSteps } from "./in-turn.ts";
 import { type MapperDelegate, readDelegate } from "./port-mapper-delegate.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
 import { readMesosNetworkInfo } from "./request.ts";
 import type { Result } from "./result.ts";
 import { readPrevResult } from "./result-reader.ts";
+import { runAllSteps } from "./run-all-steps.ts";
 
 /**
  * Error codes of the Mesos port mapper (port_mapper.hpp). Codes 100 (stdin) and 104 (command) are unused because the

@@ -1,7 +1,7 @@
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { checkFirewall } from "../firewall/firewall.ts";
-import { removeLegacyHostPorts } from "../firewall/former.ts";
 import { closeHostPorts, collectHostPorts, openHostPorts } from "../firewall/host-ports.ts";
+import { removeLegacyHostPorts } from "../firewall/legacy-rules.ts";
 import { HOST_PORTS, type HostPortsRequest, hostPortsEntries } from "../firewall/portmap-rules.ts";
 import type { Prefix } from "../lib/address.ts";
 import type { Parser } from "../lib/shape.ts";
@@ -17,11 +17,11 @@ import {
   unexpected,
 } from "./config.ts";
 import { CNI_ERROR, CniError } from "./error.ts";
-import { runAllSteps } from "./in-turn.ts";
 import type { Call, Plugin } from "./protocol.ts";
 import { readRuntimeRequest } from "./request.ts";
 import { checkConvertible, type Result } from "./result.ts";
 import { readPrevResult } from "./result-reader.ts";
+import { runAllSteps } from "./run-all-steps.ts";
 
 /** The portmap options (cni.dev, "portmap"). */
 type Settings = Pick<HostPortsRequest, "snat" | "masqAll" | "conditions">;

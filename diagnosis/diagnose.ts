@@ -1,5 +1,5 @@
 import { compareFindings, type Finding } from "./finding.ts";
-import type { DiagnosisRule, RuleMatch } from "./row.ts";
+import type { DiagnosisRule, RuleMatch } from "./rule.ts";
 
 /** Maximum number of findings per kind. A thousand unreachable nodes usually have a single cause. */
 const MAX_FINDINGS_PER_KIND = 20;

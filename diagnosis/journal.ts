@@ -2,7 +2,7 @@ import type { Clock } from "../lib/clock.ts";
 import { diagnose } from "./diagnose.ts";
 import type { Finding } from "./finding.ts";
 import type { Observations } from "./observations.ts";
-import type { DiagnosisRule } from "./row.ts";
+import type { DiagnosisRule } from "./rule.ts";
 
 /** Lifetime of cached findings. */
 const CACHE_TTL_MS = 500;

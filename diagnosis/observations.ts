@@ -1,5 +1,5 @@
+import type { ErrorSummary } from "./error-summary.ts";
 import type { DropRule } from "./firewall/ruleset.ts";
-import type { ErrorSummary } from "./trouble.ts";
 
 /**
  * The input to diagnosis. Observations are plain data so that tests can describe any scenario. A field is omitted if it

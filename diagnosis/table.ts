@@ -1,12 +1,12 @@
-import type { DiagnosisRule } from "./row.ts";
-import { AGENT_RULES } from "./rows/agent.ts";
-import { CONTAINER_RULES } from "./rows/containers.ts";
-import { FIREWALL_RULES } from "./rows/firewall.ts";
-import { HOST_RULES } from "./rows/host.ts";
-import { NODE_RULES } from "./rows/node.ts";
-import { PATH_RULES } from "./rows/paths.ts";
-import { SOURCE_RULES } from "./rows/sources.ts";
-import { REMOTE_RULES } from "./rows/told.ts";
+import type { DiagnosisRule } from "./rule.ts";
+import { AGENT_RULES } from "./rules/agent.ts";
+import { CONTAINER_RULES } from "./rules/containers.ts";
+import { FIREWALL_RULES } from "./rules/firewall.ts";
+import { HOST_RULES } from "./rules/host.ts";
+import { NODE_RULES } from "./rules/node.ts";
+import { PATH_RULES } from "./rules/paths.ts";
+import { REMOTE_RULES } from "./rules/remote.ts";
+import { SOURCE_RULES } from "./rules/sources.ts";
 
 /** The diagnosis rules that apply to every node. Optional features add their own. */
 export const CORE_RULES: readonly DiagnosisRule[] = [

@@ -7,7 +7,7 @@ import type { Log } from "../lib/log.ts";
 import { EXTENDED_ERROR, RCODE } from "./codes.ts";
 import { ServerCookies } from "./cookie.ts";
 import { type Endpoint, endpointText } from "./endpoint.ts";
-import type { DeferredQuery } from "./fast/handed.ts";
+import type { DeferredQuery } from "./fast/query-ring.ts";
 import { SharedTable } from "./fast/table.ts";
 import { Workers } from "./fast/workers.ts";
 import type { Forwarding } from "./forward/forwarder.ts";

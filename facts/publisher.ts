@@ -2,7 +2,7 @@ import { messageOf, NetError } from "../lib/error.ts";
 import { canonicalFact, type EncodedFact } from "./codec.ts";
 import { type Fact, type FactKind, type FactOf, factName, KIND_BY_NAME } from "./fact.ts";
 import type { GossipedValue } from "./gossiped.ts";
-import { TaskReports } from "./task-words.ts";
+import { TaskReports } from "./task-reports.ts";
 
 /** Maximum writes per batch. */
 const MAX_BATCH_SIZE = 4096;

@@ -4,7 +4,7 @@ import { isEndMarker, stateTimestamp } from "./choose.ts";
 import type { Publisher } from "./publisher.ts";
 import type { TaskEnd } from "./sources/source.ts";
 import { type Observer, type Task, taskKey } from "./task.ts";
-import type { SourceTasks } from "./task-words.ts";
+import type { SourceTasks } from "./task-reports.ts";
 import type { FactView } from "./view.ts";
 
 export interface TaskEndsOptions {

@@ -1,4 +1,5 @@
 import { IndexedKeys } from "../lib/indexed-keys.ts";
+import { AuthorityIndex } from "./authority.ts";
 import { chooseLostTask, chooseTask } from "./choose.ts";
 import { type Changes, hasNoChanges, NO_CHANGES } from "./delta.ts";
 import {
@@ -15,7 +16,6 @@ import type { ChoiceContext, Liveness } from "./kind.ts";
 import { Table } from "./table.ts";
 import type { TaskAgent } from "./task.ts";
 import type { TrieMap } from "./trie.ts";
-import { AuthorityIndex } from "./voices.ts";
 
 /** A node and its liveness. An unreachable node and its assignment remain until the node is forgotten. */
 export interface NodeView {

@@ -3,7 +3,7 @@ import type { ClusterSummary } from "../cluster/source.ts";
 import { diagnose } from "../diagnosis/diagnose.ts";
 import { compareFindings, type Finding, formatFinding } from "../diagnosis/finding.ts";
 import type { AgentObservation, Observations } from "../diagnosis/observations.ts";
-import { VIP_RULES, type VipObservations } from "../diagnosis/rows/vips.ts";
+import { VIP_RULES, type VipObservations } from "../diagnosis/rules/vips.ts";
 import { CORE_RULES, PARTICIPATION_KINDS } from "../diagnosis/table.ts";
 import type { Files } from "../lib/files.ts";
 import { type ProcessId, stateOf } from "./process.ts";

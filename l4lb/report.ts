@@ -3,7 +3,7 @@ import type { DataplaneKind, ServiceCounters } from "./dataplane.ts";
 import type { VipMetrics } from "./metric.ts";
 import type { VipRow } from "./row.ts";
 import type { Service } from "./service.ts";
-import type { VipTrace, VipTraceFacts, VipTraceQuery } from "./trace-words.ts";
+import type { VipTrace, VipTraceFacts, VipTraceQuery } from "./trace-types.ts";
 
 /** A node's virtual IP state, for the HTTP API and status output. */
 export interface VipState {

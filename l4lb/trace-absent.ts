@@ -5,7 +5,7 @@ import { age } from "../lib/age.ts";
 import { readVipLabel, type Vip } from "./label.ts";
 import type { Member, VipRow } from "./row.ts";
 import type { VipTable } from "./table.ts";
-import { fail, formatNode, type TraceHop, type VipTraceInput, type VipTraceQuery } from "./trace-words.ts";
+import { fail, formatNode, type TraceHop, type VipTraceInput, type VipTraceQuery } from "./trace-types.ts";
 
 /**
  * Returns a failed hop with the most specific reason that a virtual IP is missing. `name` excludes the zone. `others`

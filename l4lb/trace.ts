@@ -18,7 +18,7 @@ import {
   type VipTrace,
   type VipTraceInput,
   type VipTraceQuery,
-} from "./trace-words.ts";
+} from "./trace-types.ts";
 
 /**
  * Traces a virtual IP from task labels to the kernel. The first failed hop locates the problem. The caller probes the

@@ -22,7 +22,7 @@ import { type Service, serviceName } from "./service.ts";
 import type { VipSettings } from "./settings.ts";
 import { VipTable } from "./table.ts";
 import { traceVip } from "./trace.ts";
-import type { KernelView, VipTrace, VipTraceFacts, VipTraceQuery } from "./trace-words.ts";
+import type { KernelView, VipTrace, VipTraceFacts, VipTraceQuery } from "./trace-types.ts";
 
 /** How long to collect changes into one batch. */
 const BATCH_DELAY_MS = 5;

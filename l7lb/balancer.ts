@@ -5,11 +5,11 @@ import type { Log } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
 import { buildConfig, type Config, configText, readConfig } from "./config.ts";
 import type { Control, Worker } from "./control.ts";
+import { type HaproxyEnvironment, MAPS, type MapName, mapFile } from "./environment.ts";
 import { type BalancerMetrics, newBalancerMetrics } from "./metric.ts";
-import { ReloadLimiter } from "./pace.ts";
-import { type HaproxyEnvironment, MAPS, type MapName, mapFile } from "./places.ts";
 import { type Backend, endpointOf, type Frontend, type Pool } from "./pool.ts";
-import { findRejectedBackend, withoutBackend } from "./refused.ts";
+import { findRejectedBackend, withoutBackend } from "./rejected-backend.ts";
+import { ReloadLimiter } from "./reload-limiter.ts";
 import { buildMaps, type Maps, mapText, type RoutingState } from "./routes.ts";
 import { planSlots, type Slot, slotsFor } from "./slots.ts";
 

@@ -1,5 +1,5 @@
 import { type Directive, directive, joined, word } from "./directive.ts";
-import { type HaproxyEnvironment, mapFile } from "./places.ts";
+import { type HaproxyEnvironment, mapFile } from "./environment.ts";
 import type { Condition, Frontend, FrontendTls } from "./pool.ts";
 
 export function frontendLines(frontend: Frontend, environment: HaproxyEnvironment): Directive[] {

@@ -1,7 +1,7 @@
 import { backendLines, backendUsers } from "./config-backend.ts";
 import { frontendLines, statisticsLines } from "./config-frontend.ts";
 import { type Directive, directive, word } from "./directive.ts";
-import type { HaproxyEnvironment } from "./places.ts";
+import type { HaproxyEnvironment } from "./environment.ts";
 import type { Backend, Pool } from "./pool.ts";
 import { type Layout, type Slot, slotName } from "./slots.ts";
 

@@ -2,7 +2,7 @@ import { formatIp, tryParseIp } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import { FREE_SLOT } from "./config.ts";
-import { type HaproxyEnvironment, type MapName, mapFile } from "./places.ts";
+import { type HaproxyEnvironment, type MapName, mapFile } from "./environment.ts";
 import type { Maps } from "./routes.ts";
 import { type Slot, type SlotStep, slotName } from "./slots.ts";
 

@@ -1,4 +1,4 @@
-import type { MapName } from "./places.ts";
+import type { MapName } from "./environment.ts";
 import type { Pool, Route } from "./pool.ts";
 
 /** The ordered entries of each HAProxy map file. */

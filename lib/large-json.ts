@@ -1,4 +1,4 @@
-import { TimeSlice } from "./turns.ts";
+import { TimeSlice } from "./time-slice.ts";
 
 /** Values up to this size are parsed in one call, which takes 1 to 2 ms. */
 const PIECE_BYTES = 1 << 18;

@@ -3,7 +3,7 @@ import { replaceDurably } from "../lib/durable.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { jsonObject, validate, validateJson } from "../lib/schema.ts";
-import type { LinkState } from "./living.ts";
+import type { LinkState } from "./live-state.ts";
 
 const VERSION = 1;
 

@@ -12,9 +12,9 @@ import { storedNetwork } from "../overlay/leader/stored.ts";
 import { isOwnLink } from "../overlay/plan.ts";
 import { overlayRemains } from "../overlay/remains.ts";
 import { importAllocations } from "./allocations.ts";
+import { dnsAddresses, pauseDns, waitForDns } from "./dns-handover.ts";
 import type { Journal } from "./journal.ts";
-import { differences, type LinkState, readLiveState } from "./living.ts";
-import { dnsAddresses, pauseDns, waitForDns } from "./names.ts";
+import { differences, type LinkState, readLiveState } from "./live-state.ts";
 import { AGENT_PATHS, type GivenSettings } from "./settings.ts";
 import type { MigrationHost, Survey } from "./survey.ts";
 

@@ -8,7 +8,7 @@ import { type DcosAllocations, parseDcosState } from "../overlay/leader/dcos-sta
 import { isMasterReadyFor } from "./allocations.ts";
 import { type DcosNode, readDcosNode, readTextFile } from "./dcos-node.ts";
 import { Journal } from "./journal.ts";
-import { type LiveState, readLiveState } from "./living.ts";
+import { type LiveState, readLiveState } from "./live-state.ts";
 import { readMasterState } from "./mesos-api.ts";
 import { type GivenSettings, migratedSettings } from "./settings.ts";
 import type { Units } from "./units.ts";

@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 import { linkTo } from "./address.ts";
-import { navigate } from "./go.ts";
+import { navigate } from "./navigate.ts";
 
 const FIELDS = "input, select, textarea";
 

@@ -3,7 +3,7 @@ import { useRef, useState } from "preact/hooks";
 import type { FactSource, Rows } from "../api/ui/shape.ts";
 import { linkTo } from "./address.ts";
 import { type Explanation, useExplain } from "./explain.tsx";
-import { navigate } from "./go.ts";
+import { navigate } from "./navigate.ts";
 
 export interface Column<Row> {
   readonly head: string;

@@ -5,7 +5,7 @@ import type {
   OverlayObservation,
   RemoteFinding,
 } from "../../diagnosis/observations.ts";
-import type { DiagnosisRule } from "../../diagnosis/row.ts";
+import type { DiagnosisRule } from "../../diagnosis/rule.ts";
 import { CORE_RULES } from "../../diagnosis/table.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { memoLast } from "../../lib/memo.ts";

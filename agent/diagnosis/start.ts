@@ -24,12 +24,12 @@ import type { Log } from "../../lib/log.ts";
 import { memoLast } from "../../lib/memo.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import type { Feature, HostObservations } from "../feature.ts";
-import { findContainerProblems } from "./container-troubles.ts";
+import { findContainerProblems } from "./container-problems.ts";
 import { findDetours } from "./detours.ts";
 import { ForeignRules } from "./foreign-rules.ts";
 import { descriptors, findUnwritableDirectories, uplink } from "./host.ts";
-import { PathMtuTracker } from "./narrow-paths.ts";
 import { diagnosisRows, isCurrentMember, type Observed, observe } from "./observe.ts";
+import { PathMtuTracker } from "./path-mtu.ts";
 import { findPortHolder } from "./port-holder.ts";
 import { ConnectionProbes, classifyPaths, Probes } from "./tunnel-probes.ts";
 

@@ -1,4 +1,4 @@
-import { DNS_RULES, type DnsObservations, type ObservedDns } from "../../diagnosis/rows/dns.ts";
+import { DNS_RULES, type DnsObservations, type ObservedDns } from "../../diagnosis/rules/dns.ts";
 import type { DnsReport } from "../../dns/report.ts";
 import type { FeatureFindings, HostObservations } from "../feature.ts";
 

@@ -1,4 +1,4 @@
-import { type IdleVip, type ObservedVips, VIP_RULES, type VipObservations } from "../../diagnosis/rows/vips.ts";
+import { type IdleVip, type ObservedVips, VIP_RULES, type VipObservations } from "../../diagnosis/rules/vips.ts";
 import type { VipState } from "../../l4lb/report.ts";
 import type { VipRow } from "../../l4lb/row.ts";
 import type { FeatureFindings } from "../feature.ts";

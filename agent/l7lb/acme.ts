@@ -1,7 +1,7 @@
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { Config } from "../../host/config.ts";
 import { AcmeClient, type AcmeOptions, newAccountKey } from "../../l7lb/acme/client.ts";
-import { AcmeManager } from "../../l7lb/acme/keeper.ts";
+import { AcmeManager } from "../../l7lb/acme/manager.ts";
 import { parsePeerRequest } from "../../l7lb/acme/peer-request.ts";
 import { isCertificate, pemBlocks } from "../../l7lb/tls/pem.ts";
 import { systemClock } from "../../lib/clock.ts";

@@ -1,7 +1,7 @@
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import type { Config } from "../../host/config.ts";
-import { challengesIn, hasChallenges } from "../../l7lb/acme/keeper.ts";
+import { challengesIn, hasChallenges } from "../../l7lb/acme/manager.ts";
 import {
   ADMIN_ROUTER,
   type AdminRouterOptions,
@@ -11,14 +11,14 @@ import {
 } from "../../l7lb/admin-router.ts";
 import type { Balancer } from "../../l7lb/balancer.ts";
 import { isCertificate, pemBlocks } from "../../l7lb/tls/pem.ts";
-import type { CertificateStore } from "../../l7lb/tls/shelf.ts";
+import type { CertificateStore } from "../../l7lb/tls/store.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import { startBalancer } from "./keep.ts";
+import { startBalancer } from "./start-balancer.ts";
 
 const WAIT_MS = 500;
 

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { watchDirectory } from "../../facts/sources/file-watch.ts";
 import { ACME_PREFIX } from "../../l7lb/tls/choice.ts";
 import type { FileProblem } from "../../l7lb/tls/identities.ts";
-import { CertificateStore } from "../../l7lb/tls/shelf.ts";
+import { CertificateStore } from "../../l7lb/tls/store.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";

@@ -7,14 +7,14 @@ import type { CompileOptions } from "../../l7lb/edge-lb/compile.ts";
 import { readDocument } from "../../l7lb/edge-lb/document.ts";
 import { DocumentTable } from "../../l7lb/edge-lb/table.ts";
 import type { PoolProblem, PoolReport } from "../../l7lb/report.ts";
-import type { CertificateStore } from "../../l7lb/tls/shelf.ts";
+import type { CertificateStore } from "../../l7lb/tls/store.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import { startBalancer } from "./keep.ts";
 import { balancerResources } from "./resources.ts";
+import { startBalancer } from "./start-balancer.ts";
 
 /** Interval between DNS lookups of backend hostnames. */
 const LOOKUP_MS = 5000;

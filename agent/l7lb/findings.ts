@@ -1,5 +1,5 @@
-import { BALANCER_RULES, type BalancerObservations, type ObservedBalancer } from "../../diagnosis/rows/balancers.ts";
-import { CERTIFICATE_RULES, type TlsObservations } from "../../diagnosis/rows/certificates.ts";
+import { BALANCER_RULES, type BalancerObservations, type ObservedBalancer } from "../../diagnosis/rules/balancers.ts";
+import { CERTIFICATE_RULES, type TlsObservations } from "../../diagnosis/rules/certificates.ts";
 import type { PoolReport } from "../../l7lb/report.ts";
 import type { FeatureFindings } from "../feature.ts";
 

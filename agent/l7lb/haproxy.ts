@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import type { PoolHost } from "../../l7lb/balancer.ts";
-import type { HaproxyEnvironment } from "../../l7lb/places.ts";
+import type { HaproxyEnvironment } from "../../l7lb/environment.ts";
 import { NetError } from "../../lib/error.ts";
 import { readStart } from "../../lib/stream.ts";
 

@@ -3,18 +3,18 @@ import { type PublishingSink, publishingSink } from "../../facts/publish-source.
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "../../facts/sources/agent.ts";
 import type { Task, TaskPort } from "../../facts/task.ts";
 import type { Config } from "../../host/config.ts";
-import { challengesIn, hasChallenges } from "../../l7lb/acme/keeper.ts";
+import { challengesIn, hasChallenges } from "../../l7lb/acme/manager.ts";
 import { ADMIN_ROUTER } from "../../l7lb/admin-router.ts";
 import type { Balancer } from "../../l7lb/balancer.ts";
+import type { HaproxyEnvironment } from "../../l7lb/environment.ts";
 import type { SharedPorts } from "../../l7lb/marathon-lb/assemble.ts";
 import type { Marathon } from "../../l7lb/marathon-lb/marathon.ts";
 import { groupsOf } from "../../l7lb/marathon-lb/port.ts";
 import { LabelTable, type TableChange } from "../../l7lb/marathon-lb/table.ts";
-import type { HaproxyEnvironment } from "../../l7lb/places.ts";
 import type { Pool } from "../../l7lb/pool.ts";
 import type { L7State, PoolProblem, PoolReport } from "../../l7lb/report.ts";
 import type { TlsReport } from "../../l7lb/tls/report.ts";
-import type { CertificateStore } from "../../l7lb/tls/shelf.ts";
+import type { CertificateStore } from "../../l7lb/tls/store.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
@@ -25,8 +25,8 @@ import { RunningAcme } from "./acme.ts";
 import { RunningAdminRouter } from "./admin-router.ts";
 import { RunningCertificates } from "./certificates.ts";
 import { RunningDocuments } from "./documents.ts";
-import { startBalancer } from "./keep.ts";
 import { startMarathonClient } from "./marathon.ts";
+import { startBalancer } from "./start-balancer.ts";
 
 /** Interval between checks for completion of the initial sync. */
 const WAIT_MS = 100;

@@ -1,6 +1,6 @@
 import type { FeatureState, OwnOverlayState } from "../../api/state.ts";
 import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
-import { type ErrorSummary, summarizeError } from "../../diagnosis/trouble.ts";
+import { type ErrorSummary, summarizeError } from "../../diagnosis/error-summary.ts";
 import type { AgentStatus } from "../../host/status-file.ts";
 import { describeOperation } from "../../kernel/encode.ts";
 import type { Cancel } from "../../lib/clock.ts";

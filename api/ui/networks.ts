@@ -6,7 +6,7 @@ import type { ApiState } from "../state.ts";
 import { listNodes } from "./nodes.ts";
 import { type Overlay, overlaysOf } from "./overlays.ts";
 import type { NetworkRow, NetworksView, NetworkView, SubnetRow } from "./shape.ts";
-import { getTaskIndex } from "./task-board.ts";
+import { getTaskIndex } from "./task-index.ts";
 import { byText, hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
 
 /** Each half of a node's subnet reserves the network, gateway and broadcast addresses. */

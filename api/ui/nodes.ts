@@ -4,7 +4,7 @@ import { leaderOf } from "../nodes.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState, MemberState } from "../state.ts";
 import type { NodePath, NodeRow, NodeState, NodesView, NodeView } from "./shape.ts";
-import { getTaskIndex } from "./task-board.ts";
+import { getTaskIndex } from "./task-index.ts";
 import { drainOf, nodeKeys } from "./tasks.ts";
 import { byText, hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
 

@@ -3,7 +3,7 @@ import type { ApiState } from "../state.ts";
 import { networkRows } from "./networks.ts";
 import { listNodes, nodeSearchTerms } from "./nodes.ts";
 import type { SearchResult, SearchView } from "./shape.ts";
-import { getTaskIndex } from "./task-board.ts";
+import { getTaskIndex } from "./task-index.ts";
 import { taskSearchTerms } from "./tasks.ts";
 import { addressesOf, listVips } from "./vips.ts";
 import { hasWords, readWindow, WINDOW_KEYS } from "./window.ts";

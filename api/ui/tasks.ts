@@ -5,7 +5,7 @@ import { memoByObject } from "../page.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import type { Rows, TaskRow } from "./shape.ts";
-import { getTaskIndex, type IndexedTask } from "./task-board.ts";
+import { getTaskIndex, type IndexedTask } from "./task-index.ts";
 import { hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
 
 /** Maps node IDs, Mesos agent IDs and addresses to node IDs. */

@@ -5,7 +5,7 @@ import { l7View } from "./l7.ts";
 import { namesView, nameView } from "./names.ts";
 import { networksView, networkView } from "./networks.ts";
 import { nodesView, nodeView } from "./nodes.ts";
-import { frame, overviewView } from "./now.ts";
+import { frame, overviewView } from "./overview.ts";
 import { searchView } from "./search.ts";
 import type { HistoryView, Views } from "./shape.ts";
 import { tasksView } from "./tasks.ts";

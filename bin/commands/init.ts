@@ -3,7 +3,7 @@ import { show } from "../../host/output.ts";
 import { parsePrefix } from "../../lib/address.ts";
 import type { App } from "../app.ts";
 import { integerInRange, repeatable } from "../checked.ts";
-import { checkNewHost, selectAdvertiseAddress } from "../membership/newcomer.ts";
+import { checkNewHost, selectAdvertiseAddress } from "../membership/new-host.ts";
 import { chooseRanges, overlayNetworkText, usedRanges } from "../membership/ranges.ts";
 import { type PlannedFile, planFile, planSettings } from "../membership/settings-file.ts";
 import { describeFiles, fileLines, offeredSettings, type SetupPlan, startMember } from "../membership/start.ts";

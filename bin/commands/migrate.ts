@@ -69,7 +69,7 @@ async function apply(app: App, options: Options): Promise<void> {
     });
   }
   const { Journal } = await import("../../migrate/journal.ts");
-  const { namedVips } = await import("../../migrate/names.ts");
+  const { namedVips } = await import("../../migrate/dns-handover.ts");
   const { applySteps } = await import("../../migrate/steps.ts");
   const { living, config, state } = found;
   const begin = async () =>

@@ -5,7 +5,7 @@ import { tryParseIp } from "../../lib/address.ts";
 import type { App } from "../app.ts";
 import { type Destination, traceAny } from "../trace/any.ts";
 import { showHops } from "../trace/hop.ts";
-import { openOrigin, type TraceOrigin } from "../trace/place.ts";
+import { openOrigin, type TraceOrigin } from "../trace/origin.ts";
 import { vipHops } from "../trace/vip.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 import { addTraceL7 } from "./trace-l7.ts";

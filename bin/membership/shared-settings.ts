@@ -1,5 +1,5 @@
-import type { JoinResponse } from "../../cluster/join/conversation.ts";
-import { SHARED_SETTINGS } from "../../cluster/join/welcome.ts";
+import type { JoinResponse } from "../../cluster/join/protocol.ts";
+import { SHARED_SETTINGS } from "../../cluster/join/response.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { SCHEMA } from "../../host/config.ts";
 import { formatPrefix, overlaps, type Prefix, parseIp, parsePrefix, prefixesBetween } from "../../lib/address.ts";

@@ -5,7 +5,7 @@ import type { AgentStatus } from "../../host/status-file.ts";
 import type { App } from "../app.ts";
 import { withoutPassword } from "../commands/config.ts";
 import { waitUntilHealthy } from "./healthy.ts";
-import type { NewHost } from "./newcomer.ts";
+import type { NewHost } from "./new-host.ts";
 import { bootInstructions, startService } from "./service.ts";
 import { type PlannedFile, type Settings, type SettingsPlan, writeAll } from "./settings-file.ts";
 

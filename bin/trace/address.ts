@@ -8,8 +8,8 @@ import { probe } from "../../l4lb/probe.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Hop } from "./hop.ts";
+import { gatewayFor, type TraceOrigin } from "./origin.ts";
 import { type PingResult, pingAll } from "./ping.ts";
-import { gatewayFor, type TraceOrigin } from "./place.ts";
 import { explainFailure, findNodeByAddress, type TraceContext } from "./reasons.ts";
 
 const CONNECT_MS = 2000;

@@ -1,7 +1,7 @@
 import { executable } from "../../host/self.ts";
 import { readStart } from "../../lib/stream.ts";
 import type { Hop } from "./hop.ts";
-import type { TraceOrigin } from "./place.ts";
+import type { TraceOrigin } from "./origin.ts";
 
 /** The HTTP response timeout in seconds. */
 const RESPONSE_TIMEOUT_S = 4;

@@ -11,7 +11,7 @@ import { type ApiOptions, queryAgent, queryAgentPages } from "../commands/api-op
 import { type Target, traceTarget } from "./address.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
 import type { Hop } from "./hop.ts";
-import type { TraceOrigin } from "./place.ts";
+import type { TraceOrigin } from "./origin.ts";
 import type { TraceContext } from "./reasons.ts";
 
 /** The maximum number of task instances or addresses to trace. */

@@ -1,4 +1,4 @@
-import { listeningIn } from "../../agent/diagnosis/container-troubles.ts";
+import { listeningIn } from "../../agent/diagnosis/container-problems.ts";
 import { type ContainerInspection, inspectContainers } from "../../agent/diagnosis/containers.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
 import type { Finding } from "../../diagnosis/finding.ts";

@@ -8,7 +8,7 @@ import type { ApiOptions } from "../commands/api-option.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
 import { fetchTraceContext } from "./any.ts";
 import type { Hop } from "./hop.ts";
-import type { TraceOrigin } from "./place.ts";
+import type { TraceOrigin } from "./origin.ts";
 import { explainFailure, type TraceContext } from "./reasons.ts";
 
 /** The connection timeout per backend. */

@@ -1,5 +1,5 @@
 import type { MtuObservation, PathObservation } from "../observations.ts";
-import type { ProbePayload } from "./word.ts";
+import type { ProbePayload } from "./payload.ts";
 
 /** A probe counts as lost after this timeout. */
 const PROBE_TIMEOUT_MS = 1000;

@@ -4,7 +4,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
 import type { PathObservation } from "../observations.ts";
 import { Path } from "./path.ts";
-import { decodeProbePayload, encodeProbePayload } from "./word.ts";
+import { decodeProbePayload, encodeProbePayload } from "./payload.ts";
 
 /** Each tick sends one small probe (120 bytes on the wire) to the next peer, regardless of cluster size. */
 const TICK_MS = 500;

@@ -2,8 +2,8 @@ import { DatagramBatch } from "../../kernel/datagram.ts";
 import { DatagramPoll } from "../../kernel/datagram-poll.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { LARGE_BYTES, RateLimit } from "../rate.ts";
-import { QueryRing } from "./handed.ts";
 import { CONTROL, IDLE, MAX_SOCKETS, MAX_WAITING, POLL_INTERVAL_MS, SOCKET_ROW } from "./layout.ts";
+import { QueryRing } from "./query-ring.ts";
 import { Responder } from "./responder.ts";
 
 /** The startup message for a worker. */

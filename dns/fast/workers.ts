@@ -1,8 +1,8 @@
 import { closeDatagram, openDatagram, portOf, retireDatagram } from "../../kernel/datagram.ts";
 import type { Ip } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { type DeferredQuery, QueryRing } from "./handed.ts";
 import { CONTROL, IDLE, MAX_SOCKETS, POLL_INTERVAL_MS, SOCKET_ROW } from "./layout.ts";
+import { type DeferredQuery, QueryRing } from "./query-ring.ts";
 import type { SharedTable } from "./table.ts";
 import type { WorkerEvent, WorkerStart } from "./worker.ts";
 

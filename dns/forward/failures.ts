@@ -1,4 +1,4 @@
-import type { QueryOutcome } from "./ask.ts";
+import type { QueryOutcome } from "./upstream-query.ts";
 
 /**
  * Exponential backoff after a resolution failure. The minimum is from RFC 9520 section 3.2, and the maximum is from RFC

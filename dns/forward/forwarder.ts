@@ -8,7 +8,6 @@ import type { Name } from "../name.ts";
 import { type ExtendedError, emptyReply, type Reply } from "../reply.ts";
 import { limitOf, type Transport } from "../respond.ts";
 import { type Answer, capTtls, type RelayOptions, relay } from "./answer.ts";
-import { type QueryOutcome, queryUpstreams } from "./ask.ts";
 import { AnswerCache, type AnswerTable, type CacheHit, type CacheStatus } from "./cache.ts";
 import { FailureCache } from "./failures.ts";
 import type { UpstreamNetwork } from "./network.ts";
@@ -16,6 +15,7 @@ import { Probes } from "./probe.ts";
 import { type Question, questionKey, questionOf } from "./question.ts";
 import { type ForwardZone, Routes, rejectSelfForwarding } from "./route.ts";
 import { Upstream, type UpstreamStatus } from "./upstream.ts";
+import { type QueryOutcome, queryUpstreams } from "./upstream-query.ts";
 
 /** The forwarder interface that the server depends on. */
 export interface Forwarding {

@@ -1,4 +1,4 @@
-import { TimeSlice } from "../../lib/turns.ts";
+import { TimeSlice } from "../../lib/time-slice.ts";
 import { type LabelMode, mesosFragment, mesosLabel } from "../label.ts";
 import { agentSuffix, taskHash } from "../zbase32.ts";
 import type { IpSource } from "./config.ts";

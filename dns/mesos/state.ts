@@ -1,7 +1,7 @@
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { objectOf } from "../../lib/object.ts";
-import { TimeSlice } from "../../lib/turns.ts";
+import { TimeSlice } from "../../lib/time-slice.ts";
 import type { IpSource } from "./config.ts";
 
 /** Maximum ports per task. A short range expression could otherwise expand to 65,535 ports. */

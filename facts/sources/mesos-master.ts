@@ -1,6 +1,6 @@
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
-import { runSliced, TIME_SLICE_MS } from "../../lib/turns.ts";
+import { runSliced, TIME_SLICE_MS } from "../../lib/time-slice.ts";
 import type { JsonObject } from "../task-mesos-json.ts";
 import { MesosCluster } from "./mesos-cluster.ts";
 import { type GracePeriods, MesosEvents } from "./mesos-events.ts";

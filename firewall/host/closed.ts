@@ -1,5 +1,5 @@
 import type { Kernel } from "../../kernel/kernel.ts";
-import { type DefaultDenyChain, readDefaultDenyChains } from "../../kernel/nft/closed.ts";
+import { type DefaultDenyChain, readDefaultDenyChains } from "../../kernel/nft/default-deny.ts";
 
 /** The firewalld, ufw and iptables chains that the agent opens automatically. */
 const OPENED: readonly { readonly table: string; readonly chain: RegExp }[] = [

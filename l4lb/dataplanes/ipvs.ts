@@ -7,10 +7,9 @@ import type { BackendCounters, Change, Dataplane, PrepareResult, ServiceCounters
 import { compareBackends, type Service, type ServiceKey, serviceName } from "../service.ts";
 import { checkService } from "./check-service.ts";
 import { IpvsAddresses } from "./ipvs-addresses.ts";
-import { MirroredIpvsDataplane } from "./ipvs-everywhere.ts";
 import { type IpvsFirewall, ipvsFirewall, NO_FIREWALL } from "./ipvs-firewall.ts";
+import { MirroredIpvsDataplane } from "./ipvs-mirrored.ts";
 import { IpvsNamespaces } from "./ipvs-namespaces.ts";
-import { IpvsUdpCleanup } from "./ipvs-senders.ts";
 import {
   FALLBACK,
   ipvsKey,
@@ -22,6 +21,7 @@ import {
   serviceKey,
 } from "./ipvs-service.ts";
 import { ipvsSettings } from "./ipvs-settings.ts";
+import { IpvsUdpCleanup } from "./ipvs-udp-cleanup.ts";
 
 export interface IpvsOptions {
   /** The kernel release, as printed by `uname -r`. Some sysctls depend on it. */

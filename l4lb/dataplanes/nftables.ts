@@ -19,7 +19,6 @@ import {
   type SetElement,
 } from "./nftables-elements.ts";
 import { assignSlots } from "./nftables-large.ts";
-import { TableWatcher } from "./nftables-others.ts";
 import { idleAddresses, type NftablesState, readState } from "./nftables-state.ts";
 import {
   foreignChains,
@@ -30,6 +29,7 @@ import {
   type SlotType,
   TABLE_REMOVAL,
 } from "./nftables-table.ts";
+import { TableWatcher } from "./nftables-watcher.ts";
 import { changeVipRoutes, prepareVipDevice, readVipRoutes, removeVipDevice, removeVipRoutes } from "./vip-device.ts";
 import { deleteFlows } from "./vip-flows.ts";
 

@@ -7,7 +7,7 @@ import type { Openers } from "../choose-dataplane.ts";
 import { openIpvsDataplane } from "./ipvs.ts";
 import { openNftablesDataplane } from "./nftables.ts";
 import { openSocketDataplane } from "./socket.ts";
-import { nodeCgroup } from "./socket-foundation.ts";
+import { nodeCgroup } from "./socket-resources.ts";
 
 /** The agent settings that data planes use. */
 interface DataplaneSettings {

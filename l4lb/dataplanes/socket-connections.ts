@@ -1,6 +1,6 @@
 import type { ServiceKey } from "../service.ts";
-import type { SocketMaps } from "./socket-foundation.ts";
 import { CELL_VALUE, CONNECTION_VALUE, ENDPOINT_BYTES, endpointAt, PAIR_BYTES, PART } from "./socket-layout.ts";
+import type { SocketMaps } from "./socket-resources.ts";
 
 /** A connected socket recorded by the eBPF programs. */
 export interface Connection {

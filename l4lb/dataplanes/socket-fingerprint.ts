@@ -1,5 +1,5 @@
-import type { SocketMaps } from "./socket-foundation.ts";
 import { MAPS, type MapName, MEMBER_VALUE, SLOT_VALUE } from "./socket-layout.ts";
+import type { SocketMaps } from "./socket-resources.ts";
 
 /** The maps that only the agent configures, each with the offset of its counter field, if any. */
 const SERVICE_MAPS: readonly (readonly [MapName, counter: number | undefined])[] = [

@@ -1,10 +1,10 @@
 import type { Change } from "../dataplane.ts";
 import { type Backend, backendName, compareBackends, joinBackends, type Service, serviceName } from "../service.ts";
 import { evenSlot, isRandom } from "./socket-choice.ts";
-import type { SocketMaps } from "./socket-foundation.ts";
 import { type ServiceValue, serviceAt, serviceKey, slotAt, slotKey, writeService, writeSlot } from "./socket-layout.ts";
 import { atOffset, endpointOf, MapWrites, numberOf, pairOf, slotOf } from "./socket-map-writes.ts";
 import { totalOf } from "./socket-read.ts";
+import type { SocketMaps } from "./socket-resources.ts";
 
 /** With fewer backends, a full rewrite takes only about a millisecond. */
 const LARGE_FROM = 200;

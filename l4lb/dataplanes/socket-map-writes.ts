@@ -1,7 +1,7 @@
 import type { BpfMap } from "../../kernel/bpf/map.ts";
 import type { Backend, ServiceKey } from "../service.ts";
-import type { SocketMaps } from "./socket-foundation.ts";
 import { MAPS, type MapName, writeEndpoint, writePair, writeSlotKey } from "./socket-layout.ts";
+import type { SocketMaps } from "./socket-resources.ts";
 
 /** Writes a key or value at the given offset. */
 export type WriteKey = (view: DataView, offset: number) => void;

@@ -4,7 +4,6 @@ import { type Backend, backendName, compareBackends, type Service, type ServiceK
 import { isRandom, maglevTable, type NewSlot, slotsOf } from "./socket-choice.ts";
 import { connectionsIn } from "./socket-connections.ts";
 import { indexSlots, MapDump, pairName } from "./socket-dump.ts";
-import type { SocketMaps } from "./socket-foundation.ts";
 import {
   ENDPOINT_BYTES,
   endpointAt,
@@ -18,6 +17,7 @@ import {
   serviceAt,
   slotAt,
 } from "./socket-layout.ts";
+import type { SocketMaps } from "./socket-resources.ts";
 
 /** Snapshots of the maps that describe backends. */
 interface Contents {

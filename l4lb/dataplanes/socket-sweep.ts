@@ -1,7 +1,7 @@
 import type { BpfMap } from "../../kernel/bpf/map.ts";
 import { indexSlots, MapDump, pairName } from "./socket-dump.ts";
-import type { SocketMaps } from "./socket-foundation.ts";
 import { ADDRESS_BYTES, ENDPOINT_BYTES, numberValue, SERVICE_VALUE, SLOT_KEY, VERSION_BYTES } from "./socket-layout.ts";
+import type { SocketMaps } from "./socket-resources.ts";
 import { nextVersion, setNextVersion } from "./socket-version.ts";
 
 /** The result of a sweep. Services are identified by hex key. */

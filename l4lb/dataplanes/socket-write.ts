@@ -4,7 +4,6 @@ import type { Change } from "../dataplane.ts";
 import { type Backend, backendName, type Service, type ServiceKey, serviceName } from "../service.ts";
 import { checkService } from "./check-service.ts";
 import { maglevTable, slotsOf } from "./socket-choice.ts";
-import type { SocketMaps } from "./socket-foundation.ts";
 import type { LargeServices } from "./socket-large.ts";
 import {
   addressKey,
@@ -30,6 +29,7 @@ import {
   type WriteKey,
 } from "./socket-map-writes.ts";
 import { totalOf } from "./socket-read.ts";
+import type { SocketMaps } from "./socket-resources.ts";
 import { reserveVersions } from "./socket-version.ts";
 
 /** A change and the current kernel state of its service. */

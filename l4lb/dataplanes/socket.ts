@@ -1,13 +1,13 @@
 import { NetError } from "../../lib/error.ts";
 import type { Change, Dataplane, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import type { Service } from "../service.ts";
-import { ConnectionTerminator } from "./socket-end.ts";
 import { fingerprint } from "./socket-fingerprint.ts";
-import { type SocketPaths, SocketResources } from "./socket-foundation.ts";
 import { LargeServices } from "./socket-large.ts";
 import { serviceKey } from "./socket-layout.ts";
 import { readCounters, readServices } from "./socket-read.ts";
+import { type SocketPaths, SocketResources } from "./socket-resources.ts";
 import { sweep } from "./socket-sweep.ts";
+import { ConnectionTerminator } from "./socket-terminate.ts";
 import { writeChanges } from "./socket-write.ts";
 
 /**

@@ -4,7 +4,7 @@ import type { Snapshot, ViewDelta } from "../../facts/view.ts";
 import type { Backend } from "../pool.ts";
 import { type Application, applicationOf, type Definition, startOf } from "./application.ts";
 import { type Assembled, assemble, type SharedPorts } from "./assemble.ts";
-import { mergeColors } from "./colours.ts";
+import { mergeColors } from "./blue-green.ts";
 import { type LabelProblem, UNREADABLE } from "./port.ts";
 import { type Instance, type Service, type ServiceOptions, type Services, servicesOf } from "./service.ts";
 

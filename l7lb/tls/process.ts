@@ -2,7 +2,7 @@ import { NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import type { SendCommand } from "../control.ts";
 import { splitPem } from "./pem.ts";
-import { type CertificateStore, isTooLong, type StoredCertificate } from "./shelf.ts";
+import { type CertificateStore, isTooLong, type StoredCertificate } from "./store.ts";
 
 /** The number of certificates to query per request. */
 const QUERY_BATCH_SIZE = 50;

@@ -2,8 +2,8 @@ import { readFileSync } from "node:fs";
 import { CgroupLink } from "../../kernel/bpf/link.ts";
 import { type CgroupHook, closeProgram } from "../../kernel/bpf/program.ts";
 import { bpf, bpfAttribute } from "../../kernel/bpf/syscall.ts";
+import { closeDirectory, openDirectory } from "../../kernel/directory.ts";
 import { systemCall, trySystemCall } from "../../kernel/ffi.ts";
-import { closeDirectory, openDirectory } from "../../kernel/folder.ts";
 import { withPlainProgram } from "../support/socket-place.ts";
 
 /** From enum bpf_cmd in linux/bpf.h. Run time is the only supported statistic. */

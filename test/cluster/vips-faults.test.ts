@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { CUT_OFF_MS } from "../../cluster/settling.ts";
+import { CUT_OFF_MS } from "../../cluster/initial-sync.ts";
 import { firstAddress } from "../../l4lb/address.ts";
 import { parseIp } from "../../lib/address.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";

@@ -10,10 +10,10 @@ import { type CgroupHook, closeProgram, loadProgram } from "../../kernel/bpf/pro
 import type { Change, Dataplane } from "../../l4lb/dataplane.ts";
 import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";
 import { connectionsIn } from "../../l4lb/dataplanes/socket-connections.ts";
-import type { SocketMaps } from "../../l4lb/dataplanes/socket-foundation.ts";
 import { MAPS, type MapName, PART, pairKey, slotKey } from "../../l4lb/dataplanes/socket-layout.ts";
 import { socketProgram } from "../../l4lb/dataplanes/socket-program.ts";
 import type { MapDescriptors } from "../../l4lb/dataplanes/socket-program-writer.ts";
+import type { SocketMaps } from "../../l4lb/dataplanes/socket-resources.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
 import { parseIp } from "../../lib/address.ts";

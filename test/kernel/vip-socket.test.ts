@@ -2,7 +2,7 @@ import { existsSync, readdirSync, rmSync } from "node:fs";
 import { CgroupLink } from "../../kernel/bpf/link.ts";
 import { BpfMap } from "../../kernel/bpf/map.ts";
 import type { CgroupHook } from "../../kernel/bpf/program.ts";
-import { closeDirectory, openDirectory } from "../../kernel/folder.ts";
+import { closeDirectory, openDirectory } from "../../kernel/directory.ts";
 import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";
 import { MAPS, type MapName } from "../../l4lb/dataplanes/socket-layout.ts";
 import {

@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
-import { requestJoin } from "../../cluster/join/ask.ts";
+import { requestJoin } from "../../cluster/join/client.ts";
 import { deriveTokenKey } from "../../cluster/join/token.ts";
 import { encodePacket, NEWEST_VERSION } from "../../gossip/codec.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";

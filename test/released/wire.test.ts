@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import { parseJoinEnvelope, parseJoinRequest, parseJoinResponse } from "../../cluster/join/conversation.ts";
+import { parseJoinEnvelope, parseJoinRequest, parseJoinResponse } from "../../cluster/join/protocol.ts";
+import { secretFingerprint } from "../../cluster/join/response.ts";
 import { deriveTokenKey } from "../../cluster/join/token.ts";
-import { secretFingerprint } from "../../cluster/join/welcome.ts";
 import { decodePacket } from "../../gossip/codec.ts";
 import { deriveClusterKey, FINGERPRINT_BYTES } from "../../gossip/key.ts";
 import { DatagramOpener, MAGIC } from "../../gossip/seal.ts";

@@ -1,8 +1,8 @@
 import { expect } from "chai";
+import { DuplicateSearch } from "../../gossip/duplicate-search.ts";
 import { memberRecord } from "../../gossip/member.ts";
 import { Membership } from "../../gossip/membership.ts";
 import type { Packet } from "../../gossip/message.ts";
-import { DuplicateSearch } from "../../gossip/namesake.ts";
 import { GossipNode } from "../../gossip/node.ts";
 import { Replica } from "../../gossip/replica.ts";
 import { Suspicion } from "../../gossip/suspicion.ts";

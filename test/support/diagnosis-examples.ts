@@ -1,8 +1,8 @@
 import type { BlockingRule, Observations, PathObservation, UnreachableNode } from "../../diagnosis/observations.ts";
-import type { BalancerObservations } from "../../diagnosis/rows/balancers.ts";
-import type { TlsObservations } from "../../diagnosis/rows/certificates.ts";
-import type { DnsObservations } from "../../diagnosis/rows/dns.ts";
-import type { VipObservations } from "../../diagnosis/rows/vips.ts";
+import type { BalancerObservations } from "../../diagnosis/rules/balancers.ts";
+import type { TlsObservations } from "../../diagnosis/rules/certificates.ts";
+import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
+import type { VipObservations } from "../../diagnosis/rules/vips.ts";
 
 type Example = Observations & DnsObservations & VipObservations & TlsObservations & BalancerObservations;
 

@@ -3,10 +3,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { BpfAssembler } from "../../kernel/bpf/assembler.ts";
 import { attachTypeOf, type CgroupHook, closeProgram, loadProgram } from "../../kernel/bpf/program.ts";
+import { closeDirectory, openDirectory } from "../../kernel/directory.ts";
 import { addressOf, systemCall } from "../../kernel/ffi.ts";
-import { closeDirectory, openDirectory } from "../../kernel/folder.ts";
 import { mountBpfFilesystem, mounts } from "../../kernel/mounts.ts";
-import type { SocketPaths } from "../../l4lb/dataplanes/socket-foundation.ts";
+import type { SocketPaths } from "../../l4lb/dataplanes/socket-resources.ts";
 
 const PREFIX = "dcos-net-socket";
 const BPF_PROG_ATTACH = 8;

@@ -118,7 +118,7 @@ const OTHER_READERS: Readonly<Record<string, string>> = {
   "bin/report/collect.ts": "the last lines of the journal",
   "cnm-driver/socket.ts": "the server refuses larger requests",
   "facts/sources/mesos-http.ts": "certificates and keys that the operator names",
-  "migrate/names.ts": "resolv.conf, read once by a manual command",
+  "migrate/dns-handover.ts": "resolv.conf, read once by a manual command",
 };
 const UNBOUNDED = new RegExp(
   [

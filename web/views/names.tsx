@@ -1,7 +1,7 @@
 import type { NamesView, NameView, Upstream } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
-import { navigate } from "../go.ts";
+import { navigate } from "../navigate.ts";
 import { State, TruncatedList, UserText } from "../state.tsx";
 import { watched } from "../stream.ts";
 import { type Column, Table } from "../table.tsx";

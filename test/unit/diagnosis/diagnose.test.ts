@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { diagnose } from "../../../diagnosis/diagnose.ts";
-import type { DiagnosisRule } from "../../../diagnosis/row.ts";
+import type { DiagnosisRule } from "../../../diagnosis/rule.ts";
 
 const NOW = Date.parse("2026-01-01T00:00:00Z");
 

@@ -3,10 +3,10 @@
 import { createPrivateKey } from "node:crypto";
 import { expect } from "chai";
 import { KeyAgreement } from "../../../cluster/join/agreement.ts";
-import { JoinServer } from "../../../cluster/join/door.ts";
+import { JoinServer } from "../../../cluster/join/server.ts";
 import { deriveTokenKey } from "../../../cluster/join/token.ts";
 import { JoinTokens } from "../../../cluster/join/tokens.ts";
-import { PeerRpc } from "../../../cluster/whisper.ts";
+import { PeerRpc } from "../../../cluster/peer-rpc.ts";
 import { openWith } from "../../../gossip/cipher.ts";
 import { type ClusterKey, derive, deriveClusterKey } from "../../../gossip/key.ts";
 import { memberRecord } from "../../../gossip/member.ts";

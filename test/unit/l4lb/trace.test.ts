@@ -6,7 +6,7 @@ import { FactView } from "../../../facts/view.ts";
 import { type Service, serviceName } from "../../../l4lb/service.ts";
 import { VipTable } from "../../../l4lb/table.ts";
 import { traceVip } from "../../../l4lb/trace.ts";
-import type { KernelView, TraceHop, VipTraceQuery } from "../../../l4lb/trace-words.ts";
+import type { KernelView, TraceHop, VipTraceQuery } from "../../../l4lb/trace-types.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { drainFact, nodeFact, sampleTask, taskFact, vipFact } from "../../support/facts.ts";
 

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { Journal } from "../../../migrate/journal.ts";
-import { differences } from "../../../migrate/living.ts";
+import { differences } from "../../../migrate/live-state.ts";
 
 const BEFORE = { links: [], vips: ["web:80"], state: { agents: [] } };
 

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { RunningAcme } from "../../../../agent/l7lb/acme.ts";
-import type { RequestHandler } from "../../../../cluster/whisper.ts";
+import type { RequestHandler } from "../../../../cluster/peer-rpc.ts";
 import { type Config, SCHEMA } from "../../../../host/config.ts";
 import { NetError } from "../../../../lib/error.ts";
 import type { Log } from "../../../../lib/log.ts";

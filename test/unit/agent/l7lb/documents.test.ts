@@ -5,7 +5,7 @@ import { expect } from "chai";
 import { RunningDocuments } from "../../../../agent/l7lb/documents.ts";
 import { type Config, SCHEMA } from "../../../../host/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
-import type { CertificateStore } from "../../../../l7lb/tls/shelf.ts";
+import type { CertificateStore } from "../../../../l7lb/tls/store.ts";
 import type { Log } from "../../../../lib/log.ts";
 import { localFacts, sourceOf } from "../../../support/l7-source.ts";
 

@@ -1,6 +1,6 @@
 import { expect } from "chai";
+import { decodeProbePayload, encodeProbePayload } from "../../../../diagnosis/paths/payload.ts";
 import { type EchoPort, PathProber } from "../../../../diagnosis/paths/prober.ts";
-import { decodeProbePayload, encodeProbePayload } from "../../../../diagnosis/paths/word.ts";
 import type { Echo } from "../../../../kernel/echo.ts";
 import { formatIp, type Ip, parseIp } from "../../../../lib/address.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";

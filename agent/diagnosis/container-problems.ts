@@ -1,0 +1,111 @@
+import { diagnoseListener, type ExpectedEndpoint } from "../../diagnosis/listening.ts";
+import type {
+  DuplicateAddress,
+  ListenerMismatch,
+  ListenerObservation,
+  Observations,
+} from "../../diagnosis/observations.ts";
+import type { Task } from "../../facts/task.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { formatIp, tryParseIp } from "../../lib/address.ts";
+import { readText } from "../../lib/text-file.ts";
+import { forEachSliced } from "../../lib/time-slice.ts";
+import type { Cluster } from "../../overlay/cluster.ts";
+import { bridgeName } from "../../overlay/subnet.ts";
+import { type ContainerInspection, inspectContainers } from "./containers.ts";
+import type { Observed } from "./observe.ts";
+
+/** Grace period for a new task to start listening. */
+const LISTEN_GRACE_MS = 10_000;
+
+/** Finds backends without a listener and duplicate addresses among this node's overlay containers. */
+export async function findContainerProblems(
+  kernel: Kernel,
+  { overlays }: Cluster,
+  state: Observed,
+  leases: string,
+): Promise<Pick<Observations, "deaf" | "twins">> {
+  const networks = overlays.map(({ name }) => name);
+  const inspections: ContainerInspection[] = [];
+  const bridges = networks.map((name) => bridgeName("m", name));
+  await forEachSliced(inspectContainers(kernel, bridges), (some) => inspections.push(...some));
+  return {
+    deaf: findMissingListeners(inspections, state),
+    twins: findDuplicateAddresses(inspections, networks, leases),
+  };
+}
+
+/** Returns a container's listening sockets with formatted addresses. */
+export function listeningIn({ sockets }: ContainerInspection): ListenerObservation[] {
+  return sockets.map(({ ip, ...socket }) => ({ ...socket, ip: formatIp(ip) }));
+}
+
+/** Finds virtual IP backends on which no process listens. */
+function findMissingListeners(
+  inspections: readonly ContainerInspection[],
+  { facts, now }: Observed,
+): ListenerMismatch[] {
+  if (inspections.length === 0) return [];
+  const byAddress = new Map(
+    inspections.flatMap((inspection) => inspection.addresses.map(({ ip }) => [ip, inspection] as const)),
+  );
+  const found: ListenerMismatch[] = [];
+  for (const { body, observedAt } of facts().tasks.values()) {
+    if (!body.addresses.some(({ address }) => byAddress.has(address))) continue;
+    if (body.state !== "running" || now() - observedAt < LISTEN_GRACE_MS) continue;
+    for (const wanted of backendsOf(body)) {
+      const inspection = byAddress.get(wanted.address);
+      const listening = inspection && listeningIn(inspection);
+      if (listening && diagnoseListener(wanted, listening) !== undefined)
+        found.push({ ...wanted, task: body.id, listening });
+    }
+  }
+  return found;
+}
+
+/**
+ * Yields a task's IPv4 backends. Ports without a VIP label may be unused on purpose. IPv6 is skipped because clients
+ * fall back to IPv4.
+ */
+function* backendsOf({ addresses, ports }: Task): Generator<ExpectedEndpoint> {
+  for (const { address } of addresses) {
+    if (tryParseIp(address)?.family !== 4) continue;
+    for (const { protocol, container: port, vips } of ports) {
+      if (port !== undefined && vips.length > 0 && protocol !== "sctp") yield { address, port, protocol };
+    }
+  }
+}
+
+/** Finds containers that share an IP address. The lease holder is listed first. */
+function findDuplicateAddresses(
+  inspections: readonly ContainerInspection[],
+  networks: readonly string[],
+  leases: string,
+): DuplicateAddress[] {
+  const holders = Map.groupBy(
+    inspections.flatMap(({ id, pid, link, addresses }) => {
+      return addresses.filter(({ dev }) => dev === link).map((address) => ({ id, pid, ...address }));
+    }),
+    ({ ip }) => ip,
+  );
+  return [...holders].flatMap(([address, all]) => {
+    if (all.length < 2) return [];
+    const owner = networks.map((network) => readLeaseHolder(`${leases}/${network}/${address}`)).find(Boolean);
+    const containers = all
+      .sort((a, b) => Number(b.id === owner) - Number(a.id === owner))
+      .map(({ id, pid, dev, prefix }) => ({ id, pid, dev, prefix }));
+    return [{ address, containers }];
+  });
+}
+
+/** Maximum size of a lease file, in bytes. */
+const MAX_LEASE = 4096;
+
+/** Reads the container ID from the first line of a lease file. */
+function readLeaseHolder(path: string): string | undefined {
+  try {
+    return readText(path, MAX_LEASE)?.split(/\r?\n/, 1)[0];
+  } catch {
+    return undefined;
+  }
+}

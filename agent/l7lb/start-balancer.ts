@@ -1,0 +1,77 @@
+import { readdirSync } from "node:fs";
+import { type Config, SCHEMA } from "../../host/config.ts";
+import { Balancer, type PoolSource } from "../../l7lb/balancer.ts";
+import { Control, createSocketSender } from "../../l7lb/control.ts";
+import type { HaproxyEnvironment } from "../../l7lb/environment.ts";
+import { copyErrorPages } from "../../l7lb/error-pages.ts";
+import { ProcessCertificates } from "../../l7lb/tls/process.ts";
+import type { CertificateStore } from "../../l7lb/tls/store.ts";
+import { systemClock } from "../../lib/clock.ts";
+import type { Files } from "../../lib/files.ts";
+import type { Log } from "../../lib/log.ts";
+import { createHaproxyHost, workerUser } from "./haproxy.ts";
+
+export interface StartBalancerOptions {
+  readonly config: Config;
+  readonly files: Files;
+  readonly log: Log;
+  /** Letters, digits and `-` only, because the name appears in unit names and paths. */
+  readonly name: string;
+  readonly statistics?: HaproxyEnvironment["statistics"];
+  readonly source: PoolSource;
+  readonly certificateStore: CertificateStore;
+  /** Called when the load balancer's status may have changed. */
+  readonly onChange?: () => void;
+}
+
+/** Starts the reconciler for one pool's HAProxy. */
+export function startBalancer({
+  config,
+  files,
+  log,
+  name,
+  statistics,
+  source,
+  certificateStore,
+  onChange,
+}: StartBalancerOptions): Balancer {
+  const [run, state] = [`${config.run_dir}/l7/${name}`, `${config.state_dir}/l7/${name}`];
+  const environment: HaproxyEnvironment = {
+    config: `${state}/haproxy.cfg`,
+    maps: `${state}/maps`,
+    runtimeSocket: `${run}/runtime.sock`,
+    masterSocket: `${run}/master.sock`,
+    user: workerUser(),
+    ipv6: hasIpv6(),
+    statistics,
+    errorPages: copyErrorPages(files, config.l7_error_pages, `${state}/error-pages`, (problem) =>
+      log.error("error page not used", { pool: name, problem }),
+    ),
+  };
+  // The unit has fixed paths.
+  const hasUnit = (["run_dir", "state_dir", "l7_haproxy"] as const).every(
+    (key) => config[key] === SCHEMA[key].fallback,
+  );
+  const ask = createSocketSender(systemClock);
+  return new Balancer({
+    name,
+    environment,
+    files,
+    log,
+    source,
+    clock: systemClock,
+    random: Math.random,
+    control: new Control(environment, ask),
+    runtimeSync: new ProcessCertificates({ certificateStore, ask, log, socket: environment.runtimeSocket }),
+    host: createHaproxyHost(config.l7_haproxy, hasUnit ? `dcos-net-l7@${name}` : undefined, environment),
+    onChange: onChange ?? (() => {}),
+  });
+}
+
+function hasIpv6(): boolean {
+  try {
+    return readdirSync("/proc/sys/net/ipv6/conf").length > 0;
+  } catch {
+    return false;
+  }
+}

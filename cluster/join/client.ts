@@ -1,0 +1,122 @@
+import { Connection } from "../../gossip/connection.ts";
+import { parseEndpoint } from "../../gossip/endpoint.ts";
+import type { ClusterKey } from "../../gossip/key.ts";
+import { STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
+import { RPC_MAGIC } from "../../gossip/transport.ts";
+import { type ErrorCode, NetError } from "../../lib/error.ts";
+import { KeyAgreement } from "./agreement.ts";
+import {
+  type JoinRequest,
+  type JoinResponse,
+  parseJoinEnvelope,
+  parseJoinResponse,
+  REASONS,
+  type RejectionReason,
+} from "./protocol.ts";
+
+export interface JoinClientOptions {
+  /** The member to contact, such as `10.0.0.1:62501`. */
+  readonly endpoint: string;
+  /** The key derived from the join token. */
+  readonly key: ClusterKey;
+  readonly question: Omit<JoinRequest, "key">;
+  readonly randomBytes: (count: number) => Uint8Array;
+  readonly limitMs: number;
+}
+
+/**
+ * Requests the cluster secret and settings from a member. Throws a NetError with a suggested fix if the request fails.
+ */
+export async function requestJoin({
+  endpoint,
+  key,
+  question,
+  randomBytes,
+  limitMs,
+}: JoinClientOptions): Promise<JoinResponse> {
+  const agreement = new KeyAgreement();
+  const seal = new StreamSeal("initiator", { primary: key, others: [] }, randomBytes(STREAM_NONCE_BYTES));
+  const connection = new Connection(endpoint, "initiator", seal, 0);
+  connection.send(Buffer.from(JSON.stringify({ ...question, key: agreement.publicKey })));
+  const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
+  const timer = setTimeout(() => reject(notANodeError(endpoint, "the join handshake timed out")), limitMs);
+  const { host: hostname, port } = parseEndpoint(endpoint);
+  let early: Uint8Array | undefined = new Uint8Array(0);
+  const receive = (bytes: Uint8Array): void => {
+    early = early && Buffer.concat([early, bytes]);
+    if (early !== undefined && early.length <= RPC_MAGIC.length) return;
+    const reason = early && parseRejection(early);
+    if (reason !== undefined) throw refusal(endpoint, reason);
+    const [answer] = connection.receive(early ?? bytes);
+    early = undefined;
+    if (answer !== undefined) resolve(answer);
+  };
+  const socket = await Bun.connect({
+    hostname,
+    port,
+    socket: {
+      open(opened) {
+        opened.write(Buffer.concat([RPC_MAGIC, key.fingerprint]));
+        connection.open(opened);
+      },
+      data(_socket, bytes) {
+        try {
+          receive(new Uint8Array(bytes));
+        } catch (error) {
+          // Low-level stream errors would not help the user here.
+          const isOurs = error instanceof NetError && error.remedy !== undefined;
+          reject(isOurs ? error : notANodeError(endpoint, "unexpected response to the join handshake"));
+        }
+      },
+      drain: () => connection.drain(),
+      close: () => reject(notANodeError(endpoint, "the connection was closed without a response")),
+      error: (_socket, cause) => reject(notANodeError(endpoint, cause.message)),
+    },
+  });
+  try {
+    const answer = parseJoinEnvelope(await promise);
+    if ("refusal" in answer) throw new NetError("conflict", { tried: `join through ${endpoint}`, ...answer.refusal });
+    return parseJoinResponse(agreement.open(answer.sealed, answer.key));
+  } finally {
+    clearTimeout(timer);
+    socket.end();
+  }
+}
+
+/** Returns the rejection reason, or undefined if the bytes are not a rejection. */
+function parseRejection(bytes: Uint8Array): RejectionReason | undefined {
+  const isRefusal = RPC_MAGIC.every((byte, index) => byte === bytes[index]);
+  return isRefusal ? (REASONS[bytes[RPC_MAGIC.length] ?? 0] ?? "unknown") : undefined;
+}
+
+const NEW_TOKEN = "create a new token on that node: dcos-net token create";
+const REFUSALS: Readonly<
+  Record<RejectionReason, { readonly code: ErrorCode; readonly said: string; readonly remedy: string }>
+> = {
+  busy: {
+    code: "busy",
+    said: "the node has rejected this host too often or has too many join connections",
+    remedy: "try again in a minute",
+  },
+  unknown: {
+    code: "permission",
+    said: "unknown token; a token is valid only on the node that created it",
+    remedy: NEW_TOKEN,
+  },
+  expired: { code: "permission", said: "the token has expired", remedy: NEW_TOKEN },
+  revoked: { code: "permission", said: "the token was revoked", remedy: NEW_TOKEN },
+  used: { code: "permission", said: "the token has no uses left", remedy: NEW_TOKEN },
+};
+
+function refusal(endpoint: string, reason: RejectionReason): NetError {
+  const { code, ...details } = REFUSALS[reason];
+  return new NetError(code, { tried: `join through ${endpoint}`, ...details });
+}
+
+function notANodeError(endpoint: string, said: string): NetError {
+  return new NetError("unsupported", {
+    tried: `join through ${endpoint}`,
+    said: `${said}: the peer is not a dcos-net node, or its release does not support join tokens`,
+    remedy: "use the address printed by `dcos-net init`, or install this release on that host",
+  });
+}

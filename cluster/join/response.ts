@@ -1,0 +1,112 @@
+import type { Snapshot } from "../../facts/view.ts";
+import { parseEndpoint } from "../../gossip/endpoint.ts";
+import { deriveClusterKey } from "../../gossip/key.ts";
+import { formatPrefix, networkOf } from "../../lib/address.ts";
+import { systemClock } from "../../lib/clock.ts";
+import { NetError } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import type { Log } from "../../lib/log.ts";
+import { VERSION } from "../../lib/version.ts";
+import type { Cluster } from "../../overlay/cluster.ts";
+import type { KnownMember } from "../member.ts";
+import { readSecret } from "../secret.ts";
+import type { ClusterRange, JoinRequest } from "./protocol.ts";
+import { JoinServer } from "./server.ts";
+import { JoinTokens } from "./tokens.ts";
+
+/** Settings that must be the same on all nodes. */
+export const SHARED_SETTINGS = [
+  "cluster_identity",
+  "gossip_port",
+  "vxlan_vni",
+  "vxlan_port",
+  "l4lb_pool",
+  "l4lb_pool6",
+] as const;
+
+type SharedSettings = Readonly<Record<(typeof SHARED_SETTINGS)[number], string | number>>;
+
+export interface ClusterJoinOptions {
+  readonly config: SharedSettings & { readonly cluster_secret_file: string; readonly state_dir: string };
+  readonly files: Files;
+  readonly log: Log;
+  /** Returns the local member, whose address can change. */
+  readonly member: () => {
+    readonly id: string;
+    readonly address: string;
+    readonly view: { snapshot(): Snapshot };
+    members(): Iterable<KnownMember>;
+  };
+  readonly cluster: () => { readonly cluster: Cluster } | undefined;
+}
+
+const MAX_SEEDS = 5;
+
+/** Creates the join server, which admits hosts that present one of this node's tokens. */
+export function createJoinServer({ config, files, log, member, cluster }: ClusterJoinOptions): JoinServer {
+  return new JoinServer({
+    tokens: new JoinTokens(files, config.state_dir, () => systemClock.now()),
+    clock: systemClock,
+    randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
+    log,
+    buildResponse(request, from) {
+      const known = cluster()?.cluster;
+      if (known === undefined) {
+        const remedy = "run `dcos-net status` on that node, and retry when it is healthy";
+        throw new NetError("unavailable", {
+          tried: "admit a host",
+          said: "the contacted node has no overlay assignment yet",
+          remedy,
+        });
+      }
+      rejectClone(request, from, member().members());
+      const secret = readSecret(files, config.cluster_secret_file);
+      return {
+        node: member().id,
+        release: VERSION,
+        time: systemClock.now(),
+        secret: request.trial ? "" : secret.toBase64(),
+        fingerprint: secretFingerprint(secret, String(config.cluster_identity)),
+        settings: Object.fromEntries(SHARED_SETTINGS.map((key) => [key, config[key]])),
+        seeds: seedsOf(member()),
+        ranges: rangesOf(known),
+      };
+    },
+  });
+}
+
+/** Returns a hexadecimal fingerprint that identifies a secret without revealing it. */
+export function secretFingerprint(secret: Uint8Array, identity: string): string {
+  return deriveClusterKey(secret, identity === "" ? undefined : identity).fingerprint.toHex();
+}
+
+/** Rejects a cloned host, because two nodes with the same ID would overwrite each other's state. */
+function rejectClone({ id }: JoinRequest, from: string, members: Iterable<KnownMember>): void {
+  const same = [...members].find((member) => member.id === id && member.status === "alive");
+  if (same === undefined || parseEndpoint(same.address).host === from) return;
+  throw new NetError("conflict", {
+    tried: "admit a host",
+    said: `the node at ${parseEndpoint(same.address).host} already has ID ${id}: one host is a clone of the other`,
+    remedy: "on the new host, run: dcos-net cleanup --state",
+  });
+}
+
+/** Returns this node followed by the live masters, so that the new host can find the cluster if this node fails. */
+function seedsOf(member: ReturnType<ClusterJoinOptions["member"]>): string[] {
+  const { nodes } = member.view.snapshot();
+  const masters = [...member.members()].filter(({ id, status }) => {
+    return status === "alive" && id !== member.id && nodes.get(id)?.fact.body.role === "master";
+  });
+  return [member.address, ...masters.map(({ address }) => address)].slice(0, MAX_SEEDS);
+}
+
+function rangesOf({ overlays, nodes }: Cluster): ClusterRange[] {
+  const ranges = overlays.flatMap(({ name, v4, v6 }) =>
+    [v4, v6].flatMap((range) =>
+      range === undefined ? [] : [{ what: `overlay ${name}`, prefix: formatPrefix(range.subnet) }],
+    ),
+  );
+  const endpoints = nodes.slice(0, 1).flatMap(({ vtep: { ip, ip6 } }) => [ip, ...(ip6 === undefined ? [] : [ip6])]);
+  const tunnel = endpoints.map((ip) => ({ what: "tunnel endpoints", prefix: formatPrefix(networkOf(ip)) }));
+  return [...ranges, ...tunnel];
+}

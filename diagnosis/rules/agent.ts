@@ -1,0 +1,56 @@
+import type { DiagnosisRule } from "../rule.ts";
+
+/** The heartbeat interval is 2 s. The margin allows for a busy host. */
+const HANGS_AFTER_MS = 20_000;
+const AGENT_DOWN_IMPACT =
+  "existing containers stay connected, but new containers, DNS records and virtual IPs are not updated";
+
+/** Problems that the agent cannot report itself. `dcos-net status` evaluates these rules. */
+export const AGENT_RULES: readonly DiagnosisRule[] = [
+  {
+    kind: "agent-absent",
+    severity: "failing",
+    *find({ agent }) {
+      if (agent === undefined || agent.pid !== undefined) return;
+      yield {
+        object: "agent",
+        cause: `no agent has run on this host (${agent.runDir})`,
+        remedy:
+          "run `dcos-net init` or `dcos-net join ADDRESS`; if the host is already configured, start the agent: `systemctl enable --now dcos-net-agent`",
+        impact: "this host is not participating in the cluster",
+      };
+    },
+  },
+  {
+    kind: "agent-ended",
+    severity: "failing",
+    *find({ agent }) {
+      if (agent?.pid === undefined || agent.isAlive) return;
+      yield {
+        object: "agent",
+        cause: `the agent (process ${agent.pid}) has exited; the overlay keeps its last configuration`,
+        remedy: "restart the agent: `systemctl restart dcos-net-agent`",
+        impact: AGENT_DOWN_IMPACT,
+      };
+    },
+  },
+  {
+    kind: "agent-hung",
+    severity: "failing",
+    *find({ agent }) {
+      const { pid, isAlive, state, silentMs = 0 } = agent ?? {};
+      if (pid === undefined || isAlive !== true || (state !== "T" && silentMs < HANGS_AFTER_MS)) return;
+      const silent = `has been unresponsive for ${Math.round(silentMs / 1000)} s`;
+      yield {
+        object: "agent",
+        ...(state === "T"
+          ? { cause: `process ${pid} was stopped by a signal`, remedy: `resume the process: \`kill -CONT ${pid}\`` }
+          : {
+              cause: `process ${pid} ${silent}${state === "D" ? " and is blocked on disk I/O" : " but is still running"}`,
+              remedy: `kill the process so that systemd restarts it: \`kill -KILL ${pid}\``,
+            }),
+        impact: AGENT_DOWN_IMPACT,
+      };
+    },
+  },
+];

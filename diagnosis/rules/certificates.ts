@@ -1,0 +1,66 @@
+import type { DiagnosisRule } from "../rule.ts";
+
+export interface TlsObservations {
+  readonly tls?: ObservedTls;
+}
+
+/** Certificate problems of the layer 7 load balancers. */
+export interface ObservedTls {
+  /** `names` lists the hostnames for which clients will reject the connection. */
+  readonly problems: readonly {
+    readonly file: string;
+    readonly problem: string;
+    readonly remedy: string;
+    readonly names?: readonly string[];
+  }[];
+  /** Hostnames for which ACME issuance failed. */
+  readonly refusals: readonly { readonly name: string; readonly said: string }[];
+  /** The error that prevents the `admin-router` pool from serving the masters. */
+  readonly adminRouter?: string;
+}
+
+/** Rules for the certificates that layer 7 load balancers serve. */
+export const CERTIFICATE_RULES: readonly DiagnosisRule<TlsObservations>[] = [
+  {
+    kind: "certificate",
+    severity: "degraded",
+    *find({ tls }) {
+      for (const { file, problem, remedy, names = [] } of tls?.problems ?? []) {
+        const found = { object: `certificate ${file}`, cause: problem, remedy };
+        if (names.length === 0) yield found;
+        else
+          yield {
+            ...found,
+            severity: "failing",
+            impact: `browsers reject connections to ${names.slice(0, 5).join(", ")}`,
+          };
+      }
+    },
+  },
+  {
+    kind: "certificate-refused",
+    severity: "degraded",
+    *find({ tls }) {
+      for (const { name, said } of tls?.refusals ?? []) {
+        yield {
+          object: `certificate for ${name}`,
+          cause: `ACME issuance failed: ${said}`,
+          remedy: `make sure that http://${name} reaches port 80 of the load balancers from the internet; the agent retries automatically`,
+        };
+      }
+    },
+  },
+  {
+    kind: "admin-router",
+    severity: "failing",
+    *find({ tls }) {
+      if (tls?.adminRouter === undefined) return;
+      yield {
+        object: "pool admin-router",
+        cause: tls.adminRouter,
+        remedy: "check the Admin Router settings against docs/l7-tls.md: `dcos-net config show`",
+        impact: "the masters are unreachable through this node",
+      };
+    },
+  },
+];

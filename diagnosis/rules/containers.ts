@@ -1,0 +1,40 @@
+import { diagnoseListener } from "../listening.ts";
+import type { DiagnosisRule } from "../rule.ts";
+
+/** Rules for problems inside local containers. */
+export const CONTAINER_RULES: readonly DiagnosisRule[] = [
+  {
+    kind: "address-twice",
+    severity: "failing",
+    *find({ twins = [] }) {
+      for (const { address, containers } of twins) {
+        const other = containers.at(-1);
+        if (other === undefined) continue;
+        const { id, pid, dev, prefix } = other;
+        yield {
+          object: address,
+          cause: `containers ${containers.map((each) => each.id).join(" and ")} both have this address`,
+          remedy: `remove the address from ${id}: \`nsenter --net=/proc/${pid}/ns/net ip address del ${prefix} dev ${dev}\``,
+          impact: `connections to ${address} may reach either container`,
+          scope: address,
+        };
+      }
+    },
+  },
+  {
+    kind: "not-listening",
+    severity: "failing",
+    *find({ deaf = [] }) {
+      for (const { task, listening, ...wanted } of deaf) {
+        const why = diagnoseListener(wanted, listening);
+        if (why === undefined) continue;
+        yield {
+          object: `task ${task} (${wanted.address})`,
+          ...why,
+          impact: `connections to task ${task} on port ${wanted.port} are refused`,
+          scope: wanted.address,
+        };
+      }
+    },
+  },
+];

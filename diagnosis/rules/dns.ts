@@ -1,0 +1,148 @@
+import type { BoundProcess } from "../observations.ts";
+import type { DiagnosisRule } from "../rule.ts";
+
+export interface DnsObservations {
+  readonly dns?: ObservedDns;
+}
+
+export interface ObservedDns {
+  /** Listen addresses that could not be bound, each with the conflicting process if known. */
+  readonly waiting: readonly { readonly address: string; readonly holder?: BoundProcess }[];
+  readonly problems: readonly string[];
+  /** True if the host has a default route, and therefore needs to resolve external names. */
+  readonly hasOutside: boolean;
+  readonly zones: readonly { readonly zone: string; readonly upstreams: readonly ObservedUpstream[] }[];
+}
+
+export interface ObservedUpstream {
+  readonly upstream: string;
+  readonly health: "good" | "down" | "loop" | "unknown";
+  readonly latencyMs?: number;
+  readonly lastFailure?: string;
+  /** True if the resolver returns addresses for nonexistent names. */
+  readonly invents?: boolean;
+  /**
+   * True if the resolver has never responded and the host has no route to it. External names are of no use on such a
+   * host, so this is not reported.
+   */
+  readonly isOutside?: boolean;
+}
+
+/** Latency above which users notice the delay. */
+const SLOW_MS = 500;
+const EXTERNAL_NAMES = "external names";
+const UPSTREAM_REMEDY = "set `dns_upstreams` to a working resolver, then run `systemctl restart dcos-net-agent`";
+
+export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
+  {
+    kind: "dns-address",
+    severity: "failing",
+    *find({ dns }) {
+      for (const { address, holder } of dns?.waiting ?? []) {
+        yield {
+          object: `DNS at ${address}`,
+          cause:
+            holder === undefined
+              ? "the DNS server cannot bind this address"
+              : `${holderText(holder)} is using the port`,
+          remedy:
+            holder === undefined
+              ? "find the process that is using the port: `ss -lnptu sport = :53`"
+              : suggestStop(holder),
+          impact: `queries to ${address} fail or reach a different DNS server`,
+          scope: address,
+        };
+      }
+    },
+  },
+  {
+    kind: "dns-problem",
+    severity: "degraded",
+    *find({ dns }) {
+      for (const problem of dns?.problems ?? []) {
+        yield { object: "DNS", cause: problem, remedy: "check the agent log: `journalctl -u dcos-net-agent -n 50`" };
+      }
+    },
+  },
+  {
+    kind: "upstreams-none",
+    severity: "failing",
+    *find({ dns }) {
+      const root = dns?.zones.find(({ zone }) => zone === "");
+      if (root === undefined || root.upstreams.length > 0 || !dns?.hasOutside) return;
+      yield {
+        object: "DNS upstreams",
+        cause: `no resolver is configured for ${EXTERNAL_NAMES}: /etc/resolv.conf lists no name server other than this node`,
+        remedy: UPSTREAM_REMEDY,
+        impact: `${EXTERNAL_NAMES} do not resolve`,
+      };
+    },
+  },
+  {
+    kind: "upstreams-dead",
+    severity: "failing",
+    hides: ["upstream"],
+    *find({ dns }) {
+      for (const { zone, upstreams } of dns?.zones ?? []) {
+        if (upstreams.length === 0 || !upstreams.every(isDead)) continue;
+        const names = zone === "" ? EXTERNAL_NAMES : `names in zone ${zone}`;
+        yield {
+          object: `DNS upstreams${zone === "" ? "" : ` of ${zone}`}`,
+          cause: `all resolvers for ${names} are failing: ${upstreams.map(describeFailure).join("; ")}`,
+          remedy: UPSTREAM_REMEDY,
+          impact: `${names} do not resolve`,
+          scope: zone,
+        };
+      }
+    },
+  },
+  {
+    kind: "upstream",
+    severity: "degraded",
+    *find({ dns }) {
+      for (const { zone, upstream } of eachUpstream(dns)) {
+        const cause = diagnoseUpstream(upstream);
+        if (cause === undefined) continue;
+        yield { object: `upstream ${upstream.upstream}`, cause, remedy: UPSTREAM_REMEDY, scope: zone };
+      }
+    },
+  },
+];
+
+function holderText({ program, pid }: BoundProcess): string {
+  return `${program} (process ${pid})`;
+}
+
+function suggestStop({ unit, pid }: BoundProcess): string {
+  return unit === undefined
+    ? `stop the process: \`kill ${pid}\``
+    : `disable the service: \`systemctl disable --now ${unit}\``;
+}
+
+function* eachUpstream(
+  dns: ObservedDns | undefined,
+): Generator<{ readonly zone: string; readonly upstream: ObservedUpstream }> {
+  const seen = new Set<string>();
+  for (const { zone, upstreams } of dns?.zones ?? []) {
+    for (const upstream of upstreams) if (!seen.has(upstream.upstream)) yield { zone, upstream };
+    for (const { upstream } of upstreams) seen.add(upstream);
+  }
+}
+
+function isDead({ health, isOutside }: ObservedUpstream): boolean {
+  return (health === "down" || health === "loop") && isOutside !== true;
+}
+
+function describeFailure({ upstream, health, lastFailure = "no answer" }: ObservedUpstream): string {
+  return `${upstream} (${health === "loop" ? "forwarding loop" : lastFailure})`;
+}
+
+function diagnoseUpstream(upstream: ObservedUpstream): string | undefined {
+  const { health, invents, latencyMs = 0 } = upstream;
+  if (upstream.isOutside === true) return undefined;
+  if (health === "loop") return "forwarding loop: the resolver sends queries back to this node";
+  if (health === "down") return `the resolver is down: ${upstream.lastFailure ?? "no response"}`;
+  if (invents === true) return "the resolver returns addresses for nonexistent names (NXDOMAIN hijacking)";
+  if (latencyMs > SLOW_MS) return `the resolver takes ${Math.round(latencyMs)} ms to respond`;
+  return undefined;
+}

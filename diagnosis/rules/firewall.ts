@@ -1,0 +1,80 @@
+import type { BlockingRule } from "../observations.ts";
+import type { DiagnosisRule } from "../rule.ts";
+
+const TRAFFIC: Readonly<Record<BlockingRule["traffic"], { readonly what: string; readonly impact: string }>> = {
+  tunnel: {
+    what: "incoming tunnel traffic",
+    impact: "containers on other nodes cannot reach local containers",
+  },
+  gossip: { what: "gossip", impact: "cluster updates reach this node late or not at all" },
+  containers: {
+    what: "container traffic between nodes",
+    impact: "local and remote containers cannot reach each other",
+  },
+};
+
+const OUT_OF_TUNNEL = {
+  what: "outgoing tunnel traffic",
+  impact: "local containers cannot reach containers on other nodes",
+};
+
+/** Rules that detect third-party firewalls blocking cluster traffic. */
+export const FIREWALL_RULES: readonly DiagnosisRule[] = [
+  {
+    kind: "dropped",
+    severity: "failing",
+    hides: ["tunnel-silent", "tunnel-lossy", "node-missing", "cut-off"],
+    *find({ droppers = [] }) {
+      for (const seen of droppers) {
+        if (!seen.isCertain) continue;
+        const { traffic, family, table, chain, handle, text, port } = seen;
+        const { what, impact } = traffic === "tunnel" && seen.isOutgoing ? OUT_OF_TUNNEL : TRAFFIC[traffic];
+        const rule = handle === undefined ? "the policy" : `rule \`${text}\``;
+        yield {
+          object: "firewall",
+          cause: `${rule} of chain ${chain} (table ${family} ${table}) drops ${what}${port === undefined ? "" : ` on port ${port}`}`,
+          remedy: `allow the traffic: ${allowCommand(seen)}`,
+          impact,
+        };
+      }
+    },
+  },
+];
+
+/** Returns a command that allows the traffic. Uses the host's firewall manager so that the change persists. */
+function allowCommand(seen: BlockingRule): string {
+  const { traffic, bridges, port } = seen;
+  return traffic === "containers" ? allowBridgesCommand(seen, bridges) : allowPortCommand(seen, port ?? 0);
+}
+
+function allowPortCommand({ program, family, table, chain, traffic, isOutgoing }: BlockingRule, port: number): string {
+  const protocols = traffic === "tunnel" ? ["udp"] : ["tcp", "udp"];
+  const each = (command: (protocol: string) => string) => `\`${protocols.map(command).join(" && ")}\``;
+  // Ports in firewalld zones apply only to incoming traffic.
+  switch (isOutgoing && program === "firewalld" ? "nftables" : program) {
+    case "firewalld":
+      return `\`firewall-cmd ${protocols.map((protocol) => `--add-port=${port}/${protocol}`).join(" ")} && firewall-cmd --runtime-to-permanent\``;
+    case "ufw":
+      return each((protocol) => `ufw allow ${isOutgoing ? "out " : ""}${port}/${protocol}`);
+    case "iptables":
+      return each((protocol) => `iptables -I ${chain} -p ${protocol} --dport ${port} -j ACCEPT`);
+    default:
+      return each((protocol) => `nft insert rule ${family} ${table} ${chain} ${protocol} dport ${port} accept`);
+  }
+}
+
+function allowBridgesCommand({ program, family, table, chain }: BlockingRule, bridges: readonly string[]): string {
+  const each = (command: (bridge: string) => readonly string[]) => `\`${bridges.flatMap(command).join(" && ")}\``;
+  switch (program) {
+    case "firewalld":
+      return `\`firewall-cmd --zone=trusted ${bridges.map((bridge) => `--change-interface=${bridge}`).join(" ")} && firewall-cmd --runtime-to-permanent\``;
+    case "ufw":
+      return each((bridge) => [`ufw route allow in on ${bridge}`, `ufw route allow out on ${bridge}`]);
+    case "iptables":
+      return each((bridge) => ["-i", "-o"].map((way) => `iptables -I ${chain} ${way} ${bridge} -j ACCEPT`));
+    default:
+      return each((bridge) =>
+        ["iifname", "oifname"].map((way) => `nft insert rule ${family} ${table} ${chain} ${way} ${bridge} accept`),
+      );
+  }
+}

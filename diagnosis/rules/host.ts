@@ -1,0 +1,86 @@
+import type { UnwritableDirectory } from "../observations.ts";
+import type { DiagnosisRule } from "../rule.ts";
+
+const DISK_CAUSES: Readonly<Record<UnwritableDirectory["problem"], string>> = {
+  full: "the disk is full",
+  "no inodes": "the file system has no free inodes",
+  "read-only": "the file system is mounted read-only, possibly because of disk errors",
+};
+
+/** Fraction of the file descriptor limit at which a finding is reported. */
+const DESCRIPTORS_USED = 0.9;
+
+/** Rules for host resources. */
+export const HOST_RULES: readonly DiagnosisRule[] = [
+  {
+    kind: "disk",
+    severity: "failing",
+    hides: ["agent-hung"],
+    *find({ host }) {
+      for (const { path, problem, mount } of host?.folders ?? []) {
+        yield {
+          object: path,
+          cause: DISK_CAUSES[problem],
+          remedy:
+            problem === "read-only"
+              ? `check \`dmesg\` for errors, then run \`mount -o remount,rw ${mount}\``
+              : `free up space; to list the largest files and directories, run \`du -ax ${mount} | sort -n | tail -n 20\``,
+          impact: "containers cannot start on this node, and the agent cannot save its state",
+        };
+      }
+    },
+  },
+  {
+    kind: "descriptors",
+    severity: "failing",
+    hides: ["agent-hung"],
+    *find({ host }) {
+      if (host?.descriptors === undefined) return;
+      const { pid, open, limit, most } = host.descriptors;
+      if (open < limit * DESCRIPTORS_USED) return;
+      yield {
+        object: "agent",
+        cause: `${open} of ${limit} file descriptors are in use`,
+        remedy: `raise the limit: \`prlimit --pid ${pid} --nofile=${suggestLimit(limit, most)}\``,
+        impact: "DNS forwarding and cluster updates may fail at any time",
+      };
+    },
+  },
+  {
+    kind: "unfinished",
+    severity: "degraded",
+    *find({ unfinished = [] }) {
+      for (const { what, problem, since } of unfinished) {
+        yield {
+          object: "agent",
+          cause: `cannot ${what}: ${problem}`,
+          remedy: "fix the cause; the agent retries at least once a minute",
+          since,
+        };
+      }
+    },
+  },
+  {
+    kind: "link-dead",
+    severity: "failing",
+    hides: ["cut-off", "node-missing", "tunnel-silent"],
+    *find({ uplink }) {
+      if (uplink === undefined || (uplink.isUp && uplink.isRunning)) return;
+      const { name, isUp } = uplink;
+      yield {
+        object: `link ${name}`,
+        cause: isUp
+          ? "no carrier: the cable is unplugged or the remote port is down"
+          : "the interface is administratively down",
+        remedy: isUp ? "check the cable and the switch port" : `bring the interface up: \`ip link set ${name} up\``,
+        impact: "this node cannot reach any other node",
+      };
+    },
+  },
+];
+
+/** Returns a higher limit in prlimit(1) syntax. Raises only the soft limit if it is below the hard limit. */
+function suggestLimit(limit: number, most: number): string {
+  const wanted = Math.max(65_536, limit * 4);
+  return most > limit ? `${Math.min(wanted, most)}:` : String(wanted);
+}

@@ -1,0 +1,151 @@
+import type { DiagnosisRule } from "../rule.ts";
+
+const NO_OVERLAY = "local containers cannot start on the overlay or cannot reach other nodes";
+const SEE_LOG = "check the agent log: `journalctl -u dcos-net-agent -n 50`";
+/** Number of repairs to one resource within a few minutes that indicates persistent interference. */
+const MIN_REPEATED_REPAIRS = 3;
+
+/** Rules for cluster membership and the local overlay. A `failing` finding means that the node cannot participate. */
+export const NODE_RULES: readonly DiagnosisRule[] = [
+  {
+    kind: "starting",
+    severity: "failing",
+    hides: ["overlay-missing", "unassigned", "cluster-problem"],
+    *find({ cluster }) {
+      if (cluster?.isSettled !== false) return;
+      yield {
+        object: "this node",
+        cause: "the agent has just started and is still discovering other nodes",
+        remedy: "wait 30 seconds; `dcos-net node ls` lists the nodes discovered so far",
+        impact: "DNS records and virtual IPs from other nodes may be missing",
+      };
+    },
+  },
+  {
+    kind: "cluster-problem",
+    severity: "failing",
+    hides: ["unassigned", "overlay-missing", "leadership"],
+    *find({ cluster }) {
+      if (cluster?.problem === undefined) return;
+      yield {
+        object: "cluster",
+        cause: cluster.problem,
+        remedy: "check the cluster's nodes and leader: `dcos-net node ls`",
+        impact: "cluster changes are not applied to this node's overlay",
+      };
+    },
+  },
+  {
+    kind: "overlay-failing",
+    severity: "failing",
+    hides: ["overlay-missing"],
+    *find({ overlay }) {
+      if (overlay === undefined || overlay.failuresInARow === 0) return;
+      const { failuresInARow: times, failure } = overlay;
+      const said = failure === undefined ? "" : `: ${failure.said}`;
+      yield {
+        object: "overlay",
+        cause: `reconciliation failed ${times === 1 ? "on the last attempt" : `${times} times in a row`}${said}`,
+        remedy: failure?.remedy ?? SEE_LOG,
+        impact: NO_OVERLAY,
+      };
+    },
+  },
+  {
+    kind: "unassigned",
+    severity: "degraded",
+    hides: ["overlay-missing"],
+    *find({ cluster, overlay }) {
+      if (cluster?.hasAssignment !== false || (overlay?.refusals.length ?? 0) > 0) return;
+      yield {
+        object: "overlay",
+        cause: "this node is waiting for a leader to allocate its subnets",
+        remedy: "check that a master is alive: `dcos-net node ls`",
+        ...(overlay?.hasSucceeded === false && { severity: "failing", impact: NO_OVERLAY }),
+      };
+    },
+  },
+  {
+    kind: "overlay-missing",
+    severity: "failing",
+    *find({ overlay }) {
+      if (overlay?.hasSucceeded !== false) return;
+      yield {
+        object: "overlay",
+        cause: "the overlay has not been configured yet",
+        remedy: `wait a few seconds, then ${SEE_LOG}`,
+        impact: NO_OVERLAY,
+      };
+    },
+  },
+  {
+    kind: "overlay-refused",
+    severity: "degraded",
+    *find({ overlay }) {
+      for (const { overlay: name, said } of overlay?.refusals ?? []) {
+        yield {
+          object: name === undefined ? "overlay" : `overlay ${name}`,
+          cause: `the leader rejected this node's ${name === undefined ? "allocation" : "subnet"} request: ${said}`,
+          remedy:
+            "release the subnets of decommissioned nodes: find them with `dcos-net node ls`, then run `dcos-net node forget ID`",
+        };
+      }
+    },
+  },
+  {
+    kind: "overlay-limited",
+    severity: "notice",
+    *find({ overlay }) {
+      for (const warning of overlay?.warnings ?? []) {
+        yield {
+          object: "overlay",
+          cause: warning,
+          remedy: "review the overlay's state and conflicts: `dcos-net overlay show`",
+        };
+      }
+    },
+  },
+  {
+    kind: "changed-by-others",
+    severity: "degraded",
+    *find({ overlay }) {
+      for (const { object, times, sysctl } of overlay?.repairs ?? []) {
+        if (times < MIN_REPEATED_REPAIRS) continue;
+        const key = sysctl?.replaceAll("/", ".");
+        yield {
+          object: key ?? object,
+          cause: `another program changed this ${key === undefined ? "resource" : "sysctl"} ${times} times in the last few minutes; the agent restored it each time`,
+          remedy:
+            key === undefined
+              ? "check for a firewall script, network manager or configuration management tool that makes the change"
+              : `find the conflicting entry: \`grep -rs ${key} /etc/sysctl.conf /etc/sysctl.d /run/sysctl.d /usr/lib/sysctl.d\`; set it to 1 or remove it`,
+          scope: object,
+        };
+      }
+    },
+  },
+  {
+    kind: "leadership",
+    severity: "degraded",
+    *find({ cluster }) {
+      if (cluster?.leadership === undefined) return;
+      yield {
+        object: "overlay leadership",
+        cause: cluster.leadership,
+        remedy: "compare the settings of all masters: `dcos-net config show`",
+      };
+    },
+  },
+  {
+    kind: "node-copied",
+    severity: "degraded",
+    *find({ cluster }) {
+      if (cluster?.hasDouble !== true) return;
+      yield {
+        object: "this node",
+        cause: "another node uses this node's ID, probably because a disk was cloned",
+        remedy: "on the cloned host, delete the node ID file in `state_dir` and restart the agent",
+      };
+    },
+  },
+];

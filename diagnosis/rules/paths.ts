@@ -1,0 +1,210 @@
+import { age } from "../../lib/age.ts";
+import type { BlockingRule, MisroutedSubnet, PathObservation, UnreachableNode } from "../observations.ts";
+import { MAX_CLOCK_SKEW_MS } from "../paths/path.ts";
+import type { DiagnosisRule, RuleMatch } from "../rule.ts";
+
+/** Loss ratios at which clients start to notice (`degraded`) and at which transfers stall (`failing`). */
+const LOSS = { degraded: 0.05, failing: 0.1 } as const;
+const MIN_PROBES = 20;
+/** The inbound direction counts as working if a probe from the peer arrived within this period. */
+const RECENT_PROBE_MS = 15_000;
+
+/** Rules for connectivity to other nodes. */
+export const PATH_RULES: readonly DiagnosisRule[] = [
+  {
+    kind: "cut-off",
+    severity: "failing",
+    hides: ["node-missing", "tunnel-silent"],
+    *find({ cluster, missing = [] }) {
+      const others = cluster?.others ?? 0;
+      if (others < 2 || missing.length < others || missing.some(({ answersPings }) => answersPings)) return;
+      yield {
+        object: "this node",
+        cause: `all ${others} other nodes are unreachable`,
+        remedy:
+          "check this host's network with `ip -br address` and `ip route`, and run `dcos-net status` on another node",
+        impact: "local containers cannot reach other nodes",
+      };
+    },
+  },
+  {
+    kind: "node-missing",
+    severity: "degraded",
+    hides: ["tunnel-silent"],
+    *find({ missing = [] }) {
+      for (const seen of missing) {
+        const { node, name, since, tasks } = seen;
+        const lost =
+          tasks === 0 ? "" : `; virtual IPs no longer route to its ${tasks === 1 ? "task" : `${tasks} tasks`}`;
+        yield { object: `node ${name}`, ...diagnoseUnreachable(seen, lost), since, owner: node, scope: node };
+      }
+    },
+  },
+  {
+    kind: "detour",
+    severity: "failing",
+    hides: ["tunnel-silent", "tunnel-lossy", "tunnel-narrow"],
+    *find({ detours = [] }) {
+      for (const seen of detours) {
+        yield {
+          object: seen.subnet,
+          cause: detourCause(seen),
+          remedy: detourRemedy(seen),
+          impact: `local containers cannot reach containers on ${seen.name}`,
+          scope: seen.node,
+        };
+      }
+    },
+  },
+  {
+    kind: "tunnel-silent",
+    severity: "failing",
+    hides: ["tunnel-lossy", "tunnel-narrow"],
+    *find({ paths = [], cluster }) {
+      const why = cluster?.isStatic === true ? "the remote host is down, or" : "the remote host is up, but";
+      for (const path of paths) {
+        if (path.silentMs === undefined || path.hidesPings) continue;
+        const inboundWorks = path.heardMs !== undefined && path.heardMs < RECENT_PROBE_MS;
+        yield {
+          object: `tunnel to ${path.name}`,
+          cause: inboundWorks
+            ? `packets from ${path.name} arrive, but probes sent to it get no reply`
+            : `${why} tunnel traffic is blocked in both directions`,
+          remedy: `run \`dcos-net status\` on ${path.name} to check for a blocking rule; if none is reported, allow the VXLAN port (UDP 64000 by default) in the firewalls between the nodes`,
+          impact: `local containers cannot reach containers on ${path.name}`,
+          owner: path.node,
+          scope: path.node,
+        };
+      }
+    },
+  },
+  {
+    kind: "tunnel-lossy",
+    severity: "degraded",
+    *find({ paths = [], droppers = [] }) {
+      for (const path of paths) {
+        const share = path.lost / path.sent;
+        if (path.sent < MIN_PROBES || share < LOSS.degraded || path.hidesPings) continue;
+        yield {
+          object: `tunnel to ${path.name}`,
+          ...withSuspect(
+            {
+              cause: `${path.lost} of the last ${path.sent} probes were lost`,
+              remedy: `check both hosts for interface errors with \`ip -s link\`, and run \`dcos-net status\` on ${path.name} to check for a blocking rule`,
+            },
+            droppers,
+          ),
+          ...(share >= LOSS.failing && {
+            severity: "failing",
+            impact: `connections to containers on ${path.name} are slow or fail`,
+          }),
+          scope: path.node,
+        };
+      }
+    },
+  },
+  {
+    kind: "tunnel-narrow",
+    severity: "failing",
+    *find({ paths = [], droppers = [] }) {
+      for (const { name, node, full } of paths) {
+        // Once the path MTU is known, the agent sets it on the routes and clients are unaffected.
+        if (full === undefined || full.passes || full.most !== undefined) continue;
+        const { bytes } = full;
+        yield {
+          object: `tunnel to ${name}`,
+          ...withSuspect(
+            {
+              cause: `${bytes}-byte packets are dropped but small packets are not: the path MTU is below the interface MTU`,
+              remedy: `set \`overlay_mtu\` to 1280 on all nodes and restart their agents: \`systemctl restart dcos-net-agent\`; then restart the containers to apply the new MTU`,
+            },
+            droppers,
+          ),
+          impact: `connections to containers on ${name} open but hang on large responses`,
+          scope: node,
+        };
+      }
+    },
+  },
+  {
+    kind: "clock",
+    severity: "degraded",
+    *find({ paths = [] }) {
+      const known = paths.filter(({ clockMs }) => clockMs !== undefined);
+      const off = known.filter(({ clockMs = 0 }) => Math.abs(clockMs) > MAX_CLOCK_SKEW_MS);
+      // If most peers disagree with the local clock, assume that the local clock is wrong.
+      const isOurs = off.length > 1 && off.length > known.length / 2;
+      for (const path of isOurs ? off.slice(0, 1) : off) yield clockFinding(path, isOurs);
+    },
+  },
+];
+
+/** Adds a firewall rule that could not be fully evaluated as a possible cause. */
+function withSuspect(found: Pick<RuleMatch, "cause" | "remedy">, droppers: readonly BlockingRule[]) {
+  const suspect = droppers.find(({ isCertain, traffic }) => !isCertain && traffic === "tunnel");
+  if (suspect === undefined) return found;
+  const { family, table, chain, handle, text } = suspect;
+  return {
+    cause: `${found.cause}; rule \`${text}\` on this host may be the cause`,
+    remedy: `delete the rule: \`nft delete rule ${family} ${table} ${chain} handle ${handle}\``,
+  };
+}
+
+function diagnoseUnreachable({ name, address, answersPings, port, gossipPort, node }: UnreachableNode, lost: string) {
+  if (answersPings === undefined) {
+    return {
+      cause: `the node (${address}) is unreachable by gossip${lost}`,
+      remedy: "wait a few seconds while the agent probes the node",
+    };
+  }
+  if (!answersPings) {
+    return {
+      cause: `the host does not respond at ${address} and may be powered off, disconnected or using a new address${lost}`,
+      remedy: `bring the host online; if it was decommissioned, run \`dcos-net node forget ${node}\``,
+    };
+  }
+  if (port === "ECONNREFUSED") {
+    return {
+      cause: `the host is up, but its agent is not running${lost}`,
+      remedy: `on ${name}: \`systemctl restart dcos-net-agent\``,
+    };
+  }
+  const what = port === "connected" ? "UDP" : "TCP and UDP";
+  return {
+    cause: `the host is up, but ${what} port ${gossipPort} is blocked${lost}`,
+    remedy: `run \`dcos-net status\` on ${name} to check for a blocking rule; if none is reported, allow the port in the firewalls between the nodes`,
+  };
+}
+
+function detourCause({ name, link, route, rule }: MisroutedSubnet): string {
+  const how = [
+    ...(rule === undefined ? [] : [`policy routing rule ${rule.priority}`]),
+    ...(route === undefined ? [] : [`route \`${route}\``]),
+  ].join(" and ");
+  const where = link === undefined ? "are rejected instead of entering" : `are routed through ${link} instead of`;
+  return `packets for containers on ${name} ${where} the tunnel${how === "" ? "" : `, because of ${how}`}`;
+}
+
+/** Suggests a higher-priority rule, so that the conflicting rule (often from a VPN) still applies to other traffic. */
+function detourRemedy({ range, rule, route, table }: MisroutedSubnet): string {
+  if (rule !== undefined) {
+    const priority = Math.max(1, rule.priority - 1);
+    return `give overlay routes priority: \`ip rule add priority ${priority} to ${range} lookup main\`; then exclude ${range} in the program that added the conflicting rule (usually a VPN)`;
+  }
+  if (route === undefined) {
+    return "find and delete the route that rejects the packets: `ip route show table all | grep -E '^(blackhole|unreachable|prohibit)'`";
+  }
+  return `delete the route: \`ip route del ${route}${table === undefined || table === 254 ? "" : ` table ${table}`}\`; then exclude ${range} in the program that added it`;
+}
+
+function clockFinding({ name, node, clockMs = 0 }: PathObservation, isOurs: boolean) {
+  const by = age(Math.abs(clockMs));
+  const isAhead = isOurs ? clockMs < 0 : clockMs > 0;
+  return {
+    object: isOurs ? "this node's clock" : `clock of ${name}`,
+    cause: `the clock is ${by} ${isAhead ? "ahead of" : "behind"} ${isOurs ? "the other nodes" : "this node"}`,
+    remedy: `${isOurs ? "" : `on ${name}: `}run \`timedatectl set-ntp true\` or set the time manually`,
+    ...(!isOurs && { owner: node }),
+    scope: node,
+  };
+}

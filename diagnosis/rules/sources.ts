@@ -1,0 +1,24 @@
+import type { DiagnosisRule } from "../rule.ts";
+
+const SOURCE_REMEDIES: Readonly<Record<string, string>> = {
+  docker: "check Docker with `timeout 5 docker version`; if it does not respond, run `systemctl restart docker`",
+  file: "correct the file; the last valid version stays in effect until then",
+};
+
+export const SOURCE_RULES: readonly DiagnosisRule[] = [
+  {
+    kind: "source-failing",
+    severity: "degraded",
+    *find({ sources = [] }) {
+      for (const { name, problem } of sources) {
+        if (problem === undefined) continue;
+        yield {
+          object: `source ${name}`,
+          cause: `${problem}; DNS records and virtual IPs from this source are not updated until it recovers`,
+          remedy: SOURCE_REMEDIES[name] ?? "check that the source's service is running, and review its log",
+          scope: name,
+        };
+      }
+    },
+  },
+];

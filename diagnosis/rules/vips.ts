@@ -1,0 +1,89 @@
+import type { DiagnosisRule } from "../rule.ts";
+
+export interface VipObservations {
+  readonly vips?: ObservedVips;
+}
+
+export interface ObservedVips {
+  /** The data plane error, if any. */
+  readonly problem?: string;
+  /** Messages about the first few invalid or conflicting labels. */
+  readonly labels: readonly string[];
+  /** Virtual IPs with no available backend. */
+  readonly idle: readonly IdleVip[];
+}
+
+export interface IdleVip {
+  /** For example, `web.marathon:80`. */
+  readonly vip: string;
+  readonly tasks: number;
+  readonly unhealthy: number;
+  /** Number of tasks drained by an operator. */
+  readonly drained: number;
+  /** Number of tasks on unreachable nodes. */
+  readonly lost: number;
+}
+
+export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
+  {
+    kind: "vips-failing",
+    severity: "failing",
+    *find({ vips }) {
+      if (vips?.problem === undefined) return;
+      yield {
+        object: "virtual IPs",
+        cause: vips.problem,
+        remedy: "check kernel support: `dcos-net preflight`",
+        impact: "virtual IPs may be unreachable or route to stopped tasks",
+      };
+    },
+  },
+  {
+    kind: "vip-idle",
+    severity: "failing",
+    *find({ vips }) {
+      for (const idle of vips?.idle ?? []) {
+        yield {
+          object: idle.vip,
+          ...diagnoseIdleVip(idle),
+          impact: `connections to ${idle.vip} are refused or time out`,
+          scope: idle.vip,
+        };
+      }
+    },
+  },
+  {
+    kind: "vip-label",
+    severity: "notice",
+    *find({ vips }) {
+      for (const label of vips?.labels ?? []) {
+        yield {
+          object: "virtual IPs",
+          cause: label,
+          remedy: "correct the label, then verify the result with `dcos-net vip ls`",
+        };
+      }
+    },
+  },
+];
+
+function diagnoseIdleVip({ tasks, unhealthy, drained, lost }: IdleVip): {
+  readonly cause: string;
+  readonly remedy: string;
+} {
+  const all = tasks === 1 ? "the only task is" : `all ${tasks} tasks are`;
+  if (unhealthy === tasks) {
+    return {
+      cause: `${all} unhealthy`,
+      remedy: "locate the task with `dcos-net task ls` and fix its failing health check",
+    };
+  }
+  if (drained === tasks)
+    return { cause: `${all} drained by an operator`, remedy: "find the drain and cancel it: `dcos-net drain ls`" };
+  if (lost === tasks) return { cause: `${all} on unreachable nodes`, remedy: "identify the nodes: `dcos-net node ls`" };
+  const parts = [`${unhealthy} unhealthy`, `${drained} drained`, `${lost} on unreachable nodes`];
+  return {
+    cause: `none of the ${tasks} tasks is available: ${parts.filter((part) => !part.startsWith("0")).join(", ")}`,
+    remedy: "check the backends: `dcos-net vip ls`",
+  };
+}

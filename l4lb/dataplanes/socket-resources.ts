@@ -1,0 +1,281 @@
+import { CgroupLink } from "../../kernel/bpf/link.ts";
+import { BpfMap } from "../../kernel/bpf/map.ts";
+import { attachTypeOf, type CgroupHook, closeProgram, loadProgram, programInfoById } from "../../kernel/bpf/program.ts";
+import { closeDirectory, openDirectory } from "../../kernel/directory.ts";
+import { linuxFiles } from "../../kernel/file.ts";
+import { cgroupRoot, mountBpfFilesystem } from "../../kernel/mounts.ts";
+import { NetError } from "../../lib/error.ts";
+import { MAPS, type MapName } from "./socket-layout.ts";
+import { socketProgram } from "./socket-program.ts";
+import type { MapDescriptors } from "./socket-program-writer.ts";
+
+/** Where the programs are attached and pinned. */
+export interface SocketPaths {
+  /** A cgroup v2 directory. The programs apply to sockets created in this cgroup and its descendants. */
+  readonly cgroup: string;
+  /** The BPF file system's mount point. Mounted automatically if necessary. */
+  readonly bpffs: string;
+  /** The subdirectory of `bpffs` that this data plane owns exclusively. */
+  readonly folder: string;
+}
+
+/** Returns the root cgroup, mounting cgroup v2 if the host has not. */
+export function nodeCgroup(): string {
+  return cgroupRoot(OWN_CGROUPS);
+}
+
+const OWN_CGROUPS = "/run/dcos-net/cgroup2";
+
+export type SocketMaps = Readonly<Record<MapName, BpfMap>>;
+
+const MAP_NAMES = Object.keys(MAPS) as MapName[];
+/** In attachment order. Cleanup and reply translation must be active before any connection is redirected. */
+const HOOKS: readonly CgroupHook[] = [
+  "release",
+  "recvmsg4",
+  "recvmsg6",
+  "getpeername4",
+  "getpeername6",
+  "sendmsg4",
+  "sendmsg6",
+  "connect4",
+  "connect6",
+];
+
+/**
+ * Manages the maps and attached programs. They are pinned so that they outlive the agent. The agent also holds their
+ * descriptors, which lets it restore deleted pins.
+ */
+export class SocketResources {
+  #maps: SocketMaps | undefined;
+  readonly #links = new Map<CgroupHook, CgroupLink>();
+  #names: ReadonlyMap<string, readonly string[]> | undefined;
+
+  readonly #pins: string;
+
+  constructor(private readonly places: SocketPaths) {
+    this.#pins = `${places.bpffs}/${places.folder}`;
+  }
+
+  /** Returns the maps, or undefined if any is missing. */
+  maps(): SocketMaps | undefined {
+    this.#maps ??= this.#pinnedMaps();
+    return this.#maps;
+  }
+
+  /**
+   * Creates or repairs objects and returns their descriptions. A failed first setup is rolled back, so that a partial
+   * set of programs never stays attached.
+   */
+  prepare(): string[] {
+    const cgroup = this.#cgroupId();
+    if (cgroup === undefined) {
+      throw new NetError("not-found", {
+        tried: `use cgroup ${this.places.cgroup}`,
+        said: "the directory does not exist",
+        remedy: "mount cgroup2, or set l4lb_cgroup to an existing cgroup directory",
+      });
+    }
+    const { bpffs } = this.places;
+    const made = mountBpfFilesystem(bpffs) ? [`BPF file system ${bpffs}`] : [];
+    const isNew = linuxFiles.stat(this.#pins) === undefined;
+    try {
+      this.#prepareAll(cgroup, made);
+    } catch (error) {
+      if (isNew) this.remove();
+      throw error;
+    }
+    return made;
+  }
+
+  /** Returns true if `prepare` has nothing to repair. */
+  isIntact(): boolean {
+    const cgroup = this.#cgroupId();
+    const maps = this.#maps;
+    if (cgroup === undefined || maps === undefined) return false;
+    return (
+      MAP_NAMES.every((name) => this.#isPinned(name, maps)) && HOOKS.every((hook) => this.#runs(hook, maps, cgroup))
+    );
+  }
+
+  /** The trailing slash resolves a symbolic link, whose own inode would never match an attached program's cgroup. */
+  #cgroupId(): bigint | undefined {
+    return linuxFiles.stat(`${this.places.cgroup}/`)?.inode;
+  }
+
+  #isPinned(name: MapName, maps: SocketMaps): boolean {
+    const pinned = BpfMap.pinned(this.#mapPath(name), MAPS[name]);
+    const is = pinned?.id === maps[name].id;
+    pinned?.close();
+    return is;
+  }
+
+  /** Returns true if the expected program is attached through an open, pinned link. */
+  #runs(hook: CgroupHook, maps: SocketMaps, cgroup: bigint): boolean {
+    const info = this.#links.get(hook)?.info();
+    const pinned = CgroupLink.pinned(this.#linkPath(hook));
+    const isPinned = pinned?.info()?.id === info?.id;
+    pinned?.close();
+    const isAttached = info?.cgroup === cgroup && info.attachType === attachTypeOf(hook);
+    return isPinned && isAttached && this.#isOurs(info.program, hook, maps);
+  }
+
+  /** Detaches the programs and removes all maps and pins. */
+  remove(): void {
+    for (const hook of HOOKS) {
+      const link = this.#links.get(hook) ?? CgroupLink.pinned(this.#linkPath(hook));
+      link?.detach();
+      link?.close();
+      linuxFiles.remove(this.#linkPath(hook));
+    }
+    for (const name of MAP_NAMES) linuxFiles.remove(this.#mapPath(name));
+    for (const folder of ["maps", "links"] as const) linuxFiles.removeDirectory(this.#directory(folder));
+    linuxFiles.removeDirectory(this.#pins);
+    this.#links.clear();
+    this.close();
+  }
+
+  close(): void {
+    for (const map of Object.values(this.#maps ?? {})) map.close();
+    for (const link of this.#links.values()) link.close();
+    this.#maps = undefined;
+    this.#links.clear();
+  }
+
+  #prepareAll(cgroup: bigint, made: string[]): void {
+    linuxFiles.makeDirectory(this.#directory("maps"), 0o700);
+    linuxFiles.makeDirectory(this.#directory("links"), 0o700);
+    const maps = this.#prepareMaps(made);
+    for (const hook of HOOKS) this.#prepareLink(hook, maps, cgroup, made);
+  }
+
+  #directory(name: "maps" | "links"): string {
+    return `${this.#pins}/${name}`;
+  }
+
+  #mapPath(name: MapName): string {
+    return `${this.#directory("maps")}/${name}`;
+  }
+
+  #linkPath(hook: CgroupHook): string {
+    return `${this.#directory("links")}/${hook}`;
+  }
+
+  #pinnedMaps(): SocketMaps | undefined {
+    const found = MAP_NAMES.map((name) => [name, BpfMap.pinned(this.#mapPath(name), MAPS[name])] as const);
+    if (found.every((entry): entry is [MapName, BpfMap] => entry[1] !== undefined)) return byName(found);
+    for (const [, map] of found) map?.close();
+    return undefined;
+  }
+
+  #prepareMaps(made: string[]): SocketMaps {
+    const held = this.#maps;
+    const entries = MAP_NAMES.map((name): [MapName, BpfMap] => {
+      const path = this.#mapPath(name);
+      const pinned = BpfMap.pinned(path, MAPS[name]);
+      const map = held?.[name] ?? pinned;
+      if (map !== undefined && map.id === pinned?.id) {
+        if (map !== pinned) pinned.close();
+        return [name, map];
+      }
+      pinned?.close();
+      linuxFiles.remove(path);
+      made.push(map === undefined ? `BPF map ${name}` : `pin of BPF map ${name}`);
+      const kept = map ?? BpfMap.create(MAPS[name]);
+      kept.pin(path);
+      return [name, kept];
+    });
+    this.#maps = byName(entries);
+    return this.#maps;
+  }
+
+  /** Ensures that a pinned link attaches the current program to the configured cgroup. */
+  #prepareLink(hook: CgroupHook, maps: SocketMaps, cgroup: bigint, made: string[]): void {
+    const path = this.#linkPath(hook);
+    const pinned = CgroupLink.pinned(path);
+    const held = this.#links.get(hook);
+    const link = held ?? pinned;
+    const info = link?.info();
+    const attached = info !== undefined && info.cgroup === cgroup && info.attachType === attachTypeOf(hook);
+    if (link === undefined || !attached) {
+      if (link !== pinned) pinned?.close();
+      link?.close();
+      linuxFiles.remove(path);
+      const created = this.#attach(hook, maps);
+      this.#links.set(hook, created);
+      created.pin(path);
+      made.push(`BPF link ${hook}`);
+      return;
+    }
+    this.#links.set(hook, link);
+    if (pinned?.info()?.id !== info.id) {
+      linuxFiles.remove(path);
+      link.pin(path);
+      made.push(`pin of BPF link ${hook}`);
+    }
+    if (link !== pinned) pinned?.close();
+    if (this.#isOurs(info.program, hook, maps)) return;
+    this.#load(hook, maps, (program) => link.update(program));
+    made.push(`BPF program ${hook}`);
+  }
+
+  #attach(hook: CgroupHook, maps: SocketMaps): CgroupLink {
+    const folder = openDirectory(this.places.cgroup);
+    try {
+      return this.#load(hook, maps, (program) => CgroupLink.attach(program, folder, hook));
+    } finally {
+      closeDirectory(folder);
+    }
+  }
+
+  /** Loads a program variant that the kernel supports, and closes it after `use` returns. */
+  #load<T>(hook: CgroupHook, maps: SocketMaps, use: (program: number) => T): T {
+    const program = loadSupportedVariant(hook, descriptorsOf(maps));
+    try {
+      return use(program);
+    } finally {
+      closeProgram(program);
+    }
+  }
+
+  /** Checks that a program uses the current maps and has the expected name, which is a checksum of its code. */
+  #isOurs(id: number, hook: CgroupHook, maps: SocketMaps): boolean {
+    const info = programInfoById(id);
+    if (info === undefined) return false;
+    this.#names ??= new Map(HOOKS.map((each) => [each, VARIANTS.map((form) => nameOf(each, form))]));
+    const ids = new Set(Object.values(maps).map((map) => map.id));
+    return this.#names.get(hook)?.includes(info.name) === true && info.maps.every((map) => ids.has(map));
+  }
+}
+
+function byName(entries: readonly (readonly [MapName, BpfMap])[]): SocketMaps {
+  return Object.fromEntries(entries) as Record<MapName, BpfMap>;
+}
+
+function descriptorsOf(maps: SocketMaps): MapDescriptors {
+  return Object.fromEntries(Object.entries(maps).map(([name, map]) => [name, map.descriptor])) as MapDescriptors;
+}
+
+/** Values of `isRecent` to try, in order. */
+const VARIANTS = [true, false] as const;
+
+function loadSupportedVariant(hook: CgroupHook, maps: MapDescriptors): number {
+  let refusal: unknown;
+  for (const isRecent of VARIANTS) {
+    const instructions = socketProgram(hook, { maps, isRecent });
+    try {
+      return loadProgram({ name: nameOf(hook, isRecent), hook, instructions });
+    } catch (error) {
+      refusal ??= error;
+    }
+  }
+  throw refusal;
+}
+
+const NO_MAPS = Object.fromEntries(MAP_NAMES.map((name) => [name, 0])) as MapDescriptors;
+
+/** Derives the program name from a checksum of its instructions. */
+function nameOf(hook: CgroupHook, isRecent: boolean): string {
+  const instructions = socketProgram(hook, { maps: NO_MAPS, isRecent });
+  return `vip_${Bun.hash.crc32(instructions).toString(16).padStart(8, "0")}`;
+}

@@ -1,0 +1,99 @@
+import { randomBytes } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect } from "chai";
+import { KeyAgreement } from "../../../../cluster/join/agreement.ts";
+import { createJoinServer, SHARED_SETTINGS } from "../../../../cluster/join/response.ts";
+import { deriveTokenKey } from "../../../../cluster/join/token.ts";
+import { JoinTokens } from "../../../../cluster/join/tokens.ts";
+import type { KnownMember } from "../../../../cluster/member.ts";
+import { STREAM_NONCE_BYTES, StreamSeal } from "../../../../gossip/stream-seal.ts";
+import { type Config, SCHEMA } from "../../../../host/config.ts";
+import { linuxFiles } from "../../../../kernel/file.ts";
+import { jsonLog } from "../../../../lib/log.ts";
+import { parseNodesFile } from "../../../../overlay/nodes-file.ts";
+import { localFacts } from "../../../support/l7-source.ts";
+
+const SECRET = Buffer.from("0123456789abcdef-cluster");
+const DEFAULTS = Object.fromEntries(Object.entries(SCHEMA).map(([key, { fallback }]) => [key, fallback])) as Config;
+const CLUSTER = parseNodesFile('{"nodes":[{"name":"a","address":"10.0.0.1","index":0}]}', "nodes.json");
+const MEMBER = { id: "a", address: "10.0.0.1:62501", status: "alive" } as KnownMember;
+
+function expectNoSecret(text: string): void {
+  for (const encoding of ["utf8", "base64", "hex"] as const) expect(text).not.to.include(SECRET.toString(encoding));
+}
+
+describe("the cluster secret in a join response", () => {
+  let directory: string;
+  let tokens: JoinTokens;
+  let token: string;
+
+  beforeEach(() => {
+    directory = mkdtempSync(join(tmpdir(), "dcos-net-join-"));
+    writeFileSync(`${directory}/secret`, SECRET, { mode: 0o600 });
+    tokens = new JoinTokens(linuxFiles, directory, Date.now);
+    token = tokens.create(86_400_000, 1, randomBytes).token;
+  });
+  afterEach(() => rmSync(directory, { recursive: true }));
+
+  /** Returns the decrypted response. The secret must never be logged, or be readable with the token alone. */
+  function request(fields: { trial: boolean; id?: string }, afterHandshake?: () => void): Record<string, unknown> {
+    const logged: string[] = [];
+    const log = jsonLog(
+      "test",
+      "debug",
+      () => new Date(0),
+      (line) => void logged.push(line),
+    );
+    const server = createJoinServer({
+      config: { ...DEFAULTS, state_dir: directory, cluster_secret_file: `${directory}/secret` },
+      files: linuxFiles,
+      log,
+      member: () => ({ ...MEMBER, view: localFacts("a", log).view, members: () => [MEMBER] }),
+      cluster: () => ({ cluster: CLUSTER }),
+    });
+    const primary = deriveTokenKey(token);
+    const client = new StreamSeal("initiator", { primary, others: [] }, randomBytes(STREAM_NONCE_BYTES));
+    const agreement = new KeyAgreement();
+    let text = "";
+    const write = (bytes: Uint8Array): number => {
+      text += Buffer.concat(client.receive(bytes)).toString();
+      return bytes.length;
+    };
+    const connection = server.accept("10.0.0.2:50000", { write, end() {} });
+    connection.receive(Buffer.concat([primary.fingerprint, client.hello()]));
+    afterHandshake?.();
+    connection.receive(
+      client.seal(Buffer.from(JSON.stringify({ release: "1", name: "b", key: agreement.publicKey, ...fields }))),
+    );
+    connection.closed();
+    expectNoSecret(text + logged.join());
+    const response = JSON.parse(text);
+    return "sealed" in response ? JSON.parse(agreement.open(response.sealed, response.key)) : response;
+  }
+
+  it("is omitted from a trial, which does not use up the token", () => {
+    const response = request({ trial: true });
+    expect(response).to.include({ node: "a", secret: "" });
+    expectNoSecret(JSON.stringify(response));
+    expect(tokens.list()[0]?.left).to.equal(1);
+  });
+
+  it("is sent with only the shared settings in a real join, which uses up the token", () => {
+    const { secret, settings } = request({ trial: false });
+    expect(secret).to.equal(SECRET.toBase64());
+    expect(settings).to.have.all.keys(...SHARED_SETTINGS);
+    expect(tokens.list()[0]?.left).to.equal(0);
+  });
+
+  it("is withheld if the token is revoked or used up after the handshake", () => {
+    expect(request({ trial: false }, () => tokens.revoke(undefined))).to.have.all.keys("refusal");
+    token = tokens.create(86_400_000, 1, randomBytes).token;
+    expect(request({ trial: false }, () => request({ trial: false }))).to.have.all.keys("refusal");
+  });
+
+  it("is withheld from a host with the ID of a running node", () => {
+    expect(request({ trial: false, id: "a" })).to.have.all.keys("refusal");
+  });
+});

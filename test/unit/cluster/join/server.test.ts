@@ -1,0 +1,182 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect } from "chai";
+import { requestJoin } from "../../../../cluster/join/client.ts";
+import { checkUdpConnectivity } from "../../../../cluster/join/echo.ts";
+import type { JoinRequest, JoinResponse } from "../../../../cluster/join/protocol.ts";
+import { JoinServer } from "../../../../cluster/join/server.ts";
+import { deriveTokenKey } from "../../../../cluster/join/token.ts";
+import { JoinTokens } from "../../../../cluster/join/tokens.ts";
+import { deriveClusterKey } from "../../../../gossip/key.ts";
+import { GossipNode } from "../../../../gossip/node.ts";
+import { RPC_MAGIC, startTransport, type Transport } from "../../../../gossip/transport.ts";
+import { linuxFiles } from "../../../../kernel/file.ts";
+import { systemClock } from "../../../../lib/clock.ts";
+import { NetError } from "../../../../lib/error.ts";
+import { jsonLog } from "../../../../lib/log.ts";
+import { freePort } from "../../../support/free-port.ts";
+import { seededRandom } from "../../../support/random.ts";
+import { SEED } from "../../../support/seed.ts";
+import { REPLY_MS } from "../../../support/wait.ts";
+
+const random = seededRandom(SEED);
+
+const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
+const WELCOME: JoinResponse = {
+  node: "node-a",
+  release: "1",
+  time: 0,
+  secret: "c2VjcmV0",
+  fingerprint: "00000000",
+  settings: { vxlan_port: 64_000 },
+  seeds: ["127.0.0.1:1"],
+  ranges: [{ what: "overlay dcos", prefix: "9.0.0.0/8" }],
+};
+
+describe("the join server", () => {
+  let dir: string;
+  let tokens: JoinTokens;
+  let token: string;
+  let endpoint: string;
+  let transport: Transport;
+  let logged: string[];
+  let welcome: (question: JoinRequest) => JoinResponse;
+
+  /** Starts a member, optionally without a join server to simulate an older release. */
+  const start = async (hasDoor: boolean): Promise<void> => {
+    endpoint = `127.0.0.1:${await freePort()}`;
+    const options = {
+      name: "a",
+      address: endpoint,
+      seeds: [],
+      clock: systemClock,
+      random,
+      emit: () => {},
+    };
+    const log = jsonLog(
+      "test",
+      "info",
+      () => new Date(0),
+      (line) => void logged.push(line),
+    );
+    const door = new JoinServer({
+      tokens,
+      clock: systemClock,
+      randomBytes,
+      log,
+      buildResponse: (question) => welcome(question),
+    });
+    const keys = { primary: deriveClusterKey(randomBytes(32), undefined), others: [] };
+    transport = await startTransport({
+      node: new GossipNode(options),
+      listen: endpoint,
+      keys,
+      clock: systemClock,
+      log,
+      randomBytes,
+      visit: hasDoor ? (from, wire) => door.accept(from, wire) : undefined,
+    });
+  };
+
+  beforeEach(async () => {
+    dir = mkdtempSync(join(tmpdir(), "dcos-net-door-"));
+    tokens = new JoinTokens(linuxFiles, dir, Date.now);
+    ({ token } = tokens.create(3_600_000, undefined, randomBytes));
+    logged = [];
+    welcome = () => WELCOME;
+    await start(true);
+  });
+  afterEach(() => {
+    transport.stop(false);
+    rmSync(dir, { recursive: true });
+  });
+
+  const ask = (given = token, trial = false) =>
+    requestJoin({
+      endpoint,
+      key: deriveTokenKey(given),
+      randomBytes,
+      limitMs: REPLY_MS,
+      question: { release: "1", name: "node-b", trial },
+    });
+  const refusal = async (asked: Promise<unknown>): Promise<string> => {
+    try {
+      await asked;
+    } catch (error) {
+      if (error instanceof NetError) return error.message;
+      throw error;
+    }
+    throw new Error("it wasn't refused");
+  };
+
+  /** Sends bytes and returns everything received until the server closes the connection. */
+  const talk = async (...chunks: readonly Uint8Array[]): Promise<Uint8Array> => {
+    const parts: Uint8Array[] = [];
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const [hostname = "", port] = endpoint.split(":");
+    const data = (_socket: unknown, bytes: Uint8Array) => void parts.push(new Uint8Array(bytes));
+    const socket = await Bun.connect({ hostname, port: Number(port), socket: { data, close: () => resolve() } });
+    for (const chunk of chunks) {
+      socket.write(chunk);
+      socket.flush();
+      await Bun.sleep(1);
+    }
+    await promise;
+    return Buffer.concat(parts);
+  };
+
+  it("admits a host with a valid token and records the join", async () => {
+    expect(await ask()).to.deep.equal(WELCOME);
+    expect(tokens.list()[0]?.joined).to.deep.equal(["node-b"]);
+  });
+
+  it("does not count a dry run as a token use", async () => {
+    expect(await ask(token, true)).to.deep.equal(WELCOME);
+    expect(tokens.list()[0]?.joined).to.deep.equal([]);
+  });
+
+  it("returns the rejection reason to the host", async () => {
+    welcome = () => {
+      throw new NetError("conflict", { tried: "let it in", said: "it is a copy\n", remedy: "clean it" });
+    };
+    expect(await refusal(ask())).to.equal(`cannot join through ${endpoint}: it is a copy?; clean it`);
+    expect(tokens.list()[0]?.joined).to.deep.equal([]);
+  });
+
+  it("never logs the token or the secret", async () => {
+    await ask();
+    expect(logged.join("")).to.contain("node-b").and.not.contain(token.slice(8)).and.not.contain(WELCOME.secret);
+  });
+
+  it("accepts a fragmented handshake", async () => {
+    const bytes = Buffer.concat([RPC_MAGIC, new Uint8Array(4)]);
+    const answer = await talk(...[...bytes].map((byte) => Uint8Array.of(byte)));
+    expect([...answer]).to.deep.equal([...RPC_MAGIC, 1]);
+  });
+
+  it("closes the connection if garbage follows a valid token fingerprint", async () => {
+    const { fingerprint } = deriveTokenKey(token);
+    expect(await talk(Buffer.concat([RPC_MAGIC, fingerprint, new Uint8Array(100).fill(7)]))).to.have.length(0);
+    expect(tokens.list()[0]?.joined).to.deep.equal([]);
+  });
+
+  it("blocks an address after too many rejections", async () => {
+    const wrong = `dcosnet-${"0".repeat(32)}`;
+    for (let tries = 0; tries < 20; tries++) expect(await refusal(ask(wrong))).to.contain("unknown token");
+    expect(await refusal(ask())).to.contain("try again in a minute");
+    expect(logged.filter((line) => line.includes("host not let in"))).to.have.length(20);
+  });
+
+  it("responds to the UDP connectivity test", async () => {
+    expect(await checkUdpConnectivity(endpoint, await freePort())).to.equal(true);
+  });
+
+  it("is reported as unsupported if an older release rejects the connection", async () => {
+    transport.stop(false);
+    await start(false);
+    expect(await refusal(ask())).to.contain("its release does not support join tokens");
+    expect(logged.join("")).to.contain("gossip from a stranger was refused").and.contain("unsupported format 74");
+    expect(await checkUdpConnectivity(endpoint, await freePort())).to.equal(false);
+  });
+});

@@ -1,0 +1,132 @@
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect } from "chai";
+import { loadPreviousState, SnapshotWriter } from "../../../cluster/snapshot-writer.ts";
+import { encodeSnapshot } from "../../../gossip/snapshot.ts";
+import type { SavedLog } from "../../../gossip/state.ts";
+import { linuxFiles } from "../../../kernel/file.ts";
+import { Retries } from "../../../lib/retries.ts";
+import { type FakeClock, fakeClock } from "../../support/fake-clock.ts";
+import { logOf } from "../../support/saved-log.ts";
+
+/** Minimum interval between saves. */
+const MIN_GAP_MS = 250;
+
+describe("the snapshot writer", () => {
+  let folder: string;
+  let clock: FakeClock;
+  let keeper: SnapshotWriter;
+  let retries: Retries;
+  let problems: string[];
+  let saves: number;
+  let logs: readonly SavedLog[];
+  let saveMs: number;
+  const path = () => join(folder, "state", "facts.snapshot");
+  const log = {
+    debug: () => {},
+    info: () => {},
+    warn: (event: string) => void problems.push(event),
+    error: (event: string) => void problems.push(event),
+  };
+
+  beforeEach(async () => {
+    folder = mkdtempSync(join(tmpdir(), "dcos-net-snapshot-"));
+    [clock, problems, saves, saveMs] = [fakeClock(), [], 0, 0];
+    linuxFiles.makeDirectory(join(folder, "state"));
+    logs = [];
+    const state = () => {
+      clock.spend(saveMs);
+      return { savedAt: ++saves, generation: 1, members: [], logs };
+    };
+    // A real flush takes wall-clock time, which the fake clock cannot advance.
+    const files = { ...linuxFiles, flush: async () => {} };
+    retries = new Retries(clock, log);
+    keeper = new SnapshotWriter({ path: path(), state, files, clock, random: () => 0.5, log, retries });
+    await clock.advance(0);
+  });
+  afterEach(async () => {
+    await keeper.stop();
+    rmSync(folder, { recursive: true });
+  });
+
+  const saved = () => loadPreviousState(linuxFiles, path(), log)?.savedAt;
+
+  it("saves shortly after a change and coalesces changes", async () => {
+    const before = saves;
+    for (let change = 0; change < 100; change++) keeper.scheduleSave();
+    await clock.advance(1000);
+    expect(saves).to.equal(before + 1);
+    expect(saved()).to.equal(saves);
+  });
+
+  /** Once the next save starts, calls `action` on each event loop turn until it returns false. */
+  function inEachTurn(action: () => boolean): void {
+    const turn = (): void => void (action() && clock.schedule(0, turn));
+    clock.schedule(MIN_GAP_MS, turn);
+  }
+
+  it("yields to the event loop during a large save", async () => {
+    logs = [logOf("a", 10), logOf("b", 5000)];
+    const before = saves;
+    keeper.scheduleSave();
+    let turns = 0;
+    inEachTurn(() => ++turns < 1000 && saved() !== before + 1);
+    await clock.advance(MIN_GAP_MS);
+    expect(turns).to.be.within(15, 100);
+    expect(loadPreviousState(linuxFiles, path(), log)?.logs).to.deep.equal(logs);
+  });
+
+  it("aborts a running save on stop and writes a final snapshot instead", async () => {
+    logs = [logOf("a", 5000)];
+    keeper.scheduleSave();
+    let turns = 0;
+    let stopped: Promise<void> | undefined;
+    inEachTurn(() => {
+      if (++turns === 13) stopped = keeper.stop();
+      return stopped === undefined;
+    });
+    await clock.advance(MIN_GAP_MS);
+    expect(turns).to.equal(13);
+    await stopped;
+    expect(saved()).to.equal(saves);
+    expect(readdirSync(join(folder, "state"))).to.deep.equal(["facts.snapshot"]);
+  });
+
+  it("saves within seconds of a change even if the previous save took a second", async () => {
+    saveMs = 1000;
+    keeper.scheduleSave();
+    await clock.advance(2000);
+    const before = saves;
+    keeper.scheduleSave();
+    await clock.advance(8000);
+    expect(saves).to.equal(before + 1);
+    expect(saved()).to.equal(saves);
+  });
+
+  it("writes a final snapshot on stop", async () => {
+    const before = saves;
+    await keeper.stop();
+    expect(saved()).to.equal(before + 1);
+  });
+
+  it("reports and retries a failed save", async () => {
+    rmSync(join(folder, "state"), { recursive: true });
+    keeper.scheduleSave();
+    await clock.advance(1000);
+    expect(retries.list().map(({ what }) => what)).to.deep.equal(["save the cluster snapshot"]);
+    linuxFiles.makeDirectory(join(folder, "state"));
+    await clock.advance(10_000);
+    expect([saved(), retries.list()]).to.deep.equal([saves, []]);
+  });
+
+  it("ignores a corrupt snapshot but refuses to overwrite a newer format", () => {
+    const bytes = encodeSnapshot({ savedAt: 1, generation: 1, members: [], logs: [] });
+    writeFileSync(path(), bytes.subarray(0, bytes.length - 1));
+    expect(saved()).to.equal(undefined);
+    expect(problems).to.deep.equal(["last view of the cluster not used"]);
+    bytes["dcos-net facts ".length] = 99;
+    writeFileSync(path(), bytes);
+    expect(saved).to.throw("the file has format 99");
+  });
+});
