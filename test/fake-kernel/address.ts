@@ -41,7 +41,7 @@ function checkAddress6(link: FakeLink, ip: Ip): void {
   if (ip.value === 0n || loopback || contains(MULTICAST_6, ip)) throw new KernelRefusal("EADDRNOTAVAIL");
 }
 
-/** IPv6 allows an address once on a link; IPv4 once for each prefix length. */
+/** Finds a duplicate on the link. IPv6 compares only the address; IPv4 also compares the prefix length. */
 function findSame(link: FakeLink, address: Prefix): FakeAddress | undefined {
   return addressesOf(link).find(({ address: other }) =>
     address.ip.family === 6 ? equalIp(other.ip, address.ip) : equalPrefix(other, address),
@@ -58,7 +58,7 @@ function addressesOf(link: FakeLink): FakeAddress[] {
   return link.stack.addresses.filter((each) => each.link === link);
 }
 
-/** An IPv6 address has the scope that its prefix says, whatever was asked for. */
+/** An IPv6 address's prefix determines its scope. The requested scope is ignored. */
 function scopeOf6(ip: Ip): Scope {
   if (contains(LINK_LOCAL_6, ip)) return "link";
   return equalIp(ip, LOOPBACK_6.ip) ? "host" : "global";
@@ -78,7 +78,7 @@ export function deleteAddress(link: FakeLink, wanted: Prefix): void {
   take(found);
   if (link.stack.sysctl.isOn("ipv4", link.name, "promote_secondaries")) promote(link, heirs[0]);
   else for (const heir of heirs) take(heir);
-  // Without any IPv4 address the link has no business with IPv4: fib_inetaddr_event calls fib_disable_ip.
+  // Removing the last IPv4 address disables IPv4 on the link: fib_inetaddr_event calls fib_disable_ip.
   const last = wanted.ip.family === 4 && !addressesOf(link).some(({ address }) => address.ip.family === 4);
   if (last) disableIpv4(link);
 }
@@ -106,7 +106,7 @@ function take(found: FakeAddress): void {
   if (!isLocal(stack, ip)) dropRoutesFrom(stack, ip);
 }
 
-/** What the addresses do when their link comes up: connected routes appear; the loopback gets its own addresses. */
+/** Handles link up: adds connected routes and assigns the loopback addresses. */
 export function addressesAfterUp(link: FakeLink): void {
   if (link.kind === undefined) addLoopbackAddresses(link);
   for (const { address, secondary } of addressesOf(link)) if (!secondary) insertConnected(link, address);
@@ -128,13 +128,13 @@ function addLoopbackAddresses(link: FakeLink): void {
   }
 }
 
-/** IPv6 addresses go with a link that goes down, unless told to stay; IPv4 ones stay. Routes of both go. */
+/** Handles link down: removes all routes and, unless keep_addr_on_down is set, IPv6 addresses. */
 export function addressesAfterDown(link: FakeLink): void {
   if (!link.stack.sysctl.isOn("ipv6", link.name, "keep_addr_on_down")) dropAddresses6(link);
   dropRoutes(link, (route) => route.dst.ip.family === 6 || route.scope !== "host");
 }
 
-/** Switching IPv6 off on a link takes its addresses and routes; switching it on again gives a link-local address. */
+/** Disabling IPv6 removes the link's IPv6 addresses and routes. Enabling it assigns a link-local address. */
 export function ipv6Switched(link: FakeLink, off: boolean): void {
   if (off) {
     dropAddresses6(link);
@@ -149,7 +149,7 @@ function dropAddresses6(link: FakeLink): void {
   stack.addresses = stack.addresses.filter(({ link: owner, address }) => owner !== link || address.ip.family === 4);
 }
 
-/** Forgets all addresses and routes of a link that leaves. */
+/** Removes all addresses and routes of a link that leaves the namespace. */
 export function dropAddresses(link: FakeLink): void {
   const { stack } = link;
   const gone = addressesOf(link);
@@ -158,7 +158,7 @@ export function dropAddresses(link: FakeLink): void {
   for (const { address } of gone) if (!isLocal(stack, address.ip)) dropRoutesFrom(stack, address.ip);
 }
 
-/** The address that the kernel gives by itself; none on the loopback, nor where it is switched off. */
+/** Assigns the automatic link-local address, except on loopback or if it is disabled. */
 export function addLinkLocal(link: FakeLink, ip: Ip): void {
   const { sysctl } = link.stack;
   const unwanted = link.kind === undefined || !hasIpv6(link) || sysctl.isOnLink("ipv6", link.name, "disable_ipv6");
@@ -167,8 +167,10 @@ export function addLinkLocal(link: FakeLink, ip: Ip): void {
   insert(link, { link, address, scope: "link", broadcast: undefined, noDad: false, settled: false, secondary: false });
 }
 
-/** The address in the shape that the interface promises. Duplicate address detection takes a second or two; here it
- *  lasts until a test ends it. */
+/**
+ * Converts to a `LinkAddress`. Duplicate address detection, which takes a second or two on Linux, stays pending until
+ * the test completes it.
+ */
 export function reportAddress(each: FakeAddress): LinkAddress {
   const { link, address, scope, broadcast } = each;
   const detected =

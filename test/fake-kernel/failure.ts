@@ -3,33 +3,34 @@ import type { Operation } from "../../kernel/kernel.ts";
 import { NetError } from "../../lib/error.ts";
 import { KernelRefusal } from "./refusal.ts";
 
-/** Where a failure can be put in: an operation, or one of the interface's other ways to change something. */
+/** A fault injection point: an operation or another kernel call that changes state. */
 export type FailurePoint = Operation["do"] | "sysctl" | "nftables" | "conntrack" | "ipvs" | "netns";
 
 interface Failure {
   readonly errno: string;
   readonly point: FailurePoint | undefined;
-  /** Changes of the kind that still pass before it. */
+  /** Number of matching calls that succeed before the failure. */
   passing: number;
 }
 
-/** Failures that a test has put into a machine and that have not come yet; all handles of the machine share them. */
+/** Pending injected failures, shared by all handles of a machine. */
 export class FakeFailures {
   readonly #coming: Failure[] = [];
 
-  /** The next change, or the next one of a kind, is refused with this errno and does nothing; `passing` that many
-   *  come through before it. Several line up. */
+  /**
+   * Queues a failure. After `passing` matching calls, the next one fails with `errno` and has no effect. If `point` is
+   * undefined, every change matches.
+   */
   add(errno: string, point: FailurePoint | undefined, passing: number): void {
     this.#coming.push({ errno, point, passing });
   }
 
-  /** Takes back the failures that have not come yet, and tells how many. */
+  /** Clears pending failures and returns their count. */
   forget(): number {
     return this.#coming.splice(0).length;
   }
 
-  /** Runs `action`, unless a failure was put in here; turns its refusal into the error that the kernel interface
-   *  promises. */
+  /** Runs `action` unless an injected failure is due. Converts kernel errors to NetError. */
   doing<T>(point: FailurePoint, tried: () => string, action: () => T): T {
     const next = this.#coming.findIndex((failure) => failure.point === undefined || failure.point === point);
     try {
@@ -46,7 +47,7 @@ export class FakeFailures {
     }
   }
 
-  /** Like {@link doing}, with the refusal as a value. */
+  /** Like {@link doing}, but returns the error. */
   attempt(point: FailurePoint, tried: () => string, action: () => void): Error | undefined {
     try {
       this.doing(point, tried, action);

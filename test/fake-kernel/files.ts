@@ -7,12 +7,12 @@ const EEXIST = 17;
 const ENOTEMPTY = 39;
 const utf8 = new TextEncoder();
 
-/** Something with content: what the programs see, what the disk surely has, and what it may have. */
+/** A file's visible content and the versions that may be on disk. */
 interface File {
   readonly number: number;
   content: Uint8Array;
   modified: number;
-  /** Contents since the last flush, the flushed one first; undefined when nothing of the file was ever flushed. */
+  /** The last flushed content (undefined if never flushed), followed by each later version. */
   versions: (Uint8Array | undefined)[];
 }
 
@@ -20,7 +20,7 @@ interface Folder {
   readonly number: number;
   readonly entries: Map<string, Entry>;
   modified: number;
-  /** By name: what it led to since the last flush, the flushed entry first. */
+  /** History of each directory entry, starting with its last flushed value. */
   readonly changes: Map<string, (Entry | undefined)[]>;
 }
 
@@ -29,13 +29,12 @@ type Entry = File | Folder;
 const isFolder = (entry: Entry | undefined): entry is Folder => entry !== undefined && "entries" in entry;
 
 /**
- * Files in memory, on a disk that may lose everything that wasn't flushed. {@link powerCut} gives the disk as the next
- * boot finds it: of what came after the last flush of a file or folder any part may be there, in any order, as POSIX
- * allows: a new name without its content, the content of one write and not of an earlier one. Real file systems lose
- * less.
+ * An in-memory disk that can lose unflushed data. {@link powerCut} returns the state after a reboot. As POSIX allows,
+ * any subset of unflushed changes may survive: a new name without its content, or a later write without an earlier one.
+ * Real file systems give stronger guarantees.
  */
 export class FakeDisk {
-  /** Called before each operation; what it throws the operation throws. */
+  /** Called before each operation. Throw to make the operation fail. */
   onStep: (operation: string, path: string) => void = () => {};
   readonly #root: Folder;
   readonly #locks = new Set<string>();
@@ -46,10 +45,10 @@ export class FakeDisk {
     this.#root = root ?? this.#newFolder();
   }
 
-  /** The disk after a power cut now. `random`: 0 ≤ number < 1. */
+  /** Returns the disk's state after a power failure. `random` returns values in [0, 1). */
   powerCut(random: () => number): FakeDisk {
     const disk = new FakeDisk();
-    // A file that survives under two names stays one file.
+    // Preserve hard links.
     const survivors = new Map<File, File>();
     const survive = (from: Folder, to: Folder): void => {
       for (const name of new Set([...from.entries.keys(), ...from.changes.keys()])) {
@@ -70,7 +69,7 @@ export class FakeDisk {
     return disk;
   }
 
-  /** The files as a program has them. Absolute paths only. */
+  /** Returns the `Files` interface to this disk. Paths must be absolute. */
   files(): Files {
     const step = <A extends readonly [string, ...unknown[]], R>(name: string, operation: (...args: A) => R) => {
       return (...args: A): R => {
@@ -163,7 +162,7 @@ export class FakeDisk {
     else entry.versions = [entry.content];
   }
 
-  /** Never waits: its holder lives in the same process as the waiter. */
+  /** Never blocks, because the lock holder runs in the same process. */
   #lock(path: string, part = ""): FileLock {
     const name = `${path} ${part}`;
     if (this.#locks.has(name))
@@ -179,7 +178,7 @@ export class FakeDisk {
     return entry;
   }
 
-  /** Lets a name lead to something else, or to nothing. */
+  /** Sets or removes a directory entry. */
   #put(path: string, entry: Entry | undefined): void {
     const parts = partsOf(path);
     const name = parts.pop() ?? "";
@@ -218,7 +217,7 @@ export class FakeDisk {
   }
 }
 
-/** Any content since the last flush; of the last one perhaps a part, with zeros for blocks that were not written. */
+/** Picks any version since the last flush. The newest may be partial, with zeros in unwritten blocks. */
 function contentAfterCut({ versions }: File, random: () => number): Uint8Array {
   const content = pick(versions, random) ?? new Uint8Array(0);
   if (versions.length === 1 || random() < 0.5) return content.slice();

@@ -23,12 +23,14 @@ interface Entry {
   destinations: IpvsDestination[];
 }
 
-/** IPVS of one namespace in memory, with the checks of ip_vs_ctl.c. No packets go through it, so counters are zero. */
+/** In-memory IPVS for one namespace, with the validation of ip_vs_ctl.c. Counters are always zero. */
 export class FakeIpvs {
   private readonly entries = new Map<string, Entry>();
 
-  /** `schedulers`: names of those that there are; without any the kernel has no IPVS. `hasIpv4`: whether the namespace
-   *  has any IPv4 address, for before that no address counts as unicast (inet_addr_type). */
+  /**
+   * An empty `schedulers` list simulates a kernel without IPVS. `hasIpv4` reports whether the namespace has an IPv4
+   * address; until it does, no address counts as unicast (inet_addr_type).
+   */
   constructor(
     private readonly schedulers: readonly string[],
     private readonly hasIpv4: () => boolean,
@@ -85,7 +87,7 @@ export class FakeIpvs {
 
   private setDestination(entry: Entry, destination: IpvsDestination, adding: boolean): void {
     const family = "mark" in entry.service ? entry.service.family : entry.service.ip.family;
-    // Packets of one family in those of the other go through tunnels only.
+    // Mixed address families require tunnel forwarding.
     if (destination.ip.family !== family && destination.forwarding !== "tunnel") throw new KernelRefusal("EINVAL");
     if (destination.weight < 0 || destination.weight > WEIGHT_MAX) throw new KernelRefusal("ERANGE");
     if (adding) {
@@ -109,7 +111,7 @@ function isSame(a: Pick<IpvsDestination, "ip" | "port">, b: Pick<IpvsDestination
   return a.port === b.port && equalIp(a.ip, b.ip);
 }
 
-/** ip_vs_new_dest asks for an address that is unicast, and for IPv6 not link-local, unless it is the host's own. */
+/** ip_vs_new_dest requires a local or unicast address. A remote IPv6 address must not be link-local. */
 function isUnicast({ family, value }: Ip): boolean {
   if (family === 4) return value !== 0n && value >> 28n !== 0xen && value !== 0xffffffffn;
   return value >> 120n !== 0xffn && value >> 118n !== 0xfe80n >> 6n;

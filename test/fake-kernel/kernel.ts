@@ -58,9 +58,11 @@ const VERBS: Verbs = {
   "fdb.delete": (stack, { entry }) => deleteFdb(stack.need(entry.dev), entry),
 };
 
-/** A machine in memory with one empty namespace: what a fresh `ip netns add` shows. It refuses what Linux 6.18
- *  refuses, with the same errno, and has the side effects that features rely on. Deterministic: no clock, no
- *  randomness; hardware addresses, link numbers and namespace numbers count up. */
+/**
+ * Creates an in-memory kernel with one empty namespace, as after `ip netns add`. It returns the same errors as Linux
+ * 6.18 and models the side effects that dcos-net relies on. It is deterministic: it has no clock, and MAC addresses,
+ * interface indexes and namespace IDs are sequential.
+ */
 export function openFake(features: Partial<FakeFeatures> = {}): FakeKernel {
   const machine = new FakeMachine({ dummy: true, vlanFiltering: true, schedulers: SCHEDULERS, ...features });
   return new FakeKernel(newStack(machine), new FakeFailures());
@@ -72,7 +74,7 @@ function newStack(machine: FakeMachine): FakeStack {
   return stack;
 }
 
-/** One namespace of a machine in memory. Besides the interface it has what only a test may do. */
+/** One namespace of the fake kernel. Adds test controls to the `Kernel` interface. */
 export class FakeKernel implements Kernel {
   readonly nftables: Nftables;
   readonly conntrack: Conntrack;
@@ -272,29 +274,31 @@ export class FakeKernel implements Kernel {
     endIfUnused(this.stack);
   }
 
-  /** The next change, or the next one of a kind, is refused with this errno and does nothing; `passing` that many
-   *  come through before it. Several line up. Holds for all namespaces of the machine. */
+  /**
+   * Queues a failure for any namespace of this machine. After `passing` matching calls, the next one fails with `errno`
+   * and has no effect. If `point` is omitted, every change matches.
+   */
   failNext(errno: string, point?: FailurePoint, passing = 0): void {
     this.failures.add(errno, point, passing);
   }
 
-  /** Takes back the failures that have not come yet, and tells how many. */
+  /** Clears pending failures and returns their count. */
   forgetFailures(): number {
     return this.failures.forget();
   }
 
-  /** Duplicate address detection ends well on all links. */
+  /** Completes duplicate address detection successfully on all links. */
   finishDad(): void {
     for (const address of this.stack.addresses) address.settled = true;
     this.stack.version++;
   }
 
-  /** Every address that the kernel has announced here, oldest first. */
+  /** Returns the address announcements sent in this namespace, oldest first. */
   announcements(): readonly Announcement[] {
     return this.stack.announcements;
   }
 
-  /** A connection appears in the tracking table. */
+  /** Adds a conntrack entry. */
   addFlow(flow: Flow): void {
     this.stack.flows.push(flow);
   }
@@ -307,7 +311,7 @@ export class FakeKernel implements Kernel {
     return gone;
   }
 
-  /** `Verbs` pairs each name with its own operation, which a look-up by name can't show to the compiler. */
+  /** `Verbs` pairs each name with its operation type, but the compiler cannot infer that from a lookup. */
   private carryOut<Name extends Operation["do"]>(operation: Extract<Operation, { do: Name }>): void {
     const verb: (stack: FakeStack, operation: Extract<Operation, { do: Name }>) => void = VERBS[operation.do as Name];
     verb(this.stack, operation);
@@ -319,7 +323,7 @@ export class FakeKernel implements Kernel {
     return !("neighbor" in operation) || this.link(operation.neighbor.dev)?.kind === "vxlan";
   }
 
-  /** What Linux does when a setting changes, beside remembering it. */
+  /** Applies the side effects of a sysctl change. */
   private afterSysctl(path: string): void {
     const name = /^net\/ipv6\/conf\/(.+)\/disable_ipv6$/.exec(path)?.[1];
     const link = name === undefined ? undefined : this.stack.find(name);
@@ -345,7 +349,7 @@ function handle(stack: FakeStack, path: string): Netns {
   };
 }
 
-/** A namespace ends with its last mount and handle; its virtual links end with it, and their peers elsewhere. */
+/** Destroys a namespace that has no mounts or handles, including its virtual links and their peers. */
 function endIfUnused(stack: FakeStack): void {
   const mounted = [...stack.machine.mounts.values()].includes(stack);
   if (mounted || stack.users > 0) return;

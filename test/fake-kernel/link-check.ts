@@ -3,7 +3,7 @@ import { macBytes } from "../../kernel/link.ts";
 import { KernelRefusal } from "./refusal.ts";
 import type { FakeStack } from "./state.ts";
 
-/** What a link has that was given no hardware address. */
+/** Reported for a link without a MAC address. */
 export const ZERO_MAC = "00:00:00:00:00:00";
 const NAME_BYTES_MAX = 15;
 const ALIAS_BYTES_MAX = 255;
@@ -12,31 +12,31 @@ const MTU_MAX = 65535;
 const VNI_MAX = (1 << 24) - 1;
 const utf8 = new TextEncoder();
 
-/** The length that the attribute's policy allows. */
+/** Enforces the netlink policy's length limit. */
 export function checkNameLength(name: string): void {
   if (utf8.encode(name).length > NAME_BYTES_MAX)
     throw new KernelRefusal("ERANGE", "Attribute failed policy validation");
 }
 
-/** dev_valid_name. */
+/** Mirrors dev_valid_name. */
 export function checkName(name: string): void {
   if (name === "" || name === "." || name === ".." || /[/:\s]/.test(name)) throw new KernelRefusal("EINVAL");
 }
 
-/** The length that the attribute's policy allows. */
+/** Enforces the netlink policy's length limit. */
 export function checkAlias(alias: string): void {
   if (utf8.encode(alias).length > ALIAS_BYTES_MAX)
     throw new KernelRefusal("ERANGE", "Attribute failed policy validation");
 }
 
-/** Only unicast addresses name a link; malformed ones are refused by the encoder on the real kernel, and here. */
+/** Requires a unicast address. Also rejects malformed addresses, as the real netlink encoder does. */
 export function checkMac(mac: Mac | undefined): void {
   if (mac === undefined) return;
   const [first = 0] = macBytes(mac);
   if ((first & 1) !== 0 || mac === ZERO_MAC) throw new KernelRefusal("EADDRNOTAVAIL");
 }
 
-/** The range of the driver, bytes; undefined is fine. */
+/** Enforces the driver's MTU range if an MTU is given. */
 export function checkMtu(mtu: number | undefined): void {
   if (mtu === undefined) return;
   if (mtu < MTU_MIN) throw new KernelRefusal("EINVAL", "mtu less than device minimum");
@@ -58,7 +58,7 @@ export function checkVxlan(stack: FakeStack, spec: Extract<LinkSpec, { kind: "vx
   }
 }
 
-/** What this machine's kernel was built without. */
+/** Rejects features that the simulated kernel lacks. */
 export function checkFeatures(stack: FakeStack, spec: LinkSpec): void {
   const { features } = stack.machine;
   if (spec.kind === "dummy" && !features.dummy) throw new KernelRefusal("EOPNOTSUPP", "Unknown device type");

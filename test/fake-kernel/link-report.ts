@@ -1,7 +1,7 @@
 import type { Link } from "../../kernel/kernel.ts";
 import type { FakeLink } from "./state.ts";
 
-/** The link in the shape that the interface promises. */
+/** Converts to a `Link`. */
 export function reportLink(link: FakeLink): Link {
   return {
     index: link.index,
@@ -30,7 +30,7 @@ export function isLoopback(link: FakeLink): boolean {
   return link.kind === undefined;
 }
 
-/** True when frames can pass: the other end of a pair is up too, a bridge that looks at its ports has a working one. */
+/** Reports whether frames can pass. A veth needs its peer up; a bridge that tracks its ports needs a running port. */
 export function isRunning(link: FakeLink): boolean {
   if (!link.up) return false;
   if (link.kind === "veth") return link.peer?.up === true;
@@ -38,7 +38,7 @@ export function isRunning(link: FakeLink): boolean {
   return true;
 }
 
-/** The links on a bridge; none for other links. */
+/** Returns a bridge's ports, or an empty list for other links. */
 export function portsOf(bridge: FakeLink): FakeLink[] {
   return bridge.bridge === undefined ? [] : bridge.stack.links.filter((link) => link.master === bridge);
 }

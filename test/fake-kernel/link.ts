@@ -22,14 +22,16 @@ import { joinDefaultVlan } from "./vlan.ts";
 const MTU_DEFAULT = 1500;
 const NO_PORT: Required<PortChanges> = { hairpin: false, isolated: false };
 
-/** Every namespace is born with it, down. */
+/** Adds the loopback link, initially down, to a new namespace. */
 export function addLoopback(stack: FakeStack): void {
   const link = newLink(stack, { kind: undefined, name: "lo", mac: ZERO_MAC });
   link.mtu = 65536;
 }
 
-/** `ip link add`. Refuses in the order of rtnl_newlink: the lengths of attributes, what the kind says of their
- *  values, the name that is taken, and what comes up when the link is made. */
+/**
+ * `ip link add`. Validates in the order of rtnl_newlink: attribute lengths, kind-specific values, name conflicts, then
+ * errors during creation.
+ */
 export function addLink(stack: FakeStack, spec: LinkSpec): void {
   checkNameLength(spec.name);
   if (spec.alias !== undefined) checkAlias(spec.alias);
@@ -50,7 +52,7 @@ function addSingle(stack: FakeStack, spec: Exclude<LinkSpec, { kind: "veth" }>):
   return newLink(stack, spec);
 }
 
-/** The peer is made first, in its own namespace. */
+/** Creates the peer first, in the peer's namespace. */
 function addPair(stack: FakeStack, spec: Extract<LinkSpec, { kind: "veth" }>): FakeLink {
   const { peer } = spec;
   checkNameLength(peer.name);
@@ -106,8 +108,10 @@ function newLink(stack: FakeStack, spec: NewLink): FakeLink {
   return link;
 }
 
-/** `ip link set`, in the order of do_setlink: namespace, address, MTU, name, alias, bridge, flags. Like there, what
- *  was done before a refusal stays. */
+/**
+ * `ip link set`. Applies changes in the order of do_setlink: namespace, address, MTU, name, alias, bridge, flags. As in
+ * Linux, an error does not roll back earlier changes.
+ */
 export function setLink(link: FakeLink, changes: LinkChanges): void {
   if (changes.name !== undefined) checkNameLength(changes.name);
   if (changes.alias !== undefined) checkAlias(changes.alias);
@@ -131,7 +135,7 @@ export function deleteLink(link: FakeLink): void {
   destroyLink(link);
 }
 
-/** Removes a link with its veth peer and all that belongs to both. */
+/** Removes a link, its veth peer and their dependent objects. */
 export function destroyLink(link: FakeLink): void {
   const { peer } = link;
   link.peer = undefined;
@@ -150,7 +154,7 @@ function remove(link: FakeLink): void {
   link.stack.abandon(link);
 }
 
-/** Neighbours and forwarding entries name the link by number, so they must go before its number does. */
+/** Removes neighbor and FDB entries. They are keyed by interface index, so call this before the index changes. */
 function forget(link: FakeLink): void {
   flushNeighbors(link);
   for (const [key, entry] of link.stack.fdb) if (entry.link === link) link.stack.fdb.delete(key);
@@ -179,8 +183,7 @@ function setDown(link: FakeLink): void {
   flushNeighbors(link);
 }
 
-/** Re-setting an address, even the present one, makes the kernel drop all neighbours of the link, permanent ones
- *  too. */
+/** Setting the MAC address, even to its current value, flushes all neighbors, including permanent ones. */
 function setMac(link: FakeLink, mac: Mac): void {
   if (!isLoopback(link) && !(link.bridge !== undefined && mac === ZERO_MAC)) checkMac(mac);
   changeMac(link, mac.toLowerCase());
@@ -196,8 +199,7 @@ function changeMac(link: FakeLink, mac: Mac): void {
   flushNeighbors(link);
 }
 
-/** What a link does when it comes up or its hardware address is set, where the setting asks for it (devinet.c,
- *  ndisc.c). */
+/** Announces addresses on link up or MAC address change if the sysctl is enabled (devinet.c, ndisc.c). */
 function announce(link: FakeLink, family: 4 | 6, setting: string): void {
   const { stack } = link;
   if (!link.up || !stack.sysctl.isOn(`ipv${family}`, link.name, setting)) return;
@@ -214,7 +216,7 @@ function setMtu(link: FakeLink, mtu: number): void {
   if (link.master !== undefined) followPorts(link.master);
 }
 
-/** A link that is too small for IPv6 loses it. */
+/** An MTU below the IPv6 minimum disables IPv6 on the link. */
 function changeMtu(link: FakeLink, mtu: number): void {
   const before = hasIpv6(link);
   link.mtu = mtu;
@@ -231,7 +233,7 @@ function rename(link: FakeLink, name: string): void {
   link.name = name;
 }
 
-/** A link that changes namespaces arrives down and bare (dev_change_net_namespace). */
+/** A link that moves to another namespace is left down and unconfigured (dev_change_net_namespace). */
 function moveTo(link: FakeLink, target: FakeStack, name: string): void {
   if (target === link.stack) return;
   if (isLoopback(link) || link.bridge !== undefined)
@@ -274,7 +276,7 @@ function leaveBridge(link: FakeLink): void {
   followPorts(bridge);
 }
 
-/** A bridge takes the lowest hardware address and the lowest MTU of its ports, unless told otherwise (br_if.c). */
+/** A bridge inherits the lowest MAC address and MTU of its ports unless they are set explicitly (br_if.c). */
 function followPorts(bridge: FakeLink): void {
   const ports = portsOf(bridge);
   if (bridge.bridge !== undefined) bridge.bridge.portsDecide = true;
@@ -290,7 +292,7 @@ export function setPort(link: FakeLink, changes: PortChanges): void {
   link.port = { ...link.port, ...changes };
 }
 
-/** Gives IPv6 link-local addresses to all links of the machine that started to work since the last call. */
+/** Assigns IPv6 link-local addresses to links in any namespace that started running since the last call. */
 export function serveLinkLocals(stack: FakeStack): void {
   for (const each of stack.machine.stacks) {
     for (const link of each.links) {
@@ -302,7 +304,7 @@ export function serveLinkLocals(stack: FakeStack): void {
   }
 }
 
-/** fe80::/64 with the modified EUI-64 of the hardware address (RFC 4291 appendix A). */
+/** fe80::/64 with the modified EUI-64 of the MAC address (RFC 4291 appendix A). */
 function interfaceIdentifier(mac: Mac) {
   const [a = 0, b = 0, c = 0, d = 0, e = 0, f = 0] = macBytes(mac);
   return ipFromBytes(Uint8Array.of(0xfe, 0x80, 0, 0, 0, 0, 0, 0, a ^ 2, b, c, 0xff, 0xfe, d, e, f));

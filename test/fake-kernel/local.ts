@@ -3,7 +3,7 @@ import type { FakeLink, FakeStack } from "./state.ts";
 
 const IPV6_MTU_MIN = 1280;
 
-/** IPv6 asks links to carry 1280 bytes (RFC 8200 section 5); Linux switches it off on those that don't. */
+/** IPv6 requires an MTU of at least 1280 (RFC 8200 section 5). Linux disables it on links with a smaller MTU. */
 export function hasIpv6(link: FakeLink): boolean {
   return link.mtu >= IPV6_MTU_MIN;
 }
@@ -13,7 +13,7 @@ export function isLocal(stack: FakeStack, ip: Ip): boolean {
   return stack.addresses.some(({ address }) => equalIp(address.ip, ip));
 }
 
-/** True for the IPv4 broadcast address of a subnet that this namespace is on, by the one link if given. */
+/** Reports whether `ip` is the broadcast address of a connected IPv4 subnet, optionally on one link only. */
 export function isBroadcast(stack: FakeStack, ip: Ip, through?: FakeLink): boolean {
   return stack.addresses.some(
     ({ link, address }) =>

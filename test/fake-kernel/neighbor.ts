@@ -7,7 +7,7 @@ import type { FakeLink, FakeNeighbor } from "./state.ts";
 
 const ZERO_MAC = "00:00:00:00:00:00";
 
-/** `ip neighbor add` and `ip neighbor replace`. A link needn't be up for it. */
+/** `ip neighbor add` and `ip neighbor replace`. The link may be down. */
 export function addNeighbor(link: FakeLink, { ip, mac, permanent }: Neighbor, replace: boolean): void {
   macBytes(mac);
   if (ip.family === 6 && !hasIpv6(link)) throw new KernelRefusal("EINVAL");
@@ -45,7 +45,7 @@ function checkRemote(vxlan: NonNullable<FakeLink["vxlan"]>, mac: Mac, remote: Ip
   }
 }
 
-/** `bridge fdb delete`. An address that is known with another remote is left alone, and no error. */
+/** `bridge fdb delete`. Succeeds without effect if the entry has a different remote. */
 export function deleteFdb(link: FakeLink, { mac, remote }: FdbEntry): void {
   const key = fdbKey(link, mac);
   const entry = link.stack.fdb.get(key);
@@ -59,7 +59,7 @@ function fdbKey(link: FakeLink, mac: Mac): string {
   return `${link.index} ${mac.toLowerCase()}`;
 }
 
-/** Entries with a remote: those of VXLAN links. */
+/** Returns the FDB entries that have a remote. Only VXLAN links have them. */
 export function fdbOf(link: FakeLink): FdbEntry[] {
   if (link.vxlan === undefined) return [];
   const own = [...link.stack.fdb.values()].filter((entry) => entry.link === link);

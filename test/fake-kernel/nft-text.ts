@@ -1,20 +1,20 @@
 import { KernelRefusal } from "./refusal.ts";
 
-/** One command of nft's language, taken apart as far as the kernel in memory looks at it. */
+/** An nft command, parsed only as far as the fake kernel needs. */
 export interface NftCommand {
   readonly verb: string;
   readonly object: string;
   readonly family: string;
   readonly table: string;
-  /** Chain, set or map; empty where the command is about a table. */
+  /** Chain, set or map name. Empty for table commands. */
   readonly name: string;
-  /** What stands between the braces of a definition. */
+  /** The text between a definition's braces. */
   readonly block: string;
-  /** What follows the name: a rule, or `handle N`. */
+  /** The text after the name: a rule or `handle N`. */
   readonly rest: string;
 }
 
-/** An element as written. */
+/** A set element in text form. */
 export interface WrittenElement {
   readonly key: readonly string[];
   readonly data: readonly string[];
@@ -22,7 +22,7 @@ export interface WrittenElement {
 }
 
 const FAMILIES = new Set(["ip", "ip6", "inet", "arp", "bridge", "netdev"]);
-/** `destroy` came with nft 1.0.7; the one of Debian 12 takes it for a syntax error, and so does this. */
+/** Omits `destroy` (added in nft 1.0.7), which is a syntax error on Debian 12. */
 const VERBS: Readonly<Record<string, readonly string[]>> = {
   add: ["table", "chain", "rule", "set", "map", "element"],
   create: ["table", "chain", "set", "map", "element"],
@@ -30,10 +30,10 @@ const VERBS: Readonly<Record<string, readonly string[]>> = {
   delete: ["table", "chain", "rule", "set", "map", "element"],
   flush: ["table", "chain", "set", "map"],
 };
-/** Objects that nft knows and this interpreter doesn't. */
+/** Valid nft object types that this interpreter does not implement. */
 const UNKNOWN = new Set(["ruleset", "counter", "quota", "limit", "flowtable", "ct", "synproxy", "secmark"]);
 
-/** The commands of one input, separated by line ends and semicolons outside braces and quotes. */
+/** Parses commands separated by newlines or semicolons outside braces and quotes. */
 export function parseNft(input: string): NftCommand[] {
   return split(input, ";\n")
     .filter((text) => text !== "" && !text.startsWith("#"))
@@ -60,7 +60,7 @@ function parseCommand(text: string): NftCommand {
   return { verb, object, family, table, name, block: (definition ?? "").trim(), rest: tail };
 }
 
-/** The first `count` words and what follows them. A brace ends a word. */
+/** Splits off the first `count` words. A brace ends a word. */
 function cut(text: string, count: number): { readonly head: readonly string[]; readonly tail: string } {
   const head: string[] = [];
   let tail = text;
@@ -73,7 +73,7 @@ function cut(text: string, count: number): { readonly head: readonly string[]; r
   return { head, tail: tail.trim() };
 }
 
-/** A set's definition with its initial elements apart; white space is made uniform so that equal ones compare equal. */
+/** Separates a set's definition from its initial elements, and normalizes whitespace for comparison. */
 export function setDefinition(block: string): { readonly definition: string; readonly elements: string } {
   const parts = split(block, ";\n").filter((part) => part !== "");
   const initial = parts.find((part) => part.startsWith("elements"));
@@ -107,7 +107,7 @@ function fields(text: string): string[] {
   );
 }
 
-/** Pieces between separators that stand outside braces and quotes, trimmed. */
+/** Splits at separators outside braces and quotes, and trims each part. */
 function split(text: string, separators: string): string[] {
   const pieces: string[] = [];
   let start = 0;
@@ -128,7 +128,7 @@ function split(text: string, separators: string): string[] {
   return pieces;
 }
 
-/** nft refuses what it can't read before the kernel sees any of it. */
+/** nft reports syntax errors before it sends anything to the kernel. */
 function syntaxError(text: string): KernelRefusal {
   return new KernelRefusal("EINVAL", `Error: syntax error in ${JSON.stringify(text.slice(0, 100))}`);
 }

@@ -16,7 +16,7 @@ interface Rule {
 }
 
 interface Chain {
-  /** `type … hook … priority …;`, or empty for a chain that is only jumped to. */
+  /** `type … hook … priority …;` for a base chain; empty for a regular chain. */
   base: string;
   policy: string;
   readonly rules: Rule[];
@@ -27,7 +27,7 @@ interface NftSet {
   readonly definition: string;
   /** Elements can be ranges, which must not overlap. */
   readonly interval: boolean;
-  /** By the text of the key. */
+  /** Indexed by the key's text. */
   readonly elements: Map<string, WrittenElement>;
 }
 
@@ -39,16 +39,18 @@ interface Table {
 
 type Tables = Map<string, Table>;
 
-/** The rule set of one namespace: an interpreter of the commands that change tables, chains, rules, sets, maps and
- *  elements. What a rule or a type says stays opaque text; only the chains and sets that it names are looked at. */
+/**
+ * The ruleset of one namespace. Interprets commands that change tables, chains, rules, sets, maps and elements. Rules
+ * and types are opaque text, except for references to chains and sets.
+ */
 export class FakeNftables {
   private tables: Tables = new Map();
-  /** How many transactions there were. */
+  /** Incremented by each transaction. */
   generation = 1;
-  /** Which tables each transaction has changed. */
+  /** The tables changed by each transaction. */
   private readonly changes: { readonly generation: number; readonly tables: readonly string[] }[] = [];
 
-  /** Carries out all commands or none; refuses as nft 1.0.6 on Linux 6.18. */
+  /** Runs the commands atomically. Errors match nft 1.0.6 on Linux 6.18. */
   run(commands: readonly string[]): void {
     const parsed = parseNft(commands.join("\n"));
     const draft = structuredClone(this.tables);
@@ -66,7 +68,7 @@ export class FakeNftables {
     return chains && [...chains.keys()];
   }
 
-  /** Elements in the kernel's form stay so, also for those who ask for text. */
+  /** Binary elements are not decoded, even in text listings. */
   changeElements(family: string, table: string, changes: readonly NftElementsChange[]): void {
     const draft = structuredClone(this.tables);
     for (const change of changes) {
@@ -217,7 +219,7 @@ function addTable(tables: Tables, command: NftCommand): void {
   }
 }
 
-/** A chain that is there may get another policy, nothing else. */
+/** Adds a chain. For an existing chain, only the policy can change. */
 function addChain(table: Table, { name, block }: NftCommand): void {
   const policy = /\bpolicy\s+(\w+)\s*;?/.exec(block);
   const base = block.replace(policy?.[0] ?? "", "").trim();
@@ -235,7 +237,7 @@ function deleteChain(tables: Tables, command: NftCommand): void {
   chains.delete(command.name);
 }
 
-/** Chains that rules of other chains, or elements of verdict maps, lead to. */
+/** Lists the chains referenced by other chains or by verdict maps. */
 function chainNames(table: Table, except: string): string[] {
   const texts = [
     ...[...table.chains].flatMap(([name, { rules }]) => (name === except ? [] : rules.map((rule) => rule.text))),
@@ -302,7 +304,7 @@ function deleteSet(tables: Tables, command: NftCommand): void {
   table.sets.delete(command.name);
 }
 
-/** An element that is there with the same data is no error, unless it is to be created. */
+/** An existing element with the same data is an error only for `create`. */
 function addElements(tables: Tables, command: NftCommand, exclusive: boolean): void {
   const table = tableOf(tables, command);
   const set = setOf(tables, command);
@@ -319,7 +321,7 @@ function addElements(tables: Tables, command: NftCommand, exclusive: boolean): v
   }
 }
 
-/** nft finds overlaps itself, before the kernel is asked, hence no errno. */
+/** nft detects overlaps in user space, so the error has no errno. */
 function checkInterval(set: NftSet, key: string): void {
   const prefix = tryParsePrefix(key);
   if (prefix === undefined) return;
@@ -338,7 +340,7 @@ function changeElement(elements: NftSet["elements"], verb: NftElementsChange["do
   else elements.set(key, { key: [key], data: data === undefined ? [] : [data], comment });
 }
 
-/** The data of an element to delete is not compared. */
+/** Deletes by key and ignores the element's data. */
 function deleteElements(tables: Tables, command: NftCommand): void {
   const { elements } = setOf(tables, command);
   for (const { key } of parseElements(command.block)) {

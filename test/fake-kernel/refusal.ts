@@ -1,5 +1,7 @@
-/** The kernel in memory refuses something: errno name, and the extended text that Linux adds, if any. `FakeKernel`
- *  makes a NetError of it, which says what was tried. */
+/**
+ * A fake kernel error: an errno name and an optional extended ACK message. `FakeKernel` converts it to a NetError that
+ * names the operation.
+ */
 export class KernelRefusal extends Error {
   constructor(
     readonly errno: string,

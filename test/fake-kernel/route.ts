@@ -36,7 +36,7 @@ export function addRoute(stack: FakeStack, spec: Route, how: Creation): void {
   insertRoute(slot, route);
 }
 
-/** `ip route delete`: the first route that has everything that is asked for. */
+/** `ip route delete`. Removes the first route that matches all given attributes. */
 export function deleteRoute(stack: FakeStack, wanted: Route): void {
   const table = wanted.table ?? MAIN;
   const slot = stack.routes.get(keyOf(table, wanted.dst)) ?? [];
@@ -46,8 +46,10 @@ export function deleteRoute(stack: FakeStack, wanted: Route): void {
   slot.splice(index, 1);
 }
 
-/** The root of every IPv6 table is a placeholder for the default route, which a deletion that asks for nothing else
- *  finds and then can't delete (fib6_null_entry). */
+/**
+ * Every IPv6 table has a placeholder default route (fib6_null_entry). A delete request with no other attributes matches
+ * the placeholder and fails.
+ */
 function meetsNullEntry(stack: FakeStack, wanted: Route): boolean {
   const { dst, gateway, dev, priority, protocol, table = MAIN } = wanted;
   const bare = [gateway, dev, priority, protocol].every((each) => each === undefined);
@@ -66,7 +68,7 @@ function matches(route: FakeRoute, wanted: Route): boolean {
   );
 }
 
-/** An IPv4 route with what the kernel adds, checked as fib_create_info does. */
+/** Validates an IPv4 route and fills in defaults, like fib_create_info. */
 function complete4(stack: FakeStack, spec: Route): FakeRoute {
   const nearest = spec.local === true ? "host" : "link";
   const scope = spec.scope ?? (spec.gateway === undefined ? nearest : "global");
@@ -85,14 +87,14 @@ function complete4(stack: FakeStack, spec: Route): FakeRoute {
   return filled(spec, link, scope, spec.priority ?? 0);
 }
 
-/** The link of a route without gateway: named, and up, unless it leads to the host itself. */
+/** A route without a gateway must specify a link. The link must be up unless the route is local. */
 function directLink(given: FakeLink | undefined, mayBeDown: boolean): FakeLink {
   if (given === undefined) throw new KernelRefusal("ENODEV");
   if (!given.up && !mayBeDown) throw new KernelRefusal("ENETDOWN", "Device for nexthop is not up");
   return given;
 }
 
-/** The link that leads to a gateway, which must be on a connected network (fib_check_nh_v4_gw). */
+/** Finds the link to a gateway, which must be on a connected network (fib_check_nh_v4_gw). */
 function gatewayLink4(stack: FakeStack, spec: Route, gateway: Ip, given: FakeLink | undefined): FakeLink {
   if (spec.onlink === true) {
     if (given === undefined) throw new KernelRefusal("ENODEV", "Nexthop device required for onlink");
@@ -113,7 +115,7 @@ function gatewayLink4(stack: FakeStack, spec: Route, gateway: Ip, given: FakeLin
   return link;
 }
 
-/** An IPv6 route, checked as ip6_route_info_create does. Host bits of the destination are dropped, not refused. */
+/** Validates an IPv6 route like ip6_route_info_create. Silently clears the destination's host bits. */
 function complete6(stack: FakeStack, spec: Route): FakeRoute {
   const given = spec.dev === undefined ? undefined : stack.need(spec.dev);
   stack.tables6.add(spec.table ?? MAIN);
@@ -136,15 +138,17 @@ function gatewayLink6(stack: FakeStack, spec: Route, gateway: Ip, given: FakeLin
   return link;
 }
 
-/** A gateway must be another host: a link-local one not on the same link, others nowhere. */
+/** Rejects a local address as gateway. A link-local gateway is checked only against the same link. */
 function checkForeign6(stack: FakeStack, gateway: Ip, given: FakeLink | undefined): void {
   const owners = stack.addresses.filter(({ address }) => equalIp(address.ip, gateway)).map(({ link }) => link);
   const same = given !== undefined && contains(LINK_LOCAL_6, gateway) ? owners.includes(given) : owners.length > 0;
   if (same) throw new KernelRefusal("EINVAL", "Gateway can not be a local address");
 }
 
-/** The link of the most specific route to `ip`, when that route has no gateway itself. The route's own table is asked
- *  first, then those that the policy rules without a source name. */
+/**
+ * Returns the link of the most specific route to `ip` if that route has no gateway. Searches `table` first, then the
+ * tables of policy rules that have no source selector.
+ */
 function connectedLink(stack: FakeStack, table: number, ip: Ip, through: FakeLink | undefined): FakeLink | undefined {
   const general = stack.rules.filter(
     (rule) => rule.family === ip.family && rule.from === undefined && (rule.to === undefined || contains(rule.to, ip)),
@@ -156,7 +160,7 @@ function connectedLink(stack: FakeStack, table: number, ip: Ip, through: FakeLin
   return undefined;
 }
 
-/** Only prefix lengths that some route has are tried, so that a table of thousands of routes costs a few look-ups. */
+/** Tries only the prefix lengths in use, so even a large table needs few lookups. */
 function mostSpecific(stack: FakeStack, table: number, ip: Ip, through: FakeLink | undefined): FakeRoute | undefined {
   for (let length = widthOf(ip.family); length >= 0; length--) {
     if (!stack.routeLengths.has(lengthKey(table, ip.family, length))) continue;
@@ -188,8 +192,10 @@ function filled(spec: Route, link: FakeLink, scope: FakeRoute["scope"], priority
   };
 }
 
-/** The route to an address' own network, which the kernel keeps in table main as long as the link is up. None for an
- *  IPv4 address of the loopback, a /32 or the IPv6 loopback address. */
+/**
+ * Adds an address's connected route, which stays in the main table while the link is up. Skips IPv4 addresses on
+ * loopback, /32 addresses and ::1.
+ */
 export function insertConnected(link: FakeLink, address: Prefix): void {
   const { family } = address.ip;
   const none4 = family === 4 && (link.kind === undefined || address.length === 32 || address.length === 0);
@@ -230,8 +236,10 @@ export function dropRoutes(link: FakeLink, which: (route: FakeRoute) => boolean)
   dropWhere(link.stack, (route) => route.link === link && which(route));
 }
 
-/** What becomes of routes whose preferred source address is gone: IPv4 drops those of table main (fib_sync_down_addr
- *  looks at no other), IPv6 forgets the preference. */
+/**
+ * Handles removal of a preferred source address. IPv4 deletes the affected routes, but only in the main table
+ * (fib_sync_down_addr). IPv6 clears their preferred source.
+ */
 export function dropRoutesFrom(stack: FakeStack, source: Ip): void {
   const affected = (route: FakeRoute) => route.source !== undefined && equalIp(route.source, source);
   if (source.family === 4) {
@@ -255,7 +263,7 @@ export function* allRoutes(stack: FakeStack): Generator<FakeRoute> {
   for (const slot of stack.routes.values()) yield* slot;
 }
 
-/** Text that is equal for prefixes of the same network. */
+/** Returns a key that identifies the table and network. */
 function keyOf(table: number, { ip, length }: Prefix): string {
   return `${lengthKey(table, ip.family, length)} ${ip.value >> BigInt(widthOf(ip.family) - length)}`;
 }
@@ -272,7 +280,7 @@ function slotOf(stack: FakeStack, table: number, dst: Prefix): FakeRoute[] {
   return slot;
 }
 
-/** Behind the last route of the same or a lower priority. */
+/** Inserts after the last route with an equal or lower priority value. */
 function insertRoute(slot: FakeRoute[], route: FakeRoute): void {
   const later = slot.findIndex(({ priority }) => priority > route.priority);
   slot.splice(later < 0 ? slot.length : later, 0, route);
@@ -292,7 +300,7 @@ function equalOptionalIp(a: Ip | undefined, b: Ip | undefined): boolean {
   return a === undefined || b === undefined ? a === b : equalIp(a, b);
 }
 
-/** The route in the shape that the interface promises: an IPv6 route of the usual priority doesn't mention it. */
+/** Converts to a `Route`. Omits the default IPv6 priority. */
 export function reportRoute(route: FakeRoute): Route {
   const { dst, table, protocol, scope, onlink, priority, gateway, source, mtu, advmss, local } = route;
   const usual = dst.ip.family === 4 ? 0 : PRIORITY_6;

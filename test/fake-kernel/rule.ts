@@ -3,8 +3,10 @@ import { equalPrefix, type Prefix } from "../../lib/address.ts";
 import { KernelRefusal } from "./refusal.ts";
 import type { FakeStack } from "./state.ts";
 
-/** `ip rule add`. Without a priority the rule comes directly before the second one that is there: the first is the
- *  lookup of local addresses (fib_default_rule_pref). */
+/**
+ * `ip rule add`. A rule without a priority is inserted just before the second rule; the first is the local table lookup
+ * (fib_default_rule_pref).
+ */
 export function addRule(stack: FakeStack, { family, from, to, table, priority }: Rule): void {
   const position = priority ?? Math.max(0, (rulesOf(stack, family)[1]?.priority ?? 1) - 1);
   const rule: Rule = {
@@ -22,7 +24,7 @@ export function addRule(stack: FakeStack, { family, from, to, table, priority }:
   stack.rules.splice(later < 0 ? stack.rules.length : later, 0, rule);
 }
 
-/** `ip rule delete`: the first rule that has everything that is asked for. */
+/** `ip rule delete`. Removes the first rule that matches all given attributes. */
 export function deleteRule(stack: FakeStack, wanted: Rule): void {
   const index = stack.rules.findIndex(
     (rule) =>
@@ -36,7 +38,7 @@ export function deleteRule(stack: FakeStack, wanted: Rule): void {
   stack.rules.splice(index, 1);
 }
 
-/** Rules of one family, in the order in which packets meet them. */
+/** Returns one family's rules in evaluation order. */
 export function rulesOf(stack: FakeStack, family: 4 | 6): Rule[] {
   return stack.rules.filter((rule) => rule.family === family);
 }

@@ -6,17 +6,17 @@ import { FakeNftables } from "./nftables.ts";
 import { KernelRefusal } from "./refusal.ts";
 import { FakeSysctl } from "./sysctl.ts";
 
-/** One end of a veth pair, a bridge, a VXLAN device, the loopback. Links know each other, not each other's numbers. */
+/** A network interface. Links refer to each other by object reference, not by index. */
 export interface FakeLink {
   stack: FakeStack;
   index: number;
   name: string;
   readonly kind: Link["kind"];
   mac: Mac;
-  /** The address was chosen by the user, so that a bridge doesn't take one of its ports'. */
+  /** The MAC address was set explicitly, so a bridge does not inherit one from its ports. */
   macGiven: boolean;
   mtu: number;
-  /** The MTU was set on the finished link, so that a bridge doesn't follow its ports'. */
+  /** The MTU was set after creation, so a bridge does not inherit one from its ports. */
   mtuGiven: boolean;
   up: boolean;
   alias: string | undefined;
@@ -24,13 +24,14 @@ export interface FakeLink {
   master: FakeLink | undefined;
   peer: FakeLink | undefined;
   readonly vxlan: Link["vxlan"];
-  /** Present on bridges. A bridge runs without ports until the kernel first looks at their states
-   *  (br_port_state_selection), which it does when a port joins or leaves and when the bridge's address changes;
-   *  from then on its ports decide. */
+  /**
+   * Set only for bridges. An empty bridge is running until br_port_state_selection first runs, which happens when a
+   * port is added or removed or the MAC address changes. After that, its state depends on its ports.
+   */
   readonly bridge: { readonly vlanFiltering: boolean; portsDecide: boolean } | undefined;
   port: Required<PortChanges>;
   readonly vlans: Map<number, { readonly pvid: boolean; readonly untagged: boolean }>;
-  /** The link came up and has not yet got its IPv6 link-local address. */
+  /** The link is up and is waiting for its IPv6 link-local address. */
   linkLocalDue: boolean;
 }
 
@@ -46,7 +47,7 @@ export interface FakeAddress {
   secondary: boolean;
 }
 
-/** A route with everything that the kernel fills in. */
+/** A route with kernel defaults filled in. */
 export interface FakeRoute
   extends Required<Pick<Route, "dst" | "table" | "priority" | "scope" | "onlink" | "protocol" | "local">> {
   readonly link: FakeLink;
@@ -64,23 +65,23 @@ export interface FakeFdbEntry extends Omit<FdbEntry, "dev"> {
   readonly link: FakeLink;
 }
 
-/** An address that a link has told its segment. */
+/** A gratuitous ARP or unsolicited neighbor advertisement. */
 export interface Announcement {
   readonly dev: string;
   readonly ip: Ip;
 }
 
-/** What machines differ in. */
+/** Optional kernel features. */
 export interface FakeFeatures {
   /** The `dummy` link kind. */
   readonly dummy: boolean;
   /** VLAN filtering of bridges. */
   readonly vlanFiltering: boolean;
-  /** Schedulers of IPVS whose modules can be loaded; none when the kernel has no IPVS at all. */
+  /** Available IPVS schedulers. Empty if the kernel has no IPVS. */
   readonly schedulers: readonly string[];
 }
 
-/** What all namespaces of one machine share. */
+/** State shared by all namespaces of a machine. */
 export class FakeMachine {
   readonly stacks = new Set<FakeStack>();
   /** Namespaces kept alive by a mount, by path. */
@@ -89,7 +90,7 @@ export class FakeMachine {
 
   constructor(readonly features: FakeFeatures) {}
 
-  /** A number that was not given out before; the source of inode numbers and hardware addresses. */
+  /** Returns a unique number, used for inode numbers and MAC addresses. */
   next(): number {
     return ++this.made;
   }
@@ -101,29 +102,28 @@ export class FakeMachine {
   }
 }
 
-/** The state of one network namespace. The verbs are functions in fake-link.ts, fake-address.ts, fake-route.ts, … */
+/** The state of one network namespace. Operations are implemented in link.ts, address.ts, route.ts and so on. */
 export class FakeStack {
   readonly id: string;
   readonly links: FakeLink[] = [];
   addresses: FakeAddress[] = [];
-  /** By table and destination, each list ordered by priority. */
+  /** Keyed by table and destination. Each list is sorted by priority. */
   readonly routes = new Map<string, FakeRoute[]>();
-  /** Table, family and prefix length of every route that was ever there. */
+  /** Table, family and prefix length of every route ever added. */
   readonly routeLengths = new Set<string>();
-  /** IPv6 tables that exist: main, those that a rule ever led to, and those to which a route was ever
-   *  added, even without success. */
+  /** Existing IPv6 tables: main, and any table ever named by a rule or by an attempt to add a route. */
   readonly tables6 = new Set([254]);
   rules: Rule[] = defaultRules();
-  /** By link index and address. */
+  /** Keyed by interface index and IP address. */
   readonly neighbors = new Map<string, FakeNeighbor>();
-  /** By link index and hardware address. */
+  /** Keyed by interface index and MAC address. */
   readonly fdb = new Map<string, FakeFdbEntry>();
   readonly flows: Flow[] = [];
   readonly announcements: Announcement[] = [];
   readonly sysctl = new FakeSysctl();
   readonly nftables = new FakeNftables();
   readonly ipvs: FakeIpvs;
-  /** Numbers go up and aren't used again. */
+  /** Interface indexes are never reused. */
   private lastIndex = 0;
   /** Counts changes, for `changed()`. */
   version = 0;
@@ -142,15 +142,14 @@ export class FakeStack {
     return this.links.find((link) => link.name === name);
   }
 
-  /** The link of this name; refuses with ENODEV. */
+  /** Returns the named link or throws ENODEV. */
   need(name: string): FakeLink {
     const link = this.find(name);
     if (link === undefined) throw new KernelRefusal("ENODEV");
     return link;
   }
 
-  /** Puts a link here under its present index, or another one when that is taken, as `dev_change_net_namespace`
-   *  does. */
+  /** Adds a link, keeping its index unless that index is in use, like `dev_change_net_namespace`. */
   adopt(link: FakeLink): void {
     const taken = new Set(this.links.map(({ index }) => index));
     while (link.index === 0 || taken.has(link.index)) link.index = ++this.lastIndex;

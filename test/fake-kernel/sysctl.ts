@@ -1,7 +1,6 @@
 import { KernelRefusal } from "./refusal.ts";
 
-/** Per-link settings below net/ipv4/conf, with Linux's values in a fresh namespace
- *  (Documentation/networking/ip-sysctl). */
+/** Linux defaults for per-link sysctls under net/ipv4/conf (Documentation/networking/ip-sysctl). */
 const IPV4_CONF: Readonly<Record<string, string>> = {
   accept_local: "0",
   accept_redirects: "1",
@@ -23,7 +22,7 @@ const IPV4_CONF: Readonly<Record<string, string>> = {
   src_valid_mark: "0",
 };
 
-/** The same below net/ipv6/conf. */
+/** Linux defaults for per-link sysctls under net/ipv6/conf. */
 const IPV6_CONF: Readonly<Record<string, string>> = {
   accept_dad: "1",
   accept_ra: "1",
@@ -58,14 +57,14 @@ const GLOBAL: Readonly<Record<string, string>> = {
   "net/bridge/bridge-nf-call-iptables": "1",
 };
 
-/** Settings of `all` that Linux copies to `default` and to every link when they are set. */
+/** Sysctls that Linux propagates from `all` to `default` and to every link. */
 const COPIED = /^net\/(ipv4|ipv6)\/conf\/all\/(forwarding|disable_ipv6)$/;
-/** Another name of net/ipv4/conf/all/forwarding. */
+/** Alias of net/ipv4/conf/all/forwarding. */
 const IP_FORWARD = "net/ipv4/ip_forward";
 const NAMES = ["ipv4", "ipv6"] as const;
 const CONF = { ipv4: IPV4_CONF, ipv6: IPV6_CONF } as const;
 
-/** The settings of one namespace, by path as in /proc/sys. */
+/** The sysctls of one namespace, keyed by path under /proc/sys. */
 export class FakeSysctl {
   private readonly values = new Map<string, string>(Object.entries(GLOBAL));
 
@@ -83,8 +82,7 @@ export class FakeSysctl {
     return this.values.get(path);
   }
 
-  /** Refuses unknown paths (ENOENT) and what isn't a list of numbers (EINVAL). Returns the paths that have a new
-   *  value. */
+  /** Returns the paths that changed. Throws ENOENT for an unknown path and EINVAL for a non-numeric value. */
   set(path: string, value: string): string[] {
     if (!this.values.has(path)) throw new KernelRefusal("ENOENT", "No such file or directory");
     if (!/^-?\d+(\s+-?\d+)*$/.test(value.trim())) throw new KernelRefusal("EINVAL", "Invalid argument");
@@ -93,7 +91,7 @@ export class FakeSysctl {
     return paths;
   }
 
-  /** A link's own settings start as those of `default`. */
+  /** Initializes a link's sysctls from `default`. */
   addLink(name: string): void {
     for (const family of NAMES) {
       for (const key of Object.keys(CONF[family])) {
@@ -118,12 +116,12 @@ export class FakeSysctl {
     }
   }
 
-  /** A setting of one link as a switch, on when `all` has it too: how Linux reads keep_addr_on_down and others. */
+  /** Reports whether a flag is set for the link or for `all`, as Linux does for keep_addr_on_down and others. */
   isOn(family: "ipv4" | "ipv6", link: string, key: string): boolean {
     return [link, "all"].some((name) => Number(this.values.get(`net/${family}/conf/${name}/${key}`) ?? "0") > 0);
   }
 
-  /** A setting of one link alone. */
+  /** Reports whether a flag is set for the link, ignoring `all`. */
   isOnLink(family: "ipv4" | "ipv6", link: string, key: string): boolean {
     return Number(this.values.get(`net/${family}/conf/${link}/${key}`) ?? "0") > 0;
   }

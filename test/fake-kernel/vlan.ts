@@ -1,12 +1,12 @@
 import { KernelRefusal } from "./refusal.ts";
 import type { FakeLink } from "./state.ts";
 
-/** VLAN 1 is where frames without a tag go until told otherwise. */
+/** Untagged frames belong to VLAN 1 by default. */
 export function joinDefaultVlan(link: FakeLink): void {
   if (link.stack.machine.features.vlanFiltering) link.vlans.set(1, { pvid: true, untagged: true });
 }
 
-/** `bridge vlan add`. A second PVID takes the place of the first. */
+/** `bridge vlan add`. A new PVID replaces the previous one. */
 export function addVlan(
   link: FakeLink,
   vid: number,

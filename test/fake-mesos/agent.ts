@@ -1,21 +1,21 @@
 import { type AgentSpec, agentInfo, type FrameworkSpec, frameworkOf, type Json } from "./json.ts";
 import { type MasterOptions, refusal } from "./master.ts";
 
-/** A Mesos agent on loopback, as far as GET_STATE and GET_AGENT go. */
+/** A fake Mesos agent on loopback that implements GET_STATE and GET_AGENT. */
 export class FakeAgent {
-  /** undefined: not registered yet, so that GET_AGENT knows no id. */
+  /** Undefined simulates an unregistered agent, for which GET_AGENT returns no ID. */
   agent: AgentSpec | undefined;
   frameworks: readonly FrameworkSpec[] = [];
   launched: readonly Json[] = [];
-  /** Answers with this instead. */
+  /** If set, replaces the normal response. */
   failure: { readonly status: number; readonly body: string } | undefined;
-  /** Bytes that are sent before each answer's JSON (white space, which JSON allows). */
+  /** Number of whitespace bytes to send before each JSON response. */
   padding = 0;
-  /** Calls so far, by type. */
+  /** Call counts by type. */
   readonly calls: Record<string, number> = {};
   readonly #server: Bun.Server<undefined>;
 
-  /** Refuses calls without this Authorization header. */
+  /** The required Authorization header, if any. */
   readonly #authorization: string | undefined;
 
   constructor(agent: AgentSpec | undefined, { authorization, tls }: Pick<MasterOptions, "authorization" | "tls"> = {}) {

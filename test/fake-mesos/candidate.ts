@@ -1,7 +1,7 @@
 import { ACL, type Client, CreateMode, createClient, Id, Permission } from "node-zookeeper-client";
 import { HANG_MS } from "../support/wait.ts";
 
-/** A Mesos master as ZooKeeper sees it: a session with an ephemeral znode that tells where the master is. */
+/** A Mesos master's ZooKeeper registration: a session with an ephemeral znode that holds the master's address. */
 export class Candidate {
   readonly #client: Client;
 
@@ -9,8 +9,10 @@ export class Candidate {
     this.#client = client;
   }
 
-  /** Registers the master at `base` below `path`; `label` is `json.info_`, or an older one. With `auth`
-   *  (`user:password`) only that user may read it. */
+  /**
+   * Registers the master URL `base` under `path`. `label` is `json.info_` or a legacy prefix. If `auth`
+   * (`user:password`) is set, only that user can read the znode.
+   */
   static async join(
     port: number,
     path: string,
@@ -28,12 +30,12 @@ export class Candidate {
     return new Candidate(client);
   }
 
-  /** Forgets about a session whose server died; it ends by itself when that is back. */
+  /** Abandons a session whose server has stopped. The session expires after the server restarts. */
   abandon(): void {
     this.#client.close();
   }
 
-  /** The master is gone: its session ends, and with it its znode. */
+  /** Closes the session, which deletes the znode. */
   async leave(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#client.once("disconnected", resolve));
     this.#client.close();
@@ -44,7 +46,7 @@ export class Candidate {
 const MAX_CLOSE_MS = 3_000;
 const MAX_CONNECT_MS = 3_000;
 
-/** A connected client; each attempt gets a new one, because under Bun the library doesn't try again by itself. */
+/** Connects with a new client per attempt, because the library does not retry under Bun. */
 async function connected(port: number, auth: string | undefined): Promise<Client> {
   for (let attempt = 0; attempt < HANG_MS / MAX_CONNECT_MS; attempt++) {
     const client = createClient(`127.0.0.1:${port}`, { sessionTimeout: 10_000, spinDelay: 100, retries: 0 });
@@ -61,7 +63,7 @@ function called<T>(start: (done: (error: unknown, value: T) => void) => void): P
   return new Promise((resolve, reject) => start((error, value) => (error ? reject(error) : resolve(value))));
 }
 
-/** MasterInfo as a master writes it; `ip` is in network order, which nobody should use. */
+/** Builds a MasterInfo. Its `ip` field is in network byte order and should not be used. */
 function masterInfo(base: string): unknown {
   const { hostname, port } = new URL(base);
   return {

@@ -3,7 +3,7 @@ import type { SourceSink, TaskDelta } from "../../facts/sources/source.ts";
 import { keyOfTask, type Task, taskKey } from "../../facts/task.ts";
 import type { NetError } from "../../lib/error.ts";
 
-/** A sink that keeps what it is told. */
+/** A sink that records every update. */
 export class Collector implements SourceSink {
   readonly tasks = new Map<string, Task>();
   readonly problems: NetError[] = [];
@@ -26,23 +26,22 @@ export class Collector implements SourceSink {
     this.problems.push(error);
   }
 
-  /** The one task with this id. */
   task(id: string): Task | undefined {
     return [...this.tasks.values()].find((task) => task.id === id);
   }
 
-  /** Ids of all tasks, sorted. */
+  /** Returns all task IDs, sorted. */
   ids(): string[] {
     return [...this.tasks.values()].map(({ id }) => id).sort();
   }
 
-  /** Ids of all tasks that were ever taken back, in order. */
+  /** Returns the IDs of removed tasks in order of removal. */
   removals(): string[] {
     return this.deltas.flatMap(({ removed }) => removed.map(({ taskId }) => taskId));
   }
 }
 
-/** HTTP that knows how many requests wait for their answer, so that a fake clock needn't run on while they do. */
+/** Counts pending HTTP requests so that a test can pause its fake clock until they complete. */
 export function countingHttp(send: HttpSend): HttpSend & { readonly waiting: () => number } {
   let waiting = 0;
   const counted: HttpSend = async (request) => {

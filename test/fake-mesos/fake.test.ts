@@ -6,7 +6,7 @@ import { describeWithFixtures, fixture, fixtureText } from "./fixtures.ts";
 import { containerStatus, type Json } from "./json.ts";
 import { FakeMaster } from "./master.ts";
 
-/** The shape of a value: member names, and of a list the shape of its first item. What the fake leaves empty is any. */
+/** Lists captured fields that the fake lacks. Compares arrays by their first item; empty fake values always match. */
 function lacks(captured: unknown, faked: unknown, at: string): string[] {
   if (Array.isArray(captured)) {
     if (!Array.isArray(faked)) return [`${at} is no list`];
@@ -23,7 +23,7 @@ function lacks(captured: unknown, faked: unknown, at: string): string[] {
   );
 }
 
-/** Members that none of the sources reads. */
+/** Fields that no task source reads. */
 const NOT_FAKED = new Set(["labels", "message", "source", "executor_id", "uuid", "reason", "completed_executors"]);
 
 function summary(event: Json): string {
@@ -40,7 +40,7 @@ async function call(url: string, type: string, headers: Record<string, string> =
   return fetch(`${url}/api/v1`, { method: "POST", headers: all, body, redirect: "manual" });
 }
 
-/** Reads a stream until `count` events that aren't heartbeats have come. */
+/** Reads `count` events from a stream, excluding heartbeats. */
 async function readEvents(response: Response, count: number): Promise<Json[]> {
   const decoder = new RecordDecoder(1e6);
   const events: Json[] = [];
@@ -51,7 +51,7 @@ async function readEvents(response: Response, count: number): Promise<Json[]> {
   return events;
 }
 
-/** The start of an answer as it was captured: status, location, text. */
+/** Returns the status, location and body of a captured response. */
 function captured(
   path: string,
   request: string,
@@ -66,7 +66,7 @@ function captured(
   return location === undefined ? { status, body } : { status, location, body };
 }
 
-describeWithFixtures("the fake master beside captures of a real one", () => {
+describeWithFixtures("fake Mesos master compared with real captures", () => {
   const masters: FakeMaster[] = [];
   const start = (options = {}): FakeMaster => {
     const master = new FakeMaster(options);
@@ -77,7 +77,7 @@ describeWithFixtures("the fake master beside captures of a real one", () => {
     for (const master of masters.splice(0)) await master.stop();
   });
 
-  it("sends the events of a task's life in the captured order, with all members that are read", async () => {
+  it("sends task lifecycle events in the captured order, with every field that sources read", async () => {
     const lines = fixtureText("mesos-live/streams/70-clean-single-task-lifecycle.jsonl").trim().split("\n");
     const real = lines.map((line) => JSON.parse(line) as Json);
     const master = start();
@@ -109,7 +109,7 @@ describeWithFixtures("the fake master beside captures of a real one", () => {
     expect(wanted.flatMap((event, index) => lacks(event, fake[index], `event ${index}`))).to.deep.equal([]);
   });
 
-  it("takes over as the captured master did: recovered agents, no tasks, tasks before their agent", async () => {
+  it("matches the captured failover: recovered agents, no initial tasks, then tasks before their agent", async () => {
     const real = new RecordDecoder(1e6).push(fixture("mesos-live/streams/07-subscribe-after-master-restart.recordio"));
     const captures = [...real].map((record) => JSON.parse(new TextDecoder().decode(record)) as Json).slice(0, 4);
     const old = start();
@@ -131,7 +131,7 @@ describeWithFixtures("the fake master beside captures of a real one", () => {
     expect(counts(got[0])).to.deep.equal(counts(captures[0]));
   });
 
-  it("answers as a real one that doesn't lead, elects or recovers", async () => {
+  it("matches the responses of a following, electing or recovering master", async () => {
     const follower = start({ role: { follows: "http://127.0.0.1:5050" } });
     const nonLeader = "mesos-live/60-zk-nonleader-5060-startup-answers.jsonl";
     const cases = [
@@ -155,7 +155,7 @@ describeWithFixtures("the fake master beside captures of a real one", () => {
     expect((await call(start().url, "SUBSCRIBE", { accept: "application/recordio" })).status).to.equal(406);
   });
 
-  it("has an agent beside it whose answers have the captured members", async () => {
+  it("includes the captured fields in agent responses", async () => {
     const folder = "mesos-live/snapshots/71-clean-single-task-running";
     const agent = new FakeAgent({ id: "A", hostname: "127.0.0.1" });
     agent.frameworks = [{ id: "F", name: "mesos-execute instance" }];

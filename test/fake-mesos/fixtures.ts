@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-/** Folder with captures of real systems; tests that need it skip without. */
+/** Directory of captures from real systems. Tests that need it are skipped if it is unset. */
 export const FIXTURES = process.env["DCOS_NET_FIXTURES"];
 
-/** Bytes of a captured file, by its path below the folder. */
+/** Reads a capture by its path relative to the fixtures directory. */
 export function fixture(path: string): Uint8Array {
   return readFileSync(join(FIXTURES ?? "", path));
 }
@@ -13,7 +13,7 @@ export function fixtureText(path: string): string {
   return new TextDecoder().decode(fixture(path));
 }
 
-/** Names of the files of a captured folder that end in `ending`. */
+/** Lists the files in a fixture directory whose names end in `ending`. */
 export function fixtureNames(folder: string, ending: string): string[] {
   return FIXTURES === undefined
     ? []
@@ -22,7 +22,7 @@ export function fixtureNames(folder: string, ending: string): string[] {
         .sort();
 }
 
-/** `describe` for what needs captures: without them its tests are skipped, and its name says why. */
+/** Like `describe`, but skips the suite and adds the reason to its title if captures are unavailable. */
 export function describeWithFixtures(name: string, body: () => void): void {
   if (FIXTURES === undefined) describe.skip(`${name} (skipped: DCOS_NET_FIXTURES is not set)`, body);
   else describe(name, body);

@@ -2,9 +2,10 @@ import { containerStatus, type Json } from "./json.ts";
 import { encodeRecord } from "./record.ts";
 import { MasterState } from "./state.ts";
 
-/** A program: a master whose every subscriber gets one task, then as many updates of it as the first argument says,
- *  each of as many bytes as the second. In a process of its own, so that a test can measure the reader alone. Its
- *  first line of output is its URL. */
+/**
+ * A fake master that sends each subscriber one task followed by many updates. Arguments: update count, bytes per
+ * update. Runs as a separate process so that tests can measure the reader alone. Prints its URL as the first line.
+ */
 const [, , count = "0", size = "0"] = process.argv;
 
 const encode = (event: Json): Uint8Array => encodeRecord(new TextEncoder().encode(JSON.stringify(event)));

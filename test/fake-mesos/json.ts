@@ -1,4 +1,4 @@
-/** JSON as Mesos v1 writes it: for building, so that tests may add or break any member. */
+/** A Mesos v1 JSON object, loosely typed so that tests can add or corrupt any field. */
 export type Json = Record<string, unknown>;
 
 export const id = (value: string): Json => ({ value });
@@ -6,7 +6,7 @@ export const id = (value: string): Json => ({ value });
 export interface AgentSpec {
   readonly id: string;
   readonly hostname: string;
-  /** Address of its libprocess; the host name when absent. */
+  /** The libprocess address. Defaults to the hostname. */
   readonly pidAddress?: string;
   readonly port?: number;
 }
@@ -15,7 +15,7 @@ export function agentInfo({ id: value, hostname, port = 5051 }: AgentSpec): Json
   return { hostname, port, resources: [], attributes: [], id: id(value) };
 }
 
-/** An agent as `get_agents` and AGENT_ADDED have it. */
+/** Builds an agent in the format of `get_agents` and AGENT_ADDED. */
 export function agentOf(spec: AgentSpec): Json {
   const { hostname, pidAddress = hostname, port = 5051 } = spec;
   return {
@@ -60,11 +60,11 @@ export interface TaskSpec {
   readonly framework: string;
   readonly agent: string;
   readonly name?: string;
-  /** Members to add or to put in place of others. */
+  /** Fields to add or override. */
   readonly more?: Json;
 }
 
-/** A task as TASK_ADDED has it at its launch. */
+/** Builds a newly launched task in the format of TASK_ADDED. */
 export function taskOf({ id: value, framework, agent, name = value, more = {} }: TaskSpec): Json {
   return {
     name,

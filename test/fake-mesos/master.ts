@@ -2,27 +2,26 @@ import type { Json } from "./json.ts";
 import { MasterState } from "./state.ts";
 import { OpenStream } from "./stream.ts";
 
-/** How a master answers: as the leader, as one that knows another leader, before it knows any, or as a leader that
- *  still reads its registry. */
+/** A master's state: leading, waiting for an election, recovering its registry, or following another leader. */
 export type Role = "leading" | "electing" | "recovering" | { readonly follows: string };
 
 export interface MasterOptions {
   readonly role?: Role;
   readonly state?: MasterState;
-  /** Milliseconds between heartbeats; SUBSCRIBED tells it in seconds. 15 s when absent. */
+  /** Heartbeat interval; defaults to 15 s. SUBSCRIBED reports it in seconds. */
   readonly heartbeatMs?: number;
-  /** Refuses calls without this Authorization header. */
+  /** The required Authorization header, if any. */
   readonly authorization?: string;
   readonly tls?: { readonly cert: string; readonly key: string };
 }
 
-/** A Mesos master on loopback, as far as the v1 operator API goes. */
+/** A fake Mesos master on loopback that serves the v1 operator API. */
 export class FakeMaster {
   role: Role;
   state: MasterState;
-  /** False: subscribers hear nothing more, and the connection stays. */
+  /** Set to false to stop heartbeats while keeping connections open. */
   beating = true;
-  /** SUBSCRIBE calls that got a stream. */
+  /** Number of successful SUBSCRIBE calls. */
   subscriptions = 0;
   readonly #options: MasterOptions;
   readonly #server: Bun.Server<undefined>;
@@ -48,7 +47,7 @@ export class FakeMaster {
     return this.#server.port ?? 0;
   }
 
-  /** Subscribers at this moment. */
+  /** Number of connected subscribers. */
   get subscribers(): number {
     return this.#streams.size;
   }
@@ -58,18 +57,18 @@ export class FakeMaster {
     for (const stream of this.#streams) for (const event of events) stream.record(event);
   }
 
-  /** Sends bytes as they are. */
+  /** Sends raw bytes to all subscribers. */
   emitRaw(bytes: Uint8Array): void {
     for (const stream of this.#streams) stream.bytes(bytes);
   }
 
-  /** Ends all streams in order (a clean end of the body). */
+  /** Ends all streams gracefully. */
   endStreams(): void {
     for (const stream of this.#streams) stream.end();
     this.#streams.clear();
   }
 
-  /** Dies: connections are cut and the port is closed. */
+  /** Simulates a crash by dropping all connections and closing the port. */
   async stop(): Promise<void> {
     clearInterval(this.#heart);
     this.endStreams();
@@ -114,7 +113,7 @@ export class FakeMaster {
     return new Response(stream.body, { headers: { "content-type": "application/json" } });
   }
 
-  /** Mesos names the leader without scheme; a leader names itself. */
+  /** Redirects to the leader with a scheme-relative URL, as Mesos does. A leader redirects to itself. */
   #redirect(path: string): Response {
     if (this.role === "electing") return refusal(503, "No leader elected");
     const leader = new URL(typeof this.role === "object" ? this.role.follows : this.url).host;
@@ -122,7 +121,7 @@ export class FakeMaster {
   }
 }
 
-/** An answer as Mesos refuses with it. */
+/** Builds a Mesos error response. */
 export function refusal(status: number, text: string): Response {
   return new Response(text, { status, headers: { "content-type": "text/plain; charset=utf-8" } });
 }

@@ -13,7 +13,7 @@ import { FakeMesos } from "./mesos.ts";
 
 const SPEC = { id: "S1", hostname: "agent.invalid", pidAddress: "10.0.0.9" };
 
-/** A node that hears both APIs of a Mesos. */
+/** Starts a node that reads both the Mesos agent and master APIs. */
 function listen(mesos: FakeMesos, token: string) {
   const view = new FactView();
   const refuse = (error: Error): never => {
@@ -45,7 +45,7 @@ function listen(mesos: FakeMesos, token: string) {
   return { view, sources, ids };
 }
 
-describe("a node that hears both the agent and the master of a Mesos", () => {
+describe("node with both Mesos agent and master sources", () => {
   let mesos: FakeMesos;
   beforeEach(() => {
     mesos = new FakeMesos(SPEC, { authorization: "token=t" });
@@ -55,7 +55,7 @@ describe("a node that hears both the agent and the master of a Mesos", () => {
     await mesos.stop();
   });
 
-  it("follows whichever tells first, and misses nothing when another master takes over", async () => {
+  it("uses the first source to report a change, and misses nothing during master failover", async () => {
     const { view, sources, ids } = listen(mesos, "token=t");
     await until(() => ids() === "a", "the first task");
     const missing: string[] = [];
@@ -73,7 +73,7 @@ describe("a node that hears both the agent and the master of a Mesos", () => {
     await sources.stop();
   });
 
-  it("says of both that they refuse the login, with the remedy, and no more once they don't", async () => {
+  it("reports authentication failures of both sources with a remedy, and clears them on recovery", async () => {
     const { sources } = listen(mesos, "token=old");
     const problems = (): string[] => sources.reports().flatMap(({ problem }) => problem ?? []);
     await until(() => problems().length === 2, "two refusals");

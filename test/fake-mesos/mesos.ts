@@ -4,7 +4,7 @@ import { FakeMaster, type MasterOptions } from "./master.ts";
 
 const FRAMEWORK = { id: "F", name: "marathon" };
 
-/** A Mesos with one leading master and one agent, whose APIs tell of the same tasks, dated by the machine's clock. */
+/** A fake cluster with one leading master and one agent that report the same tasks. Timestamps use the real clock. */
 export class FakeMesos {
   readonly agent: FakeAgent;
   readonly spec: AgentSpec;
@@ -22,7 +22,7 @@ export class FakeMesos {
     this.agent.frameworks = [FRAMEWORK];
   }
 
-  /** Starts a task that runs at once. */
+  /** Launches a task that is running immediately. */
   launch(id: string, address: string, more: Json = {}): void {
     const { state } = this.master;
     const launched = state.launch({ id, framework: FRAMEWORK.id, agent: this.spec.id, more });
@@ -32,7 +32,7 @@ export class FakeMesos {
     ]);
   }
 
-  /** As many tasks of other agents, a hundred on each, that run from the start: only the master tells of them. */
+  /** Adds running tasks on other agents, 100 per agent. Only the master reports them. */
   fill(
     count: number,
     taskOf: (number: number) => { readonly id: string; readonly address: string; readonly more: Json },
@@ -52,7 +52,7 @@ export class FakeMesos {
     this.#tell(this.#update(id, "TASK_KILLED"));
   }
 
-  /** Another master takes over, to which the agent hasn't come yet: see `reregister`. */
+  /** Fails over to a new master. The agent stays unregistered until `reregister` is called. */
   async failOver(): Promise<void> {
     const before = this.master;
     this.master = new FakeMaster({ ...this.#options, state: before.state.successor() });
@@ -61,7 +61,7 @@ export class FakeMesos {
     this.#former.push(before);
   }
 
-  /** The agent comes to the present master, with its tasks. */
+  /** Registers the agent and its tasks with the current master. */
   reregister(): void {
     this.master.emit(this.master.state.reregister(this.spec, this.agent.launched));
   }

@@ -1,7 +1,7 @@
 import type { HttpResponse, HttpSend } from "../../facts/sources/mesos-http.ts";
 import { encodeRecord } from "./record.ts";
 
-/** A captured stream: whole `.recordio` bytes, or JSON lines put into records. */
+/** Returns a capture as a RecordIO stream, converting from JSON lines if necessary. */
 export function recordedStream(bytes: Uint8Array, format: "recordio" | "lines"): Uint8Array {
   if (format === "recordio") return bytes;
   const lines = new TextDecoder().decode(bytes).split("\n");
@@ -9,17 +9,16 @@ export function recordedStream(bytes: Uint8Array, format: "recordio" | "lines"):
   return Buffer.concat(lines.filter((line) => line.trim() !== "").map((line) => encodeRecord(encoder.encode(line))));
 }
 
-/** What a replaying master sends to one subscriber. */
+/** The stream to replay to one subscriber. */
 export interface Replay {
   readonly bytes: Uint8Array;
-  /** Length of the pieces; all at once when absent. */
+  /** Chunk size in bytes. Defaults to the whole stream. */
   readonly piece?: number;
-  /** Afterwards nothing more comes and the connection stays; otherwise the body ends. */
+  /** Whether to keep the connection open after the last chunk. */
   readonly hangs: boolean;
 }
 
-/** A master that gives each subscriber the next of these streams, and the last one to all that follow. In memory: no
- *  sockets, no time of its own. */
+/** Replays one stream per subscriber, then repeats the last stream. Uses no sockets or timers. */
 export function replayingMaster(replays: readonly Replay[]): HttpSend {
   let next = 0;
   return async ({ signal }) => {
@@ -30,12 +29,12 @@ export function replayingMaster(replays: readonly Replay[]): HttpSend {
   };
 }
 
-/** Lets everything happen that needs no time to pass: all promises that settle, however many in a row. */
+/** Waits for all promise chains that do not depend on a timer. */
 export async function settled(): Promise<void> {
   for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** An answer in memory. */
+/** Builds an in-memory HTTP response. */
 export function answerWith(
   status: number,
   body: AsyncIterable<Uint8Array>,

@@ -13,17 +13,17 @@ import {
 export interface UpdateSpec {
   readonly task: string;
   readonly framework: string;
-  /** State in the status. */
+  /** The state reported in the task status. */
   readonly state: string;
-  /** State beside the status, when it is a newer one. */
+  /** The task's latest state, if newer than the status. */
   readonly latest?: string;
-  /** More members of the status: `healthy`, `container_status`. */
+  /** Additional status fields, such as `healthy` and `container_status`. */
   readonly more?: Json;
 }
 
 const FINAL = /^TASK_(FINISHED|FAILED|KILLED|LOST|ERROR|DROPPED|GONE|GONE_BY_OPERATOR)$/;
 
-/** What a master knows. Every change gives the events that subscribers see of it. */
+/** A master's cluster state. Each mutation returns the events to send to subscribers. */
 export class MasterState {
   readonly #agents = new Map<string, AgentSpec>();
   readonly #recovered = new Map<string, AgentSpec>();
@@ -33,7 +33,7 @@ export class MasterState {
   readonly #completed = new Map<string, Json>();
   #timestamp = 1_700_000_000;
 
-  /** `get_state`, as SUBSCRIBED and GET_STATE have it. */
+  /** Returns the `get_state` field of SUBSCRIBED and GET_STATE. */
   getState(): Json {
     return {
       get_tasks: {
@@ -78,7 +78,7 @@ export class MasterState {
     return [{ type: "TASK_UPDATED", task_updated: { framework_id: id(framework), status, state: latest } }];
   }
 
-  /** Removes the framework; each of its tasks is killed first, also those that have ended. */
+  /** Kills all of the framework's tasks, including terminated ones, then removes the framework. */
   removeFramework(frameworkId: string): Json[] {
     const spec = this.#frameworks.get(frameworkId) ?? { id: frameworkId, name: "" };
     const killed = [...this.#tasks.values(), ...this.#completed.values()]
@@ -92,7 +92,7 @@ export class MasterState {
     return [...killed, { type: "FRAMEWORK_REMOVED", framework_removed: { framework_info } }];
   }
 
-  /** Removes the agent; its tasks are lost first. */
+  /** Marks the agent's tasks as lost, then removes the agent. */
   removeAgent(agentId: string): Json[] {
     const lost = this.#tasksOf(agentId).flatMap((task) =>
       this.update({ task: idIn(task["task_id"]), framework: idIn(task["framework_id"]), state: "TASK_LOST" }),
@@ -101,7 +101,7 @@ export class MasterState {
     return [...lost, { type: "AGENT_REMOVED", agent_removed: { agent_id: id(agentId) } }];
   }
 
-  /** The agent stops answering: its tasks become unreachable; of the agent itself there is no event. */
+  /** Marks an unresponsive agent's tasks as unreachable. Emits no event for the agent itself. */
   loseAgent(agentId: string): Json[] {
     const events = this.#tasksOf(agentId).flatMap((task) => {
       const [framework, taskId] = [idIn(task["framework_id"]), idIn(task["task_id"])];
@@ -114,7 +114,7 @@ export class MasterState {
     return events;
   }
 
-  /** An agent registers again with its tasks: they come first, then the agent. */
+  /** Reregisters an agent. Task events precede the agent event. */
   reregister(spec: AgentSpec, tasks: readonly Json[]): Json[] {
     const added = tasks.map((task) => {
       const key = keyOf(idIn(task["framework_id"]), idIn(task["task_id"]));
@@ -125,12 +125,12 @@ export class MasterState {
     return [...added, ...this.addAgent(spec)];
   }
 
-  /** The tasks that run on an agent, as it would report them when it registers again. */
+  /** Returns the tasks that an agent would report when it reregisters. */
   tasksOf(agentId: string): readonly Json[] {
     return this.#tasksOf(agentId);
   }
 
-  /** What another master knows when it takes over: frameworks, and agents by name only. */
+  /** Returns a new leader's state after failover: frameworks and recovered agents only. */
   successor(): MasterState {
     const next = new MasterState();
     for (const spec of this.#frameworks.values()) next.#frameworks.set(spec.id, spec);

@@ -1,12 +1,12 @@
 import type { Json } from "./json.ts";
 import { encodeRecord } from "./record.ts";
 
-/** The body of a streaming answer that is written to from outside. */
+/** A streaming response body that the test writes to. */
 export class OpenStream {
   readonly body: ReadableStream<Uint8Array>;
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
 
-  /** `onClose` is called when the reader has gone. */
+  /** `onClose` is called when the reader disconnects. */
   constructor(onClose: () => void) {
     this.body = new ReadableStream({
       start: (controller) => {

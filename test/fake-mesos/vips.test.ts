@@ -18,8 +18,7 @@ const POOLS: VipPools = {
   6: { min: parseIp("fd01:c::"), max: parseIp("fd01:c::ffff:ffff:ffff:ffff") },
 };
 
-/** From the bytes of a master to the table of virtual IPs of a node with these addresses, as the agent does it.
- *  `onTable` is told of every state of the table. */
+/** Builds a node's virtual IP table from a master's event stream, as the agent does. Calls `onTable` on each update. */
 async function tableFrom(
   bytes: Uint8Array,
   addresses: readonly string[],
@@ -70,9 +69,11 @@ interface ExpectedTask {
   readonly ports: readonly { port?: number; host_port?: number; protocol: string; vip?: string[] }[];
 }
 
-/** The rules of the reference (dcos_l4lb_mesos_poller), written down a second time: one backend at the agent for a
- *  mapped port, one at each task address otherwise; weight 1 unless unhealthy or killing, and then none for
- *  datagrams. */
+/**
+ * An independent implementation of the dcos_l4lb_mesos_poller rules. A mapped port has one backend on the agent; other
+ * ports have one per task address. The weight is 1 unless the task is unhealthy or being killed, in which case UDP
+ * backends are omitted.
+ */
 function byReference(tasks: Readonly<Record<string, ExpectedTask>>): string[] {
   const counting = Object.values(tasks).filter(({ state }) => state === "running" || state === "killing");
   const pairs = counting.flatMap((task) => task.ports.flatMap((port) => pairsOf(task, port)));
@@ -94,7 +95,7 @@ function pairsOf(task: ExpectedTask, { port, host_port, protocol, vip = [] }: Ex
   });
 }
 
-/** Where a name is, in the family of a backend. */
+/** Returns the name's virtual IP in the backend's address family. */
 function addressOf(name: string, backend: string): string {
   const pool = POOLS[backend.includes(":") ? 6 : 4];
   return pool === undefined ? "none" : formatIp(firstAddress(name, pool));
@@ -106,7 +107,7 @@ function bracketed(address: string): string {
 
 describeWithFixtures("virtual IPs from captured Mesos streams", () => {
   for (const name of fixtureNames("operator-api", ".json")) {
-    it(`are those that the reference has for ${name}`, async () => {
+    it(`match the reference implementation for ${name}`, async () => {
       const bytes = fixture(`operator-api/${name}`);
       const isState = new TextDecoder().decode(bytes.subarray(0, 30)).includes("GET_STATE");
       const { tasks } = JSON.parse(fixtureText(`operator-api/expected/${name.replace(".json", ".expected.json")}`));
@@ -115,7 +116,7 @@ describeWithFixtures("virtual IPs from captured Mesos streams", () => {
     });
   }
 
-  it("follow a task through its life: none, its container and its node's port, none", async () => {
+  it("gain container and host port backends when a task starts, and lose them when it ends", async () => {
     const bytes = fixture("mesos-live/streams/70-clean-single-task-lifecycle.recordio");
     const seen: string[][] = [];
     await tableFrom(bytes, [], (services) => seen.push(services), 64);

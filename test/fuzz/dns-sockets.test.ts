@@ -9,18 +9,17 @@ import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 const IS_LONG = Number(process.env["FUZZ_SECONDS"] ?? 2) >= 60;
-/** `make fuzz`: a million, and five more that show whether memory stays; `make test`: what takes a few seconds. */
+/** `make fuzz` sends a million packets, then five million more to detect leaks. `make test` runs one short round. */
 const ROUNDS = IS_LONG ? 6 : 1;
 const ROUND = IS_LONG ? 1_000_000 : 20_000;
-/** Packets on their way at a time. */
+/** Maximum number of packets in flight. */
 const BATCH = 200;
-/** Of so many packets one goes over TCP. */
+/** One in this many packets is sent over TCP. */
 const TCP_SHARE = 10;
-/** An answer that isn't there so much later was lost, milliseconds; asked again so often. */
+/** Response timeout and retry limit. */
 const LOST_MS = 3000;
 const TRIES = 20;
-/** Memory that a server may have, and by how much more a later million may need than the first two, kB: seven bytes a
- *  packet. */
+/** Limits in kB for server memory and for its growth after the first two rounds (seven bytes per packet). */
 const MAX_KB = 450_000;
 const GROWTH_KB = 28_000;
 
@@ -29,7 +28,7 @@ const FOREIGN = "www.example.org";
 const LIES = "lies.example.net";
 const [A, NS, SOA, PTR, AAAA] = [1, 2, 6, 12, 28];
 
-/** What `dns serve` has with one task and no masters, by the fact sheet of DC/OS's names and what we add to it. */
+/** Expected records of `dns serve` with one task and no masters: the DC/OS names plus dcos-net extensions. */
 const WORLD: World = {
   zones: ["spartan", "localhost", "zk", "thisdcos.directory", "9.in-addr.arpa", "11.in-addr.arpa"],
   names: new Map([
@@ -73,17 +72,17 @@ const BASES = [
   ]).flat(),
   withCookie(queryBytes(LOCAL, "A", 0, 1232)),
   inAuthority(queryBytes(LOCAL, "A", 0, 1232)),
-  // Few, since each of them may take its whole time.
+  // Keep these rare, because each may wait for the full timeout.
   queryBytes(LIES, "A", 0),
 ];
 
-/** With a cookie of eight bytes in the OPT record that ends it (RFC 7873 section 4). */
+/** Adds an 8-byte cookie to the query's trailing OPT record (RFC 7873 section 4). */
 function withCookie(query: Uint8Array): Uint8Array {
   const option = [0, 10, 0, 8, 1, 2, 3, 4, 5, 6, 7, 8];
   return Uint8Array.from([...query.subarray(0, -2), 0, option.length, ...option]);
 }
 
-/** With its OPT record in the authority section, where none may be. */
+/** Moves the OPT record to the authority section, where it is invalid. */
 function inAuthority(query: Uint8Array): Uint8Array {
   return query.with(9, 1).with(11, 0);
 }
@@ -102,7 +101,7 @@ function mutated(good: Uint8Array, random: (below: number) => number): Uint8Arra
   return bytes;
 }
 
-/** An upstream that knows one name, denies the others, and of some says garbage before it does. */
+/** Starts an upstream that resolves one name and returns NXDOMAIN for others, sometimes after sending garbage. */
 async function startUpstream(random: (below: number) => number): Promise<Bun.udp.Socket<"uint8array">> {
   return await Bun.udpSocket({
     hostname: "127.0.0.1",
@@ -115,7 +114,7 @@ async function startUpstream(random: (below: number) => number): Promise<Bun.udp
           if (name.endsWith(LIES)) self.send(mutated(answer, random), port, address);
           self.send(answer, port, address);
         } catch {
-          // The kernel tells of an asker that has gone when the next one is answered.
+          // The kernel reports an earlier client's closed port as an error on the next send.
         }
       },
       error() {},
@@ -123,7 +122,7 @@ async function startUpstream(random: (below: number) => number): Promise<Bun.udp
   });
 }
 
-/** Name of the question, for names without dots in their labels. */
+/** Returns the question name. Labels must not contain dots. */
 function nameIn(message: Uint8Array): string {
   const labels: string[] = [];
   for (let at = 12, length = message[12] ?? 0; length > 0; at += length + 1, length = message[at] ?? 0)
@@ -131,7 +130,7 @@ function nameIn(message: Uint8Array): string {
   return labels.join(".").toLowerCase();
 }
 
-/** The question with an address behind it, or with a denial. */
+/** Builds an address response or a negative response to the query. */
 function replyTo(message: Uint8Array, rcode: number): Uint8Array {
   let end = 12;
   while ((message[end] ?? 0) > 0) end += (message[end] ?? 0) + 1;
@@ -142,13 +141,13 @@ function replyTo(message: Uint8Array, rcode: number): Uint8Array {
   return Uint8Array.from([...head, ...message.subarray(12, end), ...record]);
 }
 
-/** A packet that was sent, and what must come back. */
+/** A sent packet and its expected response. */
 interface Sent {
   readonly message: Uint8Array;
   readonly verdict: Verdict | undefined;
 }
 
-/** Sends packets, each under an id of its own, until what must be answered has been, and judges every answer. */
+/** Sends packets with unique IDs, retries until all required responses arrive, and validates each response. */
 class Judge {
   readonly #byId = new Map<number, Sent>();
   readonly #waiting = new Set<number>();
@@ -157,7 +156,7 @@ class Judge {
   #done = Promise.withResolvers<void>();
   #id = 0;
   #fault: string | undefined;
-  /** How often each response code came, by its name. */
+  /** Response counts by RCODE name. */
   readonly codes: Record<string, number> = {};
   silences = 0;
 
@@ -174,7 +173,7 @@ class Judge {
     this.#socket?.close();
   }
 
-  /** Packets without an id of their own get one. */
+  /** Registers a packet and assigns it a unique ID. */
   add(message: Uint8Array, over: "udp" | "tcp"): Sent & { readonly id: number } {
     const id = this.#id;
     this.#id = (this.#id + 1) % 0x10000;
@@ -201,7 +200,7 @@ class Judge {
     if (this.#fault !== undefined) throw new Error(this.#fault);
   }
 
-  /** All that must be answered on one connection at once, then one packet on which it is closed without a word. */
+  /** Pipelines all answerable packets on one connection, then sends one that makes the server close it silently. */
   async overTcp(messages: readonly Uint8Array[]): Promise<void> {
     const all = messages.map((message) => this.add(message, "tcp"));
     const answered = new Map(all.filter(({ verdict }) => verdict !== undefined).map((sent) => [sent.id, sent]));
@@ -258,7 +257,7 @@ class Judge {
   }
 }
 
-/** Bytes of the first message in a stream, with its length; more than there are when not even that is there. */
+/** Returns the first message's size including its length prefix. Exceeds the input size if the prefix is incomplete. */
 function sizeOf(stream: Uint8Array): number {
   return stream.length < 2 ? 2 : (((stream[0] ?? 0) << 8) | (stream[1] ?? 0)) + 2;
 }
@@ -271,7 +270,7 @@ function residentKb(pid: number): number {
   return Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]);
 }
 
-describe(`the DNS server, sent ${ROUNDS * ROUND} mutated packets over UDP and TCP (SEED=${SEED}),`, function () {
+describe(`DNS server with ${ROUNDS * ROUND} mutated packets over UDP and TCP (SEED=${SEED})`, function () {
   this.timeout(ROUNDS * TEST_LIMIT_MS);
   const random = numbers(SEED);
   const judge = new Judge();
@@ -283,7 +282,7 @@ describe(`the DNS server, sent ${ROUNDS * ROUND} mutated packets over UDP and TC
     stops.push(() => upstream.close());
     served = await DnsProcess.serve("--node", "here", "--upstream", `127.0.0.1:${upstream.port}`, "--cache", "1");
     stops.push(() => served.stop());
-    // The file of tasks is read after the server listens.
+    // The server loads the task file after it starts listening.
     await served.until(async () => (await served.dig("+short", LOCAL)) === "9.0.1.7\n");
     await judge.begin(served.port);
     stops.push(() => judge.end());
@@ -292,7 +291,7 @@ describe(`the DNS server, sent ${ROUNDS * ROUND} mutated packets over UDP and TC
     for (const stop of stops.reverse()) await stop();
   });
 
-  it("gives each the answer that the RFCs ask for, or none, and keeps its memory", async () => {
+  it("answers or drops each packet as the RFCs require, without leaking memory", async () => {
     const began = residentKb(served.pid);
     const peaks: number[] = [];
     for (let round = 0; round < ROUNDS; round++) {

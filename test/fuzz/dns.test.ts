@@ -12,7 +12,7 @@ const SECONDS = Number(process.env["FUZZ_SECONDS"] ?? 0);
 const LIMITS = SECONDS > 0 ? { numRuns: 1e9, interruptAfterTimeLimit: SECONDS * 1000 } : { numRuns: 20_000 };
 const DCOS = "dcos.thisdcos.directory";
 
-/** A good query with some bytes changed, cut or added. */
+/** A valid query with bytes modified, removed or added. */
 const mutated = fc
   .tuple(
     fc.constantFrom(`myapp-mygroup.marathon.autoip.${DCOS}`, "ready.spartan", `no.${DCOS}`, "example.org"),
@@ -29,7 +29,7 @@ const mutated = fc
     return bytes;
   });
 
-describe("the DNS server, given garbage,", () => {
+describe("DNS server with malformed queries", () => {
   const zones = localZones();
   zones.put("fixed", recordsOf({ kind: "fixed" }));
   zones.put("task", recordsOf({ kind: "task", task: taskWith() }));
@@ -38,7 +38,7 @@ describe("the DNS server, given garbage,", () => {
   const responder = new Responder(table.memory, false);
   const authority = { zones, aliases: aliases(), recursion: false };
 
-  it("answers what can be answered in messages that others can read, and the workers no differently", function () {
+  it("returns well-formed responses that match those of the workers", function () {
     this.timeout(TEST_LIMIT_MS + SECONDS * 1000);
     const output = new Uint8Array(2048);
     const property = fc.property(fc.oneof(mutated, fc.uint8Array({ maxLength: 100 })), (message) => {

@@ -20,7 +20,7 @@ const SECONDS = Number(process.env["FUZZ_SECONDS"] ?? "0");
 const RUNS = 3000;
 const NLMSG_DONE = 3;
 
-/** Without a time, a number of runs; with one, as many as fit. */
+/** Runs until the time limit if one is set, or for a fixed number of cases otherwise. */
 const LIMITS =
   SECONDS > 0
     ? { numRuns: Number.MAX_SAFE_INTEGER, interruptAfterTimeLimit: SECONDS * 1000, markInterruptAsFailure: false }
@@ -28,8 +28,10 @@ const LIMITS =
 
 const RECORDED: Replies = JSON.parse(readFileSync(new URL("../golden/replies.json", import.meta.url), "utf8"));
 
-/** A port with VLANs 1, 10 and 20 to 30, as a kernel with VLAN filtering lists it: ifinfomsg of family AF_BRIDGE, then
- *  IFLA_AF_SPEC with struct bridge_vlan_info, flags and number. */
+/**
+ * A dump of a port with VLANs 1, 10 and 20 to 30: an AF_BRIDGE ifinfomsg, then IFLA_AF_SPEC with struct
+ * bridge_vlan_info entries (flags and VLAN ID).
+ */
 const VLANS = new MessageWriter(16, 0)
   .u8(7)
   .u8(0)
@@ -43,19 +45,19 @@ const VLANS = new MessageWriter(16, 0)
       [0, 10],
       [8, 20],
       [16, 30],
-    ] as const; // 6 PVID and untagged, 8 and 16 ends of a range
+    ] as const; // Flags: 6 = PVID and untagged, 8 = range start, 16 = range end.
     for (const entry of entries) spec.attribute(2, new Uint8Array(Uint16Array.from(entry).buffer));
   })
   .finish();
 
 const DATAGRAMS = [...RECORDED.replies.map(({ hex }) => fromHex(hex)), VLANS];
 
-/** Generic netlink, whose message types are numbers that the kernel gives out. */
+/** IPVS uses generic netlink, where the kernel assigns message types dynamically. */
 const IPVS: IpvsRecordings = JSON.parse(readFileSync(new URL("../golden/ipvsadm.json", import.meta.url), "utf8"));
 
 const SEEDS = [...DATAGRAMS, ...IPVS.replies.map(fromHex)];
 
-/** The link numbers of the recorded namespace are small, and these decoders leave out other links' entries. */
+/** Interface indexes in the recording. Some decoders filter by index. */
 const INDEXES = [1, 2, 3, 4, 5];
 
 const DECODERS: readonly ((message: Message) => unknown)[] = [
@@ -72,7 +74,7 @@ const DECODERS: readonly ((message: Message) => unknown)[] = [
   ({ payload }) => readAttributes(payload),
 ];
 
-/** The value of `action`, or undefined when it says with a NetError that it can't. Any other error is a finding. */
+/** Returns the result of `action`, or undefined if it throws a NetError. Any other error fails the test. */
 function valueOrRefusal<T>(action: () => T): T | undefined {
   try {
     return action();
@@ -82,7 +84,7 @@ function valueOrRefusal<T>(action: () => T): T | undefined {
   }
 }
 
-/** Numbers that come from beyond the end of the bytes are NaN or undefined. */
+/** Detects out-of-bounds reads, which yield NaN or undefined. */
 function expectWhole(value: unknown): void {
   if (typeof value === "number") expect(value).to.satisfy(Number.isFinite);
   if (value instanceof Uint8Array || typeof value !== "object" || value === null) return;
@@ -95,7 +97,7 @@ function decodeAll(datagram: Uint8Array): void {
   }
 }
 
-/** A change to some bytes. Positions are fractions, so that they fit every datagram. */
+/** A byte mutation. Positions are fractions so that they apply to datagrams of any length. */
 type Mutation =
   | { readonly kind: "set"; readonly at: number; readonly value: number }
   | { readonly kind: "length"; readonly at: number; readonly value: number }
@@ -123,13 +125,12 @@ function mutated(bytes: Uint8Array, change: Mutation): Uint8Array {
   }
   const copy = bytes.slice();
   if (change.kind === "set") copy[at] = change.value;
-  // Lengths of messages and attributes stand at multiples of four.
+  // Message and attribute length fields are 4-byte aligned.
   else copy.set([change.value & 255, change.value >> 8].slice(0, copy.length - (at & ~3)), at & ~3);
   return copy;
 }
 
-/** `decodeMessages` looks at the outer length only, so most mutations should leave that intact: it is set right
- *  again. */
+/** Repairs the outer length so that the mutated message passes `decodeMessages` and reaches the other decoders. */
 function withOuterLength(bytes: Uint8Array): Uint8Array {
   if (bytes.length >= 16) new DataView(bytes.buffer, bytes.byteOffset).setUint32(0, bytes.length, true);
   return bytes;
@@ -137,10 +138,10 @@ function withOuterLength(bytes: Uint8Array): Uint8Array {
 
 const seed = fc.constantFrom(...SEEDS);
 
-describe("the netlink decoders", function () {
+describe("netlink decoders", function () {
   this.timeout(TEST_LIMIT_MS + SECONDS * 1000);
 
-  it("read every recorded answer of a kernel", () => {
+  it("decode every recorded kernel reply", () => {
     for (const [index, datagram] of DATAGRAMS.entries()) {
       const messages = decodeMessages(datagram);
       expect(messages.length, `messages of datagram ${index}`).to.be.greaterThan(0);
@@ -153,7 +154,7 @@ describe("the netlink decoders", function () {
     ]);
   });
 
-  it("take an answer cut off at any byte", () => {
+  it("handle a reply truncated at any byte", () => {
     for (const datagram of SEEDS) {
       for (let length = 0; length < datagram.length; length += 1) {
         decodeAll(datagram.slice(0, length));
@@ -161,7 +162,7 @@ describe("the netlink decoders", function () {
     }
   });
 
-  it("take a message whose content is cut off at any byte", () => {
+  it("handle a payload truncated at any byte", () => {
     for (const datagram of SEEDS) {
       for (const { type, flags, sequence, payload } of decodeMessages(datagram)) {
         for (let length = 0; length < payload.length; length += 1) {
@@ -173,7 +174,7 @@ describe("the netlink decoders", function () {
     }
   });
 
-  it("take answers with any bytes changed", () => {
+  it("handle mutated replies", () => {
     const changes = fc.array(mutation, { minLength: 1, maxLength: 6 });
     fc.assert(
       fc.property(seed, changes, fc.boolean(), (datagram, mutations, repair) => {
@@ -184,7 +185,7 @@ describe("the netlink decoders", function () {
     );
   });
 
-  it("take any bytes at all", () => {
+  it("handle arbitrary bytes", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => {
         decodeAll(bytes);
@@ -195,7 +196,7 @@ describe("the netlink decoders", function () {
   });
 });
 
-/** The decoder that a message is meant for, by its type. */
+/** Selects the decoder by message type. */
 function decoderOf({ type, payload }: Message): (message: Message) => unknown {
   const byType: Readonly<Record<number, (message: Message) => unknown>> = {
     2: decodeError,

@@ -19,7 +19,7 @@ const RUNS = { numRuns: 2000 };
 const KEY = fieldTypesNamed("ipv4_addr . inet_proto . inet_service") ?? [];
 const DATA = fieldTypesNamed("ipv6_addr . inet_service") ?? [];
 
-/** Runs the decoder; only a NetError may come out of it, apart from a value. */
+/** Runs the decoder, which must return a value or throw a NetError. */
 function decoded<T>(decode: () => T): T | undefined {
   try {
     return decode();
@@ -29,7 +29,7 @@ function decoded<T>(decode: () => T): T | undefined {
   }
 }
 
-/** Attributes nested at random, with lengths that fit or don't. */
+/** Randomly nested attributes with valid and invalid lengths. */
 const attributes = fc.letrec<{ node: Uint8Array }>((tie) => ({
   node: fc.oneof(
     { depthSize: "small" },
@@ -48,8 +48,8 @@ function encoded(type: number, payload: Uint8Array, lie: number): number[] {
   return [length & 255, length >> 8, type, 0, ...payload, ...padding];
 }
 
-describe("nftables and connection tracking under random input", () => {
-  it("elements of any bytes are elements or a NetError", () => {
+describe("nftables and conntrack fuzzing", () => {
+  it("decodes arbitrary bytes as elements or throws a NetError", () => {
     const types = [
       { key: KEY, data: DATA },
       { key: KEY, data: "verdict" as const },
@@ -67,7 +67,7 @@ describe("nftables and connection tracking under random input", () => {
     );
   });
 
-  it("elements in the kernel's form are digits or a NetError", () => {
+  it("decodes binary elements as hex or throws a NetError", () => {
     fc.assert(
       fc.property(attributes, (list) => {
         const payload = Uint8Array.from([0, 0, 0, 0, ...encoded(3, list, 0)]);
@@ -77,7 +77,7 @@ describe("nftables and connection tracking under random input", () => {
     );
   });
 
-  it("flows of any bytes are flows, nothing, or a NetError", () => {
+  it("decodes arbitrary bytes as a flow, skips them or throws a NetError", () => {
     fc.assert(
       fc.property(attributes, (bytes) => {
         const flow = decoded(() => decodeFlow(readAttributes(bytes)));
@@ -87,7 +87,7 @@ describe("nftables and connection tracking under random input", () => {
     );
   });
 
-  it("listings of any JSON are elements", () => {
+  it("extracts elements from arbitrary JSON listings", () => {
     fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         for (const listing of [value, { nftables: [{ set: { elem: [value, [value, value]] } }] }]) {
@@ -99,7 +99,7 @@ describe("nftables and connection tracking under random input", () => {
     );
   });
 
-  it("commands of any words are messages or are left to libnftables", () => {
+  it("encodes arbitrary commands or defers to libnftables", () => {
     const verbs = "add create delete flush table chain rule set map element ip ip6 bridge inet t";
     const rules = "{ } type : ; ipv4_addr . @s vmap saddr daddr meta l4proto th dport iifname != goto return dnat to";
     const values = ["10.0.0.0/8", "fd00::/8", "80", '"eth0"', 'comment "x"', "masquerade"];
@@ -115,7 +115,7 @@ describe("nftables and connection tracking under random input", () => {
     );
   });
 
-  it("values come back as they were written", () => {
+  it("round-trips values", () => {
     const field = {
       ipv4_addr: fc.ipV4(),
       inet_proto: fc.constantFrom("tcp", "udp", "sctp"),

@@ -6,7 +6,7 @@ import { encodeRecord } from "../fake-mesos/record.ts";
 
 const LIMIT = 300;
 
-/** Cuts bytes into pieces at the given places. */
+/** Splits bytes at the given offsets. */
 function pieces(bytes: Uint8Array, cuts: readonly number[]): Uint8Array[] {
   const borders = [0, ...cuts.map((cut) => cut % (bytes.length + 1)).sort((a, b) => a - b), bytes.length];
   return borders.slice(1).map((end, index) => bytes.subarray(borders[index], end));
@@ -15,7 +15,7 @@ function pieces(bytes: Uint8Array, cuts: readonly number[]): Uint8Array[] {
 const records = fc.array(fc.uint8Array({ maxLength: LIMIT }), { maxLength: 20 });
 const cuts = fc.array(fc.nat(), { maxLength: 30 });
 
-/** Records until the end or the first failure. */
+/** Decodes records until the input ends or an error occurs. */
 function read(decoder: RecordDecoder, input: readonly Uint8Array[]): { got: Uint8Array[]; error: unknown } {
   const got: Uint8Array[] = [];
   try {
@@ -26,8 +26,8 @@ function read(decoder: RecordDecoder, input: readonly Uint8Array[]): { got: Uint
   }
 }
 
-describe("RecordIO under fuzzing", () => {
-  it("gives back what was encoded, however it was cut", () => {
+describe("RecordIO fuzzing", () => {
+  it("round-trips records regardless of chunking", () => {
     fc.assert(
       fc.property(records, cuts, (contents, places) => {
         const bytes = Buffer.concat(contents.map(encodeRecord));
@@ -41,7 +41,7 @@ describe("RecordIO under fuzzing", () => {
     );
   });
 
-  it("fails only with a NetError, and the same way however the bytes were cut", () => {
+  it("throws only NetError, and fails identically regardless of chunking", () => {
     const garbage = fc.oneof(fc.uint8Array({ maxLength: 200 }), fc.stringMatching(/^[0-9\n ax-]{0,60}$/).map(toBytes));
     fc.assert(
       fc.property(records, garbage, cuts, (contents, tail, places) => {

@@ -1,7 +1,9 @@
 import { expect } from "chai";
 
-/** The netlink attributes in `bytes`, in their order: a call of `say` for each, with the path of numbers that leads to
- *  it, `18/2/1`, and what it holds. Checks that lengths and padding fit. */
+/**
+ * Visits the netlink attributes in `bytes` in order, passing each one's type path (such as `18/2/1`) and payload to the
+ * callback. Validates lengths and padding.
+ */
 export function attributeLines(
   above: string,
   bytes: Uint8Array,

@@ -2,15 +2,14 @@ import type { Operation } from "../../kernel/kernel.ts";
 import type { OpenNetns } from "../../kernel/link.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 
-/** A command of the real tools and the operation that means the same. */
+/** An iproute2 command and the equivalent operation. */
 export interface GoldenCase {
-  /** With `ip` or `bridge` as its first word; run in a namespace that `SETUP` has prepared. The word NETNS stands
-   *  for the namespace's name. */
+  /** An `ip` or `bridge` command to run after `SETUP`. NETNS is a placeholder for the namespace name. */
   readonly command: string;
   readonly operation: Operation;
 }
 
-/** Made before each command, in an empty namespace: every link that a command names. */
+/** Creates the links that the cases use. Runs in an empty namespace before each command. */
 export const SETUP: readonly string[] = [
   "ip link add br0 type bridge",
   "ip link add v0 type veth peer name v1",
@@ -24,7 +23,7 @@ export const SETUP: readonly string[] = [
   "ip address add fd00::1/64 dev br0 nodad",
 ];
 
-/** An open namespace: the encoder looks at its descriptor only, whose number differs from process to process. */
+/** A stand-in namespace. The encoder reads only the descriptor, whose real value varies between processes. */
 const NETNS: OpenNetns = { path: "NETNS", id: "", descriptor: 99, close: () => undefined };
 
 const MAC = "02:00:00:00:00:05";
@@ -36,7 +35,7 @@ function route(
   return { do: `route.${verb}`, route: fields } as const;
 }
 
-/** Every operation, with every field that its message can carry. `dev` comes last where the tools ask for it. */
+/** Covers every operation and message field. `dev` comes last where the tools require it. */
 export const CASES: readonly GoldenCase[] = [
   {
     command: "ip link add new0 type bridge",
@@ -254,17 +253,17 @@ export const CASES: readonly GoldenCase[] = [
   },
 ];
 
-/** What was recorded of a case. */
+/** The recording of one case. */
 export interface Recording {
   readonly command: string;
-  /** The message that changes something, from nlmsghdr on, in hexadecimal digits. */
+  /** The request in hex, starting at nlmsghdr. */
   readonly hex: string;
 }
 
 export interface Recordings {
-  /** What `ip -V` and `bridge -V` print. */
+  /** Output of `ip -V` and `bridge -V`. */
   readonly versions: readonly string[];
-  /** Numbers of the links that `SETUP` makes. */
+  /** Interface indexes of the links that `SETUP` creates. */
   readonly links: Readonly<Record<string, number>>;
   readonly recordings: readonly Recording[];
 }

@@ -6,8 +6,10 @@ export const SENDER = memberRecord("node-1", "10.0.0.1:62501", 1_800_000_000_001
 
 const position = { owner: "node-2", generation: 1_800_000_000_002, version: 300, base: 7 };
 
-/** A message of each type, with values that take one byte and more. Their bytes, as releases have written them, are in
- *  gossip-packets.json, by the version of the wire format; `bun test/golden/record-gossip.ts` adds a newer version. */
+/**
+ * One message of each type, with single-byte and multi-byte values. gossip-packets.json holds their released encodings
+ * by wire format version. Run `bun test/golden/record-gossip.ts` to add a version.
+ */
 export const MESSAGES: readonly Message[] = [
   { type: "ping", sequence: 5, target: "node-2", root: { a: 1, b: 0xfedc_ba98 } },
   { type: "ack", sequence: 300, root: { a: 0x0123_4567, b: 0 } },

@@ -1,14 +1,13 @@
 import type { IpvsDestination, IpvsOperation, IpvsServiceKey } from "../../kernel/ipvs.ts";
 import { parseIp } from "../../lib/address.ts";
 
-/** A command of ipvsadm(8) and the operation that means the same. */
+/** An ipvsadm(8) command and the equivalent operation. */
 export interface IpvsCase {
   readonly command: string;
   readonly operation: IpvsOperation;
 }
 
-/** The messages of the tool, in hexadecimal digits, and its version; and what the kernel answers when it lists the
- *  services and destinations of `IPVS_LISTED`: datagrams. */
+/** The ipvsadm version, its requests in hex, and the kernel's dump replies after `IPVS_LISTED` has run. */
 export interface IpvsRecordings {
   readonly version: string;
   readonly replies: readonly string[];
@@ -27,7 +26,7 @@ function end(ip: string, port: number, rest: Partial<IpvsDestination> = {}): Ipv
   return { ip: parseIp(ip), port, ...MASQUERADE, ...rest };
 }
 
-/** Commands after which the kernel is asked for a list. */
+/** Commands that create the state for the recorded dump. */
 export const IPVS_LISTED: readonly string[] = [
   "-A -t 11.0.0.1:80 -s wlc -p 300",
   "-a -t 11.0.0.1:80 -r 9.0.1.5:8080 -m -w 3",
@@ -37,8 +36,10 @@ export const IPVS_LISTED: readonly string[] = [
   "-A -f 7 -s rr",
 ];
 
-/** Every operation, with every field that its message can carry. Each is sent to an empty kernel, which refuses some:
- *  only what the tool says matters. */
+/**
+ * Covers every operation and message field. Each command runs against an empty IPVS table, so some fail; only the
+ * request is recorded.
+ */
 export const IPVS_CASES: readonly IpvsCase[] = [
   { command: "-A -t 11.0.0.1:80 -s wlc", operation: { do: "service.add", service: { ...WEB, ...PLAIN } } },
   {

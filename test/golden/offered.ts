@@ -8,11 +8,11 @@ import { createApp } from "../../bin/app.ts";
 import { commandTree } from "../../bin/cli.ts";
 import { KEYS, SCHEMA } from "../../host/config.ts";
 
-/** What programs of others may rely on. */
+/** The public interface that external programs may rely on. */
 export interface Offered {
-  /** Options of each command, by its words, with their values: `--api <address>`; and its arguments. */
+  /** Each command's arguments and options (such as `--api <address>`), keyed by command path. */
   readonly commands: Readonly<Record<string, readonly string[]>>;
-  /** Default of each setting, and words that it takes. */
+  /** Each setting's default and enumerated values. */
   readonly settings: Readonly<
     Record<string, { readonly fallback: string | number; readonly words: readonly string[] }>
   >;
@@ -20,16 +20,16 @@ export interface Offered {
   readonly routes: Readonly<Record<"cluster" | "static", readonly string[]>>;
 }
 
-/** Reads it from the code. */
+/** Extracts the public interface from the current code. */
 export function offered(): Offered {
   const program = commandTree(createApp({ line: () => {}, note: () => {} }, {}));
   const settings = KEYS.map((key) => {
     const { fallback, type } = SCHEMA[key];
     return [key, { fallback, words: /^one of ([^(]*)/.exec(type)?.[1]?.trim().split(", ") ?? [] }];
   });
-  // Nothing is asked of them: the list of routes doesn't depend on what they know.
+  // Empty objects suffice, because listing the routes does not use them.
   const [state, metrics, events] = [{} as ApiState, {} as MetricsPage, {} as Events];
-  // What the page asks for is between it and the agent that it comes from.
+  // Web UI routes are private, because the UI ships with the agent.
   const all = routes(FEATURES, state, metrics, events)
     .map(pathOf)
     .filter((route) => !route.startsWith("GET /ui/data/"));
@@ -40,7 +40,7 @@ export function offered(): Offered {
   };
 }
 
-/** Also of commands that help doesn't show, and by each of their names. */
+/** Lists subcommands, including hidden commands and aliases. */
 function commandsBelow(command: Command, path: string): [string, string[]][] {
   const options = command.options.flatMap(({ flags, argChoices = [] }) => [
     ...flags.split(/, */).map((flag) => flag.trim()),

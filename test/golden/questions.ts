@@ -1,6 +1,6 @@
 import type { Recording } from "./cases.ts";
 
-/** A namespace with something of every noun in it. */
+/** Populates a namespace with every object type. */
 export const REPLY_SETUP: readonly string[] = [
   "ip link set lo up",
   "ip link add br0 type bridge",
@@ -24,13 +24,13 @@ export const REPLY_SETUP: readonly string[] = [
   "bridge fdb add 0a:00:00:00:00:04 dst 192.0.2.2 self permanent dev vx0",
 ];
 
-/** A command, and the type of the messages in the answer that it is about. */
+/** A command and the type of the reply messages to record. */
 export interface Question {
   readonly command: string;
   readonly type: number;
 }
 
-/** Commands that make the kernel list each noun, and one that it refuses with a text (NLMSG_ERROR). */
+/** Commands that dump each object type, plus one that fails with an error message (NLMSG_ERROR). */
 export const QUESTIONS: readonly Question[] = [
   { command: "ip link show", type: 16 },
   { command: "ip address show", type: 20 },
@@ -42,9 +42,9 @@ export const QUESTIONS: readonly Question[] = [
   { command: "ip link set v0 mtu 67", type: 2 },
 ];
 
-/** What the kernel answered: datagrams, each of one or more netlink messages, in hexadecimal digits. */
+/** Kernel reply datagrams in hex. Each holds one or more netlink messages. */
 export interface Replies {
-  /** As `uname -r` prints it. */
+  /** Output of `uname -r`. */
   readonly kernel: string;
   readonly replies: readonly Recording[];
 }

@@ -2,8 +2,10 @@ import { encodePacket, NEWEST_VERSION } from "../../gossip/codec.ts";
 import recorded from "./gossip-packets.json" with { type: "json" };
 import { MESSAGES, SENDER } from "./gossip-packets.ts";
 
-/** Adds how this release writes each message in its newest version of the wire format: `bun test/golden/record-gossip.ts`,
- *  once, before that release is out. What is recorded never changes again. */
+/**
+ * Records each message in the newest wire format version. Run `bun test/golden/record-gossip.ts` once before releasing
+ * that version. Existing recordings must never change.
+ */
 
 const bytes = MESSAGES.map((message) => {
   return encodePacket({ sender: SENDER, messages: [message], reads: NEWEST_VERSION }, NEWEST_VERSION).toHex();

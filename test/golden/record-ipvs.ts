@@ -4,13 +4,15 @@ import { HANG_MS } from "../support/wait.ts";
 import { IPVS_CASES, IPVS_LISTED, type IpvsRecordings } from "./ipvs-cases.ts";
 import { datagramsIn } from "./strace.ts";
 
-/** Records anew what `ipvsadm` sends to the kernel for each case: `bun test/golden/record-ipvs.ts`, with strace and
- *  user-mode-linux installed. With the word `inside` it is the part that runs in user-mode Linux and prints. */
+/**
+ * Records the requests that `ipvsadm` sends for each case. Run `bun test/golden/record-ipvs.ts` with strace and
+ * user-mode-linux installed. The `inside` argument selects the part that runs in the guest and prints the results.
+ */
 
-/** Of linux/ip_vs.h and linux/genetlink.h: what isn't a question to the registry of families. */
+/** Message type of generic netlink family lookups, which are not recorded (linux/genetlink.h). */
 const GENL_ID_CTRL = 16;
 const IPVS_COMMANDS_THAT_CHANGE = new Set([1, 2, 3, 5, 6, 7]);
-/** New service, new destination: so the kernel marks what it lists. */
+/** IPVS_CMD_NEW_SERVICE and IPVS_CMD_NEW_DEST (linux/ip_vs.h), which identify dump entries. */
 const IPVS_ANSWERS = new Set([1, 5]);
 
 function run(command: readonly string[]): { readonly stdout: string; readonly stderr: string } {
@@ -28,7 +30,7 @@ function recordCase(command: string): { readonly command: string; readonly hex: 
   return { command, hex };
 }
 
-/** What the tool hears about services and destinations, without the ends of the lists. */
+/** Records the service and destination dumps, without the end-of-dump messages. */
 function recordReplies(): string[] {
   run(["ip", "link", "set", "lo", "up"]);
   run(["ipvsadm", "--clear"]);
@@ -38,7 +40,7 @@ function recordReplies(): string[] {
     const bytes = Uint8Array.fromHex(each);
     return (bytes[4] ?? 0) > GENL_ID_CTRL && IPVS_ANSWERS.has(bytes[16] ?? 0);
   });
-  // The tool looks at each before it takes it.
+  // ipvsadm peeks at each datagram before reading it, so the trace has duplicates.
   return [...new Set(answers)];
 }
 

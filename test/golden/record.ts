@@ -4,9 +4,11 @@ import { CASES, type Recording, type Recordings, SETUP } from "./cases.ts";
 import { QUESTIONS, type Question, REPLY_SETUP, type Replies } from "./questions.ts";
 import { datagramsIn } from "./strace.ts";
 
-/** Records anew what `ip` and `bridge` send to the kernel for each case, and what the kernel answers to each
- *  question, in namespaces of their own: `bun test/golden/record.ts` as root, with strace installed. Whether the
- *  kernel likes a change doesn't matter. */
+/**
+ * Records the requests that `ip` and `bridge` send for each case, and the kernel's reply to each query, in temporary
+ * namespaces. Run `bun test/golden/record.ts` as root with strace installed. Requests are recorded even if the kernel
+ * rejects them.
+ */
 
 const NLMSG_ERROR = 2;
 
@@ -25,12 +27,12 @@ function must(command: readonly string[]): string {
   return stdout;
 }
 
-/** Number of a message's type; rtnetlink numbers its messages in fours: new, delete, get, set. */
+/** Returns the message type. rtnetlink types come in groups of four: new, delete, get, set. */
 function typeOf(hex: string): number {
   return Number.parseInt(hex.slice(10, 12) + hex.slice(8, 10), 16);
 }
 
-/** Runs `action` with the name of a namespace in which the commands have been run. */
+/** Runs `setup` in a new namespace, then calls `action` with the namespace name. */
 function inNetns<T>(setup: readonly string[], action: (netns: string) => T): T {
   const netns = `golden-${process.pid}`;
   must(["ip", "netns", "add", netns]);
@@ -60,7 +62,7 @@ function recordChange(command: string): Recording {
   return { command, hex };
 }
 
-/** A refusal is the last error of several: the tool asks the kernel what it can do before. */
+/** For a failing command, keeps only the last error. Earlier errors come from the tool's feature probes. */
 function recordReply({ command, type }: Question): Recording[] {
   const got = inNetns(REPLY_SETUP, (netns) => traced(netns, ["-e", "trace=recvmsg", "-e", "read=all"], command));
   const answers = got.filter((each) => typeOf(each) === type);

@@ -1,4 +1,4 @@
-/** Datagrams out of strace's dumps: lines such as ` | 00000  68 00 … 06  4c 14 …  h...L. |`. */
+/** Extracts datagrams from strace hex dump lines such as ` | 00000  68 00 … 06  4c 14 …  h...L. |`. */
 export function datagramsIn(trace: string): string[] {
   const datagrams: string[] = [];
   for (const line of trace.split("\n")) {

@@ -12,7 +12,7 @@ import { runIn } from "../support/uml-masquerade.ts";
 import { openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
 import { service } from "../support/vip-services.ts";
 
-describe("cleaning up after IPVS", () => {
+describe("IPVS cleanup", () => {
   let network: VipNetwork;
   let state: string;
 
@@ -25,7 +25,7 @@ describe("cleaning up after IPVS", () => {
     rmSync(state, { recursive: true, force: true });
   });
 
-  it("takes services, routes and device, and no service of others", async () => {
+  it("removes its services, routes and device, and preserves third-party services", async () => {
     const { node } = network;
     const { config } = readConfig({ text: JSON.stringify({ state_dir: state }), file: "test", env: {} });
     const host = { config, kernel: node, files: linuxFiles };

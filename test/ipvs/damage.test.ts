@@ -11,14 +11,14 @@ import { HANG_MS } from "../support/wait.ts";
 
 const random = seededRandom(SEED);
 
-describe("every object of IPVS, deleted by somebody else", () => {
+describe("external deletion of IPVS objects", () => {
   let network: VipNetwork;
   before(() => {
     network = openVipNetwork();
   });
   after(() => network?.close());
 
-  it("is put back and named, one by one", () => {
+  it("restores and reports each object", () => {
     const { node } = network;
     const open = () => openIpvsDataplane(node, { release: release(), random });
     const local = () => node.routes({ table: 255, dev: "minuteman", local: true });
@@ -29,7 +29,7 @@ describe("every object of IPVS, deleted by somebody else", () => {
   });
 });
 
-/** As ipvsadm lists them, in its own words for adding them. */
+/** Covers the services and backends that ipvsadm lists in its save format. */
 function servicesAndBackends(node: Kernel): VipDamage[] {
   return [
     { what: "all of them", do: () => void ipvsadm(node, "--clear") },

@@ -2,7 +2,7 @@ import { openLinux } from "../../kernel/linux.ts";
 import { type Fixture, openFixture } from "../kernel/fixture.ts";
 import { ipvsCases } from "../kernel/suite-ipvs.ts";
 
-describe("IPVS of Linux", () => {
+describe("IPVS on the real kernel", () => {
   let fixture: Fixture | undefined;
 
   beforeEach(() => {

@@ -13,10 +13,10 @@ import { service } from "../support/vip-services.ts";
 const random = seededRandom(SEED);
 
 const ROUNDS = 12;
-/** Milliseconds between two changes. */
+/** Interval between changes. */
 const PAUSE_MS = 100;
 const DATAGRAM_PAUSE_MS = 10;
-/** After which a datagram has no answer. */
+/** Time after which an unanswered datagram counts as lost. */
 const PATIENCE_MS = 1000;
 const [FIRST, SECOND, THIRD] = ADDRESS[4].far;
 const TCP = { address: "11.0.0.1", port: 80 };
@@ -24,25 +24,25 @@ const UDP = { address: "11.0.0.1", port: 53, localPort: 6000 };
 
 type Weighted = readonly (readonly [string, number])[];
 
-/** What a client that never stops has met. */
+/** Results observed by the continuous client. */
 interface Met {
-  /** Of each connection: the address of its server, or how it failed. */
+  /** Connection counts by server address or error. */
   readonly connections: Record<string, number>;
-  /** Datagrams without answer. */
+  /** Number of unanswered datagrams. */
   lost: number;
-  /** Answers of a backend that had been removed when the datagram was sent. */
+  /** Number of replies from a backend that was removed before the request was sent. */
   late: number;
   datagrams: number;
 }
 
-describe("clients of IPVS that never stop, while everything changes", () => {
+describe("IPVS under continuous traffic and updates", () => {
   const undo: (() => unknown)[] = [];
   let network: VipNetwork;
   let plane: Dataplane;
   let client: Peer;
-  /** Times that the client has asked over TCP. */
+  /** Number of TCP requests so far. */
   let asked = 0;
-  /** Backends of the UDP service, now and before, the latest last. */
+  /** History of the UDP service's backends, oldest first. */
   const present: (readonly string[])[] = [];
 
   const open = () => openIpvsDataplane(network.node, { release: release(), random });
@@ -74,7 +74,7 @@ describe("clients of IPVS that never stop, while everything changes", () => {
     for (const step of undo.reverse()) await step();
   });
 
-  it("lose no connection to a living backend, and no datagram goes to one that was removed", async () => {
+  it("drops no connection to a live backend and sends no datagram to a removed one", async () => {
     set([[FIRST, 1]], [FIRST]);
     const held = await client.open("tcp", TCP);
     const met: Met = { connections: {}, lost: 0, late: 0, datagrams: 0 };
@@ -87,14 +87,14 @@ describe("clients of IPVS that never stop, while everything changes", () => {
     expect(Object.keys(met.connections).sort()).to.deep.equal([FIRST, SECOND, THIRD]);
     expect(met.datagrams).to.be.greaterThan(ROUNDS);
     expect(met.late).to.equal(0);
-    // The kernel has no step in which a backend goes and its senders move: what is sent just then is lost.
+    // The kernel cannot remove a backend and move its flows atomically, so a datagram sent in between is lost.
     expect(met.lost).to.be.at.most(ROUNDS);
-    // Drained many times, never removed.
+    // This backend was drained repeatedly but never removed.
     expect(await held.say("still here")).to.equal(`${FIRST} still here`);
     await held.close();
   });
 
-  /** One backend more, one drained, the drained one removed; a new agent takes over; all is read and compared. */
+  /** Adds a backend, drains and removes another, simulates an agent restart, and verifies the kernel state. */
   async function change(round: number): Promise<void> {
     const [stays, goes] = round % 2 === 0 ? [SECOND, THIRD] : [THIRD, SECOND];
     const steps: (() => void)[] = [
@@ -137,7 +137,7 @@ describe("clients of IPVS that never stop, while everything changes", () => {
     }
   }
 
-  /** Until connections that had begun have ended, as an agent waits before it removes a drained backend. */
+  /** Waits for in-flight connections to finish, as the agent does before it removes a drained backend. */
   async function drained(): Promise<void> {
     for (const since = asked; asked < since + 2; ) await Bun.sleep(1);
   }
@@ -158,7 +158,7 @@ describe("clients of IPVS that never stop, while everything changes", () => {
       met.datagrams += 1;
       const server = answer.split(" ")[0] ?? "";
       if (answer === "timeout") met.lost += 1;
-      // An answer that was on its way when the flow ended isn't translated any more.
+      // A reply that is in flight when its flow is deleted is not translated.
       else if (server === "answer") met.lost += 1;
       else if (!present.slice(before).flat().includes(server)) met.late += 1;
       await Bun.sleep(DATAGRAM_PAUSE_MS);

@@ -12,8 +12,8 @@ import { REPLY_SECONDS } from "../support/wait.ts";
 
 const random = seededRandom(SEED);
 
-describe("what needs modules that small kernels lack", () => {
-  it("containers of two VLANs on one bridge each reach their gateway, and have left the default VLAN", () => {
+describe("features that require optional kernel modules", () => {
+  it("connects containers in two VLANs to their gateways and removes them from the default VLAN", () => {
     const bench = new BridgeBench(openRealFixture());
     try {
       for (const [index, vlan] of [7, 8, 7].entries()) {
@@ -35,7 +35,7 @@ describe("what needs modules that small kernels lack", () => {
     }
   });
 
-  it("packets are delayed", () => {
+  it("delays packets", () => {
     using scratch = new ScratchNamespaces(openLinux());
     const network = new TrialNetwork(scratch);
     delayPackets(network.host, "server", 80);
@@ -45,7 +45,7 @@ describe("what needs modules that small kernels lack", () => {
     expect(performance.now() - start).to.be.at.least(80);
   });
 
-  it("preflight's connection passes through IPVS", () => {
+  it("routes the preflight test connection through IPVS", () => {
     using scratch = new ScratchNamespaces(openLinux());
     const network = new TrialNetwork(scratch);
     expect(() => network.balance((kernel) => openIpvsDataplane(kernel, { release: release(), random }))).to.not.throw();

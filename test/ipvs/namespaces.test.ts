@@ -20,8 +20,8 @@ const random = seededRandom(SEED);
 
 const DIRECTORY = "/run/dcos-l4lb";
 
-/** The container `client` of the behaviour suite's network, whose node doesn't know any virtual IP. */
-describe("a container that carries virtual IPs itself", () => {
+/** Uses the `client` container of the behavior suite's network. Its node has no virtual IPs. */
+describe("virtual IPs inside a container's namespace", () => {
   const undo: (() => unknown)[] = [];
   const machine = openLinux();
   let network: VipNetwork;
@@ -49,7 +49,7 @@ describe("a container that carries virtual IPs itself", () => {
     expect(plane.apply(changes)).to.deep.equal(changes.map(() => undefined));
   };
 
-  /** Connections to `tcp 11.0.0.1:80`, once there are so many: the kernel adds them up every two seconds. */
+  /** Waits for the expected connection count of `tcp 11.0.0.1:80`. The kernel updates it every two seconds. */
   const balanced = async (wanted: number): Promise<number> => {
     for (let left = HANG_MS / 100; ; left--) {
       const web = plane.counters().find(({ key }) => key.port === 80 && key.ip.family === 4);
@@ -83,7 +83,7 @@ describe("a container that carries virtual IPs itself", () => {
     machine.close();
   });
 
-  /** A namespace without any link to the container's. */
+  /** Opens a namespace that is not connected to the container. */
   function openElsewhere() {
     const namespaces = new Namespaces(machine, "/run/netns");
     undo.push(() => namespaces.close());
@@ -92,7 +92,7 @@ describe("a container that carries virtual IPs itself", () => {
     return { kernel };
   }
 
-  it("reaches them over both families and protocols, itself included, after ADD, and no more after DEL", async () => {
+  it("are reachable between ADD and DEL over both families and protocols, including hairpin traffic", async () => {
     expect(call("ADD")).to.include({ exitCode: 0 });
     plane.prepare();
     const [first, second] = ADDRESS[4].far;

@@ -13,14 +13,14 @@ import { service } from "../support/vip-services.ts";
 
 const random = seededRandom(SEED);
 
-/** Of each of two clients: enough for all of their ports. A backend remembers for a minute what it has closed. */
+/** Connections per client, enough to use every source port. Backends keep them in TIME_WAIT for a minute. */
 const SHARED_CONNECTIONS = 50;
-/** Milliseconds until IPVS has surely cleared up behind a removed backend. */
+/** Time for IPVS to expire a removed backend's connections. */
 const EXPIRY_MS = 200;
-/** Each port comes back some sixty times, while IPVS remembers a closed connection for two minutes. */
+/** Each port is reused about sixty times within the two minutes for which IPVS tracks a closed connection. */
 const PORTS = "40000 40049";
 
-describe("clients of IPVS that open connections without pause", () => {
+describe("IPVS with rapid source port reuse", () => {
   const undo: (() => unknown)[] = [];
   let network: VipNetwork;
   let plane: Dataplane;
@@ -49,19 +49,19 @@ describe("clients of IPVS that open connections without pause", () => {
     for (const step of undo.reverse()) await step();
   });
 
-  it("a container and its node have the same ports at one backend, and neither has to begin again", async () => {
+  it("lets a container and its node use the same source ports to one backend without retries", async () => {
     const [backend] = ADDRESS[4].far;
     const [empty, whole] = [service("tcp 11.0.0.2:80", []), service("tcp 11.0.0.2:80", [backend])];
     const spaces = [network.client, network.node];
     const retransmits = (kernel: Kernel) => kernel.enter(synRetransmits);
     const before = spaces.map(retransmits);
     plane.apply([{ do: "put", service: empty, before: undefined }]);
-    // The timestamps of one of the two are behind those of the other, hence both orders.
+    // One client's TCP timestamps lag the other's, so test both orders.
     for (const peer of [client, host, client]) {
       plane.apply([{ do: "put", service: whole, before: empty }]);
       const heard = await peer.ask({ address: "11.0.0.2", port: 80 }, SHARED_CONNECTIONS);
       expect(heard).to.deep.equal({ [backend]: SHARED_CONNECTIONS });
-      // With its backend the node forgets the connections, and which ports they had, but the backend doesn't.
+      // Removing the backend clears the node's connection state, but the backend keeps its own.
       plane.apply([{ do: "put", service: empty, before: whole }]);
       await Bun.sleep(EXPIRY_MS);
     }

@@ -176,7 +176,7 @@ describe("socket-level load balancing", () => {
   };
   const maps = (): SocketMaps =>
     Object.fromEntries((Object.keys(MAPS) as MapName[]).map((name) => [name, map(name)])) as SocketMaps;
-  /** The pairs of connected sockets. */
+  /** Lists the service and backend pair of each tracked connection. */
   const noted = (): string[] => [...connectionsIn(maps())].map(({ pair }) => pair);
   const held = (): string[] => {
     const { values, count } = map("connections").dump();
@@ -184,7 +184,7 @@ describe("socket-level load balancing", () => {
       values.subarray(part * PART.bytes + PART.held, part * PART.bytes + PART.places).toHex(),
     );
   };
-  /** Simulates a state with no free entries. */
+  /** Marks every slot in the connections map as occupied. */
   const takePlaces = (): void => {
     const { keys, values, count } = map("connections").dump();
     const view = new DataView(values.buffer, values.byteOffset);
