@@ -321,9 +321,9 @@ describe("socket-level load balancing", () => {
   });
 
   const cases: readonly [where: string, prepare: () => void][] = [
-    ["in their places", () => undefined],
-    ["where others have their places", takePlaces],
-    ["by programs for older kernels", () => replaceProgram("connect4", false)],
+    ["with free slots", () => undefined],
+    ["with all slots occupied", takePlaces],
+    ["with programs for older kernels", () => replaceProgram("connect4", false)],
   ];
   for (const [where, prepare] of cases) {
     it(`counts connections, reports the virtual IP as their peer and terminates them with their backend (${where})`, async () => {
