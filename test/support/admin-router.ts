@@ -2,8 +2,10 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-/** DC/OS' Admin Router as the API of an agent sees it: nginx with the location `/net/`, HTTP/1.0 and the headers that it
- *  sets, at port 80 of a network namespace's loopback address. */
+/**
+ * Emulates the DC/OS Admin Router: nginx proxies `/net/` to the agent API over HTTP/1.0 with the same headers. It
+ * listens on loopback port 80 in a network namespace.
+ */
 export class AdminRouter {
   readonly #directory = mkdtempSync(join(tmpdir(), "dcos-net-router-"));
   readonly #nginx: Bun.Subprocess;

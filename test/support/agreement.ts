@@ -1,6 +1,6 @@
 import type { LabNodeStatus } from "../../lab/status.ts";
 
-/** What some daemons say of their cluster, each different answer once. */
+/** The distinct cluster states that a group of agents report. */
 export interface Agreement {
   readonly problems: readonly string[];
   readonly contents: readonly string[];

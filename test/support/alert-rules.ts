@@ -3,10 +3,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** The rules that the manual offers. */
+/** The packaged Prometheus alert rules. */
 export const RULES = fileURLToPath(new URL("../../packaging/monitoring/dcos-net.rules.yaml", import.meta.url));
 
-/** A page of metrics by host; undefined when the host's agent didn't answer. */
+/** Metrics pages by host. A page is undefined if the agent did not respond. */
 export type Scrape = Readonly<Record<string, string | undefined>>;
 
 interface Series {
@@ -16,16 +16,16 @@ interface Series {
   readonly scrapedAt: number;
 }
 
-/** Minutes that the hosts are well, and then that the fault lasts. */
+/** Durations in minutes of the healthy phase and the fault phase. */
 const WELL = 12;
 const FAULT = 5;
 
-/** An alert, and what Prometheus sees before and after the moment when it may be due. */
+/** An alert with the scrapes from before and after its fault. */
 export interface Play {
   readonly alert: string;
   readonly well: Scrape;
   readonly fault: Scrape;
-  /** The same as `fault` after a while: a time that is equal in both stands still. */
+  /** A later scrape during the fault. A timestamp that is unchanged since `fault` is treated as stalled. */
   readonly later?: Scrape;
 }
 
@@ -34,8 +34,10 @@ export function withScrapeTime(page: string, unixSeconds: number): string {
   return `# scraped at ${unixSeconds}\n${page}`;
 }
 
-/** Which alerts fire when Prometheus sees `well`, and then `fault` for 5 minutes. `promtool` plays that time in no time,
- *  with the series that agents gave. */
+/**
+ * Returns the alerts that fire if Prometheus scrapes `well` and then `fault` for 5 minutes. `promtool` replays the
+ * agents' series in simulated time.
+ */
 export async function firing(plays: readonly Play[]): Promise<string[]> {
   const directory = mkdtempSync(join(tmpdir(), "dcos-net-alerts-"));
   try {
@@ -54,7 +56,7 @@ export async function firing(plays: readonly Play[]): Promise<string[]> {
     writeFileSync(file, JSON.stringify({ rule_files: [RULES], evaluation_interval: "1m", tests }));
     const promtool = Bun.spawn(["promtool", "test", "rules", file], { stdio: ["ignore", "pipe", "pipe"] });
     const [said, status] = await Promise.all([promtool.stderr.text(), promtool.exited]);
-    // It fails when alerts fire, and says which.
+    // If any alert fires, promtool fails and lists it.
     const fired = [...said.matchAll(/alertname=\\?"(\w+)\\?"[\s\S]*?got:\s*\{\} (\d+)/g)].filter(
       ([, , count]) => count !== "0",
     );
@@ -65,7 +67,7 @@ export async function firing(plays: readonly Play[]): Promise<string[]> {
   }
 }
 
-/** Each series as Prometheus' test language has it: its value while all was well, then that of the fault. */
+/** Converts the scrapes to promtool input series: the healthy value, then the value during the fault. */
 function seriesOf(well: Scrape, fault: Scrape, later: Scrape = {}): { series: string; values: string }[] {
   const before = new Map(Object.entries(well).flatMap(([host, page]) => read(host, page)));
   const after = new Map(Object.entries(fault).flatMap(([host, page]) => read(host, page)));
@@ -78,12 +80,12 @@ function seriesOf(well: Scrape, fault: Scrape, later: Scrape = {}): { series: st
   });
 }
 
-/** So many samples of one value. Time begins at 0 there, so an instant counts as minutes before its own scrape. */
+/** Repeats a value `samples` times. Simulated time starts at 0, so timestamps are made relative to their scrape. */
 function run(series: string, found: Series | undefined, samples: number, minute: number, stands: boolean): string {
-  // What a host doesn't tell any more is over at once.
+  // A series that the host no longer exports becomes stale immediately.
   if (found === undefined) return minute === 0 ? `_x${samples - 1}` : `stale _x${samples - 2}`;
   const { value, scrapedAt } = found;
-  // Played time begins at 0.
+  // Simulated time starts at 0.
   if (series.includes("_end_timestamp_seconds")) return `${value - scrapedAt}x${samples - 1}`;
   if (!series.includes("last_success_timestamp_seconds") || value === 0) return `${value}x${samples - 1}`;
   const age = scrapedAt - value;

@@ -16,7 +16,7 @@ import { observeState, ROWS } from "./features.ts";
 /** 2027-01-15T08:00:00Z. */
 export const NOW = 1_800_000_000_000;
 
-/** Lets every user of the host change something, whoever the tests run as. */
+/** Grants write access to every local user, so that tests can run as any user. */
 export const ANYONE: Access = {
   names: new Set<string>(),
   users: new Set<number>(),
@@ -24,7 +24,7 @@ export const ANYONE: Access = {
   ownerOf: () => 0,
 };
 
-/** What a test may set of a node's state. The rest is that of a healthy master called `m1` which doesn't lead. */
+/** The node state that a test can modify. The default is a healthy master `m1` that is not the leader. */
 export interface SampleState {
   settled: boolean;
   members: MemberState[];
@@ -38,11 +38,11 @@ export interface SampleState {
   conflicts: number;
   nameConflicts: number;
   readonly history: History;
-  /** What `forget` was asked for. */
+  /** The arguments of each `forget` call. */
   readonly forgotten: string[][];
-  /** What `forget` does besides. */
+  /** Additional behavior for `forget`. */
   forget: (ids: readonly string[]) => Promise<void>;
-  /** Adds to what the node knows. */
+  /** Adds facts to the node's view. */
   readonly learn: (...facts: readonly Fact[]) => void;
   readonly state: ApiState;
 }

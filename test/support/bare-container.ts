@@ -7,12 +7,14 @@ import { until } from "./wait.ts";
 
 const CONVERSATION = readFileSync(fileURLToPath(new URL("conversation.pl", import.meta.url)), "utf8");
 const CONFLIST = "/etc/cni/net.d/dcos-net.conflist";
-/** As the first release called it. */
+/** The path that the first release used. */
 const FORMER = "/etc/cni/net.d/dcos.conflist";
 const PORT = 7;
 
-/** A container on network `dcos` of a bare root, connected as a runtime does it, and the host talking to it on one
- *  connection that nobody makes anew. */
+/**
+ * A container attached by CNI to the `dcos` network of a {@link BareRoot}. The host holds one connection to the
+ * container and never reconnects.
+ */
 export class BareContainer {
   readonly address: string;
   readonly #root: BareRoot;
@@ -37,7 +39,7 @@ export class BareContainer {
     this.#log = log;
   }
 
-  /** Starts one and waits for the first answer. `plugins` is where its runtime looks for plugins. */
+  /** Starts a container and waits for its first reply. `plugins` is the CNI plugin directory. */
   static async start(root: BareRoot, name: string, plugins: string): Promise<BareContainer> {
     const server = await root.start(["unshare", "--net", "perl", "-e", CONVERSATION, "serve", String(PORT)]);
     const [plugin] = pluginConfigs(
@@ -63,14 +65,14 @@ export class BareContainer {
     return container;
   }
 
-  /** Waits for another answer on the connection of the beginning; throws when there is none. */
+  /** Waits for another reply on the original connection. Throws if none arrives. */
   async answers(): Promise<void> {
     const count = async (): Promise<number> => Number(await this.#root.must(`cat ${this.#log} 2>/dev/null | wc -l`));
     const before = await count();
     await until(async () => (await count()) > before, `another answer from ${this.address}`);
   }
 
-  /** Ends it as a runtime does: its plugin takes back what it gave, then its processes end. */
+  /** Stops the container like a runtime: runs CNI DEL, then terminates its processes. */
   async stop(): Promise<void> {
     await call(this.#root, this.#plugin, { ...this.#env, CNI_COMMAND: "DEL" });
     for (const program of this.#programs) await program.stop();

@@ -5,7 +5,7 @@ import { EXECUTABLE } from "./lab.ts";
 import { Machine, type Ran } from "./peer-machine.ts";
 import { HANG_MS } from "./wait.ts";
 
-/** A host on which nothing of ours is set up: a {@link Machine} with a name of its own and a link to its neighbours. */
+/** An unconfigured host: a {@link Machine} with its own hostname and a link to its neighbors. */
 export class BareHost {
   readonly name: string;
   readonly address: string;
@@ -17,37 +17,37 @@ export class BareHost {
     this.machine = machine;
   }
 
-  /** Runs a line of shell as root types it, with our executable on PATH. */
+  /** Runs a shell command as root, with dcos-net on PATH. */
   type(line: string, options: { readonly stdin?: string; readonly env?: Readonly<Record<string, string>> } = {}) {
     const { env = {}, stdin = "" } = options;
-    // What starts an agent gives it the host name, too.
+    // An agent inherits the hostname from the command that starts it.
     const script = `hostname ${this.name}; exec bash -c "$1"`;
     const variables = { ...env, HOME: "/root", TMPDIR: "/run/tmp", PATH: `/run/ours:${process.env["PATH"]}` };
     const argv = ["unshare", "--uts", "sh", "-c", script, "sh", line];
     return this.machine.run(argv, { env: variables, stdin, timeoutMs: HANG_MS });
   }
 
-  /** Like {@link type}, for what must succeed: gives standard output. */
+  /** Runs a command that must succeed and returns its stdout. */
   async must(line: string, options: Parameters<BareHost["type"]>[1] = {}): Promise<string> {
     const { code, stdout, stderr } = await this.type(line, options);
     if (code !== 0) throw new Error(`${this.name}# ${line} ended with ${code}: ${stderr}${stdout}`);
     return stdout;
   }
 
-  /** Like {@link type}, for what must be refused: gives what it said. */
+  /** Runs a command that must fail and returns its error message. */
   async refused(line: string, options: Parameters<BareHost["type"]>[1] = {}): Promise<string> {
     const { code, stdout, stderr }: Ran = await this.type(line, options);
     if (code === 0) throw new Error(`${this.name}# ${line} succeeded: ${stderr}${stdout}`);
     return stderr.trimEnd().split("\n").at(-1) ?? "";
   }
 
-  /** Process number of its first process, as this machine counts. */
+  /** The PID of the host's init process, as seen from the test. */
   get init(): string {
     return this.machine.path("").split("/")[2] ?? "";
   }
 }
 
-/** Two hosts with a cable between them: `node-a` at 192.168.7.11 and `node-b` at 192.168.7.12. */
+/** Two directly connected hosts: `node-a` at 192.168.7.11 and `node-b` at 192.168.7.12. */
 export interface BareHosts {
   readonly a: BareHost;
   readonly b: BareHost;

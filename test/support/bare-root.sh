@@ -1,4 +1,4 @@
-# Makes a minimal Debian at a directory of a test machine, in memory, with the mounts that programs expect.
+# Unpacks a minimal Debian into an in-memory directory of a test machine and adds the standard mounts.
 #
 #   bare-root.sh TREE ARCHIVE DIRECTORY
 set -e
@@ -8,7 +8,7 @@ mkdir "$root"
 mount -t tmpfs -o mode=755,size=90% bare "$root"
 tar -C "$root" --zstd -xpf "$archive"
 
-# How the machine's apt reaches its mirror.
+# Reuse the host's apt mirror configuration.
 echo "deb $("$tree/scripts/apt-mirror" debian) bookworm main" >"$root/etc/apt/sources.list"
 apt-config dump | grep -E '^Acquire::(http|https|Check|Retries|ForceIPv)' >"$root/etc/apt/apt.conf.d/90machine" || true
 cat /etc/resolv.conf >"$root/etc/resolv.conf"
@@ -20,7 +20,7 @@ mount -t bpf bpf "$root/sys/fs/bpf" || true
 mount -t tmpfs -o mode=755 run "$root/run"
 mkdir "$root/run/lock"
 
-# One cable to a neighbour, in place of the machine's, whose address is one of an agent's own.
+# Replace the machine's uplink, whose address conflicts with one that the agent uses.
 ip link delete up0
 ip netns delete internet
 ip link add eth0 type veth peer name neighbour

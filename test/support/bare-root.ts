@@ -7,10 +7,10 @@ import { TEST_LIMIT_MS } from "./wait.ts";
 
 const TREE = fileURLToPath(new URL("../..", import.meta.url));
 const CACHE = join(TREE, ".cache");
-/** A minimal Debian, which `make fresh` keeps; its name tells what was installed into it. */
+/** Minimal Debian archives cached by `make fresh`. The file name identifies the installed package set. */
 const ARCHIVES = "fresh-bookworm-*.tar.zst";
 const SETUP = fileURLToPath(new URL("bare-root.sh", import.meta.url));
-/** Where it is in its machine. */
+/** The location of the root file system inside the machine. */
 const ROOT = "/run/bare";
 const ENV = { PATH: "/usr/sbin:/usr/bin:/sbin:/bin", HOME: "/root", DEBIAN_FRONTEND: "noninteractive" };
 
@@ -34,10 +34,10 @@ export async function ensureBaseArchive(): Promise<string> {
 
 const inside = (...argv: readonly string[]): string[] => ["chroot", ROOT, ...argv];
 
-/** A host with nothing on it: a minimal Debian in memory, in a {@link Machine} of its own. */
+/** A minimal in-memory Debian installation in its own {@link Machine}. */
 export class BareRoot {
   readonly machine: Machine;
-  /** Where its root directory is in {@link machine}. */
+  /** The path of the root directory inside {@link machine}. */
   readonly path = ROOT;
   readonly #nothing: string;
 
@@ -65,24 +65,24 @@ export class BareRoot {
     return this.machine.run(inside("bash", "-ec", script), { timeoutMs: TEST_LIMIT_MS, env: ENV, ...options });
   }
 
-  /** The same for what must succeed: gives standard output. */
+  /** Runs a script that must succeed and returns its stdout. */
   must(script: string, options: RunOptions = {}): Promise<string> {
     return this.machine.must(inside("bash", "-ec", script), { timeoutMs: TEST_LIMIT_MS, env: ENV, ...options });
   }
 
-  /** The same in the network of the real machine, where apt finds its mirror. */
+  /** Runs a script in the real host's network namespace, so that apt can reach its mirror. */
   async online(script: string): Promise<string> {
     const [, , init = ""] = this.machine.path("").split("/");
     const enter = ["nsenter", `--target=${init}`, "--mount", "--pid", "--"];
     return await Bun.$`${enter} ${inside("bash", "-ec", script)}`.env(ENV).text();
   }
 
-  /** Starts a program that stays, and waits for its first line. */
+  /** Starts a long-running program and waits for its first line of output. */
   start(argv: readonly string[]): Promise<Running> {
     return this.machine.start(inside(...argv), ENV);
   }
 
-  /** Puts a file of the real machine into the host's /root. */
+  /** Copies a file from the real host to /root. */
   async bring(file: string): Promise<void> {
     await this.machine.must(["cp", file, `${ROOT}/root/`], { timeoutMs: TEST_LIMIT_MS });
   }

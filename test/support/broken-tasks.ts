@@ -1,18 +1,18 @@
-/** An entry of a task file with nothing wrong in it. */
+/** A valid task file entry. */
 export const TRIAL = { addresses: ["9.9.9.9"], ports: [{ container: 80, vips: ["/trial:80"] }] };
 
-/** What is wrong, the task `trial` that has it, the first broken hop with its words, and what is traced. */
+/** The title, the definition of task `trial`, a pattern for the first failing hop, and the trace target. */
 export type BrokenTask = readonly [fault: string, said: object, named: RegExp, asked?: string];
 
-/** Faults that are found without sending a packet. */
+/** Faults that a trace detects without sending a packet. */
 export const BROKEN_TASKS: readonly BrokenTask[] = [
   ["a task that has not started", { ...TRIAL, state: "preparing" }, /^task: task trial of lab is preparing/],
   ["a task that has ended", { ...TRIAL, state: "terminal" }, /^task: task trial of lab is terminal/],
-  ["a task that is being ended", { ...TRIAL, state: "killing" }, /^task: .*trial: its framework is stopping it/],
+  ["a task that is stopping", { ...TRIAL, state: "killing" }, /^task: .*trial: its framework is stopping it/],
   ["a task that is unhealthy", { ...TRIAL, health: "unhealthy" }, /^task: .*trial: its health check fails/],
   ["a weight of 0", { ...TRIAL, ports: [{ ...TRIAL.ports[0], weight: 0 }] }, /^task: .*its label L4LB_WEIGHT is 0/],
   [
-    "a port of sctp",
+    "an SCTP port",
     { ...TRIAL, ports: [{ ...TRIAL.ports[0], protocol: "sctp" }] },
     /^label: .*virtual IPs support only TCP and UDP/,
   ],
@@ -29,9 +29,9 @@ export const BROKEN_TASKS: readonly BrokenTask[] = [
     "fd01:c::9",
   ],
   [
-    "a task without address",
+    "a task without an address",
     { ...TRIAL, addresses: [], mode: "container" },
     /^task: .*no virtual IP pool matches the task's address family/,
   ],
-  ["a misspelt name", TRIAL, /^label: .*did you mean trial\.lab\?|^label: .*did you mean trial/, "trail.lab"],
+  ["a misspelled name", TRIAL, /^label: .*did you mean trial\.lab\?|^label: .*did you mean trial/, "trail.lab"],
 ];

@@ -4,12 +4,12 @@ import { join } from "node:path";
 import { type BrowserContext, chromium } from "playwright-core";
 import { HANG_MS } from "./wait.ts";
 
-/** The browser that tests look at the page with: `CHROMIUM`, or `chromium` on PATH, which Debian's package brings. */
+/** Returns the browser for web UI tests: `$CHROMIUM`, or `chromium` on PATH. */
 export function browserPath(): string | undefined {
   return process.env["CHROMIUM"] ?? Bun.which("chromium") ?? undefined;
 }
 
-/** Nothing of it asks anybody but the page's own server. */
+/** Prevents the browser from contacting anything except the server under test. */
 const ARGUMENTS = [
   "--disable-gpu",
   "--disable-quic",
@@ -20,9 +20,9 @@ const ARGUMENTS = [
 ];
 
 export interface BrowserOptions {
-  /** Network namespace to run in; that of this process when absent. */
+  /** The network namespace to run in. Defaults to the current one. */
   readonly netns?: string;
-  /** A name that leads to 127.0.0.1. */
+  /** A hostname that the browser resolves to 127.0.0.1. */
   readonly host?: string;
   readonly baseURL?: string;
 }
@@ -32,7 +32,7 @@ export interface TestBrowser {
   close(): Promise<void>;
 }
 
-/** Starts it without a window, with a profile of its own that is gone afterwards. */
+/** Starts a headless browser with a temporary profile. */
 export async function openBrowser({ netns, host, baseURL }: BrowserOptions = {}): Promise<TestBrowser> {
   const path = browserPath();
   if (path === undefined) throw new Error("there is no chromium on PATH, and CHROMIUM isn't set");
@@ -45,7 +45,7 @@ export async function openBrowser({ netns, host, baseURL }: BrowserOptions = {})
     headless: true,
     timeout: HANG_MS,
     args: [...ARGUMENTS, ...(host === undefined ? [] : [`--host-resolver-rules=MAP ${host} 127.0.0.1`])],
-    // Root can't have it.
+    // Chromium's sandbox does not work as root.
     chromiumSandbox: process.getuid?.() !== 0,
     ...(baseURL !== undefined && { baseURL }),
   });

@@ -1,7 +1,7 @@
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { freePort } from "./free-port.ts";
 
-/** A way to the server that can be cut. */
+/** A TCP proxy whose connections a test can interrupt. */
 export class Cable {
   readonly port: number;
   readonly #server: Server;

@@ -8,14 +8,14 @@ export interface Issued {
 }
 
 export interface IssueOptions {
-  /** `rsa:1024`; ECDSA on P-256 when absent. */
+  /** For example, `rsa:1024`. Defaults to ECDSA P-256. */
   readonly algorithm?: string;
   readonly days?: number;
-  /** For clients. */
+  /** The subject of a client certificate. */
   readonly commonName?: string;
 }
 
-/** An authority by OpenSSL, with an intermediate one that signs. */
+/** An OpenSSL root CA with an intermediate CA that issues the certificates. */
 export class TestAuthority {
   readonly root: string;
   readonly intermediate: string;

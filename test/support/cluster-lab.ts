@@ -6,7 +6,7 @@ import { type Agreement, agreementOf } from "./agreement.ts";
 import { eventually, Labs, SOON_MS } from "./lab.ts";
 import { REPLY_SECONDS, until } from "./wait.ts";
 
-/** Debian's libfaketime: gives a program another clock. */
+/** Debian's libfaketime, which offsets a process's clock. */
 const FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 
 interface Explained {
@@ -15,17 +15,17 @@ interface Explained {
   readonly overlays: readonly { readonly here: readonly string[] }[];
 }
 
-/** A lab whose hosts find each other by gossip, with what tests do to its daemons. */
+/** A gossip cluster lab, with helpers to control its agents. */
 export class ClusterLab {
   readonly labs = new Labs();
-  /** Every piece of address space that any node was ever seen with, and whose it was. */
+  /** The owner of every address range observed so far. */
   readonly #owners = new Map<string, string>();
 
   async up(...options: string[]): Promise<void> {
     await this.labs.ok("lab", "up", ...options);
   }
 
-  /** Also of a lab that isn't healthy. */
+  /** Returns the status even if the lab is unhealthy. */
   async status(): Promise<LabStatus> {
     return JSON.parse((await this.labs.run("lab", "status", "--json")).stdout) as LabStatus;
   }
@@ -40,7 +40,7 @@ export class ClusterLab {
     return join(this.labs.root, "lab", `n${number}`, name);
   }
 
-  /** Lets a host tell of a task by a file; without `said`, no longer. */
+  /** Writes a task file on a host, or removes the task if no definition is given. */
   tell(number: number, name: string, said?: object): void {
     const path = this.path(number, `tasks/${name}.json`);
     if (said === undefined) rmSync(path, { force: true });
@@ -64,7 +64,7 @@ export class ClusterLab {
     return (await this.status()).containers.find(({ name }) => name === container)?.netns ?? "";
   }
 
-  /** Pings from one container to another while `action` runs; what ping says. */
+  /** Pings between two containers while `action` runs and returns ping's output. */
   async pinging(from: string, to: string, action: () => Promise<void>): Promise<string> {
     const [address, netns] = [await this.addressOf(to), await this.netnsOf(from)];
     const ping = Bun.spawn(["nsenter", `--net=${netns}`, "ping", "-i", "0.02", "-W", String(REPLY_SECONDS), address], {
@@ -78,7 +78,7 @@ export class ClusterLab {
       await until(() => (output.match(/ttl=/g)?.length ?? 0) >= 2, `ping replies from ${to}`);
       await action();
     } finally {
-      // Only with this signal ping tells what was lost.
+      // ping prints its loss statistics on SIGINT, but not on SIGTERM.
       ping.kill("SIGINT");
     }
     await reading;
@@ -102,8 +102,10 @@ export class ClusterLab {
     );
   }
 
-  /** Starts the daemon of a host as `lab up` does; returns when it has told of itself. `variables` are added to its
-   *  environment, each as NAME=VALUE. */
+  /**
+   * Starts a host's agent as `lab up` does and waits until it reports its status. `variables` are additional NAME=VALUE
+   * environment entries.
+   */
   async start(number: number, ...variables: readonly string[]): Promise<void> {
     const pid = async () => (await this.node(number)).agent.pid;
     const before = await pid();
@@ -114,7 +116,7 @@ export class ClusterLab {
     await eventually(SOON_MS, pid, (now) => now !== before);
   }
 
-  /** Starts the daemon of a host with a wall clock of its own, which is moved by {@link moveClock}. */
+  /** Starts a host's agent with a wall clock that {@link moveClock} controls. */
   startWithClock(number: number): Promise<void> {
     this.moveClock(number, "+0");
     return this.start(
@@ -126,12 +128,12 @@ export class ClusterLab {
     );
   }
 
-  /** Sets the clock that a host's daemon sees to another offset from the machine's: `+1d`. */
+  /** Sets the offset of an agent's wall clock, for example `+1d`. */
   moveClock(number: number, offset: string): void {
     writeFileSync(this.path(number, "clock"), `${offset}\n`);
   }
 
-  /** Time of the last line in a daemon's log, by its own clock, milliseconds since 1970. */
+  /** Returns the timestamp of an agent's last log line, as Unix time in milliseconds. */
   lastLogged(number: number): number {
     const last = this.log(number).trimEnd().split("\n").at(-1) ?? "";
     return Date.parse((JSON.parse(last) as { readonly time: string }).time);
@@ -141,34 +143,34 @@ export class ClusterLab {
     return JSON.parse(readFileSync(this.path(number, "config.json"), "utf8"));
   }
 
-  /** Takes away what the daemon of a host knew of the others. */
+  /** Deletes an agent's saved view of the cluster. */
   forgetView(number: number): void {
     rmSync(this.path(number, "state/facts.snapshot"));
   }
 
-  /** Gives a host's daemon other settings, which it takes when it is started anew. */
+  /** Changes an agent's settings. They take effect at the next start. */
   configure(number: number, config: Readonly<Record<string, string>>): void {
     writeFileSync(this.path(number, "config.json"), JSON.stringify(config));
   }
 
-  /** Makes the host a new one at its old address. */
+  /** Deletes a host's state, so that it becomes a new node at the same address. */
   wipe(number: number): void {
     rmSync(this.path(number, "state"), { recursive: true });
   }
 
-  /** Takes a host's link out of the underlay's bridge, or puts it back. */
+  /** Attaches a host's link to the underlay bridge, or detaches it. */
   plug(number: number, plugged: boolean): Promise<void> {
     return this.cable(number, ...(plugged ? ["master", "underlay"] : ["nomaster"]));
   }
 
-  /** Changes the other end of a host's link, in the words of `ip link set`. */
+  /** Runs `ip link set` on the underlay end of a host's link. */
   async cable(number: number, ...change: string[]): Promise<void> {
     const netns = join(this.labs.root, "lab", "underlay");
     const child = Bun.spawn(["nsenter", `--net=${netns}`, "ip", "link", "set", `n${number}`, ...change]);
     expect(await child.exited).to.equal(0);
   }
 
-  /** Waits until these daemons are healthy and know the same, with so many members alive and unreachable. */
+  /** Waits until the agents are healthy and have converged on the given member counts. */
   async agree(numbers: readonly number[], alive: number, unreachable = 0): Promise<void> {
     const names = numbers.map((number) => `n${number}`);
     const ask = async (): Promise<Agreement> =>
@@ -184,7 +186,7 @@ export class ClusterLab {
     for (const number of numbers) await this.#note(number);
   }
 
-  /** Notes what a node has, and fails when another one ever had a piece of it. */
+  /** Records a node's address ranges. Fails if another node ever owned one of them. */
   async #note(number: number): Promise<void> {
     const { node, tunnel, overlays } = await this.#explained(number);
     const pieces = [...(tunnel?.addresses ?? []), tunnel?.mac ?? "", ...overlays.flatMap(({ here }) => here)];
@@ -195,7 +197,7 @@ export class ClusterLab {
     }
   }
 
-  /** The part of a host in each overlay, as its daemon knows it. */
+  /** Returns the host's subnet in each overlay, according to its agent. */
   async subnetsOf(number: number): Promise<readonly string[]> {
     return (await this.#explained(number)).overlays.flatMap(({ here }) => here);
   }
@@ -203,14 +205,16 @@ export class ClusterLab {
   async #explained(number: number): Promise<Explained> {
     const config = this.path(number, "config.json");
     const show = ["dcos-net", "--config", config, "overlay", "show", "--json"];
-    // The command reads what the daemon saves now and then.
+    // The command reads state that the agent saves periodically.
     const ask = () => this.labs.run("lab", "exec", "--node", String(number), "--", ...show);
     const { stdout } = await eventually(SOON_MS, ask, ({ status }) => status === 0);
     return JSON.parse(stdout) as Explained;
   }
 
-  /** Whether something of a process is there. While any of its threads is, so are its sockets and its lock, even when
-   *  the first thread has ended. */
+  /**
+   * Returns true if any thread of the process exists. Sockets and locks stay open until the last thread exits, which
+   * can be after the main thread.
+   */
   async #isThere(pid: number): Promise<boolean> {
     try {
       return !/^State:\s*[ZX][\s\S]*^Threads:\s*1$/m.test(readFileSync(`/proc/${pid}/status`, "utf8"));

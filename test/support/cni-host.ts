@@ -10,7 +10,7 @@ import { type FakeKernel, openFake } from "../fake-kernel/kernel.ts";
 /** Path of the container's namespace on every fake machine that {@link cniMachine} makes. */
 export const NETNS = "/run/netns/container";
 
-/** A complete environment, which tests change key by key. */
+/** A complete CNI environment. Tests override individual variables. */
 export const ENVIRONMENT: Readonly<Record<string, string>> = {
   CNI_COMMAND: "ADD",
   CNI_CONTAINERID: "c1",
@@ -19,20 +19,20 @@ export const ENVIRONMENT: Readonly<Record<string, string>> = {
   CNI_PATH: "/opt/cni/bin",
 };
 
-/** A machine in memory with one container namespace. */
+/** Creates a fake kernel with one container namespace. */
 export function cniMachine(): FakeKernel {
   const kernel = openFake();
   kernel.createNetns(NETNS);
   return kernel;
 }
 
-/** Adds the host's end of a container's link, which names the container as `alias` says. */
+/** Adds the host end of a container's veth pair. `alias` identifies the container. */
 export function addHostEnd(kernel: Kernel, name: string, alias?: string): void {
   const peer = { name: `${name}-peer` };
   kernel.apply([{ do: "link.add", link: { kind: "veth", name, peer, up: true, ...(alias && { alias }) } }]);
 }
 
-/** Files that can be appended to and nothing else: all that the dispatcher itself may do. */
+/** Creates a file system that supports only appending, the one operation that the dispatcher may use. */
 export function appendOnlyFiles(): { readonly files: Files; readonly appended: Map<string, string> } {
   const appended = new Map<string, string>();
   const refuse = (what: string) => () => {
@@ -58,14 +58,14 @@ export function appendOnlyFiles(): { readonly files: Files; readonly appended: M
   return { files, appended };
 }
 
-/** What one call left. */
+/** The result of one plugin call. */
 export interface Outcome {
   readonly exitCode: number;
   readonly stdout: string;
   readonly stderr: string;
   /** The log lines, parsed. */
   readonly log: readonly Record<string, unknown>[];
-  /** Files appended to. */
+  /** The appended text by file path. */
   readonly appended: ReadonlyMap<string, string>;
 }
 
@@ -74,13 +74,13 @@ export interface CallInput {
   /** Text, bytes, or an object that becomes JSON. */
   readonly stdin?: string | Uint8Array | object;
   readonly kernel?: Kernel;
-  /** Adds to files that can only be appended to. */
+  /** File operations to allow in addition to appending. */
   readonly files?: Partial<Files>;
   /** Replaces parts of the host. */
   readonly host?: Partial<Host>;
 }
 
-/** Serves one call in this process. `env` adds to {@link ENVIRONMENT}; undefined takes a variable away. */
+/** Calls a plugin in this process. `env` overrides {@link ENVIRONMENT}; an undefined value unsets the variable. */
 export function callPlugin(
   plugin: Plugin,
   { env = {}, stdin = { name: "net" }, kernel, files = {}, host = {} }: CallInput,
@@ -107,13 +107,13 @@ export function callPlugin(
   return { exitCode, stdout: printed.join(""), stderr: told.join(""), log, appended };
 }
 
-/** The error document on standard output; fails when there isn't exactly one. */
+/** Returns the CNI error on stdout. Fails unless there is exactly one. */
 export function errorOf(outcome: Outcome): { cniVersion: string; code: number; msg: string; details?: string } {
   if (outcome.exitCode !== 1) throw new Error(`expected a failure, got ${outcome.exitCode}: ${outcome.stdout}`);
   return JSON.parse(outcome.stdout);
 }
 
-/** The CniError that `action` throws; fails when it throws none. */
+/** Returns the CniError that `action` throws. Fails if it throws none. */
 export function cniErrorOf(action: () => unknown): CniError {
   try {
     action();
@@ -124,7 +124,7 @@ export function cniErrorOf(action: () => unknown): CniError {
   throw new Error("expected a CniError, but nothing was thrown");
 }
 
-/** A plugin that notes the verbs that reach it and answers ADD with an empty result. */
+/** Creates a plugin that records its commands and returns an empty result for ADD. */
 export function recordingPlugin(overrides: Partial<Plugin> = {}): {
   readonly plugin: Plugin;
   readonly reached: string[];

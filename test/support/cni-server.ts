@@ -7,7 +7,7 @@ import { PLUGINS, TESTING_REFERENCE } from "./peer-needs.ts";
 
 let installed: string | undefined;
 
-/** The plugins as `cni install` leaves them: relays. A machine that is given this directory runs a CNI server. */
+/** Returns a directory of relay plugins like those from `cni install`. A machine that uses it runs a CNI server. */
 export function relayedPlugins(): string {
   if (installed !== undefined) return installed;
   const dir = mkdtempSync(join(tmpdir(), "dcos-net-relays-"));
@@ -19,7 +19,7 @@ export function relayedPlugins(): string {
   return dir;
 }
 
-/** The two ways into the plugins, for suites that must pass both. */
+/** The two plugin invocation modes, for suites that must pass in both. */
 export const WAYS = [
   { way: "each call a process", plugins: () => PLUGINS },
   ...(TESTING_REFERENCE ? [] : [{ way: "through the CNI server", plugins: relayedPlugins }]),

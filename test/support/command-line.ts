@@ -1,16 +1,15 @@
 import { createApp } from "../../bin/app.ts";
 import { runCommandLine } from "../../bin/cli.ts";
 
-/** What came of a command line. */
 export interface Outcome {
   readonly status: number;
-  /** What it printed. */
+  /** Standard output. */
   readonly output: string;
-  /** What it said on standard error. */
+  /** Standard error. */
   readonly notes: string;
 }
 
-/** Runs a command line in this process, without the program's name. */
+/** Runs a CLI command in this process. The arguments exclude the program name. */
 export async function runCommand(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},

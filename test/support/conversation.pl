@@ -1,7 +1,7 @@
-# One TCP connection for as long as it lasts.
+# Exchanges messages over a single long-lived TCP connection.
 #
-#   perl conversation.pl serve PORT             prints its process number, then says back what it hears
-#   perl conversation.pl talk ADDRESS PORT LOG  adds a line to LOG for each answer; ends when there is none for 10 s
+#   perl conversation.pl serve PORT             prints its PID, then echoes its input
+#   perl conversation.pl talk ADDRESS PORT LOG  appends a line to LOG per reply; exits after 10 s without one
 use strict;
 use warnings;
 use IO::Socket::INET;

@@ -7,10 +7,12 @@ import type { Asked } from "./dcos-traffic.ts";
 import { Machine } from "./peer-machine.ts";
 import { PLUGINS, REFERENCE } from "./peer-needs.ts";
 
-// Hosts as DC/OS 2.2 leaves them: files, links, routes, iptables chains, leases, resolv.conf and services. Where this
-// kernel lacks what DC/OS needs something stands in: a bridge without ports for links of kind dummy; a translation by
-// iptables for IPVS, with a route of its own metric where DC/OS has one in table local; a plain exception for its
-// ipset. dnsmasq answers the names that DC/OS' daemon answers.
+// Emulates DC/OS 2.2 hosts: files, links, routes, iptables chains, leases, resolv.conf and services.
+// The test kernel may lack features that DC/OS needs, so these substitutes are used:
+// - An empty bridge replaces each dummy link.
+// - iptables NAT replaces IPVS, and a route with a distinct metric replaces the route in the local table.
+// - A plain exception rule replaces the ipset.
+// - dnsmasq replaces the DC/OS DNS server.
 
 const file = (name: string) => fileURLToPath(new URL(name, import.meta.url));
 const BUN = process.execPath;
@@ -26,11 +28,11 @@ export const VIP_NAME = "web.marathon.l4lb.thisdcos.directory";
 /** The host port of each agent's container. */
 export const HOST_PORT = 31_000;
 
-/** The parts that DC/OS has given to a host. The numbers don't follow its address: hosts came and went. */
+/** A host's DC/OS allocations. As in a long-lived cluster, the numbers are unrelated to the host's address. */
 export interface Host {
   readonly role: "master" | "agent";
   readonly address: string;
-  /** Last number of its tunnel endpoint 44.128.0.x, and third of its subnet 9.0.x.0/24. */
+  /** The x in the tunnel endpoint 44.128.0.x. `subnet` is the x in 9.0.x.0/24. */
   readonly vtep: number;
   readonly subnet: number;
 }
@@ -82,7 +84,7 @@ function record(host: Host): object {
   };
 }
 
-/** The configuration that the overlay module in Mesos writes, whenever the agent registers. */
+/** Returns the configuration that the Mesos overlay module writes each time the Mesos agent registers. */
 export function moduleConfig({ subnet }: Host): object {
   const ipam = {
     type: "host-local",
@@ -99,7 +101,7 @@ export function moduleConfig({ subnet }: Host): object {
   };
 }
 
-/** What the daemon's API says of virtual IPs. */
+/** The virtual IPs that the DC/OS daemon's API returns. */
 const VIPS = [
   {
     vip: `${VIP_NAME}:80`,
@@ -108,7 +110,7 @@ const VIPS = [
   },
 ];
 
-/** Five hosts of a DC/OS cluster, three masters and two agents with a container each, in namespaces of their own. */
+/** A DC/OS cluster in namespaces: three masters, and two agents with one container each. */
 export class DcosCluster {
   readonly hosts = HOSTS;
   readonly #machines: Machine[] = [];
@@ -119,7 +121,7 @@ export class DcosCluster {
     try {
       await cluster.#connect();
       await Promise.all(HOSTS.map((host) => cluster.#furnish(host)));
-      // ZooKeeper takes the longest.
+      // ZooKeeper is the slowest service to start.
       await cluster.machine(HOSTS[0] as Host).script("until ss -Hltn sport = 2181 | grep -q .; do sleep 0.1; done");
       return cluster;
     } catch (error) {
@@ -134,7 +136,7 @@ export class DcosCluster {
     return machine;
   }
 
-  /** Programs that ask everything of the cluster without end: one in the first agent's container, one on a master. */
+  /** Starts continuous traffic from the first agent's container and from a master. */
   async startTraffic(): Promise<void> {
     const [master, , , first, second] = HOSTS as readonly [Host, Host, Host, Host, Host];
     const targets = (agent: Host) => [`${containerOf(agent)}:80`, `${agent.address}:${HOST_PORT}`, `${VIP_NAME}:80`];
@@ -143,10 +145,10 @@ export class DcosCluster {
     await this.machine(master).start([...ask, ...targets(first)]);
   }
 
-  /** What came of it so far, by target. */
+  /** Returns the traffic results so far, by target. */
   async traffic(): Promise<Record<string, Asked>> {
     const reports = [HOSTS[0] as Host, HOSTS[3] as Host].flatMap((host) => {
-      // Opened once: another file takes its place four times a second.
+      // Open the file only once, because it is replaced four times per second.
       const path = this.machine(host).path(REPORT);
       const asked: Record<string, Asked> = existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : {};
       return Object.entries(asked).map(([target, value]) => [`${host.address} ${target}`, value] as const);
@@ -154,7 +156,7 @@ export class DcosCluster {
     return Object.fromEntries(reports);
   }
 
-  /** Takes away what has balanced virtual IPs in the place of IPVS, as a boot does. */
+  /** Removes the rules that emulate IPVS, as a reboot would. */
   async forgetFormerVips(): Promise<void> {
     await Promise.all(HOSTS.map((host) => this.machine(host).script(FORGET_VIPS)));
   }
@@ -163,7 +165,7 @@ export class DcosCluster {
     await Promise.all([...this.#machines, this.#wire].map((machine) => machine?.stop()));
   }
 
-  /** The machines, on one wire. */
+  /** Creates the machines on one network segment. */
   async #connect(): Promise<void> {
     this.#wire = await Machine.start(PLUGINS, [], false);
     await this.#wire.script("ip link add wire type bridge; ip link set wire up");
@@ -191,7 +193,7 @@ export class DcosCluster {
     await machine.script(former.map((unit) => `systemctl enable ${unit}; systemctl start ${unit}`).join("\n"));
   }
 
-  /** As Mesos has it connected: by the reference plugin, and a rule of its port mapper. */
+  /** Starts a container and attaches it as Mesos does, with the reference plugin and a port mapper rule. */
   async #runContainer(host: Host): Promise<void> {
     const machine = this.machine(host);
     const { delegate, name } = moduleConfig(host) as { readonly name: string; readonly delegate: object };
@@ -246,7 +248,7 @@ function kernelScript(host: Host): string {
     }`;
 }
 
-/** What stands in for IPVS. The daemon makes it anew at each start, and leaves it at its end. */
+/** Returns the script that emulates IPVS. The daemon recreates the rules at each start and leaves them on exit. */
 function balancing(): string {
   const agents = HOSTS.filter(({ role }) => role === "agent");
   const rules = agents.flatMap((agent, index) => {
@@ -279,7 +281,7 @@ function filesOf(host: Host): [string, string][] {
     ...(host.role === "master" ? {} : { bind_interface: "spartan" }),
     bind_ip_blacklist: ["198.51.100.4"],
   };
-  // DC/OS has a timeout of 1 s. With this one programs ask for longer than a busy machine takes to change over.
+  // DC/OS uses a 1 s timeout. The longer timeout here lets lookups outlast a migration on a busy machine.
   const resolvConf =
     "# Generated by gen_resolvconf.py. Do not edit.\n\noptions timeout:5\noptions attempts:3\n\n" +
     "nameserver 198.51.100.1\nnameserver 198.51.100.2\nnameserver 198.51.100.3\n";
@@ -299,7 +301,7 @@ function filesOf(host: Host): [string, string][] {
   ];
 }
 
-/** Each unit as the script that systemd would run; `dcos-net-agent.service` is ours and waits to be started. */
+/** Returns a script for each systemd unit. `dcos-net-agent.service` is this project's unit and starts out stopped. */
 function unitsOf(host: Host): [string, string][] {
   const agents = HOSTS.filter(({ role }) => role === "agent");
   const tasks: MesosTask[] = agents.map((agent) => ({ agent: agent.address, address: containerOf(agent) }));
@@ -337,7 +339,7 @@ function unitsOf(host: Host): [string, string][] {
   ];
 }
 
-/** One server, where DC/OS has one on each master: clients try them all. */
+/** DC/OS runs ZooKeeper on every master. One server is enough here, because clients try all addresses. */
 function zooKeeperScript({ address }: Host): string {
   const config = ["tickTime=1000", "dataDir=/run/test/zookeeper", `clientPortAddress=${address}`, "clientPort=2181"];
   return `mkdir -p /run/test/zookeeper

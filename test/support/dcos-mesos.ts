@@ -3,8 +3,8 @@ import { containerStatus, type Json } from "../fake-mesos/json.ts";
 import { MasterState } from "../fake-mesos/state.ts";
 import { OpenStream } from "../fake-mesos/stream.ts";
 
-// The Mesos of one host of a DC/OS cluster, as a program: `bun dcos-mesos.ts SPEC.json`. Besides the operator API it
-// has the routes of the overlay modules.
+// Emulates Mesos on one DC/OS host, serving the operator API and the overlay module routes.
+// Usage: bun dcos-mesos.ts SPEC.json
 
 /** A task that listens on port 80 of its container, behind the virtual IP `web.marathon`. */
 export interface MesosTask {
@@ -18,9 +18,9 @@ export interface MesosSpec {
   /** Addresses of the agents. */
   readonly agents: readonly string[];
   readonly tasks: readonly MesosTask[];
-  /** Address of the master that leads. */
+  /** Address of the leading master. */
   readonly leader: string;
-  /** Body of `/overlay-master/state`; without `agents` on masters that don't lead. */
+  /** Body of `/overlay-master/state`. Only the leader includes `agents`. */
   readonly state: Json;
   /** Body of `/overlay-agent/overlay`. */
   readonly own: Json;

@@ -1,6 +1,6 @@
 #!/bin/bash
-# systemctl as far as `dcos-net migrate` needs it, for a machine without systemd. Each unit is a script in /run/test/units;
-# a running one has a file with its process number beside it. Drop-ins count with their ConditionPathExists only.
+# Emulates the systemctl commands that `dcos-net migrate` uses. Each unit is a script in /run/test/units, with a PID
+# file next to it while it runs. Drop-ins support only ConditionPathExists.
 units=/run/test/units
 verb=$1
 shift
@@ -39,7 +39,7 @@ case $verb in
   stop)
     running && {
       pid=$(cat "$process")
-      # DC/OS' own daemon is killed; ours is told to end.
+      # The DC/OS daemon is killed, whereas this project's agent is stopped gracefully.
       case $unit in dcos-net.service) kill -KILL -- "-$pid" ;; *) kill -TERM "$pid" ;; esac
       while kill -0 "$pid" 2>/dev/null; do sleep 0.02; done
     }

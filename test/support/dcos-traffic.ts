@@ -1,21 +1,22 @@
 import { renameSync, writeFileSync } from "node:fs";
 import { REPLY_MS } from "./wait.ts";
 
-// Traffic of a test cluster, as a program. `bun dcos-traffic.ts serve NAME`: answers each line on port 80 with NAME.
-// `bun dcos-traffic.ts ask REPORT TARGET…`: asks each target again and again, and holds a connection to the first one
-// on which it never stops talking. A target is ADDRESS:PORT, or a name of the cluster, which is looked up as every
-// program does it, by the host's resolv.conf. REPORT is written four times a second.
+// Traffic generator for a test cluster.
+// `bun dcos-traffic.ts serve NAME` replies with NAME to each line received on port 80.
+// `bun dcos-traffic.ts ask REPORT TARGET…` sends requests to each target in a loop and keeps one active connection to
+// the first. A target is ADDRESS:PORT, or a cluster name that is resolved through resolv.conf. REPORT is rewritten four
+// times per second.
 
-/** What came of a target. */
+/** The results for one target. */
 export interface Asked {
   answered: number;
-  /** The longest that a request took, milliseconds. */
+  /** Maximum request latency in milliseconds. */
   slowest: number;
   readonly failures: string[];
 }
 
 const PAUSE_MS = 40;
-/** The first ones tell what went wrong. */
+/** The first few failures are enough to diagnose a problem. */
 const FAILURES_KEPT = 5;
 
 function serve(name: string): void {
@@ -26,7 +27,7 @@ function serve(name: string): void {
   });
 }
 
-/** One line there and back on a connection; keeps it for more when `hold` says so. */
+/** Sends a line and waits for the reply. Repeats on the same connection while `hold` returns true. */
 async function exchange(address: string, port: number, hold?: () => boolean, onAnswer?: () => void): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   const timer = setInterval(() => {

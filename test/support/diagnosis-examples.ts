@@ -6,7 +6,7 @@ import type { VipObservations } from "../../diagnosis/rules/vips.ts";
 
 type Example = Observations & DnsObservations & VipObservations & TlsObservations & BalancerObservations;
 
-/** Wall clock of the examples. */
+/** The wall-clock time in all examples. */
 export const SEEN_AT = Date.parse("2026-01-01T12:00:00Z");
 
 const PATH: PathObservation = {
@@ -57,7 +57,7 @@ const EXPIRED = {
   remedy: "renew the certificate; the agent loads the new file automatically",
 };
 
-/** A node on which all is well. */
+/** A healthy node. */
 export const WELL: Example = {
   agent: { pid: 4711, isAlive: true, state: "S", silentMs: 900, runDir: "/run/dcos-net" },
   overlay: OVERLAY,
@@ -74,7 +74,7 @@ export const WELL: Example = {
   balancers: [{ pool: "external", refused: [] }],
 };
 
-/** Each kind of finding with what was seen of it; several where a row has several causes. */
+/** Observations that trigger each kind of finding, with one example per cause. */
 export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "agent-absent": [{ agent: { isAlive: false, runDir: "/run/dcos-net" } }],
   "agent-ended": [{ agent: { pid: 4711, isAlive: false, runDir: "/run/dcos-net" } }],

@@ -9,7 +9,7 @@ const ADDRESSES = ["198.51.100.1", "198.51.100.2", "fd01:d::c633:6401"].map(pars
 const PREFIXES = ["198.51.100.1/32", "198.51.100.2/32", "fd01:d::c633:6401/128"];
 const DEVICE = "spartan";
 
-/** What the DNS server's keeper promises, on whatever kernel `open` gives: an empty namespace. */
+/** Declares the tests for the DNS server's kernel reconciler. `open` must return an empty namespace. */
 export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): void }): void {
   let kernel: Kernel;
   let close = () => {};
@@ -33,7 +33,7 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
       .sort();
   const rules = () => kernel.nftables.table("inet", NOTRACK_TABLE);
 
-  it("sets up link, addresses and rules in one pass, and finds nothing to do in the next", () => {
+  it("creates the link, addresses and rules in one pass and changes nothing in the next", () => {
     const own = keeper();
     expect(own.pass()).to.have.length(5);
     expect(kernel.link(DEVICE)?.up).to.equal(true);
@@ -44,7 +44,7 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
     expect(own.pass()).to.deep.equal([]);
   });
 
-  it("leaves a table for one family out of the other's rules", () => {
+  it("creates no rules for an unused address family", () => {
     keeper({ untracked: ADDRESSES.slice(0, 1) }).pass();
     expect(rules()).to.include("own4").and.not.to.include("own6");
   });
@@ -61,7 +61,7 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
     ({ do: "address.delete", address: { dev: DEVICE, address: parsePrefix(address) } }) as const;
 
   for (const [object, damage] of damages) {
-    it(`puts back ${object}, says so, and is content then`, () => {
+    it(`restores ${object}, reports the repair and converges`, () => {
       const own = keeper();
       own.pass();
       damage();
@@ -72,7 +72,7 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
     });
   }
 
-  it("follows other settings: addresses that are no longer wanted go", () => {
+  it("removes addresses that are no longer configured", () => {
     keeper().pass();
     keeper({ addresses: ADDRESSES.slice(0, 1), untracked: ADDRESSES.slice(0, 1) }).pass();
     expect(globals()).to.deep.equal(["198.51.100.1/32"]);
@@ -102,7 +102,7 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
     expect(globals()).to.deep.equal(PREFIXES);
   });
 
-  it("adds to somebody else's link what is missing, and takes nothing from it, nor the link itself", () => {
+  it("adds missing addresses to a foreign link and never removes the link or its addresses", () => {
     const foreign = { dev: DEVICE, address: parsePrefix("192.0.2.9/24") };
     kernel.apply([
       { do: "link.add", link: { kind: "bridge", name: DEVICE, up: true } },
@@ -115,7 +115,7 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
     expect(kernel.link(DEVICE)).to.not.equal(undefined);
   });
 
-  it("removes everything that any process made, and says what, once", () => {
+  it("removes resources created by any process and reports each once", () => {
     keeper().pass();
     const removed = keeper().remove();
     expect(removed).to.deep.equal([`delete link ${DEVICE}`, `remove table inet ${NOTRACK_TABLE}`]);
@@ -124,12 +124,12 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
     expect(keeper().remove()).to.deep.equal([]);
   });
 
-  it("makes no link and no rules where it isn't asked to", () => {
+  it("creates no link or rules if they are disabled", () => {
     expect(keeper({ device: "", untracked: [] }).pass()).to.deep.equal([]);
     expect(kernel.links().map(({ name }) => name)).to.deep.equal(["lo"]);
   });
 
-  it("names the link's owner on it", () => {
+  it("marks the link with its owner", () => {
     keeper().pass();
     expect(kernel.link(DEVICE)?.alias).to.equal(DEVICE_ALIAS);
   });

@@ -1,17 +1,17 @@
 import { decoded, queryBytes } from "./dns.ts";
 import { REPLY_MS } from "./wait.ts";
 
-// Asks the DNS server of the first argument for the A records of the second over TCP, each query on a connection of its
-// own, for so many milliseconds, and on a slow machine until it was often enough. It prints how many were sent, were
-// answered with a record, and had to be asked on a second connection because the first was refused or closed (RFC 7766
-// section 6.2.4 has clients do that). No third is tried.
+// Usage: bun dns-load-tcp.ts SERVER NAME DURATION_MS
+// Sends A queries over TCP, one per connection, until both the duration and the minimum count are reached. If a
+// connection is refused or closed, the query is retried once (RFC 7766 section 6.2.4). Prints the number of queries
+// sent, answered with a record, and retried.
 const [hostname = "", name = "", duration = ""] = process.argv.slice(2);
 const GAP_MS = 2;
-/** Queries at least. */
+/** Minimum number of queries. */
 const MINIMUM = 200;
 const counts = { sent: 0, good: 0, again: 0 };
 
-/** The answer over a new connection; undefined when that was refused, or closed before. */
+/** Sends a query on a new connection. Returns undefined if the connection is refused or closes early. */
 async function ask(message: Uint8Array): Promise<Uint8Array | undefined> {
   const { promise, resolve } = Promise.withResolvers<Uint8Array | undefined>();
   let received = new Uint8Array(0);

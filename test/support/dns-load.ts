@@ -1,12 +1,12 @@
 import { decoded, queryBytes } from "./dns.ts";
 import { REPLY_MS } from "./wait.ts";
 
-// Asks the DNS server of the first argument for the A records of the second, again and again for so many milliseconds,
-// and on a slow machine until it was often enough, from many sockets in turn. It prints how many queries were sent,
-// answered, and answered with a record. It doesn't ask twice: what is lost is lost.
+// Usage: bun dns-load.ts SERVER NAME DURATION_MS
+// Sends A queries from a rotating set of sockets until both the duration and the minimum count are reached. Lost
+// queries are not retried. Prints the number of queries sent, answered, and answered with a record.
 const [server = "", name = "", duration = ""] = process.argv.slice(2);
 const GAP_MS = 1;
-/** Queries at least. */
+/** Minimum number of queries. */
 const MINIMUM = 1000;
 const SOCKETS = 64;
 const counts = { sent: 0, answered: 0, good: 0 };

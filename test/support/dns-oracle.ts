@@ -1,32 +1,33 @@
-/** A model of what a DNS server must do with whatever bytes arrive, written from the RFCs and with nothing of ours in
- *  it: a judge that shares our decoder would share its mistakes. */
+/**
+ * Models the required response of a DNS server to arbitrary input. The model follows the RFCs and uses no product code,
+ * because a shared decoder would hide its own bugs.
+ */
 
-/** What a server under test knows. */
+/** The data and configuration of the server under test. */
 export interface World {
-  /** Zones that it answers for, lower case. */
+  /** The local zones, in lower case. */
   readonly zones: readonly string[];
-  /** Types of the records of every name that has any, lower case. */
+  /** Record types by lower-case name. */
   readonly names: ReadonlyMap<string, readonly number[]>;
-  /** Suffixes that mean another one. */
+  /** Maps alias suffixes to their canonical suffixes. */
   readonly aliases: ReadonlyMap<string, string>;
-  /** What its upstream says of a name outside the zones, in lower case: a response code, or "anything" where it
-   *  lies. */
+  /** Returns the upstream's response code for a lower-case external name, or "anything" if the upstream misbehaves. */
   readonly upstream: (name: string) => number | "anything";
 }
 
 export type Over = "udp" | "tcp";
 
-/** What must come of a message. */
+/** The constraints on a valid response. */
 export interface Verdict {
-  /** The codes that are right. */
+  /** The acceptable response codes. */
   readonly rcodes: ReadonlySet<number>;
-  /** The question section, which comes back byte for byte; undefined where the server may leave it out. */
+  /** The question section, which must be echoed byte for byte. Undefined if the server may omit it. */
   readonly question: Uint8Array | undefined;
-  /** Bytes that the reply may have. */
+  /** Maximum response size in bytes. */
   readonly limit: number;
-  /** Whether the reply has an OPT record; undefined where either is right. */
+  /** Whether the response has an OPT record. Undefined if both are valid. */
   readonly opt: boolean | undefined;
-  /** Whether there are answers, unless they were cut; undefined where either is right. */
+  /** Whether an untruncated response has answers. Undefined if both are valid. */
   readonly answers: boolean | undefined;
 }
 
@@ -36,16 +37,16 @@ const ALL: ReadonlySet<number> = new Set(Array.from({ length: 24 }, (_, code) =>
 const HEADER = 12;
 const COOKIE = 10;
 
-/** What must come of a message; undefined for silence. */
+/** Returns the expected response, or undefined if the server must drop the message. */
 export function verdictOf(message: Uint8Array, over: Over, world: World): Verdict | undefined {
-  // RFC 1035 section 4.1.1: without a header there is no id to answer to; and an answer to a response would be a loop.
+  // RFC 1035 section 4.1.1: a message without a header has no ID to echo. Replying to a response could cause a loop.
   if (message.length < HEADER || ((message[2] ?? 0) & 0x80) !== 0) return undefined;
   const unread = { question: undefined, limit: over === "tcp" ? 65_535 : 512, opt: undefined, answers: false };
   const bad: Verdict = { ...unread, rcodes: new Set([FORMERR]) };
   if (((message[2] ?? 0) & 0x78) !== 0) return { ...bad, rcodes: new Set([NOTIMP]) };
   // RFC 9619: a query has one question.
   const name = word(message, 4) === 1 ? nameAt(message, HEADER) : undefined;
-  // Before the first question there is nothing that it could point to (RFC 1035 section 4.1.4).
+  // The first name cannot be compressed, because no name precedes it (RFC 1035 section 4.1.4).
   if (name === undefined || name.pointed || name.end + 4 > message.length) return bad;
   const end = name.end + 4;
   const [type, klass] = [word(message, name.end), word(message, name.end + 2)];
@@ -59,7 +60,7 @@ export function verdictOf(message: Uint8Array, over: Over, world: World): Verdic
     answers: false,
   };
   if ((edns?.version ?? 0) !== 0) return { ...read, rcodes: new Set([BADVERS]) };
-  // Class IN, or any.
+  // Class IN or ANY.
   if (klass !== 1 && klass !== 255) return { ...read, rcodes: new Set([REFUSED]) };
   const isRecursive = ((message[2] ?? 0) & 1) !== 0;
   return { ...read, ...answerOf(name.labels, { type, over, isRecursive }, world) };
@@ -78,23 +79,22 @@ function answerOf(labels: readonly string[], asked: Asked, world: World): Pick<V
     if (type === AXFR || type === IXFR) return { rcodes: new Set([REFUSED]), answers: false };
     const names = [...world.names].map(([name, types]) => ({ name: keyOfText(name), types }));
     const types = names.find(({ name }) => name === key)?.types;
-    // RFC 8020, RFC 4592 section 2.2.2: a name with others below it exists.
+    // RFC 8020, RFC 4592 section 2.2.2: an empty non-terminal exists.
     const exists = names.some(({ name }) => isWithin(name, key));
     const answers = types !== undefined && (type === ANY || types.includes(type));
     return { rcodes: new Set([exists ? NOERROR : NXDOMAIN]), answers };
   }
-  // RFC 6895 section 3.1: types for questions alone, and OPT, are not asked of others; nor is one that wants no
-  // recursion.
+  // Meta types, including OPT (RFC 6895 section 3.1), and non-recursive queries are not forwarded.
   const isMeta = type === OPT || (type >= 128 && type <= 254);
   if (isMeta || !isRecursive) return { rcodes: new Set([REFUSED]), answers: false };
-  // RFC 8482: over UDP ANY is answered small; here by the word to come over TCP.
+  // RFC 8482: ANY over UDP gets a minimal response, here a truncated one that makes the client use TCP.
   if (type === ANY && over === "udp") return { rcodes: new Set([NOERROR]), answers: undefined };
   const said = world.upstream(labels.join(".").toLowerCase());
-  // One that is late on a busy machine counts as dead.
+  // On a busy machine, the upstream can time out.
   return { rcodes: said === "anything" ? ALL : new Set([said, SERVFAIL]), answers: undefined };
 }
 
-/** What is wrong with a reply; undefined for a good one. */
+/** Describes how a response is invalid, or returns undefined if it is valid. */
 export function faultOf(reply: Uint8Array, message: Uint8Array, verdict: Verdict | undefined): string | undefined {
   if (verdict === undefined) return "answered, where silence was due";
   const read = readReply(reply);
@@ -113,7 +113,7 @@ export function faultOf(reply: Uint8Array, message: Uint8Array, verdict: Verdict
   return undefined;
 }
 
-/** Response code of a reply with what its OPT record adds (RFC 6891 section 6.1.3); undefined when it can't be read. */
+/** Returns the extended response code (RFC 6891 section 6.1.3), or undefined if the response is malformed. */
 export function rcodeOf(reply: Uint8Array): number | undefined {
   return readReply(reply)?.rcode;
 }
@@ -149,7 +149,7 @@ interface ModelRecord {
   readonly data: Uint8Array;
 }
 
-/** All records from here on; undefined unless they end where the message does. */
+/** Parses all records from `start`. Returns undefined unless they end exactly at the end of the message. */
 function recordsAt(bytes: Uint8Array, start: number): ModelRecord[] | undefined {
   const records: ModelRecord[] = [];
   let at = start;
@@ -166,7 +166,7 @@ function recordsAt(bytes: Uint8Array, start: number): ModelRecord[] | undefined 
   return at === bytes.length ? records : undefined;
 }
 
-/** RFC 6891 section 6.1: one OPT at most, owned by the root, in the additional section, its options whole. */
+/** RFC 6891 section 6.1: at most one OPT, with the root name and complete options, in the additional section. */
 function ednsOf(message: Uint8Array, start: number): { size: number; version: number } | "malformed" | undefined {
   const records = recordsAt(message, start);
   if (records === undefined) return "malformed";
@@ -190,7 +190,7 @@ function areOptions(data: Uint8Array): boolean {
   return at === data.length;
 }
 
-/** RFC 1035 sections 3.1 and 4.1.4: labels of 63 bytes, names of 255, pointers that lead back. */
+/** RFC 1035 sections 3.1 and 4.1.4: labels have at most 63 bytes, names at most 255, and pointers point backward. */
 function nameAt(bytes: Uint8Array, start: number): { labels: string[]; end: number; pointed: boolean } | undefined {
   const labels: string[] = [];
   let size = 1;
@@ -213,14 +213,14 @@ function nameAt(bytes: Uint8Array, start: number): { labels: string[]; end: numb
   }
 }
 
-/** Between labels: no byte of a label is this letter, so a dot inside one is told from a dot between two. */
+/** The label separator. Unlike a dot, this character cannot occur inside a label. */
 const BETWEEN = "Ā";
 
 function keyOf(labels: readonly string[]): string {
   return labels.map((label) => label.replace(/[A-Z]/g, (letter) => letter.toLowerCase())).join(BETWEEN);
 }
 
-/** The key of a name that somebody wrote. */
+/** Converts a dotted name to a lookup key. */
 function keyOfText(name: string): string {
   return keyOf(name.split("."));
 }

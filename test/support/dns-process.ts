@@ -5,7 +5,7 @@ import { HANG_MS, REPLY_SECONDS, until } from "./wait.ts";
 
 const EXECUTABLE = join(import.meta.dir, "../../dist/dcos-net");
 
-/** The built executable as a DNS server of its own process, with a directory that goes with it. */
+/** Runs the built executable as a DNS server with a temporary directory. */
 export class DnsProcess {
   readonly directory = mkdtempSync(join(tmpdir(), "dcos-net-dns-"));
   port = 0;
@@ -17,7 +17,7 @@ export class DnsProcess {
     return this.#process?.pid ?? 0;
   }
 
-  /** `dns serve` on a port that the kernel chooses, with these options too. */
+  /** Starts `dns serve` on an ephemeral port with additional options. */
   static async serve(...options: readonly string[]): Promise<DnsProcess> {
     const served = new DnsProcess();
     const tasks = join(served.directory, "tasks");
@@ -28,7 +28,7 @@ export class DnsProcess {
     return served;
   }
 
-  /** Runs any command that listens; resolves when it does. */
+  /** Starts a server command and waits until it listens. */
   async run(...command: readonly string[]): Promise<void> {
     const child = Bun.spawn([EXECUTABLE, ...command], {
       cwd: this.directory,
@@ -46,7 +46,7 @@ export class DnsProcess {
 
   async dig(...query: readonly string[]): Promise<string> {
     const common = ["@127.0.0.1", "-p", String(this.port), "+tries=1", `+timeout=${REPLY_SECONDS}`];
-    // Not waited for in one step: the test may be its upstream.
+    // Run dig asynchronously, because this process may be the upstream resolver.
     const child = Bun.spawn(["dig", ...common, ...query], { stdio: ["ignore", "pipe", "ignore"], timeout: HANG_MS });
     return await new Response(child.stdout).text();
   }
@@ -55,7 +55,7 @@ export class DnsProcess {
     await until(done, () => this.log.slice(-2000));
   }
 
-  /** The exit status. */
+  /** Stops the server and returns its exit status. */
   async stop(): Promise<number | undefined> {
     this.#process?.kill("SIGTERM");
     const status = await this.#process?.exited;

@@ -7,7 +7,7 @@ import { FactView } from "../../facts/view.ts";
 import { NOW } from "./api-state.ts";
 import { sampleTask, taskFact } from "./facts.ts";
 
-/** How a server does that has just started. */
+/** The report of a newly started server. */
 export const REPORT: DnsReport = {
   listening: ["198.51.100.1:53"],
   waiting: [],
@@ -24,7 +24,7 @@ export const REPORT: DnsReport = {
   },
 };
 
-/** The names of `count` tasks `app`, `app-1`, … of Marathon, seen 7 s ago; names below `example` are asked of others. */
+/** Creates DNS state for `count` Marathon tasks (`app`, `app-1`, …) seen 7 s ago, with the forward zone `example`. */
 export function dnsState(count = 1): { readonly dns: DnsState; readonly names: Names } {
   const view = new FactView();
   const tasks = Array.from({ length: count }, (_, index) =>

@@ -4,7 +4,7 @@ import { endpointText } from "../../dns/endpoint.ts";
 import type { Replies, UpstreamNetwork } from "../../dns/forward/network.ts";
 import { parseIp } from "../../lib/address.ts";
 
-/** One message that an upstream was sent, and what it may do about it. */
+/** A message sent to an upstream, with methods to respond to it. */
 export interface Received {
   readonly to: string;
   readonly over: "udp" | "tcp";
@@ -13,14 +13,14 @@ export interface Received {
   readonly type: string;
   answer(bytes: Uint8Array): void;
   fail(said: string): void;
-  /** False once the asker has no ear for it any more. */
+  /** Returns false once the sender has stopped waiting for a response. */
   isOpen(): boolean;
 }
 
-/** A network in memory whose other side is the test. */
+/** An in-memory network in which the test acts as the upstream resolvers. */
 export class ScriptedNetwork implements UpstreamNetwork {
   readonly received: Received[] = [];
-  /** Told of each message but probes. */
+  /** Called for every message except probes. */
   onMessage: (received: Received) => void = () => {};
   /** Whether probes are answered. */
   probes = true;
@@ -42,7 +42,7 @@ export class ScriptedNetwork implements UpstreamNetwork {
       isOpen: () => open,
     };
     const isProbe = received.name.toLowerCase().endsWith("loop.dcos-net.test");
-    // As the real network, never before the call has returned.
+    // Deliver asynchronously, like a real network.
     queueMicrotask(() => {
       if (isProbe && this.probes) received.answer(answerTo(message, { rcode: "NXDOMAIN" }));
       if (isProbe) return;
@@ -60,14 +60,14 @@ export interface AnswerOptions {
   readonly answers?: readonly packet.Answer[];
   readonly authorities?: readonly packet.Answer[];
   readonly flags?: number;
-  /** Said with the error (RFC 8914), as an option of the OPT record. */
+  /** Overrides the message ID. */
   readonly id?: number;
   readonly question?: string;
 }
 
 const RCODES: readonly string[] = ["NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED"];
 
-/** The answer to a query as another implementation writes it, wrong where the options say so. */
+/** Encodes a response with an independent DNS library. The options can make it invalid. */
 export function answerTo(query: Uint8Array, options: AnswerOptions): Uint8Array {
   const asked = packet.decode(Buffer.from(query));
   const [question] = asked.questions ?? [];

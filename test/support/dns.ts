@@ -4,7 +4,7 @@ import { dcosZone } from "../../dns/zone.ts";
 import { Zones } from "../../dns/zones.ts";
 import type { Task } from "../../facts/task.ts";
 
-/** A query as another implementation writes it. */
+/** Encodes a query with an independent DNS library. */
 export function queryBytes(name: string, type: string, id = 1, edns?: number): Uint8Array {
   const opt = { type: "OPT", name: ".", udpPayloadSize: edns, flags: 0, options: [] };
   return packet.encode({
@@ -16,13 +16,13 @@ export function queryBytes(name: string, type: string, id = 1, edns?: number): U
   });
 }
 
-/** A message as another implementation reads it. */
+/** Decodes a message with an independent DNS library. */
 export function decoded(message: Uint8Array): packet.DecodedPacket & { readonly rcode: string } {
-  // The type definitions don't know this field.
+  // The type definitions lack `rcode`.
   return packet.decode(Buffer.from(message)) as packet.DecodedPacket & { readonly rcode: string };
 }
 
-/** A task on an overlay that runs, with whatever a test needs otherwise. */
+/** Returns a running overlay task with the given overrides. */
 export function taskWith(changes: Partial<Task> = {}): Task {
   return {
     id: "app.1",

@@ -1,5 +1,7 @@
-/** A resolver that answers every question for an IPv4 address (RFC 1035) with 203.0.113.7. Argument: the address to
- *  listen on, at port 53. Prints `ready` when it does. */
+/**
+ * A resolver that answers every A query (RFC 1035) with 203.0.113.7. It listens on port 53 of the address in its
+ * argument, then prints `ready`.
+ */
 const [hostname = ""] = process.argv.slice(2);
 const ADDRESS = [203, 0, 113, 7];
 const HEADER_BYTES = 12;
@@ -13,7 +15,7 @@ await Bun.udpSocket({
       const question = query.subarray(HEADER_BYTES, end);
       const isV4 = question[question.length - 3] === 1;
       const head = [query[0] ?? 0, query[1] ?? 0, 0x81, 0x80, 0, 1, 0, isV4 ? 1 : 0, 0, 0, 0, 0];
-      // The name is the question's, at offset 12; then type A, class IN, a lifetime of 1 s and four bytes.
+      // A pointer to the question name at offset 12, type A, class IN, a TTL of 1 s and four bytes of data.
       const answer = isV4 ? [0xc0, HEADER_BYTES, 0, 1, 0, 1, 0, 0, 0, 1, 0, 4, ...ADDRESS] : [];
       socket.send(new Uint8Array([...head, ...question, ...answer]), port, address);
     },

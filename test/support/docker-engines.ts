@@ -4,19 +4,19 @@ import { fileURLToPath } from "node:url";
 import { IS_FULL } from "./level.ts";
 import { describePeer } from "./peer-needs.ts";
 
-/** Where scripts/install-beside puts a newer Docker, and the reason why it couldn't. */
+/** The directory where scripts/install-beside stores a newer Docker, or the reason the installation failed. */
 const NEWER = fileURLToPath(new URL("../../.cache/docker", import.meta.url));
 const NEWER_MISSING = `${NEWER}-missing`;
-/** What runs the containers of either engine. */
+/** Programs that both engines need to run containers. */
 const BESIDE = ["containerd", "runc", "busybox"];
 
-/** A Docker to test with. */
+/** A Docker installation under test. */
 export interface DockerEngine {
-  /** `Docker 20`; without a number when there is none. */
+  /** For example, `Docker 20`. The number is omitted if the engine is not installed. */
   readonly name: string;
-  /** Number of the release: 20 is 20.10; 0 when there is none. */
+  /** The major version (20 for 20.10), or 0 if the engine is not installed. */
   readonly release: number;
-  /** Where its programs are. They come first on the PATH of a machine. */
+  /** The directories of the engine's executables, which are prepended to the machine's PATH. */
   readonly directories: readonly string[];
 }
 
@@ -28,17 +28,17 @@ export const DOCKER = engineIn(
   }),
 );
 
-/** The one that scripts/install-beside has fetched. */
+/** The Docker installed by scripts/install-beside. */
 export const NEWER_DOCKER = engineIn(["usr/sbin", "usr/bin"].map((directory) => join(NEWER, directory)));
 
-/** Why {@link NEWER_DOCKER} isn't there; undefined when it is. */
+/** Returns the reason {@link NEWER_DOCKER} is unavailable, or undefined if it is installed. */
 export function newerDockerMissing(): string | undefined {
   if (NEWER_DOCKER.release > 0) return undefined;
   const reason = existsSync(NEWER_MISSING) ? readFileSync(NEWER_MISSING, "utf8").trim() : "run scripts/install-beside";
   return `no newer Docker: ${reason}`;
 }
 
-/** A suite for the Docker on PATH that needs these programs beside it. */
+/** Declares a suite that requires the Docker on PATH and the given programs. */
 export function describeDocker(
   title: string,
   programs: readonly string[],

@@ -2,9 +2,9 @@ const GENERIC = "com.docker.network.generic";
 
 export const NETWORK = "1".repeat(64);
 export const ENDPOINT = "e".repeat(64);
-/** Where Docker makes the container's namespace; its name changes with every container. */
+/** The container's network namespace. Docker uses a different name for each container. */
 export const SANDBOX = "/var/run/docker/netns/0123456789ab";
-/** A network and the endpoint on it, as nearly every call names them. */
+/** The network and endpoint IDs, which almost every call includes. */
 export const BOTH = { NetworkID: NETWORK, EndpointID: ENDPOINT };
 export const PORTS = [{ Proto: 6, IP: "", Port: 80, HostIP: "", HostPort: 8080, HostPortEnd: 8080 }];
 const PORT_OPTIONS = {
@@ -14,20 +14,20 @@ const PORT_OPTIONS = {
 export const PROGRAM = { ...BOTH, Options: PORT_OPTIONS };
 export const JOIN = { ...BOTH, SandboxKey: SANDBOX, Options: PORT_OPTIONS };
 
-/** What Docker says, and what it must hear. */
+/** A request from Docker and the expected response. */
 export type LifeCall = readonly [method: string, body: object | undefined, reply: object];
 
-/** A release whose calls were recorded: 20.10 or 28.5. The namespace of a container is there at Join since 28. */
+/** A Docker release with recorded calls: 20.10 or 28.5. Since 28, the container's namespace exists at Join. */
 export type Release = 20 | 28;
 export const RECORDED: readonly Release[] = [20, 28];
 
-/** A node's half of overlay `dcos` without the last part of the addresses: `9.0.1` and `fd01:b::1:8000:0`. */
+/** The address prefixes of a node's Docker half of overlay `dcos`, such as `9.0.1` and `fd01:b::1:8000:0`. */
 export interface LifePlace {
   readonly v4: string;
   readonly v6: string;
 }
 
-/** The pools of a place in the words of CreateNetwork. */
+/** Returns the address pools in CreateNetwork format. */
 export function poolData({ v4, v6 }: LifePlace) {
   return [
     { AddressSpace: "dcos-local", Pool: `${v4}.128/25`, Gateway: `${v4}.129/25` },
@@ -56,13 +56,13 @@ export function createEndpointCall({ v4, v6 }: LifePlace) {
   };
 }
 
-/** What a release of Docker says and hears while a network is made, a container lives on it, and both go:
- *
- *  - `docker network create --driver dcos --ipam-driver dcos --ipam-opt overlay=dcos --subnet 9.0.1.128/25 --ipv6 life`
- *  - `docker run --detach --name web --network life --publish 8080:80 IMAGE`
- *  - `docker rm --force web` and `docker network rm life`
- *
- *  The suite of `docker-calls.test.ts` compares it with what the real one says. */
+/**
+ * Returns the plugin calls that a Docker release makes for these commands:
+ * - `docker network create --driver dcos --ipam-driver dcos --ipam-opt overlay=dcos --subnet 9.0.1.128/25 --ipv6 life`
+ * - `docker run --detach --name web --network life --publish 8080:80 IMAGE`
+ * - `docker rm --force web` and `docker network rm life`
+ * `docker-calls.test.ts` verifies the sequence against a real engine.
+ */
 export function lifeOf(place: LifePlace, release: Release): readonly LifeCall[] {
   return [...activation(), ...creation(place, release), ...start(place, release), ...end(place)];
 }
@@ -149,7 +149,7 @@ function end(place: LifePlace): LifeCall[] {
   ];
 }
 
-/** How our IPAM driver names a place's pools. */
+/** Returns the pool IDs that the IPAM driver assigns. */
 function poolIds({ v4, v6 }: LifePlace) {
   return { pool4: `dcos,${v4}.128/25`, pool6: `dcos,${v6}:0/81` };
 }

@@ -9,10 +9,12 @@ import { until } from "./wait.ts";
 const SOCKET = "/run/docker.sock";
 export const IMAGE = "busybox:test";
 
-/** A machine with a Docker engine of its own: its data is in memory, its bridge in a network namespace, and all of it
- *  is gone when the machine stops. Containers outlive the engine there (`--live-restore`). */
+/**
+ * A machine with a private Docker engine. Its in-memory data and network namespace are discarded when the machine
+ * stops. Containers survive engine restarts (`--live-restore`).
+ */
 export class DockerMachine {
-  /** For other programs in it. */
+  /** Exposed so that tests can run other programs next to the engine. */
   readonly machine: Machine;
   readonly #plugins: string;
   #engine: Running | undefined;
@@ -22,7 +24,7 @@ export class DockerMachine {
     this.#plugins = plugins;
   }
 
-  /** A machine with an engine that runs and has the image {@link IMAGE}. */
+  /** Starts the machine and the engine, and imports {@link IMAGE}. */
   static async start(): Promise<DockerMachine> {
     const plugins = mkdtempSync(join(tmpdir(), "docker-machine-"));
     const machine = await Machine.start(plugins, DOCKER.directories);
@@ -38,7 +40,7 @@ export class DockerMachine {
     }
   }
 
-  /** Where the engine's socket is found from outside. */
+  /** The path of the engine's socket from outside the machine. */
   get socket(): string {
     return this.machine.path(SOCKET);
   }
@@ -57,18 +59,18 @@ export class DockerMachine {
     );
   }
 
-  /** Ends the engine with SIGKILL; its containers go on. */
+  /** Sends SIGKILL to the engine. Its containers keep running. */
   async killEngine(): Promise<void> {
     await this.#engine?.stop();
     this.#engine = undefined;
   }
 
-  /** Runs the command line client and gives what it prints. */
+  /** Runs the Docker CLI and returns its output. */
   async docker(...argv: readonly string[]): Promise<string> {
     return (await this.machine.must(this.#argv(argv))).trim();
   }
 
-  /** Starts a container that sleeps, with these options of `docker run`, and gives its id. */
+  /** Starts an idle container with the given `docker run` options and returns its ID. */
   run(name: string, ...options: readonly string[]): Promise<string> {
     return this.docker("run", "--detach", "--name", name, ...options, IMAGE, "sleep", "1000");
   }
@@ -79,7 +81,7 @@ export class DockerMachine {
     if (ids.length > 0) await this.docker("rm", "--force", ...ids);
   }
 
-  /** Ends a process of the machine. */
+  /** Kills a process in the machine. */
   async kill(pid: string): Promise<void> {
     await this.machine.must(["kill", "-KILL", pid]);
   }

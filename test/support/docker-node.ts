@@ -13,18 +13,20 @@ const NODES_FILE = "/etc/dcos-net/nodes.json";
 const CNI_PLUGIN = fileURLToPath(new URL("../../dist/cni/dcos", import.meta.url));
 const EXECUTABLE = fileURLToPath(new URL("../../dist/dcos-net", import.meta.url));
 export const IMAGE = "busybox:test";
-/** Ends when something listens on port 80 of a container: state 0A in proc(5). */
+/** Waits until port 80 in the container is listening (state 0A in proc(5)). */
 const LISTENS = 'until busybox grep -q ":0050 .* 0A " /proc/net/tcp /proc/net/tcp6; do sleep 0.02; done';
 
-/** Shows the machine's own links below /sys in place of the real ones: since release 28 Docker looks there whether the
- *  bridge forwards yet. */
+/**
+ * Exposes the machine's links in /sys instead of the real host's. Docker 28 and later read /sys to check whether the
+ * bridge is forwarding.
+ */
 const OWN_LINKS = `
   mkdir /run/sys
   mount -t sysfs sysfs /run/sys
   for directory in class/net devices/virtual/net; do mount --bind /run/sys/$directory /sys/$directory; done
 `;
 
-/** Overlays of the test cluster: two nodes, both families, and one that is closed. */
+/** A two-node cluster with a dual-stack overlay and a closed overlay. */
 export const CLUSTER = {
   overlays: [
     { name: "dcos", subnet: "9.0.0.0/8", prefix: 24, subnet6: "fd01:b::/64", prefix6: 80 },
@@ -38,14 +40,16 @@ export const CLUSTER = {
 
 export interface DockerNodeOptions {
   readonly liveRestore?: boolean;
-  /** Without it there is no engine, and the test calls the plugin in its place. */
+  /** If omitted, no engine runs and the test calls the plugin directly. */
   readonly engine?: DockerEngine;
-  /** The agent doesn't find the engine, so that all its networks are those of the test. */
+  /** Hides the engine from the agent, so that only the test creates networks. */
   readonly hidden?: boolean;
 }
 
-/** Node `n1` of a cluster, with a Docker engine and our agent as its plugin, in a machine of its own that is gone when
- *  it stops. Node `n2` is the namespace behind its uplink, with an agent and without Docker. */
+/**
+ * A disposable machine that runs node `n1` with Docker and the agent as its plugin. Node `n2` runs an agent without
+ * Docker in a namespace behind the uplink.
+ */
 export class DockerNode {
   readonly machine: Machine;
   readonly #plugins: string;
@@ -59,7 +63,7 @@ export class DockerNode {
     this.#options = options;
   }
 
-  /** A node whose agents and engine run and whose engine has {@link IMAGE}. */
+  /** Starts the agents and the engine, and imports {@link IMAGE}. */
   static async start(options: DockerNodeOptions = {}): Promise<DockerNode> {
     const plugins = mkdtempSync(join(tmpdir(), "docker-node-"));
     const machine = await Machine.start(plugins, options.engine?.directories);
@@ -81,7 +85,7 @@ export class DockerNode {
     }
   }
 
-  /** Gives both agents another cluster, in the form of {@link CLUSTER}. */
+  /** Replaces the cluster definition of both agents. See {@link CLUSTER} for the format. */
   async changeCluster(cluster: object): Promise<void> {
     await this.machine.write(NODES_FILE, JSON.stringify(cluster));
   }
@@ -100,7 +104,7 @@ export class DockerNode {
     });
   }
 
-  /** Ends the engine as an administrator would, and waits until it is gone. */
+  /** Stops the engine gracefully and waits for it to exit. */
   async stopEngine(): Promise<void> {
     await this.#end(this.#engine, "TERM");
     this.#engine = undefined;
@@ -133,7 +137,7 @@ export class DockerNode {
     this.#agent = undefined;
   }
 
-  /** Calls a method of the plugin as Docker does; gives what it answers, whatever the status. */
+  /** Calls a plugin method as Docker does and returns the response body, regardless of the status. */
   async call(method: string, body: object | string = ""): Promise<string> {
     const data = typeof body === "string" ? body : JSON.stringify(body);
     const url = `http://plugin/${method}`;
@@ -149,14 +153,14 @@ export class DockerNode {
     return (await this.machine.run(["curl", ...options, url], { stdin: data })).stdout;
   }
 
-  /** True when the plugin answers Docker's first call, asked from outside of the machine. */
+  /** Returns true if the plugin responds to Docker's handshake, sent from outside the machine. */
   async answers(): Promise<boolean> {
     const unix = this.machine.path(PLUGIN_SOCKET);
     const response = await fetch("http://plugin/Plugin.Activate", { method: "POST", unix }).catch(() => undefined);
     return response?.status === 200;
   }
 
-  /** Runs the command line client and gives what it prints; throws when it fails. */
+  /** Runs the Docker CLI and returns its output. Throws on failure. */
   async docker(...argv: readonly string[]): Promise<string> {
     return (await this.machine.must(this.#argv(argv))).trim();
   }
@@ -165,35 +169,37 @@ export class DockerNode {
     return lines(await this.docker("network", "ls", "--format", "{{.Name}}"));
   }
 
-  /** What the command line client says when it fails. */
+  /** Runs a Docker command that must fail and returns its error message. */
   async refusal(...argv: readonly string[]): Promise<string> {
     const { code, stderr } = await this.machine.run(this.#argv(argv));
     if (code === 0) throw new Error(`docker ${argv.join(" ")} was not refused`);
     return stderr;
   }
 
-  /** Starts a container that answers HTTP on port 80 with its name, with these options of `docker run`, and waits until
-   *  it listens. */
+  /**
+   * Starts a container that serves its name over HTTP on port 80, and waits until it listens. `options` are passed to
+   * `docker run`.
+   */
   async run(name: string, ...options: readonly string[]): Promise<void> {
     const command = [...options, IMAGE, ...nameServer(name)];
     await this.docker("run", "--detach", "--init=false", "--name", name, ...command);
     await this.docker("exec", name, "sh", "-c", LISTENS);
   }
 
-  /** Address of a container on a network: `9.0.0.130`, or with `v6` the IPv6 one. */
+  /** Returns a container's IPv4 address on a network, or its IPv6 address if `v6` is set. */
   address(name: string, network = "dcos", v6 = false): Promise<string> {
     const key = v6 ? "GlobalIPv6Address" : "IPAddress";
     return this.docker("inspect", "--format", `{{(index .NetworkSettings.Networks "${network}").${key}}}`, name);
   }
 
-  /** What the container's HTTP server is answered from inside another container. */
+  /** Sends an HTTP request from container `from` and returns the response body. */
   fetch(from: string, address: string): Promise<string> {
     const host = address.includes(":") ? `[${address}]` : address;
     const script = `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w ${REPLY_SECONDS} ${host.replace(/[[\]]/g, "")} 80 | tail -n 1`;
     return this.docker("exec", from, "sh", "-c", script);
   }
 
-  /** Attaches a namespace to the overlay through CNI, on node 1 or 2, and gives its IPv4 address. */
+  /** Attaches a namespace on node 1 or 2 to the overlay through CNI and returns its IPv4 address. */
   async cni(number: 1 | 2, name: string, overlay = "dcos"): Promise<string> {
     const env = `CNI_COMMAND=ADD CNI_CONTAINERID=${name} CNI_NETNS=/run/netns/${name} CNI_IFNAME=eth0 CNI_PATH=/opt/cni`;
     const prefix = number === 1 ? "" : "ip netns exec internet";
@@ -205,7 +211,7 @@ export class DockerNode {
     return ip4.ip.replace(/\/.*$/, "");
   }
 
-  /** True when one echo request from a container (`docker`) or a namespace is answered within `seconds`. */
+  /** Returns true if a ping from a Docker container or a namespace gets a reply within `seconds`. */
   async pings(from: string, target: string, seconds = REPLY_SECONDS): Promise<boolean> {
     const ping = target.includes(":") ? "ping6" : "ping";
     const argv = from.startsWith("netns-")
@@ -214,7 +220,7 @@ export class DockerNode {
     return (await this.machine.run(argv)).code === 0;
   }
 
-  /** What of ours is on the node for containers: links, leases, records of endpoints, elements of firewall tables. */
+  /** Lists the node's per-container resources: links, leases, endpoint records and nftables elements. */
   async leftovers(): Promise<string[]> {
     return lines(
       await this.machine.script(`
@@ -232,7 +238,7 @@ export class DockerNode {
     if (ids.length > 0) await this.docker("rm", "--force", ...ids);
   }
 
-  /** Waits until `action` gives true; a failure is a false. */
+  /** Waits until `action` returns true. An exception counts as false. */
   async until(what: string, action: () => Promise<boolean>): Promise<void> {
     await until(
       () => action().catch(() => false),
@@ -240,7 +246,7 @@ export class DockerNode {
     );
   }
 
-  /** The ends of the engine's and the agents' logs. */
+  /** Returns the last lines of the engine and agent logs. */
   async logs(): Promise<string> {
     const { stdout } = await this.machine.run(["tail", "-n", "15", "/run/dockerd.log", "/run/agent-n1.log"]);
     return stdout;
@@ -263,7 +269,7 @@ export class DockerNode {
   }
 }
 
-/** Prints its process number, then is the agent of a node with directories of its own. */
+/** Returns a command that prints its PID and then runs a node's agent with separate directories. */
 function agentCommand(node: string, docker: "on" | "off", prefix: string, hidden = false): string[] {
   const settings = {
     DCOS_NET_NODE: node,
@@ -280,7 +286,7 @@ function agentCommand(node: string, docker: "on" | "off", prefix: string, hidden
   return ["sh", "-c", command];
 }
 
-/** Lines without empty ones. */
+/** Splits text into non-empty lines. */
 export function lines(text: string): string[] {
   return text.split("\n").filter((line) => line !== "");
 }

@@ -11,7 +11,7 @@ import { type FakeKernel, openFake } from "../fake-kernel/kernel.ts";
 
 const QUIET = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 
-/** This node's part of the overlays in tests: one of both families, one of IPv4 only. */
+/** The node's subnets in the test overlays: one dual-stack and one IPv4-only. */
 export const OVERLAYS: readonly DockerOverlay[] = [
   {
     name: "dcos",
@@ -38,13 +38,12 @@ export const OVERLAYS: readonly DockerOverlay[] = [
   },
 ];
 
-/** What a call was answered. */
 export interface Reply {
   readonly status: number;
   readonly body: Readonly<Record<string, unknown>>;
 }
 
-/** The plugin on a real socket, with a kernel in memory and files in a directory of its own. */
+/** Runs the plugin on a real socket with a fake kernel and a temporary directory. */
 export class DockerPlugin {
   readonly kernel: FakeKernel = openFake();
   readonly folder = mkdtempSync(join(tmpdir(), "docker-plugin-"));
@@ -63,7 +62,7 @@ export class DockerPlugin {
     return this.#driver;
   }
 
-  /** As after SIGKILL: a new process reads what the old one has written down. */
+  /** Simulates a restart after SIGKILL: a new instance loads the state from disk. */
   async restart(): Promise<void> {
     await this.#socket?.close();
     this.#driver = this.#newDriver();
@@ -71,7 +70,7 @@ export class DockerPlugin {
     await this.#listen();
   }
 
-  /** POSTs as Docker does: no content type, and no body at all where there is none. */
+  /** Sends a POST request as Docker does, with no content type and an optional body. */
   async call(method: string, body?: object | string): Promise<Reply> {
     const response = await fetch(`http://plugin.moby.localhost/${method}`, {
       method: "POST",
@@ -82,7 +81,7 @@ export class DockerPlugin {
     return { status: response.status, body: (await response.json()) as Reply["body"] };
   }
 
-  /** Every file below the plugin's directory but its socket, with its content. */
+  /** Returns the names and contents of all files in the plugin's directory, except the socket. */
   state(): string {
     const names = [...new Bun.Glob("**/*").scanSync({ cwd: this.folder, dot: true })].filter(
       (name) => !name.endsWith(".sock") && !name.endsWith("/lock") && !name.includes(".dcos-net/"),

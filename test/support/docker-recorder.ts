@@ -1,9 +1,11 @@
 import { appendFileSync } from "node:fs";
 
-/** Stands between Docker and a plugin and writes down what they say. Arguments: the socket to listen on, the plugin's
- *  own, and the file of the recording, which gets a line of JSON `[method, body, reply]` for each call; body is null
- *  when there was none. Calls that the plugin doesn't answer are answered with status 500. Prints `ready` when it
- *  listens. */
+/**
+ * A proxy that records the calls from Docker to a plugin.
+ * Usage: bun docker-recorder.ts LISTEN_SOCKET PLUGIN_SOCKET RECORDING
+ * Prints `ready` once it listens. Each call appends the JSON line `[method, body, reply]`; a missing body is null. If
+ * the plugin does not respond, the proxy returns status 500.
+ */
 const [listen = "", plugin = "", recording = ""] = process.argv.slice(2);
 
 Bun.serve({

@@ -2,13 +2,13 @@ import type { SourceSink, TaskDelta } from "../../facts/sources/source.ts";
 import { keyOfTask, type Task, taskKey } from "../../facts/task.ts";
 import type { NetError } from "../../lib/error.ts";
 
-/** A sink that keeps what it is told. */
+/** A sink that records the updates from a task source. */
 export class RecordingSink implements SourceSink {
   readonly tasks = new Map<string, Task>();
   readonly problems: string[] = [];
   /** `replace` or `change`, one for each call. */
   readonly calls: string[] = [];
-  /** A problem that stands now. */
+  /** The current problem, if any. */
   rest: string | undefined;
 
   replace(tasks: readonly Task[]): void {
@@ -32,7 +32,7 @@ export class RecordingSink implements SourceSink {
     this.rest = rest?.message;
   }
 
-  /** The names of the tasks that there are, sorted. */
+  /** Returns the sorted names of the current tasks. */
   names(): string[] {
     return [...this.tasks.values()].map(({ name }) => name).sort();
   }

@@ -12,7 +12,7 @@ import type {
 import { keyOfTask, type Task } from "../../facts/task.ts";
 import { vipKey } from "../../facts/vip-key.ts";
 
-/** A running task of the framework `marathon` on agent `S0`, with what a test says of it. */
+/** Returns a running `marathon` task on Mesos agent `S0`, with the given overrides. */
 export function sampleTask(said: Partial<Task> = {}): Task {
   return {
     id: "app.1",
@@ -31,7 +31,7 @@ export function sampleTask(said: Partial<Task> = {}): Task {
   };
 }
 
-/** Tasks by identity; of two with the same identity the later one stays. */
+/** Indexes tasks by identity. The last duplicate wins. */
 export function taskMap(tasks: readonly Task[]): Map<string, Task> {
   return new Map(tasks.map((task) => [keyOfTask(task), task]));
 }
@@ -40,7 +40,7 @@ export function taskFact(owner: string, body: Task, version = 1, observedAt = 10
   return { kind: "task", owner, key: keyOfTask(body), version, observedAt, body };
 }
 
-/** The fact of node `owner`, which speaks for whom `speaks` says. */
+/** Returns the node fact of `owner`, with the given authority. */
 export function nodeFact(owner: string, speaks: Partial<NodeAuthority> = {}, version = 1): NodeFact {
   return {
     kind: "node",
@@ -59,7 +59,7 @@ export function nodeFact(owner: string, speaks: Partial<NodeAuthority> = {}, ver
   };
 }
 
-/** What leader `owner` gave to `node` in `epoch`: the subnet 9.0.<number>.0/24 of the overlay `dcos`. */
+/** Returns an assignment by leader `owner` of subnet 9.0.<number>.0/24 in overlay `dcos` to `node`. */
 export function assignmentFact(owner: string, node: string, epoch: number, number = 1): AssignmentFact {
   return {
     kind: "assignment",
@@ -90,7 +90,7 @@ export function statusFact(owner: string, overlay: string, version = 1): StatusF
   return { kind: "status", owner, key: overlay, version, observedAt: 1000, body: { overlay, state: "ok" } };
 }
 
-/** The claim of node `owner` to an address for a named virtual IP. */
+/** Returns a claim by node `owner` for a named virtual IP's address. */
 export function vipFact(owner: string, name: string, address: string, since = 1000, version = 1): VipFact {
   const body = { name, address, since };
   return { kind: "vip", owner, key: vipKey(body), version, observedAt: 1000, body };
@@ -100,7 +100,7 @@ export function drainFact(owner: string, target: "node" | "task", id: string, si
   return { kind: "drain", owner, key: `${target}/${id}`, version, observedAt: 1000, body: { target, id, since } };
 }
 
-/** What `owner` says of the certificate for a host name that it has, and was refused before. */
+/** Returns the fact for a certificate that `owner` holds, including an earlier rejection. */
 export function certificateFact(owner: string, name: string, version = 1): CertificateFact {
   const has = { fingerprint: "AB".repeat(20), from: 1000, until: 2000 };
   const refusal = { said: "not found", times: 2, until: 900 };
@@ -108,7 +108,7 @@ export function certificateFact(owner: string, name: string, version = 1): Certi
   return { kind: "certificate", owner, key: name, version, observedAt: 1000, body };
 }
 
-/** Facts that note in `reads` the keys of those of them that somebody looks into. */
+/** Returns a wrapper that adds a fact's key to `reads` whenever the fact is accessed. */
 export function noting(reads: Set<string>): (fact: Fact) => Fact {
   return (fact) =>
     new Proxy(fact, {

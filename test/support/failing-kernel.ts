@@ -4,20 +4,20 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import type { Nftables } from "../../kernel/nft/nftables.ts";
 import { NetError } from "../../lib/error.ts";
 
-/** How a call fails. `isDone`: it was carried out all the same, and only its answer was lost. */
+/** An injected failure. If `isDone` is set, the call takes effect and only its response is lost. */
 export interface Failure {
   readonly errno: "ENOBUFS" | "EBUSY" | "EINTR" | "ENOMEM";
   readonly isDone: boolean;
 }
 
-/** Decides about each call to the kernel that may fail; undefined lets it pass. */
+/** Returns the failure to inject into the next kernel call, or undefined for none. */
 export type Decide = () => Failure | undefined;
 
 function refusal({ errno }: Failure): NetError {
   return new NetError("kernel", { tried: "talk to the kernel", said: `${errno} (a test says so)`, errno });
 }
 
-/** Carries out `action`, or not, and throws, as it is decided. */
+/** Runs `action` with failure injection. */
 function perhaps<T>(decide: Decide, action: () => T): T {
   const failure = decide();
   if (failure === undefined) return action();
@@ -25,7 +25,7 @@ function perhaps<T>(decide: Decide, action: () => T): T {
   throw refusal(failure);
 }
 
-/** A batch of which each member fails by itself. */
+/** Runs a batch in which each item can fail independently. */
 function perhapsEach<T>(
   decide: Decide,
   operations: readonly T[],
@@ -38,7 +38,7 @@ function perhapsEach<T>(
   });
 }
 
-/** A kernel whose changes and dumps fail now and then. Namespaces and the state of links don't. */
+/** Wraps a kernel to inject failures into changes and dumps. Namespace and link state calls never fail. */
 export function failingKernel(kernel: Kernel, decide: Decide): Kernel {
   const attempt: Kernel["attempt"] = (operations) => perhapsEach(decide, operations, (some) => kernel.attempt(some));
   const overrides: Partial<Kernel> = {

@@ -1,18 +1,19 @@
-/** The end of each log that is told, in lines. */
+/** Number of trailing lines to report from each log. */
 const TAIL_LINES = 12;
 
-/** Takes what is told of the test that failed last. */
+/** Receives the log excerpts of the most recent failed test. */
 type Listener = (text: string) => void;
 
 const listeners = new Set<Listener>();
 
-/** Lets a runner of tests hear the ends of logs, which it repeats where it tells of failures. */
+/** Subscribes a test runner to log excerpts, which it includes in its failure summary. */
 export function onFailureLog(listener: Listener): void {
   listeners.add(listener);
 }
 
-/** In a suite: prints the logs of its programs, by name, when a test has failed, or when what comes before the tests
- *  has. To be called ahead of the hook that removes them. */
+/**
+ * Prints a suite's named logs if a test or setup hook fails. Call it before registering the hook that deletes the logs.
+ */
 export function printsLogsOfFailures(logs: () => Readonly<Record<string, string>>): void {
   afterEach("print logs of a failure", function () {
     if (this.currentTest?.state === "failed") tell(logs());

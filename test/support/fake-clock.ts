@@ -5,15 +5,15 @@ interface Timer {
   readonly action: () => void;
 }
 
-/** Time that passes only when a test says so. */
+/** A clock that tests advance manually. */
 export interface FakeClock extends Clock {
-  /** Lets `ms` pass: runs every action that falls due, in order, and whatever promises they settle. */
+  /** Advances by `ms`, running due timers in order along with their promise continuations. */
   advance(ms: number): Promise<void>;
-  /** Lets `ms` pass in the middle of an action, as work does. */
+  /** Advances by `ms` inside a callback, to simulate synchronous work. */
   spend(ms: number): void;
-  /** Sets the wall clock without letting time pass, as an operator might. */
+  /** Steps the wall clock without advancing monotonic time. */
   setWallClock(ms: number): void;
-  /** Actions not yet run. */
+  /** Returns the number of pending timers. */
   pending(): number;
 }
 
@@ -51,7 +51,7 @@ export function fakeClock(wallMs = 1_800_000_000_000): FakeClock {
   };
 }
 
-/** Lets promise continuations run that are already due. */
+/** Runs pending promise continuations. */
 async function settle(): Promise<void> {
   for (let turn = 0; turn < 10; turn++) await Promise.resolve();
 }

@@ -1,19 +1,19 @@
 import type { ClusterLab } from "./cluster-lab.ts";
 
-/** Something that breaks in a lab of three hosts, what is to be said of it, and how it is mended as that says. */
+/** A fault to inject into a three-host lab, with the expected diagnosis and a way to apply the suggested fix. */
 export interface Fault {
   readonly name: string;
-  /** On which host it breaks, and where it is asked for unless `seenOn` says otherwise. */
+  /** The host on which to inject the fault. The diagnosis also runs there unless `seenOn` is set. */
   readonly on: number;
-  /** Shell commands there, or what a test does. */
+  /** Shell commands or a function that inject the fault. */
   readonly breaks: string | ((lab: ClusterLab) => Promise<unknown>);
   readonly seenOn?: number;
-  /** What is traced; without it `status` must say it. */
+  /** Returns the trace target. If omitted, `status` must report the fault. */
   readonly traced?: (lab: ClusterLab) => Promise<string>;
   readonly cause: RegExp;
-  /** For remedies that are no command: "let it listen on …". */
+  /** Applies a suggested fix that is not a command, such as changing a listen address. */
   readonly mend?: (lab: ClusterLab, remedy: string) => Promise<unknown>;
-  /** Shell commands that take away what the remedy leaves. */
+  /** Shell commands that clean up after the fix. */
   readonly after?: string;
   /** Runs in `make test`. The other faults run only in `make test-full`. */
   readonly isQuick?: true;
@@ -28,10 +28,10 @@ table inet other {
 }
 RULES`;
 const NO_TABLE = "nft delete table inet other";
-/** A link as that of a VPN. */
+/** Creates a link that resembles a VPN interface. */
 const VPN = "ip link add tun0 type veth peer name tun1 && ip link set tun0 up";
 
-/** A DNS server that gives every name an address, or after a while says that there is none. */
+/** A DNS server that either resolves every name or returns NXDOMAIN after a delay. */
 const RESOLVER = `
 import socket, sys, time
 slow = float(sys.argv[1])
@@ -46,7 +46,7 @@ while True:
   server.sendto(head + question + answer, client)
 `;
 
-/** Lets host 3 ask such a server. */
+/** Configures {@link RESOLVER} as the upstream of host 3. */
 const asking = (seconds: string) => async (lab: ClusterLab) => {
   const command = ["--", "python3", "-c", RESOLVER, seconds];
   await lab.labs.ok("lab", "run", "--node", "3", "--name", "resolver", ...command);
@@ -57,14 +57,14 @@ const askingNobody = async (lab: ClusterLab) => {
   await lab.labs.ok("lab", "stop", "--name", "resolver");
 };
 
-/** A container on host 2 with a program of its own and a virtual IP. */
+/** Starts a container on host 2 with a custom command and a virtual IP. */
 const serving =
   (name: string, ...command: string[]) =>
   (lab: ClusterLab) =>
     lab.labs.ok("lab", "run", "--node", "2", "--name", name, "--vip", `/${name}:80`, "--", ...command);
 const httpd = (...options: string[]): string[] => ["python3", "-m", "http.server", ...options];
 
-/** Starts the program of a container anew, at the address that the remedy names. */
+/** Restarts a container's server on the address in the suggested fix. */
 const listensAsSaid = (name: string) => async (lab: ClusterLab, remedy: string) => {
   const [, address = "", port = ""] = /listen on ([\d.]+):(\d+)/.exec(remedy) ?? [];
   await lab.labs.ok("lab", "stop", "--name", name);
@@ -78,10 +78,10 @@ const restarted =
     await lab.start(host, ...variables);
   };
 
-/** A task whose container nobody can look into. */
+/** A task whose container cannot be inspected. */
 const FAR = { addresses: ["10.77.0.1"], ports: [{ container: 80, vips: ["/far:80"] }] };
 
-/** Starts a program that holds a socket, and never answers. */
+/** Starts a program that binds a socket and never responds. */
 const holding = (lab: ClusterLab, host: number, socket: string) =>
   lab.onHost(
     host,
@@ -93,7 +93,7 @@ const END_HOLDER = "pkill --ns $$ --nslist net -f ' holder$'";
 
 export const FAULTS: readonly Fault[] = [
   {
-    name: "another program's rule drops the tunnel",
+    name: "another program's rule drops tunnel traffic",
     on: 2,
     breaks: chain("input", "udp dport 64000 drop"),
     seenOn: 1,
@@ -102,7 +102,7 @@ export const FAULTS: readonly Fault[] = [
     isQuick: true,
   },
   {
-    name: "a rule in FORWARD drops what containers send",
+    name: "a FORWARD rule drops container traffic",
     on: 1,
     breaks: "iptables -A FORWARD -j DROP",
     cause: /^firewall: rule `.*drop` of chain FORWARD .* drops container traffic between nodes/,
@@ -117,14 +117,14 @@ export const FAULTS: readonly Fault[] = [
     after: NO_TABLE,
   },
   {
-    name: "a part of all packets is lost",
+    name: "the network has partial packet loss",
     on: 2,
     breaks: chain("input", "udp dport 64000 numgen random mod 100 < 30 drop"),
     cause: /^tunnel to n\d: \d+ of the last \d+ probes were lost; rule `.*numgen random/,
     after: NO_TABLE,
   },
   {
-    name: "a VPN's rule takes the overlay's addresses",
+    name: "a VPN routing rule captures overlay traffic",
     on: 1,
     breaks: `${VPN} && ip route add 9.0.0.0/8 dev tun0 table 52 && ip rule add priority 5270 lookup 52`,
     cause:
@@ -133,7 +133,7 @@ export const FAULTS: readonly Fault[] = [
     isQuick: true,
   },
   {
-    name: "a route is more exact than the overlay's",
+    name: "a more specific route overrides the overlay route",
     on: 1,
     breaks: `${VPN} && ip route add $(ip route | sed -n 's|^\\(9[0-9.]*\\)/24 via.*|\\1/25|p' | head -n 1) dev tun0`,
     cause: /are routed through tun0 instead of the tunnel, because of route/,
@@ -147,7 +147,7 @@ export const FAULTS: readonly Fault[] = [
     isQuick: true,
   },
   {
-    name: "the agent is stopped, but there",
+    name: "the agent is suspended",
     on: 2,
     breaks: (lab) => lab.signal(2, "SIGSTOP"),
     cause: /^agent: process \d+ was stopped by a signal/,
@@ -173,7 +173,7 @@ export const FAULTS: readonly Fault[] = [
     mend: async (lab) => lab.moveClock(3, "+0"),
   },
   {
-    name: "two containers have one address",
+    name: "two containers have the same address",
     on: 2,
     breaks: async (lab) => {
       for (const name of ["one", "other"])
@@ -201,7 +201,7 @@ export const FAULTS: readonly Fault[] = [
     mend: listensAsSaid("shifted"),
   },
   {
-    name: "a task takes connections and never answers",
+    name: "a task accepts connections and never responds",
     on: 2,
     breaks: serving("mute", "python3", "-c", "import socket,time\ns=socket.create_server(('',80))\ntime.sleep(1e6)"),
     traced: async () => "mute.lab",
@@ -209,7 +209,7 @@ export const FAULTS: readonly Fault[] = [
     mend: (lab) => listensAsSaid("mute")(lab, "listen on 0.0.0.0:80"),
   },
   {
-    name: "no lease can be written: the disk is full",
+    name: "a full disk prevents writing leases",
     on: 2,
     breaks: (lab) => {
       const folder = lab.path(2, "leases");
@@ -245,7 +245,7 @@ export const FAULTS: readonly Fault[] = [
     },
   },
   {
-    name: "the agent has no descriptors left",
+    name: "the agent runs out of file descriptors",
     on: 2,
     breaks: async (lab) => {
       const { pid } = (await lab.node(2)).agent;
@@ -255,7 +255,7 @@ export const FAULTS: readonly Fault[] = [
     cause: /^agent: \d+ of \d+ file descriptors are in use/,
   },
   {
-    name: "another program has port 53",
+    name: "another program is bound to port 53",
     on: 3,
     breaks: async (lab) => {
       await lab.signal(3, "SIGKILL");
@@ -280,7 +280,7 @@ export const FAULTS: readonly Fault[] = [
     mend: askingNobody,
   },
   {
-    name: "the upstream lies",
+    name: "the upstream resolves nonexistent names",
     on: 3,
     breaks: asking("0"),
     cause: /^upstream 9\.[\d.]+:53: the resolver returns addresses for nonexistent names/,
@@ -294,14 +294,14 @@ export const FAULTS: readonly Fault[] = [
     after: NO_TABLE,
   },
   {
-    name: "the cable is out",
+    name: "the cable is unplugged",
     on: 2,
     breaks: (lab) => lab.cable(2, "down"),
     cause: /^link eth0: no carrier/,
     mend: (lab) => lab.cable(2, "up"),
   },
   {
-    name: "the switch forwards nothing for a host",
+    name: "the switch drops a host's traffic",
     on: 2,
     breaks: (lab) => lab.plug(2, false),
     seenOn: 1,
@@ -309,7 +309,7 @@ export const FAULTS: readonly Fault[] = [
     mend: (lab) => lab.plug(2, true),
   },
   {
-    name: "resolv.conf names nobody but the node itself",
+    name: "resolv.conf lists only the node itself",
     on: 3,
     breaks: async (lab) => {
       await Bun.write(lab.path(3, "resolv.conf"), "nameserver 198.51.100.1\n");
@@ -336,7 +336,7 @@ export const FAULTS: readonly Fault[] = [
     mend: listensAsSaid("six"),
   },
   {
-    name: "a task listens nowhere",
+    name: "a task has no listening socket",
     on: 2,
     breaks: serving("deaf", "sleep", "1d"),
     traced: async () => "deaf.lab",
@@ -362,21 +362,21 @@ export const FAULTS: readonly Fault[] = [
     mend: (lab) => lab.onHost(2, "sh", "-c", "dcos-net drain ls | grep far && dcos-net drain task far --off"),
   },
   {
-    name: "a label names an address that can't be a virtual IP",
+    name: "a label specifies an invalid virtual IP address",
     on: 2,
     breaks: async (lab) => lab.tell(2, "far", { ...FAR, ports: [{ container: 80, vips: ["127.0.0.1:80"] }] }),
     cause: /^virtual IPs: .*127\.0\.0\.1:80/,
     mend: async (lab) => lab.tell(2, "far", FAR),
   },
   {
-    name: "a task file is cut off",
+    name: "a task file is truncated",
     on: 2,
     breaks: (lab) => Bun.write(lab.path(2, "tasks/far.json"), '{"tasks": ['),
     cause: /^source file: .*far\.json.*line 1/,
     mend: async (lab) => lab.tell(2, "far", FAR),
   },
   {
-    name: "Docker's engine hangs",
+    name: "the Docker engine hangs",
     on: 3,
     breaks: async (lab) => {
       const socket = lab.path(3, "d.sock");
@@ -384,12 +384,12 @@ export const FAULTS: readonly Fault[] = [
       await restarted(3, "DCOS_NET_DOCKER_TASKS=on", `DCOS_NET_DOCKER_SOCKET=${socket}`)(lab);
     },
     cause: /^source docker: /,
-    // No engine runs here that could be restarted.
+    // The lab has no Docker engine to restart.
     mend: restarted(3),
     after: END_HOLDER,
   },
   {
-    name: "another program has the port of the API",
+    name: "another program is bound to the API port",
     on: 3,
     breaks: async (lab) => {
       await lab.signal(3, "SIGKILL");
@@ -400,25 +400,25 @@ export const FAULTS: readonly Fault[] = [
     mend: (lab) => lab.onHost(3, "sh", "-c", END_HOLDER),
   },
   {
-    name: "a route throws the packets for a node's containers away",
+    name: "a route discards traffic to a node's containers",
     on: 1,
     breaks: "ip route add blackhole $(ip route | sed -n 's|^\\(9[0-9.]*\\)/24 via.*|\\1/25|p' | head -n 1)",
     cause: /containers on n\d are rejected/,
     mend: (lab, remedy) => lab.onHost(1, "sh", "-c", `ip route del $(${/`(.*)`/.exec(remedy)?.[1]})`),
   },
   {
-    name: "a site's rules forward nothing by their policy",
+    name: "a firewall's default policy drops forwarded traffic",
     on: 2,
     breaks: chain("forward", "policy drop"),
     cause: /^firewall: .*drops container traffic between nodes/,
     after: NO_TABLE,
   },
   {
-    name: "another program switches forwarding off again and again",
+    name: "another program repeatedly disables forwarding",
     on: 2,
     breaks: "for i in 1 2 3 4; do sysctl -qw net.ipv4.ip_forward=0; sleep 4; done",
     cause: /^net\.ipv4\.ip_forward: another program changed this sysctl \d times/,
-    // The program has ended; what it did is told for two minutes.
+    // The program has already exited. The finding persists for two minutes.
     mend: async () => {},
   },
 ];

@@ -1,8 +1,10 @@
 import type { Conntrack } from "../../kernel/conntrack.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 
-/** A kernel that has forgotten connections before the call returns, so that a test of what follows needn't wait: data
- *  planes let it do so while they go on. */
+/**
+ * Wraps a kernel so that conntrack entries are deleted synchronously. Data planes normally delete them in the
+ * background, which would force tests to wait.
+ */
 export function forgetsAtOnce(kernel: Kernel): Kernel {
   const { conntrack } = kernel;
   const atOnce: Conntrack = {

@@ -1,10 +1,10 @@
 import { randomInt } from "node:crypto";
 
-/** Below the range from which the kernel gives ports to clients, one of which might take it before its server does. */
+/** Below the ephemeral port range, so that no client takes the port before the server binds it. */
 const RANGE = [12_000, 32_000] as const;
 const given = new Set<number>();
 
-/** A TCP port of 127.0.0.1 that nobody listens on now. */
+/** Returns a currently unused TCP port on 127.0.0.1. */
 export async function freePort(): Promise<number> {
   for (;;) {
     const port = randomInt(...RANGE);

@@ -6,9 +6,9 @@ import { startTransport } from "../../gossip/transport.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { jsonLog } from "../../lib/log.ts";
 
-// A node as a process of its own, with the real transport, for benchmarks and tests:
+// Runs a gossip node with the real transport as a separate process, for benchmarks and tests:
 //   bun test/support/gossip-node.ts --name a --address 127.0.0.1:7001 --seed 127.0.0.1:7000 --secret 0123456789abcdef
-// Prints a JSON line for each change of its members, and for each line `counts` or `write KEY VALUE` on its standard input.
+// Prints a JSON line for each membership change and each `counts` or `write KEY VALUE` command on stdin.
 
 const { values } = parseArgs({
   options: {

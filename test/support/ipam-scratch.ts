@@ -12,16 +12,16 @@ import { HANG_MS } from "./wait.ts";
 
 export const NETWORK = "net";
 
-/** A data directory of its own under the machine's temporary directory, with one network in it. */
+/** A temporary IPAM data directory with one network. */
 export interface Scratch {
   readonly dataDir: string;
   /** Directory of the network. */
   readonly path: string;
   /** Directory of the network's index. */
   readonly indexPath: string;
-  /** The network's store, opened anew as each plugin process does. */
+  /** Opens a new store for the network, as each plugin process does. */
   store(options?: { readonly files?: Files; readonly bootId?: string }): LeaseStore;
-  /** What a user of the layout sees: file name → content, without the lock and the markers. */
+  /** Returns the lease file contents by file name, excluding the lock and marker files. */
   leases(): Record<string, string>;
   remove(): void;
 }
@@ -45,8 +45,7 @@ export function makeScratch(): Scratch {
   };
 }
 
-/** Range sets written as text: each set a list of `subnet`, or `subnet start-end`, with ` via gateway` at the end of
- *  either. */
+/** Parses range sets. Each range has the form `SUBNET [START-END] [via GATEWAY]`. */
 export function rangeSets(...sets: readonly (readonly string[])[]): readonly RangeSet[] {
   return completeRangeSets(
     sets.map((set) =>
@@ -69,7 +68,7 @@ export function addresses(leases: readonly Lease[]): readonly string[] {
   return leases.map(({ address }) => formatPrefix(address));
 }
 
-/** The NetError that `action` throws; fails when it throws none. */
+/** Returns the NetError that `action` throws. Fails if it throws none. */
 export function netErrorOf(action: () => unknown): NetError {
   try {
     action();

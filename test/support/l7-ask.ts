@@ -3,14 +3,14 @@ import { connect as connectTls, TLSSocket } from "node:tls";
 import type { L7Answer, L7Request } from "./l7-case.ts";
 import { REPLY_MS } from "./wait.ts";
 
-/** What a server of a test answers with. */
+/** The response body of a test backend. */
 export interface Echo {
   readonly task: string;
   readonly app: string;
   readonly seen: NonNullable<L7Answer["seen"]>;
 }
 
-/** Headers that every answer has. */
+/** Headers that are present in every response. */
 const COMMON = new Set([
   "content-length",
   "content-type",
@@ -21,9 +21,9 @@ const COMMON = new Set([
   "keep-alive",
 ]);
 
-/** Asks once, on a connection of its own. `certificateOf` names the file of a certificate by its fingerprint. */
+/** Sends one request on a new connection. `certificateOf` maps a certificate fingerprint to its file name. */
 export async function ask(request: L7Request, certificateOf: (fingerprint: string) => string): Promise<L7Answer> {
-  // Who connects to an address of this host has the same one.
+  // A connection to a local address uses that address as its source.
   const host = request.from ?? "127.0.0.1";
   const { promise, resolve } = Promise.withResolvers<L7Answer>();
   const chunks: Buffer[] = [];

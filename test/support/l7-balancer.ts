@@ -26,10 +26,10 @@ export const HAPROXIES: readonly string[] = [
 const NODE = "balancer";
 const ADDRESS = "127.0.0.1";
 
-/** The balancer of labels with its real HAProxy, on ports of its own. */
+/** A label-driven layer 7 load balancer that runs a real HAProxy on free ports. */
 export class L7Balancer {
   readonly folder = mkdtempSync(`${tmpdir()}/l7-`);
-  /** Where the operator puts certificates. */
+  /** The directory for operator-provided certificates. */
   readonly certificates = `${this.folder}/certificates`;
   readonly log: string[] = [];
   readonly facts = localFacts(
@@ -42,14 +42,13 @@ export class L7Balancer {
     ),
   );
   readonly view = this.facts.view;
-  /** What it knows of its cluster. */
   readonly source = sourceOf(this.facts, [ADDRESS]);
   readonly #servers: { close(): unknown }[] = [];
   #running: RunningL7 | undefined;
   http = 0;
   https = 0;
 
-  /** Makes the folder of certificates, and chooses ports. */
+  /** Creates the certificate directory and selects ports. */
   async prepare(): Promise<void> {
     mkdirSync(this.certificates, { recursive: true });
     if (this.http === 0) [this.http, this.https] = [await freePort(), await freePort()];
@@ -86,13 +85,13 @@ export class L7Balancer {
     );
   }
 
-  /** Ends the agent's part alone. */
+  /** Stops the agent component and leaves HAProxy running. */
   async leave(): Promise<void> {
     await this.#running?.stop();
     this.#running = undefined;
   }
 
-  /** A task with these labels that answers so; gives its port. */
+  /** Starts a backend, registers it as a task with the given labels, and returns its port. */
   async serve(
     name: string,
     labels: Readonly<Record<string, string>>,
@@ -128,13 +127,12 @@ export class L7Balancer {
     return port;
   }
 
-  /** Process ids of the HAProxy of each pool. */
+  /** The HAProxy master PID of each pool. */
   get masters(): number[] {
     const run = `${this.folder}/run/l7`;
     return readdirSync(run).map((pool) => Number(readFileSync(`${run}/${pool}/haproxy.pid`, "utf8")));
   }
 
-  /** The reports of the agent's part. */
   get pools(): PoolReport[] {
     return [...(this.#running?.pools() ?? [])];
   }
@@ -151,7 +149,7 @@ export class L7Balancer {
   }
 }
 
-/** Ends the HAProxy of each pool that has its files there. */
+/** Stops the HAProxy of every pool in the runtime directory `run`. */
 export async function endPrograms(run: string): Promise<void> {
   const pids = readdirSync(run).map((pool) => Number(readFileSync(`${run}/${pool}/haproxy.pid`, "utf8")));
   for (const pid of pids) process.kill(pid, "SIGTERM");

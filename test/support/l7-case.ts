@@ -1,11 +1,10 @@
 import type { MarathonApp } from "../../facts/sources/marathon-apps.ts";
 import type { PoolProblem } from "../../l7lb/report.ts";
 
-/** A question to a balancer, and what came of it, in the form of the recordings of marathon-lb (their README says what
- *  each field means). */
+/** A request and its responses in the format of the marathon-lb recordings. Their README describes the fields. */
 export interface L7Request {
   readonly port: number;
-  /** Null: HTTP/1.0 without Host. */
+  /** Null sends an HTTP/1.0 request without a Host header. */
   readonly host: string | null;
   readonly path: string;
   readonly method?: string;
@@ -23,7 +22,7 @@ export interface L7Answer {
   readonly status?: number;
   readonly location?: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Files whose certificate was shown. */
+  /** The files that contain the served certificate. */
   readonly certificate?: string;
   readonly app?: string | readonly string[];
   readonly servers?: readonly string[];
@@ -38,12 +37,12 @@ export interface L7Case {
   readonly certificates?: Readonly<Record<string, readonly string[]>>;
   readonly server_answers?: Readonly<Record<string, "refuses" | Readonly<Record<string, number>>>>;
   readonly wait_seconds?: number;
-  /** Applications with their tasks, as Marathon tells of them. */
+  /** Applications and their tasks in Marathon's format. */
   readonly apps: readonly MarathonApp[];
   readonly requests: readonly L7Request[];
 }
 
-/** What a case came to: for each request each kind of answer, and what was said of labels. */
+/** The result of a case: the distinct responses to each request, and the reported label problems. */
 export interface L7Result {
   readonly answers: readonly (readonly L7Answer[])[];
   readonly problems: readonly PoolProblem[];

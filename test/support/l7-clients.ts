@@ -1,7 +1,7 @@
 import { connect as connectHttp2 } from "node:http2";
 import { type ConnectionOptions, connect, type PeerCertificate } from "node:tls";
 
-/** The certificate that a server shows to who asks for this name; the error's text where it shows none. */
+/** Returns the certificate served for an SNI name, or the error message if the handshake fails. */
 export async function shownCertificate(
   port: number,
   servername?: string,
@@ -17,7 +17,7 @@ export async function shownCertificate(
   return promise;
 }
 
-/** One request over HTTP/2, with what comes after the body. */
+/** Sends one HTTP/2 request and returns the response with its trailers. */
 export async function askHttp2(
   url: string,
   path: string,

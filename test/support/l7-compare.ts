@@ -1,7 +1,7 @@
 import { tasksOfApp } from "../../facts/sources/marathon-apps.ts";
 import type { L7Answer, L7Case, L7Request } from "./l7-case.ts";
 
-/** Kinds of answers, each as one text; the servers of a kind are those of all tries together. */
+/** Returns one string per distinct response. Each lists the servers that gave this response in any attempt. */
 export function kindsOf(answers: readonly L7Answer[], nameOf: (server: string) => string): string[] {
   const kinds = new Map<
     string,
@@ -26,13 +26,13 @@ export function kindsOf(answers: readonly L7Answer[], nameOf: (server: string) =
     .sort();
 }
 
-/** The kinds that were recorded for a request. */
+/** Returns the distinct recorded responses to a request. */
 export function recordedKinds(each: L7Case, { answer, answers = answer ? [answer] : [] }: L7Request): string[] {
   const names = namesOf(each);
   return kindsOf(answers, (server) => names.get(server) ?? server);
 }
 
-/** Task and port by every place where one may be asked. */
+/** Maps every possible backend endpoint to its task and port. */
 function namesOf({ apps }: L7Case): Map<string, string> {
   const names = new Map<string, string>();
   for (const task of apps.flatMap((app) => tasksOfApp(app))) {
@@ -45,7 +45,7 @@ function namesOf({ apps }: L7Case): Map<string, string> {
   return names;
 }
 
-/** Cookies name servers, and every balancer has names of its own for them. */
+/** Normalizes headers. Cookies contain server names, which differ between load balancers. */
 function sorted(headers: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   const entries = Object.entries(headers).map(([name, value]) => {
     return [name, name === "set-cookie" ? String(value).replace(/=[0-9a-f]+/, "=…") : value] as const;

@@ -4,48 +4,48 @@ import { sampleTask, taskFact } from "./facts.ts";
 import type { L7Balancer } from "./l7-balancer.ts";
 import { HANG_MS } from "./wait.ts";
 
-/** Who is told of instances, and asked for applications. */
+/** The load balancer under test. */
 export interface DeployTarget {
-  /** Port on which applications are asked for by the host name `<name>.example`. */
+  /** The HTTP port that serves each application as `<name>.example`. */
   readonly http: number;
-  /** An instance begins (`running`), is told to end (`killing`), or has ended. */
+  /** Reports that an instance has started (`running`), is stopping (`killing`) or has exited. */
   readonly tell: (app: string, id: string, port: number, state: TaskState) => void;
 }
 
 const ADDRESS = "127.0.0.1";
 
-/** An instance of an application that answers with its own name, and sends back what comes over WebSockets. */
+/** An application instance that responds with its name and echoes WebSocket messages. */
 interface Instance {
   readonly id: string;
   readonly server: Bun.Server<undefined>;
 }
 
-/** Applications whose instances are replaced one by one, as Marathon does it, while they are asked all the time. */
+/** Simulates Marathon rolling deployments under continuous load. */
 export class Deploys {
   readonly #target: DeployTarget;
   readonly #instances = new Map<string, Instance[]>();
-  /** Moment at which an instance first answered a request, `performance.now()`. */
+  /** The `performance.now()` time of each instance's first response. */
   readonly #answered = new Map<string, number>();
   readonly #sockets: WebSocket[] = [];
   readonly #loads: Promise<void>[] = [];
   #count = 0;
   #isOver = false;
   requests = 0;
-  /** What went wrong with requests and WebSockets, in words. */
+  /** Descriptions of failed requests and WebSockets. */
   readonly failures: string[] = [];
-  /** Milliseconds from the news of an instance to its first answer. */
+  /** Milliseconds from each instance's registration to its first response. */
   readonly delays: number[] = [];
 
   constructor(target: DeployTarget) {
     this.#target = target;
   }
 
-  /** Before the balancer starts, so that it begins with them. */
+  /** Starts the initial instances. Call it before starting the load balancer. */
   start(app: string, instances: number): void {
     for (let count = 0; count < instances; count++) this.#begin(app);
   }
 
-  /** Asks an application in a loop, on connections that stay or on new ones, until `end`. */
+  /** Sends requests to an application in a loop until `end` is called. */
   load(app: string, keepAlive: boolean): void {
     this.#loads.push(this.#ask(app, keepAlive));
   }
@@ -65,7 +65,7 @@ export class Deploys {
     }
   }
 
-  /** Opens WebSockets to an application that isn't deployed. */
+  /** Opens WebSockets to an application that will not be redeployed. */
   async openSockets(app: string, count: number): Promise<void> {
     for (let index = 0; index < count; index++) {
       const socket = new WebSocket(`ws://${ADDRESS}:${this.#target.http}/`, { headers: { host: `${app}.example` } });
@@ -82,7 +82,7 @@ export class Deploys {
     await this.replace(app, Number.POSITIVE_INFINITY);
   }
 
-  /** Replaces the oldest instances of an application, one after the other; gives how many. */
+  /** Replaces an application's oldest instances one at a time and returns the number replaced. */
   async replace(app: string, most: number): Promise<number> {
     const all = (this.#instances.get(app) ?? []).slice(0, most);
     for (const old of all) {
@@ -98,7 +98,7 @@ export class Deploys {
     return all.length;
   }
 
-  /** Every WebSocket gives back what it is sent. */
+  /** Checks that every WebSocket still echoes messages. */
   async askSockets(): Promise<void> {
     await Promise.all(
       this.#sockets.map(async (socket) => {
@@ -109,7 +109,7 @@ export class Deploys {
     );
   }
 
-  /** Ends the load, and when every request has its answer, all the rest. */
+  /** Stops the load, waits for outstanding requests, and then cleans up. */
   async end(): Promise<void> {
     this.#isOver = true;
     await Promise.all(this.#loads);
@@ -132,7 +132,7 @@ export class Deploys {
     return instance;
   }
 
-  /** As Mesos ends a task: it is told to go at the same moment in which everybody hears of it. */
+  /** Stops an instance as Mesos does: the stop signal and the status update are simultaneous. */
   async #end(app: string, instance: Instance): Promise<void> {
     this.#tell(app, instance, "killing");
     await instance.server.stop();
@@ -148,7 +148,7 @@ export class Deploys {
   }
 }
 
-/** Tells a balancer by the facts of its node. */
+/** Returns a target that publishes instance changes as facts on the load balancer's node. */
 export function byFacts(balancer: L7Balancer): DeployTarget {
   const versions = new Map<string, number>();
   return {

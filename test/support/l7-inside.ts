@@ -15,8 +15,8 @@ import type { L7Answer, L7Case, L7Result } from "./l7-case.ts";
 import { localFacts, sourceOf } from "./l7-source.ts";
 import { until } from "./wait.ts";
 
-// Plays cases against a real HAProxy, in a network namespace of its own: `bun l7-inside.ts FOLDER`, with the cases as
-// JSON in FOLDER/cases.json. Writes FOLDER/results.json.
+// Usage: bun l7-inside.ts DIRECTORY
+// Runs DIRECTORY/cases.json against a real HAProxy in a private network namespace and writes DIRECTORY/results.json.
 
 const MARATHON_PORT = 8080;
 const [folder = ""] = process.argv.slice(2);
@@ -27,7 +27,7 @@ for (const [index, each] of cases.entries()) results.push(await play(each, `${fo
 writeFileSync(`${folder}/results.json`, JSON.stringify(results));
 process.exit(0);
 
-/** A task with ports apart from those of the balancer, which has the same network here. */
+/** Remaps a task's ports to avoid conflicts with the load balancer, which shares its network namespace. */
 function apart({ ports, discovery, ...task }: Task): Task {
   const move = (port: number): number => (port < 30_000 ? port + 30_000 : port);
   return {
@@ -111,7 +111,7 @@ function addressesOf({ agent, addresses }: Task): string[] {
   return [...agent.addresses, ...addresses.map(({ address }) => address)];
 }
 
-/** One server at each place where somebody may look for a port of the task. */
+/** Starts an echo server on every endpoint at which a task port could be reached. */
 function echoes(task: Task, app: string, { server_answers: said = {} }: L7Case) {
   const places = task.ports.flatMap(({ host, container }, index) => [
     ...(host === undefined ? [] : task.agent.addresses.map((address) => ({ address, port: host, index }))),
@@ -141,7 +141,7 @@ function echoes(task: Task, app: string, { server_answers: said = {} }: L7Case) 
 
 function listening(server: ReturnType<typeof createServer>, port: number, address: string) {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
-  // Two tasks of a recording may share the address of Docker's bridge, which nobody asks from elsewhere.
+  // Two recorded tasks can share a Docker bridge address, which is never used from another host.
   server.on("error", (error: Error & { code?: string }) => (error.code === "EADDRINUSE" ? resolve() : reject(error)));
   server.listen(port, address, () => resolve());
   return { ready: promise, close: () => void server.close() };

@@ -1,28 +1,27 @@
-/** Answers that are meant to differ from those that marathon-lb's configuration gave, by case and position of the
- *  request, with the reason. */
+/** Intentional differences from the recorded marathon-lb responses, by case and request index. */
 export const INTENDED: readonly {
   readonly reason: string;
   readonly requests: Readonly<Record<string, readonly number[]>>;
 }[] = [
   {
-    reason: "a password is asked for on every way to the app, and only that of its own port opens it",
+    reason: "every route to an app requires authentication, with the credentials of the requested port",
     requests: { "auth-host": [10, 11], "auth-two-ports-one-vhost": [4, 5, 6] },
   },
   {
-    reason: "cookies name servers by their address, the same on every balancer, and scripts can't read them",
+    reason: "cookies are HttpOnly and identify servers by address, so they work on every load balancer",
     requests: { "balance-sticky": [0, 1, 2, 3, 4, 5], "template-sticky-and-check": [1] },
   },
   {
-    reason: "a label that can't be used is ignored and named; its app is served",
+    reason: "an invalid label is reported and ignored, and its app is still served",
     requests: { "balance-unknown": [0, 1], "bluegreen-beside-a-broken-app": [4] },
   },
   {
-    reason: "old instances are drained once new ones run, not once they are wished for",
+    reason: "old instances drain when new ones are running, not when they are requested",
     requests: { "bluegreen-no-checks": [0, 1, 3, 4] },
   },
-  { reason: "blanks around the name of a group don't count", requests: { "group-one": [5, 7] } },
+  { reason: "whitespace around a group name is ignored", requests: { "group-one": [5, 7] } },
   {
-    reason: "who answers says the Host header, whatever the name of TLS, its port or a final dot",
+    reason: "routing uses the Host header without its port or trailing dot, regardless of SNI",
     requests: {
       "grouped-two-certificates": [3, 4, 5],
       "tls-redirect": [6],
@@ -30,46 +29,46 @@ export const INTENDED: readonly {
       "vhost-several": [6],
     },
   },
-  { reason: "a redirect has the host name in lower letters", requests: { "tls-redirect": [5] } },
+  { reason: "redirects use the lower-case hostname", requests: { "tls-redirect": [5] } },
   {
-    reason: "HAProxy makes the health checks itself, whoever else does",
+    reason: "HAProxy always runs its own health checks",
     requests: { "health-results-respected": [0, 1, 3, 4] },
   },
-  { reason: "of two apps with one host name the first has it, in maps, too", requests: { "map-same-vhost": [0, 1] } },
+  { reason: "if two apps share a hostname, the first wins, even with maps", requests: { "map-same-vhost": [0, 1] } },
   {
-    reason: "a container port of 0 is the one that the task was given",
+    reason: "container port 0 means the port allocated to the task",
     requests: { "net-container": [6] },
   },
   {
-    reason: "an app whose tasks have no address yet is there, and answers 503",
+    reason: "an app whose tasks have no address yet returns 503",
     requests: { "net-no-container-address": [3] },
   },
   {
-    reason: "no service ports are invented: Marathon has given each app its own since 1.5",
+    reason: "service ports are not generated, because Marathon 1.5 and later assign them",
     requests: { "net-old-address-per-task": [3, 4, 5] },
   },
   { reason: "the longest path wins", requests: { "path-shared-vhost-default-weights": [2, 4] } },
-  { reason: "a client can't say that it came by HTTPS", requests: { "port-mode-http": [1] } },
+  { reason: "a client cannot spoof the HTTPS scheme", requests: { "port-mode-http": [1] } },
   {
-    reason: "an app that takes port 80 gets what no host name claims, and nothing else",
+    reason: "an app on port 80 receives only requests that match no hostname",
     requests: { "port-override-80": [0, 1] },
   },
-  { reason: "every port has its own host names", requests: { "port-shared-vhost-lists": [2, 4] } },
+  { reason: "each port has its own hostnames", requests: { "port-shared-vhost-lists": [2, 4] } },
   { reason: "the root is redirected on the service port, too", requests: { "rewrite-root-redirect": [5] } },
   {
-    reason: "tasks that are lost or can't be reached get nothing while others run",
+    reason: "lost or unreachable tasks receive no traffic while other tasks are running",
     requests: { "task-states": [0, 1, 2, 3] },
   },
   {
-    reason: "templates for the shared frontends aren't read, and are named",
+    reason: "templates for shared frontends are reported and ignored",
     requests: {
       "template-wildcard-vhost": [0, 1, 2, 3, 4],
     },
   },
-  { reason: "a redirect concerns its own app alone", requests: { "tls-redirect-hides-path-app": [0] } },
+  { reason: "a redirect affects only its own app", requests: { "tls-redirect-hides-path-app": [0] } },
   {
-    reason: "every certificate of the folder counts on port 443; the first by name is for all others",
+    reason: "port 443 serves every certificate in the directory; the first by name is the default",
     requests: { "tls-service-port-certificate": [0], "tls-several-certificates": [3, 4] },
   },
-  { reason: "a star stands for every name below it", requests: { "vhost-wildcard": [0, 3] } },
+  { reason: "a wildcard matches all subdomains", requests: { "vhost-wildcard": [0, 3] } },
 ];

@@ -1,11 +1,11 @@
 import type { MarathonApp } from "../../facts/sources/marathon-apps.ts";
 import type { L7Answer, L7Case, L7Request } from "./l7-case.ts";
 
-// Cases of our own, in the form of the recordings. All of their applications are balanced together.
+// Handwritten cases in the format of the recordings. One load balancer serves all their applications.
 
 const HASH = "$5$Zx3$9sPHtjS.iEl8iY.M//s.Ew6jugDJredMO755MPmxbp0";
 
-/** Applications with one port and one task each, by their labels without `HAPROXY_0_`. */
+/** The labels of each application, without the `HAPROXY_0_` prefix. Each application has one port and one task. */
 const APPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "/shop": { VHOST: "shop.example,www.shop.example", PORT: "10001" },
   "/cart": { VHOST: "shop.example", PATH: "/cart /checkout" },
@@ -19,7 +19,7 @@ const APPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "/limited": { VHOST: "limited.example", RATE_LIMIT: "1000", COMPRESS: "true" },
   "/raw": { PORT: "10003", MODE: "tcp" },
   "/taken": { PORT: "10003", MODE: "tcp" },
-  // One with each kind of label that can't be used.
+  // One application for each kind of invalid label.
   "/bad/host": { VHOST: "a b/c" },
   "/bad/port": { VHOST: "bad-port.example", PORT: "80 00" },
   "/bad/balance": { VHOST: "bad-balance.example", BALANCE: "roundrobin\n  server evil 127.0.0.1:1" },
@@ -42,7 +42,7 @@ function appOf([id, said]: [string, Readonly<Record<string, string>>], index: nu
   };
 }
 
-/** With the labels of Edge-LB's auto pools. */
+/** An application with Edge-LB auto pool labels. */
 const EDGE: MarathonApp = {
   ...appOf(["/edge", {}], 900),
   labels: {
@@ -61,7 +61,7 @@ interface Question extends Omit<L7Request, "port" | "host"> {
   readonly header?: readonly [name: string, value: string];
 }
 
-/** A question by its host name, and what is to come of it. */
+/** Requests by hostname, with their expected responses. */
 const QUESTIONS: readonly (readonly [host: string, Question])[] = [
   ["shop.example", { path: "/", app: "/shop" }],
   ["WWW.shop.example:80", { path: "/cartoon", app: "/shop" }],
@@ -109,7 +109,7 @@ export const OWN_CASE: L7Case = {
   ),
 };
 
-/** What is wrong with the answers to question `index`; undefined when they are as they should be. */
+/** Describes how the responses to request `index` are wrong, or returns undefined if they match. */
 export function wrongWith(index: number, answers: readonly L7Answer[]): string | undefined {
   const [host, { path, app, status = 200, seen, location, header }] = QUESTIONS[index] ?? ["", { path: "" }];
   const isRight = (answer: L7Answer): boolean => {

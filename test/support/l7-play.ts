@@ -5,13 +5,14 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { L7Case, L7Result } from "./l7-case.ts";
 
-/** What cases are played with. */
+/** The programs required to run the cases. */
 export const HAPROXY = { programs: ["haproxy", "openssl", "ip", "unshare"] };
 
 const INSIDE = fileURLToPath(new URL("./l7-inside.ts", import.meta.url));
 
-/** Runs a program of `test/support` in a network of its own, which ends with all that it started. Gives what it has
- *  printed. */
+/**
+ * Runs a test/support program in a private network namespace and returns its output. Its child processes exit with it.
+ */
 export async function insideNetwork(program: string, ...args: readonly string[]): Promise<string> {
   const apart = ["--net", "--pid", "--fork", "--mount-proc", "--kill-child"];
   const child = spawn("unshare", [...apart, process.execPath, program, ...args], { stdio: ["ignore", "pipe", "pipe"] });
@@ -23,7 +24,7 @@ export async function insideNetwork(program: string, ...args: readonly string[])
   return Buffer.concat(printed).toString();
 }
 
-/** Plays cases one after the other, each with a HAProxy and an agent's balancer of its own. */
+/** Runs the cases sequentially, each with a new load balancer and HAProxy. */
 export async function play(cases: readonly L7Case[]): Promise<readonly L7Result[]> {
   const folder = mkdtempSync(join(tmpdir(), "l7-"));
   try {

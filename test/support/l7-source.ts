@@ -4,12 +4,12 @@ import type { ClusterSource } from "../../cluster/source.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";
 
-/** The facts of a balancer's node that hears no other; a test adds what it likes to its view. */
+/** Returns the facts of a standalone node. Tests add further facts to its view. */
 export function localFacts(id: string, log: Log): LocalFacts {
   return new LocalFacts({ id, clock: systemClock, log });
 }
 
-/** As much of a settled cluster as balancers need. */
+/** Returns a minimal settled cluster source for the load balancer. */
 export function sourceOf(facts: LocalFacts, addresses: readonly string[]): ClusterSource {
   const pools = new PoolDocuments(facts, () => systemClock.now());
   const some: Partial<ClusterSource> = { facts, pools, isSettled: true };

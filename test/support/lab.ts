@@ -7,31 +7,35 @@ import { HANG_MS, TEST_LIMIT_MS } from "./wait.ts";
 
 export { HANG_MS as SOON_MS, TEST_LIMIT_MS };
 
-/** The executable under test: what the build leaves, or `DCOS_NET_EXECUTABLE`. */
+/** The executable under test: `DCOS_NET_EXECUTABLE`, or the build output. */
 export const EXECUTABLE =
   process.env["DCOS_NET_EXECUTABLE"] ?? fileURLToPath(new URL("../../dist/dcos-net", import.meta.url));
 
 const PREFIX = "dcos-net-labs-";
 const POLL_MS = 50;
-/** Between two questions, as a multiple of the time that one takes: most start programs, and those that wait must leave
- *  the processors to what they wait for. */
+/**
+ * Pause between attempts, as a multiple of an attempt's duration. Most attempts start programs, so the pause leaves CPU
+ * time for the awaited process.
+ */
 const POLL_SHARE = 2;
 
-/** What a finished command left. */
+/** The result of a command. */
 export interface Finished {
   readonly status: number;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-/** A directory of labs for one test file. It carries this process's number, so that a later run can tell that its
- *  owner was killed and take down what it left. */
+/**
+ * The lab directory of one test file. Its name contains the PID, so that a later run can clean up if this process is
+ * killed.
+ */
 export class Labs {
   readonly #directory = mkdtempSync(join(tmpdir(), `${PREFIX}${process.pid}-`));
-  /** There only while a lab is. */
+  /** Exists only while at least one lab exists. */
   readonly root = join(this.#directory, "labs");
 
-  /** Runs the executable, without any setting of the caller's but the directory of labs. */
+  /** Runs the executable with this lab directory, ignoring the caller's settings. */
   async run(...args: string[]): Promise<Finished> {
     const child = this.spawn(...args);
     const limit = setTimeout(() => child.kill(), HANG_MS);
@@ -40,7 +44,7 @@ export class Labs {
     return { status, stdout, stderr };
   }
 
-  /** Starts the executable and leaves it running, as long as it likes. */
+  /** Starts the executable in the background with no time limit. */
   spawn(...args: string[]) {
     return Bun.spawn([EXECUTABLE, ...args], {
       env: { PATH: process.env["PATH"] ?? "", DCOS_NET_LAB_DIR: this.root },
@@ -48,7 +52,7 @@ export class Labs {
     });
   }
 
-  /** Like {@link run}, and throws unless it succeeds. */
+  /** Like {@link run}, but throws on failure. */
   async ok(...args: string[]): Promise<string> {
     const { status, stdout, stderr } = await this.run(...args);
     if (status !== 0)
@@ -60,7 +64,7 @@ export class Labs {
     return JSON.parse(await this.ok(...args, "--json")) as T;
   }
 
-  /** What the agents of all labs have logged, by the lab's and the host's name. */
+  /** Returns all agent logs by lab and host name. */
   logs(): Record<string, string> {
     const files = [...new Bun.Glob("labs/*/*/agent.log").scanSync({ cwd: this.#directory })].sort();
     const entries = files.map((file) => [
@@ -70,20 +74,20 @@ export class Labs {
     return Object.fromEntries(entries);
   }
 
-  /** Takes every lab down and removes the directory. */
+  /** Stops all labs and removes the directory. */
   async clear(): Promise<void> {
     await takeDownAll(this.root);
     rmSync(this.#directory, { recursive: true });
   }
 }
 
-/** Takes down what runs that were killed have left. */
+/** Removes the labs left by killed test runs. */
 export async function sweepLabs(): Promise<void> {
   for (const name of readdirSync(tmpdir())) {
     const pid = name.startsWith(PREFIX) ? name.slice(PREFIX.length).split("-")[0] : undefined;
     if (pid === undefined || existsSync(`/proc/${pid}`)) continue;
     await takeDownAll(join(tmpdir(), name, "labs"));
-    // Another run may sweep at the same time.
+    // Another run may be cleaning up concurrently.
     rmSync(join(tmpdir(), name), { recursive: true, force: true });
   }
 }
@@ -95,7 +99,7 @@ async function takeDownAll(root: string): Promise<void> {
   }
 }
 
-/** Asks until the answer is right. Throws with the last wrong one after `limitMs` milliseconds. */
+/** Polls until the result satisfies the predicate. After `limitMs`, throws with the last result. */
 export async function eventually<T>(limitMs: number, ask: () => Promise<T>, right: (answer: T) => boolean): Promise<T> {
   const start = performance.now();
   for (;;) {
@@ -109,7 +113,7 @@ export async function eventually<T>(limitMs: number, ask: () => Promise<T>, righ
   }
 }
 
-/** Asks until the answer is `wanted`, and shows how it differs when that takes more than `limitMs` milliseconds. */
+/** Polls until the result equals `wanted`. After `limitMs`, fails with a diff. */
 export async function becomes(limitMs: number, ask: () => Promise<string>, wanted: string): Promise<void> {
   const start = performance.now();
   let askedAt = start;
@@ -132,8 +136,10 @@ export function mountsWith(part: string): string[] {
   return lines.map((line) => line.split(" ")[4] ?? "").filter((path) => path.includes(part));
 }
 
-/** A suite that needs root and the built executable. Elsewhere its tests are listed as pending under a title that
- *  says why; with `CI=true` they fail instead. */
+/**
+ * Declares a suite that requires root and the built executable. If either is missing, the suite is skipped with the
+ * reason in its title, or fails if `CI=true`.
+ */
 export function describeLab(title: string, body: (this: Mocha.Suite) => void): void {
   const reason = whyNot();
   if (reason === undefined) describe(title, body);

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 
-/** A state as a master gives it, as far as Mesos-DNS looks at it. Everything is there and well formed but the names. */
+/** The Mesos master state that Mesos-DNS uses. All fields are present and valid, but names can be malformed. */
 export interface ModelState {
   readonly leader: string;
   readonly slaves: readonly { readonly id: string; readonly address: string }[];
@@ -16,7 +16,7 @@ export interface ModelTask {
   readonly name: string;
   readonly slave_id: string;
   readonly running: boolean;
-  /** Ports of the agent. */
+  /** Host ports on the Mesos agent. */
   readonly ports: readonly number[];
   readonly addresses: readonly string[];
   readonly discovery: { readonly name: string; readonly ports: readonly ModelPort[] } | undefined;
@@ -32,7 +32,7 @@ const SCHEDULER_PORT = 8081;
 const AGENT_PORT = 5051;
 const MASTER_PORT = 5050;
 
-/** The state as `/master/state` has it. */
+/** Converts the state to the `/master/state` format. */
 export function stateJson({ leader, slaves, frameworks }: ModelState): object {
   return {
     leader: `master@${leader}:${MASTER_PORT}`,
@@ -58,8 +58,10 @@ function networkOf(addresses: readonly string[]): object {
   return { ip_addresses: addresses.map((ip_address) => ({ ip_address })) };
 }
 
-/** What Mesos-DNS has for such a state with its default settings, `TYPE name value` in any order: written anew from
- *  what is known of the real one, as a table of names, to be compared with what we make. */
+/**
+ * Returns the records that Mesos-DNS serves with default settings, as `TYPE name value`. This independent model of its
+ * known behavior is the oracle for the product's records.
+ */
 export function modelRecords({ leader, slaves, frameworks }: ModelState): Set<string> {
   const model = new Model();
   for (const name of ["leader", "master", "master0"]) model.addresses(name, [leader]);
@@ -91,7 +93,7 @@ class Model {
     this.records.add(`SRV ${name}.mesos. ${target}.mesos.:${port}`);
   }
 
-  /** `under`: the framework with a dot before it. */
+  /** `under` is the framework name with a leading dot. */
   task(task: ModelTask, under: string, agent: string): void {
     const given = task.discovery?.name || undefined;
     const cleaned = label(given ?? task.name);
@@ -110,7 +112,7 @@ class Model {
     }
   }
 
-  /** Without discovery information they are found beside the task's own names, too. */
+  /** Without discovery info, host ports are also published alongside the task's own names. */
   agentPort(service: string, target: string, port: number, discovery: readonly ModelPort[] | undefined): void {
     this.service(`${service}.slave`, `${target}.slave`, port);
     if (discovery === undefined) this.service(service, `${target}.slave`, port);
@@ -125,7 +127,7 @@ class Model {
   }
 }
 
-/** RFC 1123 with its refill: what was cut off takes the room of dashes at the cut. */
+/** Builds an RFC 1123 label. If truncation leaves trailing hyphens, later characters replace them. */
 function label(text: string): string {
   const kept = [...text]
     .map((character) => (/[A-Z]/.test(character) ? character.toLowerCase() : character))

@@ -3,8 +3,9 @@ import { MasterState } from "../fake-mesos/state.ts";
 import { OpenStream } from "../fake-mesos/stream.ts";
 import { sampleMesosState } from "./mesos-state.ts";
 
-// One of several Mesos masters, for a test in a namespace of its own: `bun mesos-state-server.ts HOST PORT FILE`. FILE
-// has the address of the one that leads, and may change at any time.
+// Usage: bun mesos-state-server.ts HOST PORT FILE
+// Emulates one of several Mesos masters in a test namespace. FILE holds the leader's address and can change at any
+// time.
 
 const POLL_INTERVAL_MS = 50;
 const [hostname = "", port = "", file = ""] = process.argv.slice(2);
@@ -19,7 +20,7 @@ function subscribe(): Response {
   return new Response(stream.body, { headers: { "content-type": "application/json" } });
 }
 
-// Subscribers of a master that has ceased to lead lose it.
+// Disconnect subscribers when this master loses leadership.
 setInterval(() => {
   if (leader() === hostname) return;
   for (const stream of streams) stream.end();

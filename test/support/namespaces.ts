@@ -1,19 +1,19 @@
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
 
-/** A network namespace that a test made. */
+/** A network namespace created by a test. */
 export interface Namespace<Inner extends Kernel = Kernel> {
   readonly kernel: Inner;
   readonly netns: Netns;
-  /** Where it is mounted. */
+  /** The mount path. */
   readonly path: string;
 }
 
-/** A kernel whose namespaces are kernels of its own kind. */
+/** A kernel whose namespaces use the same kernel implementation. */
 export interface Machine<Inner extends Kernel = Kernel> extends Kernel {
   within(netns: Netns): Inner;
 }
 
-/** Makes empty namespaces below `folder`, by the kernel interface itself, until `close` takes all of them away. */
+/** Creates empty namespaces in a directory through the kernel interface. `close` removes them all. */
 export class Namespaces<Inner extends Kernel = Kernel> {
   readonly #machine: Machine<Inner>;
   readonly #folder: string;

@@ -1,8 +1,8 @@
 import Mocha from "mocha";
 
-/** Ends the running test as skipped, with the reason in its title, where the report looks for it. */
+/** Skips the current test and appends the reason to its title for the report. */
 export function skipBecause(context: Mocha.Context, reason: string): never {
-  // Of a hook the report shows nothing, so its suite says it.
+  // The report omits hooks, so use the suite's title instead.
   const named = context.test instanceof Mocha.Hook ? context.test.parent : context.test;
   if (named !== undefined) named.title += ` (skipped: ${reason})`;
   return context.skip();

@@ -22,7 +22,7 @@ interface Document {
   readonly components: { readonly parameters: Readonly<Record<string, Parameter>> };
 }
 
-/** The description of the HTTP API in docs/openapi.yaml, to compare with what a server says. */
+/** Validates server responses against docs/openapi.yaml. */
 export class OpenApi {
   readonly #document = parse(readFileSync(FILE, "utf8")) as Document;
   readonly #ajv = new Ajv({ strict: false });
@@ -31,14 +31,14 @@ export class OpenApi {
     this.#ajv.addSchema(this.#document, "api");
   }
 
-  /** As `GET /` lists them. */
+  /** Returns the routes in the format of `GET /`. */
   routes(): string[] {
     return Object.entries(this.#document.paths).flatMap(([path, operations]) =>
       Object.keys(operations).map((method) => `${method.toUpperCase()} ${path}`),
     );
   }
 
-  /** What can be asked without changing anything: each path with its examples. */
+  /** Returns the read-only requests: each path with its examples. */
   questions(): { readonly path: string; readonly target: string }[] {
     return Object.entries(this.#document.paths).flatMap(([path, { get }]) => {
       if (get === undefined || path === "/v1/events") return [];
@@ -53,7 +53,7 @@ export class OpenApi {
     });
   }
 
-  /** How an answer in JSON differs from its description; undefined when it doesn't. */
+  /** Describes how a JSON response violates its schema, or returns undefined if it is valid. */
   problemOf(path: string, status: number, body: unknown): string | undefined {
     const responses = this.#document.paths[path]?.get?.responses ?? {};
     const key = String(status) in responses ? String(status) : "default";

@@ -12,28 +12,30 @@ import type { DesiredState } from "../../overlay/table.ts";
 import { Namespaces } from "./namespaces.ts";
 import { HANG_MS, REPLY_SECONDS } from "./wait.ts";
 
-/** A namespace of the test network, and commands run inside it. */
+/** A namespace in the test network, with connectivity probes. */
 export interface Place {
   readonly kernel: Kernel;
-  /** One echo request; true when an answer came within a second. `bytes` of IP packet, not to be fragmented. */
+  /** Sends one ping and returns true on a reply. `bytes` is the IP packet size; fragmentation is disabled. */
   ping(target: string, bytes?: number, seconds?: number): boolean;
-  /** Opens a TCP connection that nobody accepts: `refused` tells that the target was reached, `filtered` that a
-   *  firewall said no, `nothing` that no answer came. */
+  /**
+   * Connects to a closed TCP port. Returns `refused` if the target was reached, `filtered` if a firewall rejected the
+   * connection, or `nothing` on timeout.
+   */
   knock(target: string, port: number): "refused" | "filtered" | "nothing";
 }
 
-/** A container's place and its addresses, one of each family that its overlay has. */
+/** A container namespace with one address for each address family of its overlay. */
 export interface Container extends Place {
   readonly addresses: readonly string[];
 }
 
-/** Hosts on one switch, each with the overlay that the cluster demands, all on this machine's kernel. */
+/** Hosts on one switch, each configured with the cluster's overlays on the real kernel. */
 export interface OverlayNetwork {
-  /** By number, from 1. */
+  /** Node numbers start at 1. */
   node(number: number): Place;
-  /** A container on a node's bridge of an overlay, at the `index`-th address after the gateway's. */
+  /** Creates a container on a node's overlay bridge, at the gateway address plus `index`. */
   container(node: number, overlay: string, index: number): Container;
-  /** One pass of a node's keeper. */
+  /** Runs one reconciliation pass on a node. */
   reconcile(number: number): void;
   close(): void;
 }
@@ -84,7 +86,7 @@ function buildNodes(cluster: Cluster, room: (name: string) => Room): NodeRoom[] 
   });
 }
 
-/** A pair of links from a bridge to a namespace, both up. */
+/** Connects a bridge to a namespace with a veth pair and brings both ends up. */
 function plug(from: Room, port: string, to: Room, name: string, bridge: string): void {
   from.kernel.apply([
     { do: "link.add", link: { kind: "veth", name: port, up: true, peer: { name, netns: to.netns } } },
@@ -127,7 +129,7 @@ function placeOf(kernel: Kernel): Place {
       return run(["ping", "-c", "1", "-W", String(seconds), ...size, target]).success;
     },
     knock(target, port) {
-      // A refusal by ICMP counts for TCP only when the first retransmission, after a second, is refused too.
+      // TCP reports an ICMP rejection only if the first retransmission, one second later, is also rejected.
       const { stderr } = run(["timeout", String(REPLY_SECONDS), "bash", "-c", `exec 3<>/dev/tcp/${target}/${port}`]);
       const said = stderr.toString();
       if (said.includes("Connection refused")) return "refused";

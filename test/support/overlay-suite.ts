@@ -18,7 +18,7 @@ const ISOLATED = [
   { name: "a-very-long-name", subnet: "10.64.0.0/12", prefix: 24, subnet6: "fd01:c::/64", prefix6: 80, isolated: true },
 ];
 
-/** A cluster of n1 … n<count> with two overlays of DC/OS and one more that is isolated and has both families. */
+/** Returns a cluster of nodes n1 … n<count> with the two DC/OS overlays and an isolated dual-stack overlay. */
 export function testCluster(count: number, file: object = {}): Cluster {
   const nodes = Array.from({ length: count }, (_, index) => ({
     name: `n${index + 1}`,
@@ -36,7 +36,7 @@ interface Host {
   readonly cniDir: string;
 }
 
-/** What the overlay's keeper promises, on whatever kernel `open` gives: an empty namespace. */
+/** Declares the overlay reconciler tests. `open` must return an empty namespace. */
 export function overlaySuite(open: () => { readonly kernel: Kernel; close(): void }): void {
   let folder = "";
   let host: Host;
@@ -57,7 +57,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
 
   const reconcile = (cluster: Cluster) => host.keeper.reconcile(cluster, "n1");
 
-  it("brings everything into force in one pass, and finds nothing to do in the next", () => {
+  it("applies the desired state in one pass and changes nothing in the next", () => {
     const cluster = testCluster(4);
     const { desired, plan, filesWritten } = reconcile(cluster);
     expect(isEmpty(plan)).to.equal(false);
@@ -78,16 +78,16 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     });
   });
 
-  it("finds nothing to do after a restart of the process", () => {
+  it("changes nothing after a restart", () => {
     const cluster = testCluster(3);
     reconcile(cluster);
     const { plan } = newKeeper(host.kernel, folder).keeper.reconcile(cluster, "n1");
-    // The isolation table is set anew once, in one transaction, because nobody remembers how nft lists it.
+    // A new process has no saved listing of the isolation table, so it replaces the table once, atomically.
     expect({ ...plan, isolation: [] }).to.deep.equal({ ...plan, ...NOTHING });
   });
 
   for (const [what, harm] of HARMS) {
-    it(`notices and repairs when somebody removes ${what}`, () => {
+    it(`detects and repairs the removal of ${what}`, () => {
       const cluster = testCluster(3);
       const { desired } = reconcile(cluster);
       reconcile(cluster);
@@ -136,7 +136,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     expect(host.kernel.nftables.table("inet", "dcos_overlay")).to.equal(undefined);
   });
 
-  it("notices and repairs changed kernel settings", () => {
+  it("detects and repairs changed kernel settings", () => {
     const cluster = testCluster(2);
     const { desired } = reconcile(cluster);
     for (const { path, value } of desired.sysctls) {
@@ -149,7 +149,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     expectInForce(host.kernel, desired);
   });
 
-  it("notices and repairs a changed or missing isolation table", () => {
+  it("detects and repairs a changed or missing isolation table", () => {
     const cluster = testCluster(2);
     reconcile(cluster);
     const listing = host.kernel.nftables.table("inet", "dcos_overlay");
@@ -162,7 +162,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     }
   });
 
-  it("notices and repairs a missing CNI file", () => {
+  it("detects and repairs a missing CNI file", () => {
     const cluster = testCluster(2);
     reconcile(cluster);
     rmSync(join(host.cniDir, "dcos.conf"));
@@ -171,7 +171,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     expect(readdirSync(host.cniDir)).to.include("dcos.conf");
   });
 
-  it("takes out what belonged to a node that has left, and nothing else", () => {
+  it("removes only the entries of a node that has left", () => {
     reconcile(testCluster(4));
     const smaller = testCluster(3);
     const { desired, plan } = reconcile(smaller);
@@ -182,7 +182,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     expect(isEmpty(reconcile(smaller).plan)).to.equal(true);
   });
 
-  it("follows a node to another underlay address without a gap", () => {
+  it("updates a node's underlay address without interruption", () => {
     reconcile(testCluster(3));
     const nodes = ["10.0.0.1", "10.0.0.77", "10.0.0.3"].map((address, index) => ({ name: `n${index + 1}`, address }));
     const { desired, plan } = reconcile(testCluster(3, { nodes }));
@@ -192,7 +192,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     ]);
   });
 
-  it("leaves links, addresses, routes and rules of others as they are", () => {
+  it("leaves foreign links, addresses, routes and rules unchanged", () => {
     host.kernel.apply(FOREIGN);
     const before = foreignState(host.kernel);
     expect(before).to.have.length(FOREIGN.length - 1);
@@ -203,7 +203,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     expect(foreignState(host.kernel)).to.deep.equal(before);
   });
 
-  it("doesn't rebuild a tunnel device that fits, whatever its MTU, state and origin", () => {
+  it("reuses a compatible tunnel device regardless of its MTU, state or creator", () => {
     const reference: Operation[] = [
       {
         do: "link.add",
@@ -227,7 +227,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     expect(host.kernel.link("vtep1024")).to.include({ index, mtu: 1400 });
   });
 
-  it("rebuilds a tunnel device with another network identifier", () => {
+  it("recreates a tunnel device that has the wrong VNI", () => {
     const wrong = { kind: "vxlan", name: "vtep1024", vni: 99, port: 64_000, learning: false, up: true } as const;
     host.kernel.apply([{ do: "link.add", link: { ...wrong, mac: "70:b3:d5:80:00:01" } }]);
     const { desired } = reconcile(testCluster(3));
@@ -235,14 +235,14 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     expect(host.kernel.link("vtep1024")?.vxlan?.vni).to.equal(1024);
   });
 
-  it("moves to another network identifier when the cluster does", () => {
+  it("applies a change of the cluster's VNI", () => {
     reconcile(testCluster(3));
     const { desired } = reconcile(testCluster(3, { vni: 2000 }));
     expectInForce(host.kernel, desired);
     expect(host.kernel.link("vtep1024")).to.equal(undefined);
   });
 
-  it("takes over routes and neighbours that the reference left", () => {
+  it("adopts routes and neighbor entries left by DC/OS", () => {
     const cluster = testCluster(2);
     const { desired } = reconcile(cluster);
     for (const route of desired.routes.values()) {
@@ -256,7 +256,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     expect(isEmpty(reconcile(cluster).plan)).to.equal(true);
   });
 
-  it("adopts a bridge that the CNI plugin has made", () => {
+  it("adopts a bridge created by the CNI plugin", () => {
     host.kernel.apply([
       { do: "link.add", link: { kind: "bridge", name: "m-dcos", mac: "0a:58:00:00:00:99", up: true } },
       { do: "address.add", address: { dev: "m-dcos", address: parsePrefix("9.0.0.1/25") } },
@@ -268,7 +268,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     expect(bridge).to.include({ index, mac: "0a:58:00:00:00:99", mtu: 1450, alias: "dcos-net overlay dcos" });
   });
 
-  it("puts containers back onto their bridge when somebody deletes it or takes them off", () => {
+  it("reattaches containers if they are detached or their bridge is deleted", () => {
     const cluster = testCluster(2);
     const { desired } = reconcile(cluster);
     for (const [dev, network, bridge] of CONTAINERS) {
@@ -296,7 +296,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     }
   });
 
-  it("leaves a container's link alone whose network is called overlay, whatever overlays there are", () => {
+  it("ignores a container link whose network is named overlay", () => {
     host.kernel.apply([
       { do: "link.add", link: { kind: "veth", name: "c0", peer: { name: "c1" } } },
       { do: "link.set", dev: "c0", set: { alias: "dcos-net overlay id eth0" } },
@@ -306,7 +306,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     expect(host.kernel.link("c0")).not.to.equal(undefined);
   });
 
-  it("keeps the MTU of a bridge when containers with other MTUs come", () => {
+  it("keeps the bridge MTU when containers with other MTUs attach", () => {
     const cluster = testCluster(2);
     const { desired } = reconcile(cluster);
     host.kernel.apply([
@@ -317,7 +317,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     expect(isEmpty(reconcile(cluster).plan)).to.equal(true);
   });
 
-  it("removes an overlay that has gone: files, rules, routes, then the bridge when it is empty", () => {
+  it("removes a deleted overlay's files, rules and routes, then its bridge once empty", () => {
     reconcile(testCluster(2));
     host.kernel.apply([
       { do: "link.add", link: { kind: "veth", name: "c0", peer: { name: "c1" } } },
@@ -365,14 +365,14 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     expect(host.kernel.link("m-dcos")?.mtu).to.equal(1350);
   });
 
-  it("refuses a name that the cluster doesn't have, and changes nothing", () => {
+  it("rejects a node name that is not in the cluster and changes nothing", () => {
     expect(() => host.keeper.reconcile(testCluster(2), "stranger")).to.throw('find node "stranger"');
     expect(host.kernel.link("vtep1024")).to.equal(undefined);
     expect(host.metrics).to.include({ passes: 1, failedPasses: 1, changes: 0 });
   });
 }
 
-/** Host ends of containers: link, network, and the bridge that they are on; the last is on none and stays so. */
+/** Host-side container links with their network and bridge. The last has no bridge and must stay detached. */
 const CONTAINERS = [
   ["c0", "dcos", "m-dcos"],
   ["c1", "dcos", "m-dcos"],
@@ -402,7 +402,7 @@ function newKeeper(kernel: Kernel, folder: string) {
   return { metrics, keeper: createOverlayReconciler({ kernel, files: linuxFiles, metrics, cni }) };
 }
 
-/** Ways to harm each kind of object, one operation for each object of the table. */
+/** For each kind of object, one destructive operation per object in the desired state. */
 const HARMS: readonly (readonly [string, (desired: DesiredState) => Operation[]])[] = [
   ["the tunnel device", ({ vtep }) => (vtep === undefined ? [] : [{ do: "link.delete", dev: vtep.name }])],
   ["a bridge", ({ bridges }) => bridges.map(({ name }) => ({ do: "link.delete", dev: name }))],
@@ -422,8 +422,7 @@ const HARMS: readonly (readonly [string, (desired: DesiredState) => Operation[]]
   ["a forwarding entry", ({ fdb }) => [...fdb.values()].map((entry) => ({ do: "fdb.delete", entry }))],
 ];
 
-/** Asserts that the kernel holds the whole table and nothing more on our links: the table computed against the kernel
- *  itself. */
+/** Asserts that the kernel contains the entire desired state, and nothing else on the managed links. */
 function expectInForce(kernel: Kernel, desired: DesiredState): void {
   const { vtep } = desired;
   const links = kernel.links();
@@ -449,7 +448,7 @@ function expectInForce(kernel: Kernel, desired: DesiredState): void {
   expect(text(kernel.fdb(vtep.name))).to.deep.equal(text(desired.fdb.values()));
 }
 
-/** Text with keys in one order; numbers beyond JSON as text. */
+/** Serializes a value with sorted keys. BigInts become strings. */
 function show(value: unknown): string {
   return JSON.stringify(value, (_, each: unknown) => {
     if (typeof each === "bigint") return each.toString(16);
@@ -458,7 +457,9 @@ function show(value: unknown): string {
   });
 }
 
-/** What an operator, a VPN and another network may have set up; the first makes the link that the others are on. */
+/**
+ * Foreign objects from an operator, a VPN or another network. The first operation creates the link that the rest use.
+ */
 const FOREIGN: readonly Operation[] = [
   { do: "link.add", link: { kind: "bridge", name: "m-foreign", up: true } },
   { do: "address.add", address: { dev: "m-foreign", address: parsePrefix("9.250.0.1/24") } },

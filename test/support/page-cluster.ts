@@ -21,7 +21,7 @@ import { seededRandom } from "./random.ts";
 import { SEED } from "./seed.ts";
 import { MemoryDataplane } from "./vip-dataplane.ts";
 
-/** Services of a made-up shop, with the port that each listens on. */
+/** The services of an example shop, with their ports. */
 const SERVICES = [
   ["storefront", 8080],
   ["cart", 8081],
@@ -41,8 +41,7 @@ export interface PageClusterSize {
   readonly vips: number;
 }
 
-/** A cluster that is only facts, as one of its masters sees it: what the network page is looked at and measured
- *  with. */
+/** A simulated cluster that exists only as facts in one master's view, for web UI tests and benchmarks. */
 export class PageCluster {
   readonly view = new FactView();
   readonly dataplane = new MemoryDataplane();
@@ -135,7 +134,7 @@ export class PageCluster {
     return this.#vips.stop();
   }
 
-  /** The task `index` as it is from now on: another instance of it, or another health. */
+  /** Replaces task `index` with a new instance or changes its health. */
   change(index: number, health: Health = "healthy"): void {
     const task = this.#task(index);
     const owner = `a${(index % this.#size.nodes) + 1}`;
@@ -152,7 +151,7 @@ export class PageCluster {
     this.view.apply(tasks.map((task) => ({ type: "put", fact: taskFact("a1", task, 1, Date.now()) })));
   }
 
-  /** Nodes that gossip doesn't reach any more. */
+  /** Marks nodes as unreachable. */
   lose(...nodes: readonly string[]): void {
     this.view.apply(nodes.map((owner) => ({ type: "owner", owner, liveness: "unreachable" })));
   }

@@ -5,21 +5,20 @@ import { TestAuthority } from "./certificates.ts";
 import { freePort } from "./free-port.ts";
 import { until } from "./l7-balancer.ts";
 
-/** A real ACME server on ports of its own, which finds every host name at the addresses that it is given. */
+/** A real ACME server on free ports that resolves hostnames to configured addresses. */
 export class Pebble {
   readonly #folder = mkdtempSync(`${tmpdir()}/pebble-`);
   readonly #authority = new TestAuthority();
   readonly #programs: ReturnType<typeof spawn>[] = [];
   directory = "";
-  /** What it says of its work. */
   log = "";
 
-  /** PEM file with those who sign the server's own certificate. */
+  /** The PEM file with the CA certificates for the server's TLS certificate. */
   get authorities(): string {
     return `${this.#folder}/root.pem`;
   }
 
-  /** `httpPort`: where it asks host names whether they are ours. */
+  /** `httpPort` is the target port for HTTP-01 challenges. */
   async start(httpPort: number, addresses: readonly string[]): Promise<void> {
     const { certificate, key } = this.#authority.issue(["localhost"]);
     writeFileSync(this.authorities, this.#authority.root);
@@ -52,13 +51,13 @@ export class Pebble {
     );
   }
 
-  /** From now on this host name has the addresses. */
+  /** Makes a hostname resolve to the configured addresses. */
   async knows(host: string): Promise<void> {
     await this.#addHost(host);
   }
   #addHost: (host: string) => Promise<void> = () => Promise.reject(new Error("it hasn't started"));
 
-  /** Certificates that it has made. */
+  /** Number of certificates issued. */
   get issued(): number {
     return this.log.split("Issued certificate serial").length - 1;
   }

@@ -6,19 +6,22 @@ const PREFIX = "dcos-net-peer-";
 
 let made = 0;
 
-/** A name for the control groups of one machine. It holds the process number of its owner, so that {@link sweepCgroups}
- *  knows when nobody wants it any more. */
+/**
+ * Returns a cgroup name for one machine. It contains the owner's PID, so that {@link sweepCgroups} can detect orphans.
+ */
 export function cgroupName(): string {
   return `${PREFIX}${process.pid}-${made++}`;
 }
 
-/** Removes the control groups of one machine, in every hierarchy (cgroup v1) or in the one (v2). Control groups are the
- *  only thing that a container leaves outside the machine's namespaces. */
+/**
+ * Removes a machine's cgroups from all v1 or v2 hierarchies. Cgroups are the only container resources that outlive the
+ * machine's namespaces.
+ */
 export function removeCgroups(name: string): void {
   for (const parent of [ROOT, ...readdirSync(ROOT).map((entry) => join(ROOT, entry))]) removeTree(join(parent, name));
 }
 
-/** Removes the control groups left by test processes that died. */
+/** Removes the cgroups left by dead test processes. */
 export function sweepCgroups(): void {
   const names = [ROOT, ...readdirSync(ROOT).map((entry) => join(ROOT, entry))].flatMap(directories);
   for (const name of new Set(names)) {
@@ -42,6 +45,6 @@ function removeTree(path: string): void {
   try {
     rmdirSync(path);
   } catch {
-    // Not there in this hierarchy, or a dying process still counts as a member: the next sweep gets it.
+    // The cgroup is absent from this hierarchy, or still contains an exiting process. The next sweep retries.
   }
 }

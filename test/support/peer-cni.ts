@@ -1,15 +1,15 @@
 import { type Machine, PLUGIN_PATH, type Ran } from "./peer-machine.ts";
 
-/** One call of a plugin. An environment value of undefined leaves the variable out. */
+/** A plugin call. Undefined environment variables are omitted. */
 export interface Call {
   /** The name of the executable. */
   readonly plugin: string;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** An object is sent as JSON, a string as it is. */
+  /** An object is sent as JSON, and a string is sent unchanged. */
   readonly stdin: object | string;
 }
 
-/** The variables of a call for a container whose namespace was made with `ip netns add <container>`. */
+/** Returns the CNI environment for a namespace created with `ip netns add <container>`. */
 export function attachment(command: string, container: string, ifname = "eth0"): Record<string, string> {
   return {
     CNI_COMMAND: command,
@@ -20,7 +20,7 @@ export function attachment(command: string, container: string, ifname = "eth0"):
   };
 }
 
-/** Runs the plugin as a runtime does: nothing in the environment but what the call says and PATH. */
+/** Runs the plugin as a runtime does, with only PATH and the call's variables in its environment. */
 export function invoke(machine: Machine, { plugin, env, stdin }: Call): Promise<Ran> {
   const given = Object.entries(env).filter((entry): entry is [string, string] => entry[1] !== undefined);
   return machine.run([`${PLUGIN_PATH}/${plugin}`], {

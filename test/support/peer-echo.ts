@@ -1,5 +1,8 @@
-/** A server that tells each client which address and port it came from, over TCP and UDP: how a test learns what the
- *  world sees. Arguments: port, then the addresses to listen on. Prints `ready` when it does. */
+/**
+ * Usage: bun peer-echo.ts PORT ADDRESS…
+ * Replies over TCP and UDP with the client's source address and port, so that tests can observe NAT. Prints `ready`
+ * once it listens.
+ */
 const [port = "", ...addresses] = process.argv.slice(2);
 
 for (const hostname of addresses) {

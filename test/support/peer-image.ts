@@ -1,16 +1,15 @@
 import type { Machine } from "./peer-machine.ts";
 
-/** Where {@link writeImage} puts the root file system of test containers inside the machine, as a directory and as
- *  tar. */
+/** The directory and tar archive that {@link writeImage} creates inside the machine. */
 export const ROOTFS = "/run/test/rootfs";
 export const ROOTFS_TAR = "/run/test/rootfs.tar";
 
-/** A root file system of busybox and nothing else; the static build needs no libraries. */
+/** Creates a container root file system with only BusyBox. The static build needs no libraries. */
 export async function writeImage(machine: Machine): Promise<void> {
   await machine.script(imageScript(ROOTFS, ROOTFS_TAR));
 }
 
-/** The shell script that makes the directory and the tar. */
+/** Returns the shell script that creates the directory and the tar archive. */
 export function imageScript(rootfs: string, tar: string): string {
   return `
     mkdir -p ${rootfs}/bin ${rootfs}/etc ${rootfs}/proc ${rootfs}/sys ${rootfs}/dev ${rootfs}/tmp

@@ -3,11 +3,11 @@ import { tryParseIp } from "../../lib/address.ts";
 import type { Machine } from "./peer-machine.ts";
 import { HANG_MS } from "./wait.ts";
 
-/** What a network left in a machine, one line each; empty when every container of it has been removed properly.
- *  Looks for leases and cached results, host ends of container links, and rules that name one of `marks`: container
- *  addresses, container ids, host ports as `dport N`. Bridges, empty chains and the lock stay by design. Looks
- *  again until the hang limit before it reports anything, because the kernel takes links away some time after
- *  their namespace. */
+/**
+ * Lists leaked container resources: leases, cached results, host veths, and rules that contain one of `marks`
+ * (container addresses, container IDs or `dport N`). Bridges, empty chains and the lock are expected to remain. Retries
+ * until the hang limit, because the kernel removes a deleted namespace's links asynchronously.
+ */
 export async function leftovers(machine: Machine, marks: readonly string[], data = "/var/lib/cni"): Promise<string[]> {
   const deadline = Date.now() + HANG_MS;
   for (;;) {
@@ -17,7 +17,7 @@ export async function leftovers(machine: Machine, marks: readonly string[], data
   }
 }
 
-/** What is there at this moment of what {@link leftovers} looks for. */
+/** Like {@link leftovers}, but does not retry. */
 export async function present(machine: Machine, marks: readonly string[], data = "/var/lib/cni"): Promise<string[]> {
   const files = await machine.script(`find ${data} -type f 2>/dev/null || true`);
   const leases = files.split("\n").filter((path) => {
@@ -32,13 +32,13 @@ export async function present(machine: Machine, marks: readonly string[], data =
   ];
 }
 
-/** Every nftables rule of the machine (iptables writes there too), without packet counts. */
+/** Returns all nftables rules, including those from iptables, without packet counters. */
 export async function ruleset(machine: Machine): Promise<string> {
   const text = await machine.must(["nft", "list", "ruleset"]);
   return text.replace(/packets \d+ bytes \d+/g, "packets 0 bytes 0");
 }
 
-/** True when the line holds the mark as a whole word: `10.1.0.2` isn't in `10.1.0.20`. */
+/** Matches whole words only, so `10.1.0.2` does not match `10.1.0.20`. */
 function mentions(line: string, mark: string): boolean {
   const at = line.indexOf(mark);
   if (at < 0) return false;

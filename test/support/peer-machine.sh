@@ -1,9 +1,9 @@
-# The first process of a test machine: its own mount, network and process namespaces, as seen from inside.
-# Reads one line of standard input that never comes: when the test process ends, however it ends, the pipe closes, this
-# process ends, and the kernel takes every process, mount, link and rule of the machine with it.
+# The init process of a test machine, which has its own mount, network and PID namespaces. The script blocks on stdin.
+# When the test process exits for any reason, the pipe closes, the script exits, and the kernel destroys all of the
+# machine's processes, mounts, links and rules.
 set -e
 
-# What runtimes and plugins write to /etc, /opt, /var/lib and /var/log goes to memory, on top of the real files.
+# In-memory overlays capture writes to /etc, /opt, /var/lib and /var/log.
 mount -t tmpfs -o mode=755 machine /run
 mkdir -p /run/netns /run/lock /run/tmp /run/test
 for directory in /etc /opt /var/lib /var/log; do
@@ -12,11 +12,11 @@ for directory in /etc /opt /var/lib /var/log; do
     overlay "$directory"
 done
 
-# Packages bring networks of their own, and containerd takes the first one that it finds.
+# Packages install their own CNI networks, and containerd uses the first one it finds.
 rm -rf /etc/cni/net.d
 mkdir -p /etc/cni/net.d
 
-# The plugins of the directory named by the first argument, under the names that they have there.
+# Install the plugins from the directory in the first argument, keeping their names.
 mkdir -p /opt/cni/bin
 for plugin in "$1"/* "$1"/.dcos-net-program; do
   [ -f "$plugin" ] || continue
@@ -26,7 +26,7 @@ done >/run/layers/plugins.fstab
 # The suites start hundreds of machines, so one process mounts all plugins.
 mount --all --fstab /run/layers/plugins.fstab
 
-# Relays get the server that an agent would start; it ends with our standard input, too.
+# Start the CNI server for relay plugins, as the agent would. It also exits when stdin closes.
 if [ -e /opt/cni/bin/.dcos-net-program ]; then
   mkdir /run/dcos-net
   exec 3<&0
@@ -35,14 +35,14 @@ if [ -e /opt/cni/bin/.dcos-net-program ]; then
 fi
 
 ip link set lo up
-# Whoever connects machines with one another gives them their links.
+# A test that connects several machines creates their links itself.
 if [ "${UPLINK:-yes}" = no ]; then
   echo ready
   read -r _ || true
   exit
 fi
 
-# A node with one uplink; at its other end the rest of the world, which has no route to any container.
+# Create one uplink to an external network that has no routes to containers.
 echo 0 >/proc/sys/net/ipv4/ip_forward
 echo 0 >/proc/sys/net/ipv6/conf/all/forwarding
 ip netns add internet

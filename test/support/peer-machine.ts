@@ -4,9 +4,9 @@ import { withTimeLimit } from "../../lib/time-limit.ts";
 import { cgroupName, removeCgroups, sweepCgroups } from "./peer-cgroups.ts";
 import { HANG_MS } from "./wait.ts";
 
-/** What a finished program left. */
+/** The result of a command. */
 export interface Ran {
-  /** Exit code; 128 + signal number when a signal ended it. */
+  /** The exit code, or 128 plus the number of the terminating signal. */
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
@@ -14,35 +14,36 @@ export interface Ran {
 
 export interface RunOptions {
   readonly stdin?: string;
-  /** The whole environment; `PATH` and `TMPDIR` only when absent. */
+  /** The complete environment. Defaults to only `PATH` and `TMPDIR`. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Milliseconds; the program counts as failed with code 137 afterwards. HANG_MS when absent. */
+  /** After this timeout, the program fails with code 137. Defaults to HANG_MS. */
   readonly timeoutMs?: number;
 }
 
 /** A program left running inside a machine. */
 export interface Running {
-  /** Its first line of standard output: what servers print when they are ready. */
+  /** The first line of stdout, which servers print when they are ready. */
   readonly firstLine: string;
   stop(): Promise<void>;
 }
 
-/** Where the world behind a machine's uplink listens, and the node's own address as that world sees it. */
+/** The addresses at the two ends of a machine's uplink: the simulated internet and the node. */
 export const INTERNET = { v4: "198.51.100.2", v6: "2001:db8:51::2" } as const;
 export const NODE = { v4: "198.51.100.1", v6: "2001:db8:51::1" } as const;
 
-/** The directory of CNI plugins inside a machine, the one that runtimes look into by default. */
+/** The default CNI plugin directory inside a machine. */
 export const PLUGIN_PATH = "/opt/cni/bin";
 
 const SETUP = fileURLToPath(new URL("peer-machine.sh", import.meta.url));
 const PLAIN = { PATH: "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", TMPDIR: "/run/tmp" };
 
-/** A node to start container runtimes on: a process tree with its own network, mounts and process numbers, whose
- *  changes to /etc, /opt, /var/lib and /run stay in memory. It needs root, leaves nothing named on the real
- *  machine, and is gone when it is stopped or when the test process dies. Namespace `internet` inside it is the
- *  world behind its uplink. */
+/**
+ * A sandbox for container runtimes, with its own network, mount and PID namespaces. Writes to /etc, /opt, /var/lib and
+ * /run stay in memory. It requires root and disappears when it is stopped or the test process dies, leaving no named
+ * objects on the host. The inner namespace `internet` simulates the network behind its uplink.
+ */
 export class Machine {
-  /** Name below which runtimes put the control groups of their containers. */
+  /** The parent cgroup for containers. */
   readonly cgroup = cgroupName();
   readonly #holder: Bun.Subprocess<"pipe", "pipe", "pipe">;
   readonly #init: string;
@@ -58,8 +59,10 @@ export class Machine {
     this.#env = env;
   }
 
-  /** Starts a machine that finds the plugins of `plugins` (a directory of the real machine) in {@link PLUGIN_PATH},
-   *  and programs in the directories `first` before all others. Without `uplink` it has its loopback only. */
+  /**
+   * Starts a machine with the plugins from host directory `plugins` in {@link PLUGIN_PATH}. The directories in `first`
+   * are prepended to PATH. Without `uplink`, the machine has only a loopback interface.
+   */
   static async start(plugins: string, first: readonly string[] = [], uplink = true): Promise<Machine> {
     sweepCgroups();
     const env = { ...PLAIN, PATH: [...first, PLAIN.PATH].join(":") };
@@ -73,12 +76,12 @@ export class Machine {
     return new Machine(holder, children.trim(), env);
   }
 
-  /** Number of its first process, by which its namespaces are found. */
+  /** The PID of the machine's init process, which identifies its namespaces. */
   get pid(): string {
     return this.#init;
   }
 
-  /** Runs a program inside and waits for its end and for the end of its output. */
+  /** Runs a program in the machine and waits until it exits and its output closes. */
   async run(argv: readonly string[], options: RunOptions = {}): Promise<Ran> {
     const child = Bun.spawn(this.#inside(argv), {
       stdin: new Blob([options.stdin ?? ""]),
@@ -99,7 +102,7 @@ export class Machine {
     return { code, stdout, stderr };
   }
 
-  /** Like {@link run}, for what must succeed: gives standard output, throws with everything said on any other end. */
+  /** Runs a program that must succeed and returns its stdout. On failure, throws with all its output. */
   async must(argv: readonly string[], options: RunOptions = {}): Promise<string> {
     const { code, stdout, stderr } = await this.run(argv, options);
     if (code !== 0) throw new Error(`${argv.join(" ")} ended with ${code}: ${stderr}${stdout}`);
@@ -111,7 +114,7 @@ export class Machine {
     return this.must(["bash", "-ec", text], options);
   }
 
-  /** Starts a program that stays, and waits for its first line. */
+  /** Starts a long-running program and waits for its first line of output. */
   async start(argv: readonly string[], env = this.#env): Promise<Running> {
     const child = Bun.spawn(this.#inside(argv), { stdin: "ignore", stdout: "pipe", stderr: "ignore", env });
     const line = await firstLine(child.stdout);
@@ -123,18 +126,18 @@ export class Machine {
     return { firstLine: line, stop };
   }
 
-  /** Writes a file inside, with its directories. */
+  /** Writes a file in the machine, creating its parent directories. */
   async write(path: string, content: string): Promise<void> {
     await Bun.write(this.path(path), content);
   }
 
-  /** Content of a file inside; undefined when there is none. */
+  /** Reads a file in the machine. Returns undefined if it does not exist. */
   async read(path: string): Promise<string | undefined> {
     const file = Bun.file(this.path(path));
     return (await file.exists()) ? await file.text() : undefined;
   }
 
-  /** Where a path of the machine is found from outside. */
+  /** Translates a path in the machine to a path that the test process can open. */
   path(inside: string): string {
     return `/proc/${this.#init}/root${inside}`;
   }
@@ -150,7 +153,7 @@ export class Machine {
   }
 }
 
-/** The text before the first line end of a stream, or all of it; the rest is read and dropped. */
+/** Returns the first line of a stream, even if unterminated, and discards the rest. */
 async function firstLine(stream: ReadableStream<Uint8Array>): Promise<string> {
   const reader = stream.getReader();
   const decoder = new TextDecoder();

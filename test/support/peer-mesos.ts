@@ -21,15 +21,17 @@ export interface Recorded {
   readonly rc: string;
 }
 
-/** What Mesos' `network/cni` isolator takes from a plugin's answer: addresses with their prefix lengths, and DNS. */
+/** The result fields that the Mesos `network/cni` isolator uses: addresses with prefix lengths, and DNS. */
 export interface MesosNetwork {
   readonly ip4: string | undefined;
   readonly ip6: string | undefined;
   readonly nameservers: readonly string[];
 }
 
-/** The calls of a recording that Mesos itself made. Of those that one plugin made of another, host-local's passed
- *  through a shell, which left its mark in their environment; the port mapper's are for an interface that it serves. */
+/**
+ * Filters out delegated plugin calls, leaving those from Mesos. Delegated host-local calls have shell variables in
+ * their environment. Calls from the port mapper are for an interface that it manages.
+ */
 export function callsOfMesos(recording: readonly Recorded[]): Recorded[] {
   const keyOf = ({ command, env }: Recorded) => `${command} ${env.CNI_CONTAINERID} ${env.CNI_IFNAME}`;
   const isMapper = (call: Recorded) => call.plugin === "mesos-cni-port-mapper";
@@ -37,9 +39,11 @@ export function callsOfMesos(recording: readonly Recorded[]): Recorded[] {
   return recording.filter((call) => !("SHLVL" in call.env) && (isMapper(call) || !mapped.has(keyOf(call))));
 }
 
-/** Reads the standard output of ADD by the rules of the isolator: the message of specification 0.2.0, unknown keys
- *  ignored, text where text belongs, addresses with a prefix length. Throws what fails a launch there, and when
- *  there is no address at all, which the isolator accepts and the executor dies of. */
+/**
+ * Parses ADD output as the isolator does: CNI 0.2.0 format, unknown keys ignored, strict string types, and addresses
+ * with prefix lengths. Throws if Mesos would fail the launch. Also throws on a result without an address, which passes
+ * the isolator but crashes the executor.
+ */
 export function parseAsMesos(stdout: string): MesosNetwork {
   const value: unknown = JSON.parse(stdout);
   if (!isObject(value)) throw new Error(`not a JSON object: ${stdout}`);

@@ -4,44 +4,46 @@ import { fileURLToPath } from "node:url";
 
 const { CI, DCOS_NET_FIXTURES, PLUGIN_DIR, REFERENCE_DIR } = process.env;
 
-/** The reference plugins: `REFERENCE_DIR`, or as Debian installs them. */
+/** The reference plugin directory: `REFERENCE_DIR`, or Debian's location. */
 export const REFERENCE = REFERENCE_DIR ?? "/usr/lib/cni";
 
-/** The directory of the plugins under test: `PLUGIN_DIR`, or what the build leaves. Naming the reference's directory
- *  proves that a test asks for behaviour that both share. */
+/**
+ * The plugins under test: `PLUGIN_DIR`, or the build output. Set it to the reference directory to verify that a test
+ * checks behavior common to both.
+ */
 export const PLUGINS = PLUGIN_DIR ?? fileURLToPath(new URL("../../dist/cni", import.meta.url));
 
 /** True when the plugins under test are the reference itself. */
 export const TESTING_REFERENCE = existsSync(PLUGINS) && realpathSync(PLUGINS) === realpathSync(REFERENCE);
 
 export interface Needs {
-  /** Programs to find on PATH. */
+  /** Programs that must be on PATH. */
   readonly programs?: readonly string[];
-  /** Files by path. */
+  /** Paths that must exist. */
   readonly files?: readonly string[];
-  /** A path below the directory of recordings, which not every machine has: without it the suite is skipped even there
-   *  where everything must run. */
+  /** A path in the optional recordings directory. If it is missing, the suite is skipped even in CI. */
   readonly recordings?: string;
-  /** Why something is missing that not every machine can have: the suite is skipped then, even where everything must
-   *  run. */
+  /** The reason an optional prerequisite is unavailable. If set, the suite is skipped even in CI. */
   readonly unavailable?: string | undefined;
-  /** The suite asks for behaviour that the reference doesn't have: say which. */
+  /** Describes the behavior under test that the reference plugins lack. */
   readonly beyondReference?: string;
 }
 
-/** A program that Debian has no package of, by the variable that names its file. */
+/** Locates a program that Debian does not package, using the path in an environment variable. */
 export function namedProgram(variable: string): { readonly path: string; readonly unavailable: string | undefined } {
   const path = process.env[variable] ?? "";
   return { path, unavailable: path === "" ? `${variable} names no program` : undefined };
 }
 
-/** Where recordings are, below `DCOS_NET_FIXTURES`; undefined when that is unset. */
+/** Resolves a path under `DCOS_NET_FIXTURES`. Returns undefined if the variable is unset. */
 export function recordingsAt(path: string): string | undefined {
   return DCOS_NET_FIXTURES === undefined ? undefined : join(DCOS_NET_FIXTURES, path);
 }
 
-/** A suite that runs where its needs are met. Elsewhere its tests are listed as pending under a title that says
- *  why; with `CI=true` they fail instead. */
+/**
+ * Declares a suite with prerequisites. If one is missing, the suite is skipped with the reason in its title, or fails
+ * if `CI=true`.
+ */
 export function describePeer(title: string, needs: Needs, body: (this: Mocha.Suite) => void): void {
   const reason = whyNot(needs);
   if (reason === undefined) {

@@ -1,7 +1,7 @@
 import { TESTING_REFERENCE } from "./peer-needs.ts";
 import { NETWORK, PORT_MAPPINGS } from "./peer-runtime.ts";
 
-/** One way of configuring the test network: the name of a test group, and the network list for the runtime. */
+/** A test network configuration: the suite title and the conflist for the runtime. */
 export interface NetworkCase {
   readonly title: string;
   readonly conflist: string;
@@ -19,8 +19,10 @@ const ATTACHMENT = {
   },
 };
 
-/** The test network as a chain of the reference's plugin names and, with our plugins, as the one plugin that does
- *  it all. `fixedPorts` is for runtimes whose tool can't publish ports: the mappings stand in the configuration. */
+/**
+ * Returns the test network as a bridge and portmap chain and, if available, as the single `dcos` plugin. `fixedPorts`
+ * embeds the port mappings in the configuration, for runtimes whose CLI cannot publish ports.
+ */
 export function networkCases(cniVersion: string, fixedPorts: boolean): NetworkCase[] {
   const ports = fixedPorts
     ? { runtimeConfig: { portMappings: PORT_MAPPINGS } }

@@ -1,6 +1,6 @@
 import type { Machine } from "./peer-machine.ts";
 
-// The limits are named because podman otherwise asks for higher ones than a caller without CAP_SYS_RESOURCE may set.
+// Set explicit ulimits, because Podman's defaults require CAP_SYS_RESOURCE.
 const CONTAINERS_CONF = `
 [containers]
 default_ulimits = ["nofile=1024:1024", "nproc=4096:4096"]
@@ -21,14 +21,14 @@ graphroot = "/var/lib/containers/storage"
 runroot = "/run/containers/storage"
 `;
 
-/** Why this machine's own podman can't use CNI, as that of Debian 13 can't; undefined when it can, or is missing. */
+/** Returns the reason the installed Podman cannot use CNI (as on Debian 13), or undefined if it can or is absent. */
 export function whyNoCni(): string | undefined {
   if (Bun.which("podman") === null) return undefined;
   const version = Bun.spawnSync(["podman", "--version"]).stdout.toString().trim();
   return Number(/(\d+)\./.exec(version)?.[1]) >= 5 ? `${version} has no CNI` : undefined;
 }
 
-/** Configures podman on a machine of its own, with CNI as its network. */
+/** Configures Podman in a machine with the CNI network backend. */
 export async function configurePodman(machine: Machine): Promise<void> {
   await machine.write("/etc/containers/containers.conf", CONTAINERS_CONF);
   await machine.write("/etc/containers/storage.conf", STORAGE_CONF);
@@ -40,7 +40,7 @@ const NETAVARK_CONF = CONTAINERS_CONF.replace(
   'network_backend = "netavark"\n',
 );
 
-/** Lays podman 5 with its libraries over the /usr of a machine, and puts the plugin where netavark finds it. */
+/** Overlays Podman 5 and its libraries on a machine's /usr and installs the netavark plugin. */
 export async function configurePodman5(machine: Machine, tree: string, plugin: string): Promise<void> {
   await machine.script(`
     mkdir -p /run/layers/usr/upper /run/layers/usr/work

@@ -9,25 +9,24 @@ import { REPLY_SECONDS } from "./wait.ts";
 /** A running container. */
 export interface Container {
   readonly name: string;
-  /** Process number inside the machine: where its namespaces are found. */
+  /** The PID inside the machine, which identifies the container's namespaces. */
   readonly pid: number;
   readonly id: string;
 }
 
-/** A container runtime that calls CNI plugins, started by hand inside a machine. */
+/** A CNI container runtime that runs inside a machine. */
 export interface Runtime {
   readonly machine: Machine;
   /** Starts a container that serves its name on TCP port 80; its ports are published when `published`. */
   run(name: string, published: boolean): Promise<Container>;
-  /** Runs a command in a container and gives its output; throws when it fails. */
+  /** Runs a command in a container and returns its output. Throws on failure. */
   exec(container: Container, argv: readonly string[]): Promise<string>;
-  /** Stops the container and starts it again. */
   restart(container: Container): Promise<Container>;
   remove(container: Container): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** The addresses of the test network, and the ports that a runtime publishes for a published container. */
+/** The test network's addresses and published ports. */
 export const NETWORK = { bridge: "peer0", v4: "10.77.0.0/24", v6: "fd77::/64" } as const;
 export const GATEWAY = { v4: "10.77.0.1", v6: "fd77::1" } as const;
 export const PORTS = { tcp: 8080, udp: 5353, containerTcp: 80, containerUdp: 53 } as const;
@@ -45,15 +44,15 @@ interface Addresses {
 }
 
 export interface RuntimeTraits {
-  /** False where the runtime's tool can't start a container again with CNI. */
+  /** False if the runtime's CLI cannot restart a container with CNI. */
   readonly restarts: boolean;
   /** True when the container's namespace is gone by the time the runtime calls DEL. */
   readonly lateDel: boolean;
-  /** True when the runtime publishes ports by rules of its own and tells no plugin of them. */
+  /** True if the runtime publishes ports itself instead of passing them to a plugin. */
   readonly ownPorts?: boolean;
 }
 
-/** The tests that every runtime must pass, whichever network configuration it was given. */
+/** Declares the tests that every runtime must pass with every network configuration. */
 export function runtimeCases(traits: RuntimeTraits, open: () => Promise<Runtime>): void {
   let runtime: Runtime;
   let machine: Machine;
@@ -69,7 +68,7 @@ export function runtimeCases(traits: RuntimeTraits, open: () => Promise<Runtime>
     return container;
   };
 
-  /** The reference keeps masquerade rules when DEL comes after the namespace has gone. */
+  /** The reference plugins leak masquerade rules if DEL runs after the namespace is deleted. */
   const leaks = () => TESTING_REFERENCE && traits.lateDel;
 
   before(async () => {
@@ -85,7 +84,7 @@ export function runtimeCases(traits: RuntimeTraits, open: () => Promise<Runtime>
     await runtime?.stop();
   });
 
-  it("gives each container its own address of both families", async () => {
+  it("assigns each container unique IPv4 and IPv6 addresses", async () => {
     const [a, b] = [await addresses(machine, web), await addresses(machine, other)];
     for (const { v4, v6 } of [a, b]) {
       expect(v4).to.match(/^10\.77\.0\.\d+$/);
@@ -95,7 +94,7 @@ export function runtimeCases(traits: RuntimeTraits, open: () => Promise<Runtime>
     expect(a.v6).not.to.equal(b.v6);
   });
 
-  it("routes everything through the bridge's address", async () => {
+  it("uses the bridge address as the default gateway", async () => {
     for (const [family, gateway] of [
       ["-4", GATEWAY.v4],
       ["-6", GATEWAY.v6],
@@ -116,44 +115,44 @@ export function runtimeCases(traits: RuntimeTraits, open: () => Promise<Runtime>
       expect(said).to.match(/[123] packets received/);
   });
 
-  it("appears to the world under the node's address", async () => {
+  it("masquerades outbound traffic as the node's address", async () => {
     for (const family of ["v4", "v6"] as const) {
       const seen = await runtime.exec(web, ["nc", "-w", String(REPLY_SECONDS), INTERNET[family], String(ECHO_PORT)]);
       expect(seen.split(" ")[0]).to.equal(NODE[family]);
     }
   });
 
-  it("lets two containers talk to each other under their own addresses", async () => {
+  it("preserves source addresses between containers", async () => {
     const { v4, v6 } = await addresses(machine, web);
     for (const address of [v4, v6]) {
       expect(await ask(runtime, other, address, PORTS.containerTcp)).to.equal("web");
     }
   });
 
-  it("answers on its host port from outside", async () => {
+  it("serves a host port to external clients", async () => {
     expect(await curl(machine, "internet", `http://${NODE.v4}:${PORTS.tcp}/`)).to.equal("web");
     expect(await curl(machine, "internet", `http://[${NODE.v6}]:${PORTS.tcp}/`)).to.equal("web");
   });
 
-  it("answers on its host port from the node itself, by the node's address and by 127.0.0.1", async function () {
+  it("serves a host port to the node, on its own address and on 127.0.0.1", async function () {
     if (traits.ownPorts) skipBecause(this, "the runtime publishes ports itself");
     expect(await curl(machine, undefined, `http://${NODE.v4}:${PORTS.tcp}/`)).to.equal("web");
     expect(await curl(machine, undefined, `http://127.0.0.1:${PORTS.tcp}/`)).to.equal("web");
   });
 
-  it("answers on its host port from another container and from itself", async function () {
+  it("serves a host port to another container and to the container itself", async function () {
     if (traits.ownPorts) skipBecause(this, "the runtime publishes ports itself");
     expect(await ask(runtime, other, NODE.v4, PORTS.tcp)).to.equal("web");
     expect(await ask(runtime, web, NODE.v4, PORTS.tcp)).to.equal("web");
   });
 
-  it("answers on its UDP host port and sees the client's real address", async () => {
+  it("serves a UDP host port and preserves the client address", async () => {
     const seen = await udpFromInternet(machine);
     expect(seen.split(" ")[0]).to.equal(INTERNET.v4);
   });
 
   if (traits.restarts) {
-    it("is reachable as before after a restart", async () => {
+    it("remains reachable after a restart", async () => {
       await udp.stop();
       web = await runtime.restart(web);
       const { v4, v6 } = await addresses(machine, web);
@@ -174,14 +173,14 @@ export function runtimeCases(traits: RuntimeTraits, open: () => Promise<Runtime>
   });
 
   it("leaves no connection tracking entry that sends a UDP client to a removed container", async function () {
-    // The reference forgets them when the next container takes the port, not when the old one goes.
+    // The reference plugins delete these entries only when another container takes the port.
     if (TESTING_REFERENCE) skipBecause(this, "the reference plugins behave differently");
     if (traits.ownPorts) skipBecause(this, "the runtime publishes ports itself");
     const entries = await machine.must(["conntrack", "-L", "-p", "udp"]);
     expect(entries.split("\n").filter((line) => line.includes(`dport=${PORTS.udp}`))).to.deep.equal([]);
   });
 
-  it("doesn't let the rule set grow from one container to the next", async function () {
+  it("does not accumulate rules across containers", async function () {
     if (leaks()) skipBecause(this, "the reference plugins behave differently");
     const before = await ruleset(machine);
     await runtime.remove(await runtime.run("next", true));
@@ -198,7 +197,7 @@ async function addresses(machine: Machine, container: Container): Promise<Addres
   return { v4: of("inet"), v6: of("inet6") };
 }
 
-/** Starts the UDP side of a published container inside its network namespace: busybox has no server for it. */
+/** Starts a UDP server in a container's network namespace, because BusyBox has none. */
 async function startUdp(machine: Machine, container: Container): Promise<Running> {
   const { v4 } = await addresses(machine, container);
   return machine.start(inContainer(container, echo(PORTS.containerUdp, [v4])));
@@ -223,7 +222,7 @@ function inNamespace(path: string, argv: readonly string[]): string[] {
 
 /** Fetches a web page from a named namespace of the machine, or from the node itself. */
 async function curl(machine: Machine, namespace: string | undefined, url: string): Promise<string> {
-  // The server of a container that has only just been started may not listen yet.
+  // A newly started container may not be listening yet.
   const patience = [
     "--retry",
     String(REPLY_SECONDS),
@@ -238,7 +237,7 @@ async function curl(machine: Machine, namespace: string | undefined, url: string
   return text.trim();
 }
 
-/** Fetches a web page from inside a container: the last line of what the server answers. */
+/** Sends an HTTP request from a container and returns the last line of the response. */
 async function ask(runtime: Runtime, from: Container, address: string, port: number): Promise<string> {
   const request = `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w ${REPLY_SECONDS} ${address} ${port}`;
   const answer = await runtime.exec(from, ["sh", "-c", request]);

@@ -2,11 +2,11 @@ import { attachment, invoke } from "./peer-cni.ts";
 import { Machine } from "./peer-machine.ts";
 import { type Flat, stateOf } from "./peer-state.ts";
 
-/** Where every scenario's networks keep their leases. */
+/** The lease directory for all scenarios. */
 export const DATA = "/run/test/leases";
-/** Containers of a scenario: each has a network namespace of its name. */
+/** Each container has a network namespace with the same name. */
 export const CONTAINERS = ["box1", "box2"] as const;
-/** A hardware address that scenarios ask for. */
+/** The MAC address that scenarios request. */
 export const MAC = "c2:11:22:33:44:55";
 
 /** One call of a scenario. */
@@ -18,7 +18,7 @@ export interface Step {
   readonly ifname?: string;
   /** Variables to change; undefined removes one. */
   readonly env?: Readonly<Record<string, string | undefined>>;
-  /** Adds as prevResult what the last successful ADD for the container answered. */
+  /** Passes the result of the container's last successful ADD as prevResult. */
   readonly previous?: boolean;
 }
 
@@ -30,10 +30,10 @@ export interface Scenario {
   readonly steps: readonly Step[];
 }
 
-/** What can be seen after one call, by path. */
+/** The observable state after one call, by path. */
 export type Observation = Flat;
 
-/** Plays a scenario on a node of its own with the plugins of `plugins`; gives what was seen after each call. */
+/** Runs a scenario on a new node with the given plugins and returns the state after each call. */
 export async function play({ before = "", steps }: Scenario, plugins: string): Promise<Observation[]> {
   const machine = await Machine.start(plugins);
   try {
@@ -74,7 +74,7 @@ function parse(stdout: string): unknown {
   }
 }
 
-/** The number of an error and whether it has a text; the words are each implementation's own. */
+/** Reduces an error to its code and the presence of a message, because wording differs between implementations. */
 function describeError(answer: unknown): [string, string][] {
   const { code, msg }: { code?: unknown; msg?: unknown } = typeof answer === "object" && answer !== null ? answer : {};
   return [
@@ -83,7 +83,7 @@ function describeError(answer: unknown): [string, string][] {
   ];
 }
 
-/** A result without what is random in it, and without an empty `dns`, which some versions print and some leave out. */
+/** Removes random values from a result, as well as an empty `dns`, which only some versions print. */
 function normal(answer: unknown): unknown {
   const text = JSON.stringify(answer, (key, value) => {
     if (key === "mac" && value !== MAC && value !== "00:00:00:00:00:00") return "random";

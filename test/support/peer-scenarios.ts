@@ -2,7 +2,7 @@ import { CONTAINERS, DATA, MAC, type Scenario, type Step } from "./peer-scenario
 
 const [FIRST, SECOND] = CONTAINERS;
 const ALL_VERSIONS = [undefined, "0.1.0", "0.2.0", "0.3.0", "0.3.1", "0.4.0", "1.0.0"] as const;
-/** One version of each shape of result. */
+/** One CNI version for each result format. */
 const SHAPES = ["0.2.0", "0.4.0", "1.0.0"] as const;
 
 const V4 = { subnet: "10.80.0.0/24" };
@@ -14,14 +14,16 @@ function ipam(ranges: readonly object[][], extra: Config = {}): Config {
   return { type: "host-local", dataDir: DATA, ranges, ...extra };
 }
 
-/** A `bridge` configuration of some version; undefined leaves the version out. */
+/** Returns a `bridge` configuration. An undefined version is omitted. */
 function bridge(cniVersion: string | undefined, extra: Config): Config {
   const version = cniVersion === undefined ? {} : { cniVersion };
   return { ...version, name: "net", type: "bridge", bridge: "br0", ipam: ipam([[V4]]), ...extra };
 }
 
-/** The life of two attachments: added, checked, added twice, deleted twice, deleted without a namespace, never
- *  added. */
+/**
+ * The lifecycle of two attachments: ADD, CHECK, repeated ADD, repeated DEL, DEL without a namespace, and DEL without
+ * ADD.
+ */
 function life(plugin: string, config: Config): Step[] {
   return [
     { plugin, verb: "ADD", config },
@@ -40,7 +42,7 @@ function named(version: string | undefined): string {
   return version ?? "no version";
 }
 
-/** Configurations of `bridge` that work; each lives its {@link life} in one version of every shape. */
+/** Valid `bridge` configurations. Each runs through {@link life} once per result format. */
 const BRIDGE_VARIANTS: Readonly<Record<string, Config>> = {
   gateway: { isGateway: true },
   "default gateway": { isDefaultGateway: true },
@@ -60,12 +62,12 @@ const BRIDGE_VARIANTS: Readonly<Record<string, Config>> = {
   dns: { dns: { nameservers: ["10.80.0.1"], domain: "example.org", search: ["example.org"], options: ["ndots:2"] } },
   "requested address": { args: { cni: { ips: ["10.80.0.77"] } } },
   "requested address by capability": { runtimeConfig: { ips: ["10.80.0.78/24"] } },
-  "requested hardware address": { runtimeConfig: { mac: MAC } },
+  "requested MAC address": { runtimeConfig: { mac: MAC } },
   "ranges by capability": { ipam: ipam([]), runtimeConfig: { ipRanges: [[{ subnet: "10.81.0.0/24" }]] } },
-  "own gateway address": { isGateway: true, ipam: ipam([[{ ...V4, gateway: "10.80.0.254" }]]) },
+  "custom gateway address": { isGateway: true, ipam: ipam([[{ ...V4, gateway: "10.80.0.254" }]]) },
   "part of a subnet": { ipam: ipam([[{ ...V4, rangeStart: "10.80.0.20", rangeEnd: "10.80.0.21" }]]) },
   "inline range": { ipam: { type: "host-local", dataDir: DATA, ...V4 } },
-  "keys in capitals": { ISGATEWAY: true, HairpinMode: true },
+  "upper-case keys": { ISGATEWAY: true, HairpinMode: true },
 };
 
 function bridgeLives(): Scenario[] {
@@ -82,7 +84,7 @@ function bridgeLives(): Scenario[] {
   return [...versions, ...variants];
 }
 
-/** Calls with `CNI_ARGS`, and configurations that meet something on the node. */
+/** Scenarios with `CNI_ARGS` or with existing state on the node. */
 function bridgeSituations(): Scenario[] {
   const config = bridge("1.0.0", { isGateway: true });
   const add = (extra: Partial<Step> = {}): Step => ({ plugin: "bridge", verb: "ADD", config, ...extra });
@@ -119,7 +121,7 @@ function bridgeSituations(): Scenario[] {
       steps: [add(), del],
     },
     {
-      name: "bridge, another gateway address, by force",
+      name: "bridge, forced gateway address change",
       steps: [
         add(),
         add({ config: moved, container: SECOND }),
@@ -140,7 +142,7 @@ function bridgeSituations(): Scenario[] {
     },
     { name: "bridge, two interfaces", steps: [add(), add({ ifname: "eth1" }), del, { ...del, ifname: "eth1" }] },
     {
-      name: "bridge, CHECK after the address was taken away",
+      name: "bridge, CHECK after the address was removed",
       steps: [add(), { plugin: "host-local", verb: "DEL", config }, check],
     },
     {
@@ -159,7 +161,7 @@ function bridgeSituations(): Scenario[] {
   ];
 }
 
-/** Configurations that must be refused and change nothing. */
+/** Configurations that must be rejected without side effects. */
 const BAD_CONFIGS: Readonly<Record<string, object | string>> = {
   empty: "",
   "not JSON": "{",
@@ -188,12 +190,12 @@ const BAD_CONFIGS: Readonly<Record<string, object | string>> = {
   "families mixed in a range": bridge("1.0.0", { ipam: ipam([[V4, V6]]) }),
   "two IPv4 ranges below 0.3.0": bridge("0.2.0", { ipam: ipam([[V4], [{ subnet: "10.81.0.0/24" }]]) }),
   "bad route": bridge("1.0.0", { ipam: ipam([[V4]], { routes: [{ dst: "nowhere" }] }) }),
-  "bad hardware address": bridge("1.0.0", { runtimeConfig: { mac: "zz:zz" } }),
+  "bad MAC address": bridge("1.0.0", { runtimeConfig: { mac: "zz:zz" } }),
   "bad requested address": bridge("1.0.0", { runtimeConfig: { ips: ["300.1.1.1"] } }),
   "requested address outside": bridge("1.0.0", { runtimeConfig: { ips: ["10.99.0.5"] } }),
 };
 
-/** Environments that must be refused and change nothing. */
+/** Environments that must be rejected without side effects. */
 const BAD_ENVIRONMENTS: Readonly<Record<string, Readonly<Record<string, string | undefined>>>> = {
   "no container id": { CNI_CONTAINERID: undefined },
   "empty container id": { CNI_CONTAINERID: "" },
@@ -201,7 +203,7 @@ const BAD_ENVIRONMENTS: Readonly<Record<string, Readonly<Record<string, string |
   "container id starting with a dot": { CNI_CONTAINERID: ".a" },
   "no namespace": { CNI_NETNS: undefined },
   "missing namespace": { CNI_NETNS: "/run/netns/nowhere" },
-  "a file that is no namespace": { CNI_NETNS: "/etc/hostname" },
+  "a file that is not a namespace": { CNI_NETNS: "/etc/hostname" },
   "no interface name": { CNI_IFNAME: undefined },
   "long interface name": { CNI_IFNAME: "eth0123456789012" },
   "interface name with a slash": { CNI_IFNAME: "eth/0" },
@@ -209,7 +211,7 @@ const BAD_ENVIRONMENTS: Readonly<Record<string, Readonly<Record<string, string |
   "interface name of dots": { CNI_IFNAME: ".." },
   "no path": { CNI_PATH: undefined },
   "unknown verb": { CNI_COMMAND: "MOVE" },
-  "verb in small letters": { CNI_COMMAND: "add" },
+  "lower-case command": { CNI_COMMAND: "add" },
 };
 
 function refusals(): Scenario[] {
@@ -243,7 +245,7 @@ function hostLocal(): Scenario[] {
       steps: life(plugin, config(version, ipam([[V4], [V6]], { routes: [{ dst: "0.0.0.0/0" }] }))),
     })),
     {
-      name: "host-local goes round and ends",
+      name: "host-local wraps around and exhausts its range",
       steps: [add("a"), del("a"), add("b"), add("c"), add("d"), add("e"), del("c"), add("f"), del("f"), add("g")],
     },
     {
@@ -313,7 +315,7 @@ function portmap(): Scenario[] {
     udp: config("1.0.0", [{ hostPort: 53, containerPort: 53, protocol: "udp" }]),
     "a host address": config("1.0.0", [{ ...http[0], hostIP: "198.51.100.1" }]),
     "a host address of the other family": config("1.0.0", [{ ...http[0], hostIP: "2001:db8:51::1" }]),
-    "no source address change": config("1.0.0", http, { snat: false }),
+    "SNAT disabled": config("1.0.0", http, { snat: false }),
     "container port zero": config("1.0.0", [{ ...http[0], containerPort: 0 }]),
     "host port as text": config("1.0.0", [{ ...http[0], hostPort: "8080" }]),
     "mark bit out of range": config("1.0.0", http, { markMasqBit: 32 }),
@@ -326,10 +328,10 @@ function portmap(): Scenario[] {
   return [...lives, ...single, { name: "portmap refuses to be first", steps: [first] }];
 }
 
-/** VERSION takes no input; it answers what each side supports. */
+/** VERSION takes no input and returns the supported versions. */
 function versions(): Scenario[] {
   return ["bridge", "host-local", "portmap", "loopback"].map((plugin) => ({
-    name: `${plugin} tells its versions`,
+    name: `${plugin} reports its versions`,
     steps: [{ plugin, verb: "VERSION", config: { cniVersion: "1.0.0" } }],
   }));
 }

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import type { Machine } from "./peer-machine.ts";
 
-/** What a network left in a machine and its containers, as text by path; `flatten` of two machines can be compared. */
+/** The network state of a machine and its containers, flattened to strings by path for comparison. */
 export type Flat = ReadonlyMap<string, string>;
 
 interface IpLink {
@@ -33,12 +33,14 @@ interface IpRoute {
   readonly scope?: string;
   readonly prefsrc?: string;
   readonly metric?: number;
-  /** Only IPv6 has it, for every route. */
+  /** Present on all IPv6 routes and no IPv4 routes. */
   readonly pref?: string;
 }
 
-/** Prints of a namespace a line of links with their addresses, one of routes, and its settings: the given ones and
- *  those of containers' links. As few programs as can be, because this is done some thousand times. */
+/**
+ * Prints a namespace's links and addresses, its routes, the given sysctls and the sysctls of container links. It runs
+ * thousands of times, so it starts as few processes as possible.
+ */
 const LOOK = `look() {
   printf 'address show\\nroute show table all\\n' | ip -j -d -batch -
   for link in /proc/sys/net/ipv4/conf/eth*; do
@@ -53,9 +55,10 @@ const LOOK = `look() {
   echo end
 }`;
 
-/** Reads links, addresses, routes and sysctls of the node and of the named namespaces, and the files under `data`.
- *  Names and addresses that a plugin draws at random are replaced: `veth*`, and `random` for a hardware address
- *  that isn't in `macs`. */
+/**
+ * Reads the links, addresses, routes and sysctls of the node and the named namespaces, and the files under `data`.
+ * Random link names become `veth*`, and MAC addresses that are not in `macs` become `random`.
+ */
 export async function stateOf(
   machine: Machine,
   namespaces: readonly string[],
@@ -138,7 +141,7 @@ function describeRoutes(flat: Map<string, string>, where: string, routes: readon
   }
 }
 
-/** Adds one object; a second one of the same name (two host ends) gets a number. */
+/** Adds an object. Duplicate names, such as those of two host veths, are numbered. */
 function add(flat: Map<string, string>, path: string, fields: Readonly<Record<string, unknown>>): void {
   let name = path;
   for (let count = 2; flat.has(name); count++) name = `${path} #${count}`;
@@ -148,7 +151,7 @@ function add(flat: Map<string, string>, path: string, fields: Readonly<Record<st
   }
 }
 
-/** Host ends of pairs have random names. */
+/** Normalizes the random name of a host veth. */
 function anonymous(name: string): string {
   return name.startsWith("eth") || !/^veth|^v/.test(name) ? name : "veth*";
 }

@@ -1,13 +1,12 @@
 import { expect } from "chai";
 
-/** Expects of the output of a ping that ended by itself that every request was answered. */
+/** Asserts that a ping that ran to completion lost no packets. */
 export function expectNoLoss(output: string): void {
   expect(sentBy(output), output).to.be.at.least(1);
   expect(output).to.include(" 0% packet loss");
 }
 
-/** Expects of the output of a ping that was ended by SIGINT that every request was answered but perhaps the last, whose
- *  answer may have been on its way when the signal came. */
+/** Asserts that a ping stopped by SIGINT lost no packets except possibly the last, which may have been in flight. */
 export function expectNoLossTillSignal(output: string): void {
   const sent = sentBy(output);
   expect(sent, output).to.be.at.least(2);

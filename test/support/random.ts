@@ -1,4 +1,4 @@
-/** Numbers 0 ≤ n < 1 that follow from a seed alone (Mulberry32). */
+/** Returns a deterministic generator of numbers in [0, 1) (Mulberry32). */
 export function seededRandom(seed: number): () => number {
   let state = seed >>> 0;
   return () => {

@@ -5,7 +5,7 @@ import { quiet } from "../unit/overlay/leader/fixture.ts";
 import { ANYONE } from "./api-state.ts";
 import { fakeClock } from "./fake-clock.ts";
 
-/** The API of such a node, at a free port of this machine, for commands to ask. */
+/** Serves the API for `state` on a free local port, for CLI tests. */
 export function sampleApi(state: ApiState): Promise<Api> {
   return startApi({
     extensions: FEATURES,

@@ -13,16 +13,16 @@ const BPF_PROG_ATTACH = 8;
 const BPF_PROG_DETACH = 9;
 const BPF_PROG_QUERY = 16;
 
-/** A control group and a BPF file system for one test: what is attached and pinned there goes with them. */
+/** A temporary cgroup and BPF file system. Removing them also removes the attached programs and pinned objects. */
 export interface SocketPlace extends SocketPaths {
-  /** Where the pins of a data plane are. */
+  /** The data plane's pin directory. */
   readonly pins: string;
   close(): void;
 }
 
 let number = 0;
 
-/** Why there can't be such a place here; undefined when there can. */
+/** Returns the reason this machine cannot provide the cgroup and BPF file system, or undefined if it can. */
 export function socketPlaceUnavailable(): string | undefined {
   if (process.getuid?.() !== 0) return "making control groups and BPF file systems needs root";
   return mounts().some(({ type }) => type === "cgroup2") ? undefined : "no cgroup2 is mounted";
@@ -48,15 +48,16 @@ export function openSocketPlace(): SocketPlace {
   };
 }
 
-/** The root of the control groups of this machine, which {@link socketPlaceUnavailable} has found. */
+/** Returns the cgroup root. Check {@link socketPlaceUnavailable} first. */
 export function testCgroups(): string {
   const found = mounts().find(({ type }) => type === "cgroup2");
   if (found === undefined) throw new Error("no cgroup2 is mounted");
   return found.path;
 }
 
-/** Removes places of test runs that were killed. One that can't be removed, because another run sweeps at this moment
- *  or a process of the dead run still ends, is left to the next. */
+/**
+ * Cleans up after killed test runs. Removal can fail if another run is also cleaning up or a process is still exiting.
+ */
 function removeLeftovers(): void {
   const isDead = (name: string): boolean => {
     const [, pid] = new RegExp(`^${PREFIX}-(\\d+)-`).exec(name) ?? [];
@@ -66,7 +67,7 @@ function removeLeftovers(): void {
     try {
       step();
     } catch {
-      // The next run sweeps again.
+      // The next run retries.
     }
   };
   for (const name of readdirSync(tmpdir()).filter(isDead)) {
@@ -93,7 +94,7 @@ function run(...command: string[]): void {
   if (exitCode !== 0) throw new Error(`${command.join(" ")}: ${stderr}`);
 }
 
-/** Runs `action` with a descriptor of a program that lets everything pass. */
+/** Runs `action` with the file descriptor of an allow-all BPF program. */
 export function withPlainProgram<T>(hook: CgroupHook, action: (program: number) => T): T {
   const instructions = new BpfAssembler().move("r0", 1).exit().finish();
   const program = loadProgram({ name: "plain", hook, instructions });
@@ -104,7 +105,7 @@ export function withPlainProgram<T>(hook: CgroupHook, action: (program: number) 
   }
 }
 
-/** Numbers of the programs that are attached to a control group itself (BPF_PROG_QUERY). */
+/** Returns the IDs of the programs attached directly to a cgroup (BPF_PROG_QUERY). */
 export function programsOf(cgroup: string, hook: CgroupHook): number[] {
   const folder = openDirectory(cgroup);
   try {
@@ -123,8 +124,7 @@ export function programsOf(cgroup: string, hook: CgroupHook): number[] {
   }
 }
 
-/** Attaches a program to a control group in the old way, which lets none beside it (BPF_PROG_ATTACH, flags 0), while
- *  `action` runs. */
+/** Attaches a program to a cgroup in legacy exclusive mode (BPF_PROG_ATTACH, flags 0) while `action` runs. */
 export function withExclusiveProgram<T>(cgroup: string, hook: CgroupHook, action: () => T): T {
   const folder = openDirectory(cgroup);
   const attribute = (program: number): Uint8Array =>

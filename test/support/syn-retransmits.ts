@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 
-/** How often TCP, in the namespace of the calling thread, has had to send the first packet of a connection again. */
+/** Returns the TCP SYN retransmission count of the calling thread's network namespace. */
 export function synRetransmits(): number {
   const text = readFileSync("/proc/thread-self/net/netstat", "utf8");
   const [names = "", values = ""] = text.split("\n").filter((line) => line.startsWith("TcpExt:"));

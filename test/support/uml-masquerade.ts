@@ -1,16 +1,18 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import { HANG_MS } from "./wait.ts";
 
-/** Runs a command in the node's namespace and returns what it prints. */
+/** Runs a command in the node's namespace and returns its output. */
 export function runIn(node: Kernel, command: string): string {
   const { stdout, stderr, success } = node.enter(() => Bun.spawnSync(command.split(" "), { timeout: HANG_MS }));
   if (!success) throw new Error(`${command}: ${stderr}`);
   return stdout.toString();
 }
 
-/** Nothing of nf_tables but bridges is in user-mode Linux, so rules of iptables stand in for the masquerading of the
- *  IPVS data plane's table, on the node of vip-network.ts. They can't compare interfaces, so a mark tells through which
- *  a packet came. */
+/**
+ * Replaces the IPVS data plane's masquerade rules with iptables rules on the node from vip-network.ts, because
+ * User-mode Linux supports only the bridge family of nf_tables. iptables cannot compare interfaces, so a mark records
+ * the ingress interface.
+ */
 export function masqueradeByIptables(node: Kernel): void {
   const nat = "-t nat -A POSTROUTING -m ipvs --ipvs --vdir ORIGINAL --vmethod MASQ";
   const rules = [

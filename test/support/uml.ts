@@ -2,31 +2,35 @@ import { closeSync, mkdtempSync, openSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-/** The program of Debian's package user-mode-linux. */
+/** The executable from Debian's user-mode-linux package. */
 export const UML = "linux.uml";
-/** Everything that a boot needs. */
+/** The programs required to boot the guest. */
 export const UML_PROGRAMS: readonly string[] = [UML, "modprobe", "setpriv"];
 
 const ROOT = join(import.meta.dir, "../..");
 const INIT = join(import.meta.dir, "uml-init.sh");
-/** Where the file of {@link UmlCommand.record} is inside. */
+/** The guest device that writes to {@link UmlCommand.record}. */
 export const UML_RECORD = "/dev/tty1";
 const MEMORY = "mem=1G";
-/** SIGTERM makes user-mode Linux end its helpers too. */
+/** On SIGTERM, User-mode Linux also stops its helper processes. */
 const DIES_WITH_US = ["setpriv", "--pdeathsig", "TERM"];
 
 export interface UmlCommand {
-  /** Words of the command, run in the tree's root as root of a Linux 6.1 with IPVS; its own root file system is the
-   *  machine's, read-only. */
+  /**
+   * The command to run as root in the repository directory. The guest is Linux 6.1 with IPVS and mounts the host's root
+   * file system read-only.
+   */
   readonly command: readonly string[];
-  /** A file of the machine to which goes what the command writes to {@link UML_RECORD}. */
+  /** The host file that receives everything written to {@link UML_RECORD}. */
   readonly record?: string;
-  /** Each line that the command prints, without its end. */
+  /** Called for each output line, without the line terminator. */
   readonly onLine: (line: string) => void;
 }
 
-/** Boots user-mode Linux, runs the command and returns its exit status. Throws with what the kernel said when it ended
- *  before the command did. Nothing of it outlives the caller, however that ends; several can run at once. */
+/**
+ * Boots User-mode Linux, runs the command and returns its exit status. If the guest exits early, throws with the
+ * kernel's output. The guest never outlives the caller, and several guests can run concurrently.
+ */
 export async function runInUml({ command, record = "/dev/null", onLine }: UmlCommand): Promise<number> {
   const directory = mkdtempSync(join(tmpdir(), "dcos-net-uml-"));
   const recorder = openSync(record, "a");
@@ -37,7 +41,7 @@ export async function runInUml({ command, record = "/dev/null", onLine }: UmlCom
     "rootflags=/",
     "ro",
     "quiet",
-    // Refusals that a test asks for aren't shown.
+    // Suppress the kernel errors that tests provoke.
     "loglevel=1",
     `uml_dir=${directory}/`,
     "con=null",
@@ -49,13 +53,13 @@ export async function runInUml({ command, record = "/dev/null", onLine }: UmlCom
   ];
   const child = Bun.spawn([...DIES_WITH_US, UML, ...words], {
     stdio: ["ignore", "pipe", "inherit", recorder],
-    // Its memory is a file: by itself it chooses a directory that is in memory.
+    // Guest memory is backed by a file. Without TMPDIR, User-mode Linux puts the file on a tmpfs.
     env: { ...process.env, TMPDIR: undefined },
   });
   try {
     return await statusOf(child.stdout, onLine);
   } finally {
-    // The kernel inside leads a process group of its own.
+    // The guest kernel has its own process group.
     process.kill(-child.pid, "SIGKILL");
     await child.exited;
     closeSync(recorder);
@@ -63,7 +67,7 @@ export async function runInUml({ command, record = "/dev/null", onLine }: UmlCom
   }
 }
 
-/** Reads to the end of the command. What comes before its beginning is the kernel's. */
+/** Reads output until the command exits. Any output before the command starts comes from the kernel. */
 async function statusOf(output: ReadableStream<Uint8Array>, onLine: (line: string) => void): Promise<number> {
   const decoder = new TextDecoder();
   const boot: string[] = [];
@@ -83,12 +87,12 @@ async function statusOf(output: ReadableStream<Uint8Array>, onLine: (line: strin
   throw new Error(`user-mode Linux ended before its command: ${[...boot, rest].slice(-20).join("\n")}`);
 }
 
-/** A path of the tree as it is inside, where the tree is somewhere else. */
+/** Translates a repository path on the host to its path in the guest. */
 function inTree(word: string): string {
   return word.startsWith(`${ROOT}/`) ? word.slice(ROOT.length + 1) : word;
 }
 
-/** A word for the shell inside; the kernel's command line can't carry double quotes. */
+/** Quotes an argument for the guest shell. The kernel command line cannot contain double quotes. */
 function quoted(word: string): string {
   if (word.includes('"')) throw new Error(`a double quote in ${word}`);
   return `'${word.replaceAll("'", "'\\''")}'`;

@@ -1,5 +1,7 @@
-/** Configuration of an unbound of a test or benchmark: one thread, on 127.0.0.1, nothing outside `directory`. `server`:
- *  more lines of the section `server`; `rest`: what comes after it. */
+/**
+ * Returns the configuration for a single-threaded Unbound on 127.0.0.1 that keeps all files in `directory`. `server`
+ * extends the `server` section, and `rest` follows that section.
+ */
 export function unboundConfiguration(directory: string, port: number, server: string, rest = ""): string {
   return `server:
   interface: 127.0.0.1@${port}

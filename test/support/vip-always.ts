@@ -1,24 +1,24 @@
 import type { Peer, Where } from "./vip-peers.ts";
 
-/** What happened to connections, or datagrams, that were sent all the time. */
+/** A continuous stream of connections or datagrams. */
 export interface Load {
-  /** How often each server answered, and each way of not being answered. */
+  /** Result counts by server or failure type. */
   readonly heard: Record<string, number>;
-  /** Stops sending, when the present one is answered. */
+  /** Stops sending after the current request completes. */
   stop(): Promise<void>;
 }
 
-/** Milliseconds between two: about a hundred a second. */
+/** About 100 requests per second. */
 const INTERVAL_MS = 10;
-/** After so many milliseconds without answer a datagram counts as lost. */
+/** A datagram counts as lost after this timeout. */
 const LOST_MS = 2000;
 
-/** Opens connections, one every hundredth of a second. */
+/** Opens a connection every 10 ms. */
 export function connectAlways(peer: Peer, where: Where): Load {
   return always(async () => Object.keys(await peer.ask(where, 1))[0] ?? "");
 }
 
-/** Sends datagrams from one port, one every hundredth of a second. */
+/** Sends a datagram from the same port every 10 ms. */
 export async function sendAlways(peer: Peer, where: Where): Promise<Load> {
   const sender = await peer.open("udp", where);
   const load = always(async () => (await sender.say("tick", LOST_MS)).split(" ")[0] ?? "");

@@ -8,10 +8,10 @@ const [FIRST, SECOND, THIRD] = ADDRESS[4].far;
 const VIP = { address: "11.0.0.1", port: 80 } as const;
 const NAME = "tcp 11.0.0.1:80";
 
-/** Cases about the choice among backends. */
+/** Declares the backend selection tests. */
 export function balanceCases(current: () => VipWorld): void {
   for (const scheduler of ["wlc", "rr"] as const) {
-    it(`connections are spread by weight (${scheduler})`, async () => {
+    it(`distributes connections by weight (${scheduler})`, async () => {
       const { peers, want } = current();
       want(
         service(
@@ -29,9 +29,9 @@ export function balanceCases(current: () => VipWorld): void {
     });
   }
 
-  it("great and odd weights keep their proportion", async () => {
+  it("preserves the ratio of large and uneven weights", async () => {
     const { peers, want } = current();
-    // A port of its own: what counts connections also counts those of the cases before.
+    // Use a separate port, because connection counts would otherwise include earlier tests.
     want(
       service("tcp 11.0.0.1:8190", [
         [FIRST, 65_535],
@@ -45,7 +45,7 @@ export function balanceCases(current: () => VipWorld): void {
     expectShares({ [FIRST]: heard[FIRST] ?? 0, [SECOND]: heard[SECOND] ?? 0 }, { [FIRST]: 5 / 6, [SECOND]: 1 / 6 });
   });
 
-  it("a change of weights holds for the next connections", async () => {
+  it("applies a weight change to new connections", async () => {
     const { peers, want } = current();
     const options = { scheduler: "rr" } as const;
     want(
@@ -73,16 +73,16 @@ export function balanceCases(current: () => VipWorld): void {
   });
 
   for (const scheduler of ["sh", "mh"] as const) {
-    it(`a client keeps its backend as long as the backends stay, and moves when its own goes (${scheduler})`, () =>
+    it(`keeps a client on one backend until that backend is removed (${scheduler})`, () =>
       keepsBackend(current(), { scheduler }));
   }
 
   for (const scheduler of ["wlc", "rr"] as const) {
-    it(`with affinity a client keeps its backend, and moves when that goes or takes no more (${scheduler})`, () =>
+    it(`with affinity, keeps a client on one backend until it is removed or drains (${scheduler})`, () =>
       keepsBackend(current(), { scheduler, affinity: 300 }));
   }
 
-  it("affinity holds for UDP and IPv6", async () => {
+  it("supports affinity for UDP and IPv6", async () => {
     const { peers, want } = current();
     const { far } = ADDRESS[6];
     want(service("udp [fd11::1]:53", far, { affinity: 300 }));
@@ -93,7 +93,7 @@ export function balanceCases(current: () => VipWorld): void {
     expect(far).to.include([...answers][0]);
   });
 
-  it("affinity of one service says nothing of another", async () => {
+  it("tracks affinity separately for each service", async () => {
     const { peers, want } = current();
     const names = Array.from({ length: 12 }, (_, index) => `tcp 11.0.0.1:${2000 + index}`);
     want(...names.map((name) => service(name, [FIRST, SECOND, THIRD], { affinity: 300 })));
@@ -103,7 +103,7 @@ export function balanceCases(current: () => VipWorld): void {
       expect(Object.values(heard), `port ${port}`).to.deep.equal([4]);
       chosen.add(Object.keys(heard)[0] ?? "");
     }
-    // All twelve on one of three backends by chance: once in 177,147 runs.
+    // The chance that all twelve pick the same one of three backends is 1 in 177,147.
     expect(chosen.size).to.be.greaterThan(1);
   });
 }
@@ -131,7 +131,7 @@ async function onlyServer(asked: Promise<Record<string, number>>): Promise<strin
   return servers[0] ?? "";
 }
 
-/** Expects these shares of all answers, within five standard deviations of a random choice. */
+/** Asserts that each backend's share of the replies is within five standard deviations of the expected share. */
 function expectShares(heard: Readonly<Record<string, number>>, shares: Readonly<Record<string, number>>): void {
   expect(Object.keys(heard).sort()).to.deep.equal(Object.keys(shares).sort());
   const total = Object.values(heard).reduce((sum, count) => sum + count, 0);

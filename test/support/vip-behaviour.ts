@@ -15,19 +15,19 @@ import { reuseCases } from "./vip-reuse-cases.ts";
 import { sorted } from "./vip-services.ts";
 import { stateCases } from "./vip-state.ts";
 
-/** A node with a data plane, and programs to try it with. */
+/** A node with a data plane, plus test clients and servers. */
 export interface VipWorld {
   readonly network: VipNetwork;
   readonly harness: VipHarness;
   readonly cgroup: string | undefined;
   readonly plane: Dataplane;
-  /** One program in each namespace. On port 8080, TCP and UDP, all backends answer with their own address. */
+  /** One process per namespace. Each backend replies with its own address on TCP and UDP port 8080. */
   readonly peers: { readonly node: Peer; readonly client: Peer; readonly job: Peer; readonly far: Peer };
-  /** Makes these the node's services: reads, plans, applies, and expects that nothing is refused. */
+  /** Reconciles the data plane to these services and asserts that no change is rejected. */
   want(...services: readonly Service[]): void;
 }
 
-/** Declares the tests that every data plane passes: real sockets in real namespaces. */
+/** Declares the tests that every data plane must pass. They use real sockets and namespaces. */
 export function vipBehaviour(harness: VipHarness): void {
   describe(`virtual IPs on ${harness.name}`, () => {
     let world: VipWorld | undefined;
@@ -62,8 +62,7 @@ export function vipBehaviour(harness: VipHarness): void {
   });
 }
 
-/** The network, the data plane and the programs. `undo` grows with each step, so that what was made before a failure is
- *  taken away too. */
+/** Creates the network, data plane and peers. Each step adds to `undo`, so a partial setup is also cleaned up. */
 async function openWorld(harness: VipHarness, undo: (() => void | Promise<void>)[]): Promise<VipWorld> {
   const network = openVipNetwork();
   undo.push(network.close);

@@ -1,37 +1,35 @@
-/** Connections that are open at a time, far fewer than there are ports or places in a backlog. */
+/** Number of concurrent connections, well below the port range and the listen backlog. */
 export const AT_A_TIME = 16;
 
-/** Where somebody listens. */
+/** A listen address. */
 export interface Place {
   /** An IPv4 address. */
   readonly address: string;
   readonly port: number;
 }
 
-/** What the connecting program (vip-connects.ts) is told, as JSON in its one argument. */
+/** The JSON argument of vip-connects.ts. */
 export type ConnectsOrder =
-  /** To accept connections at these places and to close each at once. */
+  /** Accept connections on these endpoints and close them immediately. */
   | { readonly serve: readonly Place[] }
-  /** To make `count` connections to each of these places, by turns, without pause. */
+  /** Open `count` connections to each endpoint at full speed, alternating between endpoints. */
   | { readonly connect: Readonly<Record<string, Place>>; readonly count: number };
 
-/** What came of the connections to one place. */
+/** The results for one endpoint. */
 export interface Connects {
-  /** How many were made and then closed by the other side. */
+  /** Number of connections that were established and then closed by the server. */
   readonly served: number;
-  /** How often the first packet of a connection was sent again: each time costs a second or more (TcpExt
-   *  TCPSynRetrans of the namespace). */
+  /** Number of SYN retransmissions (TCPSynRetrans in the namespace). Each adds at least one second. */
   readonly begunAgain: number;
-  /** Connections in a second. */
+  /** Connections per second. */
   readonly rate: number;
-  /** Longest connect, and the one that a thousandth are longer than, milliseconds. */
+  /** Maximum and p99.9 connect latency in milliseconds. */
   readonly longestMs: number;
   readonly thousandthMs: number;
 }
 
-/** What the connecting program prints, by the names of the places. */
+/** The client's output, by endpoint name. */
 export type ConnectsReport = Readonly<Record<string, Connects>>;
 
-/** What the accepting program prints: how many connections came to each of its addresses, with the one by which the
- *  connecting program finds out that somebody listens. */
+/** The server's output: connection counts by address, including the client's readiness probe. */
 export type ServesReport = Readonly<Record<string, number>>;

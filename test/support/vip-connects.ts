@@ -1,6 +1,7 @@
-/** A program that makes connections as fast as one thread can, or accepts them, as its argument says
- *  (vip-connects-protocol.ts). The side that accepts closes first, so that a client's port is free again at once while
- *  the other side remembers it (TIME_WAIT). The connecting side makes its system calls itself. */
+/**
+ * Opens or accepts connections as fast as one thread can (see vip-connects-protocol.ts). The server closes first, so
+ * the client can reuse its port while the server is still in TIME_WAIT. The client uses raw system calls.
+ */
 import { systemCall, trySystemCall } from "../../kernel/ffi.ts";
 import { synRetransmits } from "./syn-retransmits.ts";
 import {
@@ -14,9 +15,9 @@ import { HANG_MS } from "./wait.ts";
 
 const AF_INET = 2;
 const SOCK_STREAM = 1;
-/** Turns that each place has. */
+/** Number of rounds per endpoint. */
 const ROUNDS = 4;
-/** How long the other side may take until it listens. */
+/** Limits for waiting until the server listens. */
 const WAIT_MS = 50;
 const TRIES = HANG_MS / WAIT_MS;
 
@@ -50,7 +51,7 @@ async function listening(place: Place): Promise<void> {
   throw new Error(`nobody listens at ${place.address} port ${place.port}`);
 }
 
-/** Connects so often, waits each time until the other side has closed, and adds what came of it. */
+/** Opens `count` connections, waits for the server to close each, and adds the results to `tally`. */
 function connectAll(place: Place, count: number, tally: Tally): void {
   const address = socketAddress(place);
   const nothing = new Uint8Array(1);
@@ -91,7 +92,7 @@ async function connect(places: Readonly<Record<string, Place>>, count: number): 
   console.log(JSON.stringify(Object.fromEntries(all.map(({ name, tally }) => [name, reportOf(tally)]))));
 }
 
-/** Until its input ends. */
+/** Accepts connections until stdin closes. */
 async function serve(places: readonly Place[]): Promise<void> {
   const served: Record<string, number> = {};
   for (const { address, port } of places) {

@@ -8,7 +8,7 @@ import { formatPrefix } from "../../lib/address.ts";
 import type { VipDamage } from "./vip-harness.ts";
 import { service, sorted } from "./vip-services.ts";
 
-/** Something of everything: both families and protocols, weights, every scheduler, affinity. */
+/** Covers both address families, both protocols, weights, every scheduler and affinity. */
 const SERVICES: readonly Service[] = [
   service("tcp 11.0.0.1:80", ["10.88.0.11", ["10.88.0.12", 3]]),
   service("udp 11.0.0.1:53", ["10.88.0.11"], { scheduler: "rr" }),
@@ -17,8 +17,10 @@ const SERVICES: readonly Service[] = [
   service("udp [fd11::1]:53", ["fd88::13"], { scheduler: "sh" }),
 ];
 
-/** Lets a keeper make some services; then, for each object that `list` finds in the kernel, deletes it and expects that
- *  the next pass puts it back and names something, and that all is as before. Returns what was deleted. */
+/**
+ * Reconciles sample services, then deletes each kernel object from `list` in turn. Asserts that the next pass reports a
+ * repair and that the original state is restored. Returns the deleted objects.
+ */
 export function keeps(open: () => Dataplane, node: Kernel, list: () => readonly VipDamage[]): string[] {
   const dataplane = open();
   const keeper = new VipReconciler({ dataplane, metrics: newVipMetrics(), monotonic: () => 0 });
@@ -30,7 +32,7 @@ export function keeps(open: () => Dataplane, node: Kernel, list: () => readonly 
     const whole = look(open, node, list);
     const all = new Set(list().map(({ what }) => what));
     for (const what of all) {
-      // Its handle may be another one by now.
+      // Look up the object again, because its handle may have changed.
       const damage = list().find((each) => each.what === what);
       expect(damage, what).to.not.equal(undefined);
       damage?.do(node);
@@ -38,7 +40,7 @@ export function keeps(open: () => Dataplane, node: Kernel, list: () => readonly 
       const { repaired, refused } = keeper.reconcile(wanted, true);
       expect(refused, what).to.deep.equal([]);
       expect(repaired, `named, after ${what} was deleted`).to.not.deep.equal([]);
-      // What is found to be there in part is complete with the next pass at the latest.
+      // A partially present object can take a second pass to repair.
       keeper.reconcile(wanted, true);
       expect(look(open, node, list), what).to.deep.equal(whole);
       done.push(what);
@@ -50,7 +52,7 @@ export function keeps(open: () => Dataplane, node: Kernel, list: () => readonly 
   return done;
 }
 
-/** All that stands, and what another data plane of this kind reads. */
+/** Returns the kernel objects and the state that a new data plane instance reads. */
 function look(open: () => Dataplane, node: Kernel, list: () => readonly VipDamage[]) {
   const other = open();
   const { made } = other.prepare();
@@ -60,7 +62,7 @@ function look(open: () => Dataplane, node: Kernel, list: () => readonly VipDamag
   return { made, services, objects: objects.sort(), device: node.link("minuteman")?.up };
 }
 
-/** The device, and these routes to it. */
+/** Returns actions that delete the device and each of the given routes. */
 export function deviceAndRoutes(routes: readonly Route[]): VipDamage[] {
   const dev = "minuteman";
   return [

@@ -2,25 +2,25 @@ import type { BackendCounters, Change, Dataplane, PrepareResult, ServiceCounters
 import { backendName, type Service, serviceName } from "../../l4lb/service.ts";
 import { NetError } from "../../lib/error.ts";
 
-/** A data plane in memory, with what a test does to it. */
+/** An in-memory data plane with test controls. */
 export class MemoryDataplane implements Dataplane {
   readonly kind = "nftables";
   readonly services = new Map<string, Service>();
-  /** Every change that was asked for, in words. */
+  /** A description of each requested change. */
   readonly log: string[] = [];
-  /** How often the whole was read. */
+  /** Number of full reads. */
   reads = 0;
   hasTable = false;
   isRemoved = false;
-  /** What it says when it is asked whether all is as it was left. */
+  /** Whether the data plane reports that its state is unchanged. */
   quiet = false;
-  /** Services whose changes are refused. */
+  /** Services whose changes are rejected. */
   readonly refuses = new Set<string>();
 
   onChange: (what: string) => void = () => {};
   onRead: () => void = () => {};
 
-  /** Puts a service there, as an earlier agent, or somebody else, might have. */
+  /** Inserts a service as if a previous agent or another program had created it. */
   hold(service: Service): void {
     this.services.set(serviceName(service), service);
   }

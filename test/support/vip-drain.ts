@@ -4,11 +4,13 @@ import { ADDRESS, BACKEND_PORT } from "./vip-network.ts";
 import type { PeerConnection } from "./vip-peers.ts";
 import { service } from "./vip-services.ts";
 
-/** Ports of clients that nothing else uses, so that no backend remembers an earlier connection from one: it would
- *  answer a segment of a connection that was led to it with an acknowledgement, and the connection would not end. */
+/**
+ * The first of a range of unused client ports. A backend with state from an earlier connection on the same port would
+ * acknowledge a redirected segment instead of resetting the connection.
+ */
 const UNUSED_PORT = 20_000;
 
-/** Cases about what becomes of connections when backends change. */
+/** Declares the tests for connection handling during backend changes. */
 export function drainCases(current: () => VipWorld): void {
   for (const family of [4, 6] as const) {
     const address = family === 4 ? "11.0.0.1" : "fd11::1";
@@ -39,7 +41,7 @@ export function drainCases(current: () => VipWorld): void {
       }
     });
 
-    it(`connections to a removed backend end, those to others go on (IPv${family})`, async () => {
+    it(`closes only the connections to a removed backend (IPv${family})`, async () => {
       const { peers, want } = current();
       want(service(name, [first]));
       const from = { ...where, localPort: UNUSED_PORT };
@@ -54,7 +56,7 @@ export function drainCases(current: () => VipWorld): void {
       }
     });
 
-    it(`connections of a removed service end (IPv${family})`, async () => {
+    it(`closes the connections to a removed service (IPv${family})`, async () => {
       const { peers, want } = current();
       want(service(name, [first]));
       const doomed = [await peers.client.open("tcp", where), await peers.node.open("tcp", where)];
@@ -62,7 +64,7 @@ export function drainCases(current: () => VipWorld): void {
       for (const connection of doomed) await ends(connection);
     });
 
-    it(`a UDP sender that never stops is moved off a removed backend at once (IPv${family})`, async () => {
+    it(`immediately moves a continuous UDP flow off a removed backend (IPv${family})`, async () => {
       const { peers, want } = current();
       const udp = `udp ${host}:53`;
       want(service(udp, [first]));
@@ -87,7 +89,7 @@ export function drainCases(current: () => VipWorld): void {
     });
   }
 
-  it("a UDP sender that began before its service was there is served when it comes", async () => {
+  it("serves a UDP flow that started before the service existed", async () => {
     const { peers, want } = current();
     const where = { address: "11.0.0.3", port: 53 };
     const senders = [
@@ -103,7 +105,7 @@ export function drainCases(current: () => VipWorld): void {
     }
   });
 
-  it("a client that reuses its port is served each time, and not by a backend that takes no more", async () => {
+  it("serves a client that reuses its port, and never from a draining backend", async () => {
     const { peers, want } = current();
     const [first, second] = ADDRESS[4].far;
     const name = "tcp 11.0.0.1:80";
@@ -118,7 +120,7 @@ export function drainCases(current: () => VipWorld): void {
     }
   });
 
-  it("everything is replaced while connections are open", async () => {
+  it("replaces the whole configuration while connections are open", async () => {
     const { peers, want } = current();
     const { far, job } = ADDRESS[4];
     const kept = service("tcp 11.0.0.9:80", [far[2]]);
@@ -142,7 +144,7 @@ export function drainCases(current: () => VipWorld): void {
   });
 }
 
-/** Expects that the connection ends when its client next speaks, or has ended already. */
+/** Asserts that the connection is closed, or closes on the client's next write. */
 async function ends(connection: PeerConnection): Promise<void> {
   expect(connection.greeting).to.match(/ \d+$/);
   expect(await connection.say("anyone?")).to.equal("closed");

@@ -2,29 +2,32 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import type { Dataplane } from "../../l4lb/dataplane.ts";
 import type { Scheduler } from "../../l4lb/service.ts";
 
-/** A data plane as the behaviour suite (vip-behaviour.ts) takes it. */
+/** Adapts a data plane to the shared suite in vip-behaviour.ts. */
 export interface VipHarness {
   readonly name: string;
-  /** Why it can't run on this machine; undefined when it can. */
+  /** Returns the reason the data plane cannot run on this machine, or undefined if it can. */
   unavailable(): string | undefined;
-  /** The data plane of the node; a second one of the same node finds what the first has left. `cgroup` is what
-   *  `openCgroup` gave. */
+  /** Opens the data plane. Instances on the same node share kernel state. `cgroup` comes from `openCgroup`. */
   open(node: Kernel, cgroup: string | undefined): Dataplane;
-  /** Most backends of a service with a scheduler, where that has a bound of its own. */
+  /** Maximum backends per service, for schedulers that have a limit. */
   readonly balances?: Partial<Record<Scheduler, number>>;
-  /** Connections that a client without pause makes, where it shouldn't be as many as usual. */
+  /** Overrides the number of connections in the port reuse test. */
   readonly connections?: number;
-  /** A connection from a port that has just come back may be taken for the one before, and isn't counted then. */
+  /** False if the counters can miss a connection that immediately reuses a source port. */
   readonly countsReused?: false;
-  /** For a data plane that works on sockets: makes the control group in which the tests' programs are started. */
+  /** Creates the cgroup for test processes. Only socket-level data planes need one. */
   openCgroup?(): { readonly path: string; close(): void };
-  /** Ways in which somebody else can harm what the data plane has made. Each is done while `tcp 11.0.0.1:80` and
-   *  `tcp [fd11::1]:80`, both with three backends, are in force. */
+  /**
+   * Foreign changes that the data plane must repair. Each is applied while `tcp 11.0.0.1:80` and `tcp [fd11::1]:80`
+   * exist with three backends each.
+   */
   readonly damages: readonly VipDamage[];
-  /** Puts objects of others beside ours, and tells how they look; the answer must stay the same. */
+  /** Creates and dumps foreign objects. The data plane must leave the dump unchanged. */
   readonly foreign: { make(node: Kernel): void; look(node: Kernel): string };
-  /** All that the data plane leaves in the kernel, as text, besides links, addresses, routes and rules: compared before
-   *  `prepare` and after `remove`. */
+  /**
+   * Dumps the data plane's kernel state, except links, addresses, routes and rules. The dump must be the same before
+   * `prepare` and after `remove`.
+   */
   left(node: Kernel): string;
 }
 

@@ -18,20 +18,20 @@ import { type Peer, startPeer } from "./vip-peers.ts";
 import { type RunningProgram, startProgram } from "./vip-program.ts";
 
 const FRAMEWORK = "lab";
-/** Name of named virtual IPs in DNS after their label. */
+/** The DNS suffix of named virtual IPs. */
 export const VIP_SUFFIX = `${FRAMEWORK}.l4lb.thisdcos.directory`;
-/** So many connections and datagrams show where a load goes. */
+/** Number of connections and datagrams needed to show which backends receive traffic. */
 const MIN_SERVED = 20;
 
-/** What the node of a container says of it: an entry of a task file (docs/task-files.md). */
+/** The task file entry for a container (see docs/task-files.md). */
 export interface SaidTask {
-  /** By protocol, the labels of port 8080. */
+  /** The VIP labels of port 8080, by protocol. */
   readonly vips: Readonly<Partial<Record<"tcp" | "udp", readonly string[]>>>;
   readonly state?: "running" | "killing";
   readonly health?: "healthy" | "unhealthy";
 }
 
-/** A container of a lab in which a program serves TCP and UDP on port 8080. */
+/** A lab container that serves TCP and UDP on port 8080. */
 export interface VipContainer {
   readonly name: string;
   readonly node: number;
@@ -41,7 +41,7 @@ export interface VipContainer {
   peer: Peer;
 }
 
-/** A lab whose tasks are defined by what a test writes into the directories of task files. */
+/** A lab in which tests define tasks through task files. */
 export class VipLab {
   readonly cluster = new ClusterLab();
   readonly #machine = openLinux();
@@ -49,7 +49,7 @@ export class VipLab {
   readonly #programs: RunningProgram<unknown>[] = [];
   readonly #undo: (() => void | Promise<void>)[] = [];
 
-  /** Brings up hosts whose agents have these settings beside those of every lab. */
+  /** Starts the hosts. `settings` extend the lab's default agent settings. */
   async up(hosts: number, settings?: Readonly<Record<string, string | number>>): Promise<void> {
     await this.cluster.up("--nodes", String(hosts));
     for (let number = 1; number <= hosts; number++) {
@@ -59,24 +59,23 @@ export class VipLab {
     await this.agree();
   }
 
-  /** The numbers of the hosts. */
   get hosts(): number[] {
     return [...this.#hosts.keys()];
   }
 
-  /** All daemons are healthy and know the same. */
+  /** Waits until all agents are healthy and have converged. */
   agree(): Promise<void> {
     return this.cluster.agree(this.hosts, this.hosts.length);
   }
 
-  /** The kernel in the namespace of a host. */
+  /** Returns the kernel interface for a host's namespace. */
   kernel(host: number): Kernel {
     const kernel = this.#hosts.get(host);
     if (kernel === undefined) throw new Error(`the lab has no host n${host}`);
     return kernel;
   }
 
-  /** Ends the daemon of a host and starts it anew, with other settings beside those that it had. */
+  /** Restarts a host's agent with additional settings. */
   async restart(
     host: number,
     settings: Readonly<Record<string, string | number>> = {},
@@ -87,7 +86,7 @@ export class VipLab {
     await this.cluster.start(host);
   }
 
-  /** Starts a container with its servers, in a control group where one is given. Nobody knows of it yet. */
+  /** Starts a container and its servers, optionally in a cgroup, without registering a task. */
   async container(name: string, host: number, cgroup?: string): Promise<VipContainer> {
     const { labs } = this.cluster;
     await labs.ok("lab", "run", "--node", String(host), "--name", name, "--", "sleep", "1h");
@@ -99,14 +98,13 @@ export class VipLab {
     return container;
   }
 
-  /** Kills the program of a container as no program can prevent. The one that takes its place tells what still
-   *  comes. */
+  /** Sends SIGKILL to a container's server and starts a replacement that counts any further traffic. */
   async kill(container: VipContainer): Promise<void> {
     await container.peer.kill();
     container.peer = await this.#serve(container.kernel, container.address, undefined);
   }
 
-  /** Lets the container's node say this of it from now on. */
+  /** Registers or updates the container's task. */
   declare({ name, node, address }: VipContainer, { vips, ...said }: SaidTask): void {
     const ports = Object.entries(vips).map(([protocol, labels]) => ({
       protocol,
@@ -117,39 +115,38 @@ export class VipLab {
     this.writeTasks(node, name, [task]);
   }
 
-  /** Replaces a task file as a whole. */
+  /** Replaces an entire task file. */
   writeTasks(host: number, file: string, tasks: readonly object[]): void {
     const path = this.cluster.path(host, `tasks/lab-${file}.json`);
     writeFileSync(`${path}.new`, JSON.stringify({ framework: FRAMEWORK, tasks }));
     renameSync(`${path}.new`, path);
   }
 
-  /** Lets the container's node say nothing of it any more. */
+  /** Deregisters the container's task. */
   withdraw({ name, node }: Pick<VipContainer, "name" | "node">): void {
     rmSync(this.cluster.path(node, `tasks/lab-${name}.json`), { force: true });
   }
 
-  /** Virtual IPs as the API of a host shows them. */
+  /** Returns the virtual IPs from a host's API. */
   async vips(host: number): Promise<VipEntry[]> {
     return JSON.parse(await this.cluster.onHost(host, "curl", "-sS", "http://127.0.0.1:62080/v1/vips")) as VipEntry[];
   }
 
-  /** The one of a name, or address, before the first dot or colon of what it is shown as. */
+  /** Finds the virtual IP whose name or address starts with `label`, followed by a dot or colon. */
   async vip(host: number, label: string): Promise<VipEntry | undefined> {
     return (await this.vips(host)).find(({ vip }) => vip.startsWith(`${label}.`) || vip.startsWith(`${label}:`));
   }
 
-  /** What the daemon of a host says of itself. */
   async status(host: number): Promise<AgentStatus> {
     return (await Bun.file(statusPath(this.cluster.path(host, "run"))).json()) as AgentStatus;
   }
 
-  /** The address of a name on a host; undefined when it has none there. */
+  /** Returns the address of a named virtual IP on a host, or undefined if it has none. */
   async addressOf(host: number, label: string): Promise<string | undefined> {
     return (await this.vip(host, label))?.addresses.find(({ ip }) => !ip.includes(":"))?.ip;
   }
 
-  /** Services and their backends with weights, as the kernel of a host has them. */
+  /** Reads the services, backends and weights from a host's kernel. */
   inKernel(host: number, place?: SocketPlace): Record<string, Record<string, number>> {
     const plane =
       place === undefined ? openNftablesDataplane(this.kernel(host), systemClock) : openSocketDataplane(place);
@@ -160,7 +157,7 @@ export class VipLab {
     }
   }
 
-  /** Waits until the kernel of a host has these backends of a service. */
+  /** Waits until a service has the given backends in a host's kernel. */
   async has(
     host: number,
     service: string,
@@ -176,19 +173,21 @@ export class VipLab {
     );
   }
 
-  /** Starts the load program in the namespace of `kernel`, in a control group where one is given. */
+  /** Starts the load generator in the namespace of `kernel`, optionally in a cgroup. */
   load(kernel: Kernel, order: LoadOrder, cgroup?: string): RunningProgram<LoadReport> {
     return this.#begun(startProgram("vip-load.ts", kernel, order, cgroup));
   }
 
-  /** Connections and datagrams that came to a container. */
+  /** Returns the number of connections and datagrams that a container has received. */
   countsOf({ peer, address }: VipContainer): Promise<[number, number]> {
     const count = (protocol: "tcp" | "udp") => peer.count({ protocol, address, port: BACKEND_PORT });
     return Promise.all([count("tcp"), count("udp")]);
   }
 
-  /** Waits until a load has left a backend: the others get of both protocols, and it gets nothing meanwhile. Flows of
-   *  UDP are moved a moment after the kernel's tables have changed. */
+  /**
+   * Waits until `others` receive TCP and UDP traffic while `backend` receives none. UDP flows move shortly after the
+   * kernel tables change.
+   */
   async leaves(backend: VipContainer, others: readonly VipContainer[]): Promise<void> {
     const served = async () => {
       const counts = await Promise.all(others.map((other) => this.countsOf(other)));
@@ -203,7 +202,7 @@ export class VipLab {
     await eventually(SOON_MS, beforeAndAfter, ([before, after]) => Bun.deepEquals(before, after));
   }
 
-  /** Starts the look-up program in the namespace of `kernel`. */
+  /** Starts vip-lookups.ts in the namespace of `kernel`. */
   lookUps(kernel: Kernel, order: LookupOrder): RunningProgram<LookupReport> {
     return this.#begun(startProgram("vip-lookups.ts", kernel, order));
   }
@@ -213,7 +212,7 @@ export class VipLab {
     return program;
   }
 
-  /** Ends what a failed test has left running: it holds the port that the next one's load needs. */
+  /** Kills programs left by a failed test, because they hold a port that the next test needs. */
   async abandonPrograms(): Promise<void> {
     for (const program of this.#programs.splice(0)) await program.abandon();
   }

@@ -8,7 +8,7 @@ import { service } from "./vip-services.ts";
 
 const VIP = { address: "11.0.0.1", port: 80 } as const;
 const NAME = "tcp 11.0.0.1:80";
-/** The machine behind the node has all of these addresses, and one program that listens on all of them. */
+/** The remote machine owns this whole prefix, and one process listens on all its addresses. */
 const BACKENDS = { prefix: "10.99.0.0/16", count: 6000, port: 8081 } as const;
 const EXTRA = "10.99.255.1";
 const ASKED = 300;
@@ -16,7 +16,7 @@ const TABLE_LOCAL = 255;
 
 const ALL = Array.from({ length: BACKENDS.count }, (_, index) => `10.99.${index >> 8}.${index & 255}`);
 
-/** Cases about a service with thousands of backends. */
+/** Declares the tests for a service with thousands of backends. */
 export function largeCases(current: () => VipWorld, { balances }: VipHarness): void {
   const schedulers = (["wlc", "mh"] as const).filter((each) => (balances?.[each] ?? BACKENDS.count) >= BACKENDS.count);
 
@@ -30,7 +30,7 @@ export function largeCases(current: () => VipWorld, { balances }: VipHarness): v
     });
 
     for (const scheduler of schedulers) {
-      it(`one ends its connections when it goes, keeps them while it drains, and has others when it is back (${scheduler})`, async () => {
+      it(`a backend loses connections on removal, keeps them while draining, and serves again when restored (${scheduler})`, async () => {
         const { peers, want } = current();
         want(large(ALL, scheduler));
         const connection = await peers.client.open("tcp", VIP);
@@ -53,16 +53,16 @@ export function largeCases(current: () => VipWorld, { balances }: VipHarness): v
       });
     }
 
-    it("connections are spread over all of them, and one more gets all when the others drain", async () => {
+    it("distributes connections across all backends, then only to a new one when the rest drain", async () => {
       const { peers, want } = current();
       want(large(ALL, "wlc"));
-      // All open at a time: how soon a backend counts as free again isn't asked here.
+      // Keep all connections open, so that the result does not depend on how quickly closed ones stop counting.
       const held = [];
       for (let index = 0; index < ASKED; index++) held.push(await peers.client.open("tcp", VIP));
       const heard = [...new Set(held.map(({ greeting }) => greeting.split(" ")[0] ?? ""))];
       for (const connection of held) await connection.close();
       expect(ALL).to.include.members(heard);
-      // Of 300 backends drawn at random from 6,000 some 293 are different ones.
+      // 300 random picks from 6,000 backends yield about 293 distinct backends.
       expect(heard.length).to.be.greaterThan(ASKED * 0.9);
       const drained = Object.fromEntries(ALL.map((address) => [address, 0]));
       want(large([...ALL, EXTRA], "wlc", drained));

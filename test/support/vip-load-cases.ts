@@ -9,9 +9,9 @@ import { until } from "./wait.ts";
 
 const [FIRST, SECOND, THIRD] = ADDRESS[4].far;
 const ROUNDS = 3;
-/** Backends that go in a round. */
+/** Number of backends removed per round. */
 const REMOVALS = 2;
-/** Requests that every load completes in each state. */
+/** Number of requests that each load generator completes in each state. */
 const REQUESTS_PER_STATE = 20;
 
 const TCP = "tcp 11.0.0.1:80";
@@ -22,9 +22,9 @@ type Backends = Parameters<typeof service>[1];
 const both = (backends: Backends): Service[] => [service(TCP, backends), service(UDP, backends)];
 const crowd = Array.from({ length: 300 }, (_, index) => service(`tcp 11.0.1.1:${index + 1}`, [SECOND]));
 
-/** Cases about a data plane that is changed all the time while it is used. */
+/** Declares the tests that change the data plane under load. */
 export function loadCases(current: () => VipWorld): void {
-  it("nothing fails while backends come, drain, go and end, and the data plane is taken over and filled", async () => {
+  it("keeps serving during backend changes, a takeover and a bulk update", async () => {
     const world = current();
     const { peers, want } = world;
     want(...both([FIRST, SECOND]));
@@ -42,13 +42,13 @@ export function loadCases(current: () => VipWorld): void {
     const [tcp, udp] = [loads.slice(0, 2), loads.slice(2)];
     for (const { heard } of tcp) expect(heard, summary(loads)).to.have.all.keys(FIRST, SECOND, THIRD);
     for (const { heard } of udp) {
-      // What is on its way when its backend goes may be lost.
+      // A datagram that is in flight when its backend is removed may be lost.
       expect(unanswered(heard), summary(loads)).to.be.at.most(REMOVALS * ROUNDS);
     }
   });
 }
 
-/** How often something else came than an answer of a backend. */
+/** Counts the requests that got no reply from a backend. */
 function unanswered(heard: Load["heard"]): number {
   const others = Object.entries(heard).filter(([answer]) => ![FIRST, SECOND, THIRD].some((each) => each === answer));
   return others.reduce((sum, [, count]) => sum + count, 0);
@@ -95,7 +95,7 @@ async function oneRound(world: VipWorld, loads: readonly Load[]): Promise<void> 
   await old.close();
 }
 
-/** Ends the servers of the first backend, which has left by now and gets nothing any more. */
+/** Stops the servers of the first backend, which has been removed and no longer receives traffic. */
 async function endFirst({ far }: VipWorld["peers"], loads: readonly Load[]): Promise<void> {
   for (const protocol of ["tcp", "udp"] as const) {
     const port = { protocol, address: FIRST, port: BACKEND_PORT };
@@ -106,7 +106,7 @@ async function endFirst({ far }: VipWorld["peers"], loads: readonly Load[]): Pro
   }
 }
 
-/** What an agent does after its restart: a new object, everything read, and what differs made. */
+/** Simulates an agent restart: opens a new data plane instance, reads its state and applies the differences. */
 function takeOver({ harness, network, cgroup }: VipWorld, wanted: readonly Service[]): void {
   const heir = harness.open(network.node, cgroup);
   try {

@@ -1,14 +1,16 @@
 import { expect } from "chai";
 import { type LoadReport, MIN_LOAD } from "./vip-load-protocol.ts";
 
-/** When a backend died, and by when nothing went to it any more, by the wall clock in milliseconds: what was under way
- *  at its death, or comes until the other moment, may be lost with it. */
+/**
+ * The interval from a backend's crash until traffic to it stops, as Unix time in milliseconds. Requests in flight
+ * during this interval may be lost.
+ */
 export interface Death {
   readonly at: number;
   readonly until: number;
 }
 
-/** Expects that every connection and every datagram was answered, but for those that a death excuses. */
+/** Asserts that every connection and datagram got a reply, except during the given intervals. */
 export function expectServed({ connects, datagrams }: LoadReport, deaths: readonly Death[]): void {
   const isExcused = ({ at, over }: { readonly at: number; readonly over: number }) =>
     deaths.some((death) => over >= death.at && at <= death.until);

@@ -1,38 +1,37 @@
-/** Connections, and datagrams, of a load at least, so that it says something: a slow machine goes on for longer. */
+/** Minimum number of connections and of datagrams for a meaningful result. A slow machine runs longer to reach it. */
 export const MIN_LOAD = 100;
 
-/** What the load program (vip-load.ts) is told, as JSON in its one argument. Times are milliseconds. */
+/** The JSON argument of vip-load.ts. Times are in milliseconds. */
 export interface LoadOrder {
-  /** New connections, one each `everyMs`: `address` and `port` of a server of vip-peer.ts. */
+  /** A vip-peer.ts server that receives one new connection per `everyMs`. */
   readonly tcp: { readonly address: string; readonly port: number };
-  /** Datagrams from one source port, one each `everyMs`. */
+  /** The target of one datagram per `everyMs`, sent from a fixed source port. */
   readonly udp: { readonly address: string; readonly port: number; readonly localPort: number };
   readonly everyMs: number;
-  /** After so long without an answer a connection has failed. */
+  /** A connection fails if it gets no reply within this time. */
   readonly timeoutMs: number;
 }
 
 /** One new connection. */
 export interface Connect {
-  /** Wall clock at its beginning, and when it was greeted or had failed. */
+  /** Wall-clock times of the start of the attempt and of its greeting or failure. */
   readonly at: number;
   readonly over: number;
-  /** Address of the server that greeted; undefined for one that failed. */
+  /** The address of the responding server, or undefined on failure. */
   readonly server: string | undefined;
-  /** Why it failed. */
   readonly failure: string | undefined;
 }
 
 /** One datagram. */
 export interface Sent {
   readonly at: number;
-  /** Address of the server that answered; undefined when none has. */
+  /** The address of the responding server, or undefined if no reply arrived. */
   readonly server: string | undefined;
   /** Wall clock when the answer arrived. */
   readonly answeredAt?: number;
 }
 
-/** What the load program prints when its input ends. */
+/** The report that vip-load.ts prints when stdin closes. */
 export interface LoadReport {
   readonly connects: readonly Connect[];
   readonly datagrams: readonly Sent[];

@@ -1,5 +1,7 @@
-/** A program that never stops asking: it opens connections and sends datagrams through virtual IPs at a steady rate, as
- *  its argument says (vip-load-protocol.ts), until its input ends; then it prints what came of each. */
+/**
+ * Opens connections and sends datagrams to virtual IPs at a steady rate until stdin closes, then prints each result
+ * (see vip-load-protocol.ts).
+ */
 import { createSocket } from "node:dgram";
 import { connect } from "node:net";
 import { type Connect, type LoadOrder, type LoadReport, MIN_LOAD, type Sent } from "./vip-load-protocol.ts";
@@ -9,7 +11,7 @@ const connects: Connect[] = [];
 const sent: { at: number; server: string | undefined; answeredAt?: number }[] = [];
 let open = 0;
 
-/** Connects, hears the greeting, and lets the server close first, so that the port is free again at once. */
+/** Connects and reads the greeting. The server closes first, so the client port is immediately reusable. */
 function connectOnce(): void {
   const at = Date.now();
   open++;
@@ -46,7 +48,7 @@ datagrams.on("message", (text) => {
   entry.server = server;
   entry.answeredAt = Date.now();
 });
-// What is refused has no answer, which is what is counted.
+// A rejected datagram is already counted as unanswered.
 datagrams.on("error", () => undefined);
 
 function sendOnce(): void {

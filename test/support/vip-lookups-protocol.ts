@@ -1,19 +1,19 @@
-/** What the look-up program (vip-lookups.ts) is told, as JSON in its one argument. */
+/** The JSON argument of vip-lookups.ts. */
 export interface LookupOrder {
   /** DNS server. */
   readonly server: string;
   readonly name: string;
   readonly port: number;
-  /** Between two look-ups; 1 when absent. */
+  /** The delay between lookups. Defaults to 1. */
   readonly pauseMs?: number;
 }
 
-/** What the look-up program prints when its input ends. */
+/** The report that vip-lookups.ts prints when stdin closes. */
 export interface LookupReport {
-  /** How often the name had no address. */
+  /** Number of lookups that returned no address. */
   readonly absent: number;
-  /** How often it had one that greeted. */
+  /** Number of lookups followed by a successful connection. */
   readonly served: number;
-  /** Connections that failed although the name was there before and after; each with what went wrong. */
+  /** The errors of connections that failed although the name resolved both before and after. */
   readonly lies: readonly string[];
 }

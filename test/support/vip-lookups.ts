@@ -1,5 +1,7 @@
-/** A program that looks up a name and connects to what it finds, again and again, until its input ends; then it prints
- *  how that went (vip-lookups-protocol.ts). */
+/**
+ * Repeatedly resolves a name and connects to its address until stdin closes, then prints a report (see
+ * vip-lookups-protocol.ts).
+ */
 import { createSocket } from "node:dgram";
 import { connect } from "node:net";
 import * as packet from "dns-packet";
@@ -8,8 +10,10 @@ import { REPLY_MS } from "./wait.ts";
 
 const DNS_PORT = 53;
 const SILENCE_MS = 1000;
-/** When a connection fails the name is looked up once more. If that took longer than this the name may have gone and
- *  come back meanwhile, and nothing can be said. The test leaves more time between its changes. */
+/**
+ * After a failed connection, the name is resolved again. Beyond this delay the result is inconclusive, because the name
+ * may have been removed and restored. The test spaces its changes further apart.
+ */
 const CONCLUSIVE_MS = 150;
 
 const order = JSON.parse(process.argv[2] ?? "") as LookupOrder;
@@ -18,7 +22,7 @@ let hear: (answer: packet.Packet) => void = () => undefined;
 socket.on("message", (bytes) => hear(packet.decode(bytes)));
 let id = 0;
 
-/** The first address; undefined when there is none, or no answer. */
+/** Returns the first address, or undefined if the response is empty or missing. */
 function lookUp(): Promise<string | undefined> {
   id = (id + 1) % 65_536;
   const own = id;
@@ -35,7 +39,7 @@ function lookUp(): Promise<string | undefined> {
   });
 }
 
-/** What went wrong; undefined when a server greeted. */
+/** Connects and returns the error, or undefined if a server sent its greeting. */
 function tryOut(address: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const peer = connect({ host: address, port: order.port });

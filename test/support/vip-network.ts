@@ -7,8 +7,8 @@ import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { Namespaces } from "./namespaces.ts";
 import { retrySync } from "./wait.ts";
 
-/** A node with two containers on its bridge, and a machine behind it with the other backends. The node has no default
- *  route: whatever leads to a virtual IP is the data plane's.
+/** A node with two containers on its bridge, and a remote machine with the other backends. The node has no default
+ * route, so only the data plane can make a virtual IP reachable.
  *
  *      client 10.77.0.5, fd77::5 ─┐
  *                                 br0 10.77.0.1, fd77::1 ─ node ─ 10.88.0.1, fd88::1 ─┐
@@ -19,12 +19,12 @@ export interface VipNetwork {
   readonly client: Kernel;
   readonly job: Kernel;
   readonly far: Kernel;
-  /** Where the namespace of `client` is mounted. */
+  /** The mount path of the `client` namespace. */
   readonly clientPath: string;
   close(): void;
 }
 
-/** Addresses of the machines, by family; `gateway` is the node's towards the machine behind it. */
+/** Machine addresses by family. `gateway` is the node's address on the link to the remote machine. */
 export const ADDRESS = {
   4: {
     node: "10.77.0.1",
@@ -45,7 +45,7 @@ export const ADDRESS = {
 /** The port of all servers. */
 export const BACKEND_PORT = 8080;
 
-/** Makes the network by the kernel interface alone, so that it comes up wherever Bun runs as root. */
+/** Creates the network without external programs, so that it works wherever Bun runs as root. */
 export function openVipNetwork(): VipNetwork {
   const folder = mkdtempSync(join(tmpdir(), "dcos-net-vip-"));
   const machine = openLinux();
@@ -57,7 +57,7 @@ export function openVipNetwork(): VipNetwork {
   };
   const space = (name: string): { readonly kernel: Kernel; readonly netns: Netns } => {
     const { kernel, netns } = namespaces.open(name);
-    // Duplicate address detection would keep link-local addresses, and with them all of IPv6, waiting for a second.
+    // Duplicate address detection would delay link-local addresses, and therefore all IPv6 traffic, by a second.
     kernel.setSysctl("net/ipv6/conf/default/accept_dad", "0");
     kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
     return { kernel, netns };
@@ -95,14 +95,16 @@ function build(node: Kernel, ends: Readonly<Record<"vclient" | "vjob" | "vfar", 
     ...addresses("br0", ["10.77.0.1/24", "fd77::1/64"]),
     ...addresses("vfar", ["10.88.0.1/24", "fd88::1/64"]),
   ]);
-  // Bridged packets would pass the firewall too, which hides a neighbour's answer that misses the node.
+  // Filtering bridged packets would hide failures in which a neighbor's reply bypasses the node.
   setBridgedFirewall(node, false);
   node.setSysctl("net/ipv4/ip_forward", "1");
   node.setSysctl("net/ipv6/conf/all/forwarding", "1");
 }
 
-/** Whether what the node's bridge carries from one container to another passes the node's firewall, as Docker wants it.
- *  False when the kernel has no such setting, because br_netfilter isn't there: then nothing bridged passes it. */
+/**
+ * Sets whether bridged traffic between containers traverses the node's firewall, as Docker requires. Returns false if
+ * br_netfilter is unavailable, in which case bridged traffic is never filtered.
+ */
 export function setBridgedFirewall(node: Kernel, passes: boolean): boolean {
   const paths = ["net/bridge/bridge-nf-call-iptables", "net/bridge/bridge-nf-call-ip6tables"];
   const present = paths.filter((path) => node.sysctl(path) !== undefined);

@@ -9,8 +9,7 @@ import { jsonLog } from "../../lib/log.ts";
 import { type FakeClock, fakeClock } from "./fake-clock.ts";
 import { MemoryDataplane } from "./vip-dataplane.ts";
 
-/** The virtual IPs of node `n1` at 10.0.0.1, over a view that a test fills, a kernel in memory and a clock that it
- *  moves. */
+/** Runs the layer 4 load balancer of node `n1` (10.0.0.1) with a test-controlled view, kernel and clock. */
 export class VipNode {
   readonly view = new FactView();
   readonly dataplane = new MemoryDataplane();
@@ -23,9 +22,8 @@ export class VipNode {
     },
     drainMs: 5000,
   };
-  /** Lines of the log. */
   readonly logged: string[] = [];
-  /** What happened to kernel and names, in order. */
+  /** Kernel and DNS changes, in order. */
   readonly story: string[] = [];
   isComplete = true;
   settled = 0;
@@ -62,7 +60,7 @@ export class VipNode {
     });
   }
 
-  /** As the agent hands it to its API. */
+  /** Returns the state that the agent passes to its API. */
   running(): VipState {
     return { current: () => this.vips, problem: () => this.vips.failure };
   }
@@ -71,13 +69,13 @@ export class VipNode {
     this.view.apply(changes);
   }
 
-  /** The claims that the node has made, `<name> <address> <since>`. */
+  /** Returns the node's claims as `<name> <address> <since>`. */
   claims(): string[] {
     const own = [...this.view.snapshot().vips.values()].filter(({ owner }) => owner === "n1");
     return own.map(({ body: { name, address, since } }) => `${name} ${address} ${since}`).sort();
   }
 
-  /** As gossip does it: what a node says comes back as a fact. */
+  /** Adds published claims to the view as facts, as gossip does. */
   #publish(words: readonly ClaimUpdate[]): void {
     this.view.apply(
       words.map(({ key: { name, family }, claim }): FactChange => {

@@ -1,11 +1,10 @@
-/** What the behaviour suite of data planes asks of a peer (vip-peer.ts), one JSON object a line. `id` is the question's
- *  number, from 1. Times are milliseconds. */
+/** A request to vip-peer.ts, sent as one JSON line. IDs start at 1, and times are in milliseconds. */
 export type PeerQuestion = { readonly id: number } & (
   | (ServedPort & { readonly do: "serve" | "end" | "count" })
   | (Target & {
       readonly do: "ask";
       readonly times: number;
-      /** Tell the whole greeting apart, not only the server's address. */
+      /** Groups results by the full greeting instead of the server address. */
       readonly whole?: boolean;
     })
   | (Target & { readonly do: "open"; readonly protocol: "tcp" | "udp" })
@@ -13,7 +12,7 @@ export type PeerQuestion = { readonly id: number } & (
   | { readonly do: "close"; readonly connection: number }
 );
 
-/** Where a server listens: the address is the name that it gives to its clients. */
+/** A server's listen endpoint. The server identifies itself to clients by this address. */
 export interface ServedPort {
   readonly protocol: "tcp" | "udp";
   readonly address: string;
@@ -23,13 +22,15 @@ export interface ServedPort {
 export interface Target {
   readonly address: string;
   readonly port: number;
-  /** Source port; any when absent. */
+  /** The source port. Defaults to an ephemeral port. */
   readonly localPort?: number;
   readonly timeoutMs: number;
 }
 
-/** `value`: for `ask` how often each server answered (or `refused`, `unreachable`, `closed`, `timeout`); for `count`
- *  the connections or datagrams that a server got; otherwise what was heard. */
+/**
+ * For `ask`, `value` holds counts by server or failure (`refused`, `unreachable`, `closed`, `timeout`). For `count`, it
+ * is the number of connections or datagrams received. Otherwise it is the received text.
+ */
 export interface PeerAnswer {
   readonly id: number;
   readonly value?: string | number | Record<string, number> | undefined;

@@ -1,16 +1,17 @@
-/** A program of the behaviour suite of data planes: it serves and connects where it was started (a namespace, a control
- *  group), as it is told. Each line of its input is a question, each line of its output the answer to one, in any
- *  order (vip-peer-protocol.ts). It ends with its input. */
+/**
+ * A remote-controlled client and server that data plane tests start in a namespace or cgroup. It reads one request per
+ * line and writes responses in any order (see vip-peer-protocol.ts). It exits when stdin closes.
+ */
 import { createSocket, type Socket as Datagrams } from "node:dgram";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { createInterface } from "node:readline";
 import type { PeerAnswer, PeerQuestion } from "./vip-peer-protocol.ts";
 import { REPLY_MS } from "./wait.ts";
 
-/** Connections and sockets that stay open between questions, by the number of the question that opened them. */
+/** Persistent connections and sockets, by the ID of the request that opened them. */
 const connections = new Map<number, Talk>();
 
-/** How often, and after which waits, a fixed port is tried again that isn't free yet. */
+/** Retry interval and limit for a fixed source port that is still in use. */
 const PORT_WAIT_MS = 10;
 const PORT_TRIES = REPLY_MS / PORT_WAIT_MS;
 
@@ -21,7 +22,7 @@ interface Talk {
 
 const services = new Map<string, { readonly close: () => void; readonly count: () => number }>();
 
-/** A line of text from the other side, or how it ended. */
+/** Wraps a socket so that each read returns a line or the reason the connection ended. */
 function talkOver(socket: Socket): Talk {
   let heard = "";
   let ended: string | undefined;
@@ -79,14 +80,13 @@ function dial({ address, port, localPort }: { address: string; port: number; loc
   return talkOver(socket);
 }
 
-/** Connects, hears the server's greeting and leaves, many times. The server closes first, so that the client's port is
- *  free again at once. */
+/** Repeatedly connects and reads the greeting. The server closes first, so the client port is immediately reusable. */
 async function ask(question: Extract<PeerQuestion, { do: "ask" }>): Promise<Record<string, number>> {
   const answers: Record<string, number> = {};
   for (let done = 0; done < question.times; done++) {
     let talk = dial(question);
     let answer = await talk.say("", question.timeoutMs);
-    // The last acknowledgement of the connection before may still be on its way, on a slow machine.
+    // On a slow machine, the previous connection's final ACK may still be in flight.
     for (let tries = 0; answer === "EADDRNOTAVAIL" && tries < PORT_TRIES; tries++) {
       await Bun.sleep(PORT_WAIT_MS);
       talk = dial(question);
@@ -117,7 +117,7 @@ function serveTcp(address: string, port: number): Promise<() => Served> {
         if (text === "bye") socket.end();
         else socket.write(`${me} ${text}\n`);
       });
-      // It passes on the socket's error, such as a reset by a client whose connection was ended.
+      // The line reader re-emits socket errors, such as a reset from a disconnected client.
       lines.on("error", () => undefined);
     });
     server.on("error", reject);
@@ -147,7 +147,7 @@ function serveUdp(address: string, port: number): Promise<() => Served> {
   });
 }
 
-/** Datagrams from one port to one address; the socket isn't connected, so that refusals stay unseen. */
+/** Opens a UDP flow from one port to one address. The socket is unconnected, so it receives no ICMP errors. */
 function openUdp(address: string, port: number, localPort: number | undefined): Promise<Talk> {
   const socket = createSocket(address.includes(":") ? "udp6" : "udp4");
   let hear: (text: string, from: string) => void = () => undefined;
@@ -157,7 +157,7 @@ function openUdp(address: string, port: number, localPort: number | undefined): 
   const talk: Talk = {
     say: (text, timeoutMs) =>
       new Promise((resolve) => {
-        // An answer that comes late must not count for the next question.
+        // Tag each request so that a late reply is not attributed to the next one.
         const mark = `${text}#${++number}`;
         const timer = setTimeout(() => resolve("timeout"), timeoutMs);
         hear = (heard, from) => {
@@ -174,7 +174,7 @@ function openUdp(address: string, port: number, localPort: number | undefined): 
   });
 }
 
-/** An IPv4 address as such, not in the IPv6 form that a socket of both families gives. */
+/** Converts an IPv4-mapped IPv6 address from a dual-stack socket to plain IPv4. */
 function plain(address: string | undefined): string {
   return (address ?? "").replace(/^::ffff:/, "");
 }

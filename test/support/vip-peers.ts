@@ -6,41 +6,41 @@ import { REPLY_MS } from "./wait.ts";
 
 const PROGRAM = join(import.meta.dir, "vip-peer.ts");
 
-/** Omit that keeps the members of a union apart. */
+/** An Omit that distributes over a union. */
 type Unnumbered<T> = T extends unknown ? Omit<T, "id"> : never;
 
-/** Where to connect to, with the defaults of {@link Peer}. */
+/** A connection target with an optional timeout. */
 export type Where = Omit<Target, "timeoutMs"> & { readonly timeoutMs?: number };
 
 /** A connection, or a UDP socket, that stays open. */
 export interface PeerConnection {
-  /** What the server said when the connection was opened: `ITS-ADDRESS CLIENT-ADDRESS CLIENT-PORT`. */
+  /** The server's greeting: `SERVER-ADDRESS CLIENT-ADDRESS CLIENT-PORT`. */
   readonly greeting: string;
-  /** Sends a line and tells what comes back, `closed` or `timeout`. */
+  /** Sends a line and returns the reply, `closed` or `timeout`. */
   say(text: string, timeoutMs?: number): Promise<string>;
   close(): Promise<void>;
 }
 
-/** A process in a network namespace that serves and connects for the tests. */
+/** A process that acts as a test client and server in a network namespace. */
 export interface Peer {
   serve(port: ServedPort): Promise<void>;
-  /** Ends a server and its connections. */
+  /** Stops a server and closes its connections. */
   end(port: ServedPort): Promise<void>;
-  /** Connections or datagrams that a server has got. */
+  /** Returns the number of connections or datagrams that a server has received. */
   count(port: ServedPort): Promise<number>;
-  /** Opens TCP connections one after the other and tells how often each server answered. */
+  /** Opens TCP connections sequentially and returns the reply count per server. */
   ask(where: Where, times: number): Promise<Record<string, number>>;
-  /** The whole greeting of one connection. */
+  /** Opens one connection and returns the full greeting. */
   greeting(where: Where): Promise<string>;
   open(protocol: "tcp" | "udp", where: Where): Promise<PeerConnection>;
-  /** What one datagram from a new socket brings. */
+  /** Sends one datagram from a new socket and returns the result. */
   askUdp(where: Where): Promise<string>;
   stop(): Promise<void>;
-  /** Ends it as no program can prevent. */
+  /** Sends SIGKILL to the process. */
   kill(): Promise<void>;
 }
 
-/** Starts a peer in the namespace of `kernel`, in the control group `cgroup` (a directory of cgroup2) when given. */
+/** Starts a peer in the namespace of `kernel`, optionally in the cgroup v2 directory `cgroup`. */
 export async function startPeer(kernel: Kernel, cgroup?: string): Promise<Peer> {
   const program = [process.execPath, PROGRAM];
   const command = cgroup === undefined ? program : inCgroup(cgroup, program);

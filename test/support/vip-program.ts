@@ -2,17 +2,18 @@ import { join } from "node:path";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { inCgroup } from "./in-cgroup.ts";
 
-/** A program that works until it is told to end. */
+/** A background program that runs until the test stops it. */
 export interface RunningProgram<Report> {
-  /** Ends it and gives what it reports. */
+  /** Stops the program and returns its report. */
   end(): Promise<Report>;
-  /** Kills it, when it hasn't ended. */
+  /** Kills the program if it is still running. */
   abandon(): Promise<void>;
 }
 
-/** Starts a program of test/support that takes its order as JSON in its one argument, works until its input ends, and
- *  then prints a report as JSON. It runs in the namespace of `kernel`, in the control group `cgroup` (a directory of
- *  cgroup2) when given. */
+/**
+ * Starts a test/support program that takes one JSON argument and prints a JSON report when stdin closes. It runs in the
+ * namespace of `kernel`, optionally in the cgroup v2 directory `cgroup`.
+ */
 export function startProgram<Report>(
   name: "vip-load.ts" | "vip-lookups.ts" | "vip-connects.ts",
   kernel: Kernel,

@@ -9,14 +9,14 @@ import { service } from "./vip-services.ts";
 const VIP = { 4: "11.0.0.1", 6: "fd11::1" } as const;
 const NAME = { 4: "11.0.0.1", 6: "[fd11::1]" } as const;
 
-/** Cases about who reaches what through a virtual IP. */
+/** Declares the virtual IP reachability tests. */
 export function reachCases(current: () => VipWorld): void {
   for (const family of [4, 6] as const) {
     const address = VIP[family];
     const { far } = ADDRESS[family];
     const name = (protocol: "tcp" | "udp", port = 80) => `${protocol} ${NAME[family]}:${port}`;
 
-    it(`the node and its containers reach a backend elsewhere over TCP and UDP (IPv${family})`, async () => {
+    it(`the node and its containers reach a remote backend over TCP and UDP (IPv${family})`, async () => {
       const { peers, want } = current();
       want(service(name("tcp"), [far[0]]), service(name("udp"), [far[1]]));
       for (const peer of [peers.node, peers.client, peers.job]) {
@@ -25,10 +25,10 @@ export function reachCases(current: () => VipWorld): void {
       }
     });
 
-    it(`a container reaches itself, its neighbour and its node through a virtual IP (IPv${family})`, () =>
+    it(`a container reaches itself, its neighbor and its node through a virtual IP (IPv${family})`, () =>
       allReachAll(current(), family));
 
-    it(`so it does where the bridge calls iptables, as Docker has it (IPv${family})`, async function () {
+    it(`local backends are reachable when bridged traffic traverses iptables (IPv${family})`, async function () {
       const { network } = current();
       if (!setBridgedFirewall(network.node, true)) skipBecause(this, "this kernel has no br_netfilter");
       try {
@@ -38,7 +38,7 @@ export function reachCases(current: () => VipWorld): void {
       }
     });
 
-    it(`a backend elsewhere sees the address of the container, and of the node, that connects (IPv${family})`, async () => {
+    it(`a remote backend sees the source address of the container or node (IPv${family})`, async () => {
       const { peers, want } = current();
       want(service(name("tcp"), [far[0]]));
       const seen = async (peer: Peer) => (await peer.greeting({ address, port: 80 })).split(" ")[1];
@@ -46,7 +46,7 @@ export function reachCases(current: () => VipWorld): void {
       expect(await seen(peers.node)).to.equal(ADDRESS[family].gateway);
     });
 
-    it(`long lines pass in both directions (IPv${family})`, async () => {
+    it(`carries large messages in both directions (IPv${family})`, async () => {
       const { peers, want } = current();
       want(service(name("tcp"), [far[2]]));
       const connection = await peers.client.open("tcp", { address, port: 80 });
@@ -55,7 +55,7 @@ export function reachCases(current: () => VipWorld): void {
       await connection.close();
     });
 
-    it(`a removed service is refused at once, another on its address stays (IPv${family})`, async () => {
+    it(`immediately rejects a removed service and keeps another on the same address (IPv${family})`, async () => {
       const { peers, want } = current();
       const kept = service(name("tcp", 443), [far[1]]);
       want(service(name("tcp"), [far[0]]), service(name("udp"), [far[0]]), kept);
@@ -67,7 +67,7 @@ export function reachCases(current: () => VipWorld): void {
       await refused(peers, address, 443);
     });
 
-    it(`a service without backends, or with none that takes connections, refuses them (IPv${family})`, async () => {
+    it(`rejects connections to a service with no active backends (IPv${family})`, async () => {
       const { peers, want } = current();
       want(service(name("tcp"), []), service(name("tcp", 81), [[far[0], 0]]));
       await refused(peers, address);
@@ -79,7 +79,7 @@ export function reachCases(current: () => VipWorld): void {
       }
     });
 
-    it(`TCP and UDP of one port are services of their own (IPv${family})`, async () => {
+    it(`treats TCP and UDP on the same port as separate services (IPv${family})`, async () => {
       const { peers, want } = current();
       want(service(name("udp"), [far[0]]));
       await refused(peers, address);
@@ -87,7 +87,7 @@ export function reachCases(current: () => VipWorld): void {
     });
   }
 
-  it("many ports of one address lead to backends of their own", async () => {
+  it("routes each port of an address to its own backends", async () => {
     const { peers, want } = current();
     const { far, job } = ADDRESS[4];
     const targets = [...far, job];
@@ -98,7 +98,7 @@ export function reachCases(current: () => VipWorld): void {
     }
   });
 
-  it("one backend serves two virtual IPs, and leaves one of them without harm to the other", async () => {
+  it("removes a shared backend from one virtual IP without affecting the other", async () => {
     const { peers, want } = current();
     const { far } = ADDRESS[4];
     const first = service("tcp 11.0.0.1:80", [far[0]]);
@@ -111,7 +111,7 @@ export function reachCases(current: () => VipWorld): void {
     expect(await peers.client.ask({ address: "11.0.0.1", port: 80 }, 10)).to.deep.equal({ [far[0]]: 10 });
   });
 
-  it("what isn't for a virtual IP passes as before", async () => {
+  it("does not affect traffic to other addresses", async () => {
     const { peers, want } = current();
     const { far, job } = ADDRESS[4];
     want(service(`tcp 11.0.0.1:${BACKEND_PORT}`, [far[0]]));
@@ -124,7 +124,7 @@ export function reachCases(current: () => VipWorld): void {
   });
 }
 
-/** Expects that both containers and the node reach each of them, themselves too, over TCP and UDP. */
+/** Asserts that both containers and the node reach each other and themselves over TCP and UDP. */
 async function allReachAll({ peers, want }: VipWorld, family: Family): Promise<void> {
   const { client, job, node } = ADDRESS[family];
   const ports = new Map([client, job, node].map((target, index) => [81 + index, target]));
@@ -139,9 +139,11 @@ async function allReachAll({ peers, want }: VipWorld, family: Family): Promise<v
   }
 }
 
-/** Expects that a connection is refused, from the node and from a container, and not after waiting for an answer in
- *  vain. An address that no service has any more is the network's own affair: a router that knows no way says so,
- *  though not each time (icmp_ratelimit), and the client asks again after a second. */
+/**
+ * Asserts that connections from the node and a container are rejected instead of timing out. An address with no
+ * remaining service is routed normally. The router's ICMP errors are rate limited (icmp_ratelimit), so the client may
+ * have to retransmit after a second.
+ */
 async function refused(peers: VipWorld["peers"], address: string, port = 80): Promise<void> {
   const outcome = async (peer: Peer) => Object.keys(await peer.ask({ address, port }, 1))[0];
   for (const peer of [peers.node, peers.client]) {

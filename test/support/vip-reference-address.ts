@@ -1,11 +1,11 @@
 import { createHash } from "node:crypto";
 
-/** The name of a named virtual IP in the reference: label and framework, each made fit for DNS, without the zone. */
+/** Returns the DC/OS name of a virtual IP: the sanitized label and framework, without the zone. */
 export function referenceName(label: string, framework: string): string {
   return `${sanitised(label)}.${sanitised(framework)}`;
 }
 
-/** Lower case, letters and digits, dashes between them, 63 characters a part at most, empty parts left out. */
+/** Reduces each DNS label to at most 63 lower-case letters, digits and inner hyphens. Drops empty labels. */
 function sanitised(text: string): string {
   return text
     .split(".")
@@ -28,8 +28,10 @@ function sanitisedPart(part: string): string {
 const POOL_4 = { first: 0x0b000000n, last: 0x0bffffffn };
 const POOL_6 = { first: 0xfd01000c_0000_0000_0000_0000_0000_0000n, last: 0xfd01000c_0000_0000_ffff_ffff_ffff_ffffn };
 
-/** The address that a name gets in the pool of DC/OS when nothing stands in its way, as it stands in the names of
- *  services: `11.1.2.3`, `[fd01:c::1:2]`. */
+/**
+ * Returns the address that DC/OS allocates to a name if no collision occurs, formatted as in service names: `11.1.2.3`
+ * or `[fd01:c::1:2]`.
+ */
 export function referenceAddress(name: string, family: 4 | 6): string {
   if (family === 4) return dotted(POOL_4.first + (BigInt(lookup2(name)) % (POOL_4.last - POOL_4.first)));
   const hash = BigInt(`0x${createHash("sha1").update(name).digest("hex")}`);
@@ -73,7 +75,7 @@ function lookup2(text: string): number {
   c = (c + bytes.length) >>> 0;
   a = (a + word(at)) >>> 0;
   b = (b + word(at + 4)) >>> 0;
-  // The lowest byte of this word has the length.
+  // The lowest byte of this word is reserved for the length.
   c = (c + byte(at + 8) * 2 ** 8 + byte(at + 9) * 2 ** 16 + byte(at + 10) * 2 ** 24) >>> 0;
   mix();
   return c;

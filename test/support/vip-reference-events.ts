@@ -10,13 +10,13 @@ interface RawSnapshot {
   readonly get_tasks?: { readonly tasks?: readonly RawTask[] };
   readonly get_agents?: {
     readonly agents?: readonly RawAgent[];
-    /** Known from before a restart of the master, and not back yet. */
+    /** Mesos agents that have not re-registered since the master restarted. */
     readonly recovered_agents?: readonly RawAgent["agent_info"][];
   };
   readonly get_frameworks?: { readonly frameworks?: readonly RawFramework[] };
 }
 
-/** An event of the operator API (mesos/v1/master/master.proto, Event), as much of it as the rules use. */
+/** The fields of an operator API event that the model uses (mesos/v1/master/master.proto, Event). */
 export interface RawEvent {
   readonly type: string;
   readonly subscribed?: { readonly get_state: RawSnapshot; readonly heartbeat_interval_seconds: number };
@@ -32,7 +32,7 @@ export interface RawEvent {
   readonly framework_updated?: { readonly framework: RawFramework };
 }
 
-/** The event on a line of a capture. What was recorded by asking becomes the first event of a subscription. */
+/** Parses one line of a capture. A recorded state query becomes the first event of a subscription. */
 export function eventOf(line: string): RawEvent {
   const event = JSON.parse(line) as RawEvent & { readonly get_state?: RawSnapshot };
   if (event.get_state === undefined) return event;
@@ -43,7 +43,7 @@ export function emptyState(): RawState {
   return { tasks: [], agents: new Map(), frameworks: new Map() };
 }
 
-/** What is known after an event. Tasks are added up and never forgotten: those that ended have no part in anything. */
+/** Returns the state after an event. Terminated tasks are kept, because they do not affect the result. */
 export function applyEvent(state: RawState, event: RawEvent): RawState {
   const { subscribed, task_added, task_updated, agent_added, agent_removed, framework_added, framework_updated } =
     event;

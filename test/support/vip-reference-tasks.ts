@@ -11,7 +11,7 @@ const FRAMEWORKS = new Map([
   ["F1", "My_Framework.prod"],
 ]);
 
-/** How the container of a task is attached, and what runs it. `mapped`: host ports lead to its ports. */
+/** Combinations of network mode and containerizer. `mapped` means that the task uses port mappings. */
 const NETWORKS = [
   { type: "MESOS", network: "host", mapped: false },
   { type: "DOCKER", network: "host", mapped: false },
@@ -25,8 +25,10 @@ const NETWORKS = [
 
 const STATES = ["TASK_RUNNING", "TASK_RUNNING", "TASK_RUNNING", "TASK_KILLING", "TASK_STARTING", "TASK_FINISHED"];
 
-/** Values of VIP labels: names, addresses, and what can't be used. Not those that are meant to mean something else than
- *  in the reference: names of which nothing is left in DNS, addresses in brackets, two names with one name in DNS. */
+/**
+ * VIP label values: names, addresses and invalid input. Excludes intentional differences from DC/OS: names that are
+ * empty or collide after sanitizing, and bracketed addresses.
+ */
 const LABELS = [
   ...["/app:80", "/group/api_v1:443", "web.front:8080", "-odd-_name-:1", `${"long".repeat(20)}.x:9`],
   ...["10.1.2.3:80", "10.1.2.3:81", "fd01:77::5:80"],
@@ -66,8 +68,10 @@ const shape: fc.Arbitrary<Shape> = fc.record({
   }),
 });
 
-/** Some tasks, and the first event of a subscription that tells of them. Every task has host ports and addresses of its
- *  own, as Mesos sees to it. */
+/**
+ * Generates tasks and the initial subscription event that lists them. As in Mesos, host ports and addresses are unique
+ * to each task.
+ */
 export const rawState: fc.Arbitrary<{ readonly state: RawState; readonly event: RawEvent }> = fc
   .array(shape, { maxLength: 6 })
   .map((shapes) => {
@@ -109,7 +113,7 @@ function taskOf(shape: Shape, index: number): RawTask {
       },
     ],
     ...(isChecked && { health_check: {} }),
-    // Port labels name ports of the node, which without mappings only a task in its network has.
+    // Port labels refer to host ports. Without port mappings, only host-mode tasks have them.
     labels: { labels: isHost ? shape.portLabels.map((value, at) => ({ key: `VIP_PORT${50 + at}`, value })) : [] },
     resources: [{ name: "ports", ranges: { range: [{ begin: hostPort(0), end: hostPort(60) }] } }],
     discovery: { ports: { ports: shape.ports.map((port, at) => discoveryOf(shape, port, at, hostPort(at))) } },
@@ -121,7 +125,7 @@ function taskOf(shape: Shape, index: number): RawTask {
   };
 }
 
-/** Over IPv6 mapped ports are reached otherwise than in the reference, which knows nodes by IPv4 only. */
+/** Mapped ports over IPv6 differ from DC/OS, which addresses nodes only by IPv4. */
 function addressesOf({ network, agent, hasIpv6 }: Shape, index: number) {
   if (network.network === "host") return [{ ip_address: AGENTS.get(agent) ?? "" }];
   const v6 = hasIpv6 && !network.mapped ? [{ ip_address: `fd01:b::${index + 1}` }] : [];

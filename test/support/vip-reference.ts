@@ -1,7 +1,7 @@
 import { isIPv4, isIPv6 } from "node:net";
 import { referenceAddress, referenceName } from "./vip-reference-address.ts";
 
-/** A label as Mesos writes it. */
+/** A label in Mesos format. */
 export interface RawLabel {
   readonly key: string;
   readonly value: string;
@@ -35,7 +35,7 @@ interface RawDiscoveryPort {
   readonly labels?: { readonly labels: readonly RawLabel[] };
 }
 
-/** A task as the operator API of Mesos writes it (mesos/v1/mesos.proto, Task), as much of it as the rules use. */
+/** The fields of an operator API task that the model uses (mesos/v1/mesos.proto, Task). */
 export interface RawTask {
   readonly task_id: RawId;
   readonly framework_id: RawId;
@@ -54,7 +54,7 @@ export interface RawTask {
   };
 }
 
-/** What the master knows. */
+/** The state of the Mesos master. */
 export interface RawState {
   readonly tasks: readonly RawTask[];
   /** Address by agent id. */
@@ -63,7 +63,7 @@ export interface RawState {
   readonly frameworks: ReadonlyMap<string, string>;
 }
 
-/** A port after merging, in the words of the reference. */
+/** A merged port, using DC/OS terminology. */
 interface Port {
   readonly protocol: string;
   readonly port?: number;
@@ -82,9 +82,11 @@ interface Known {
 /** Services with their backends and weights: `tcp 11.1.2.3:80` → `10.0.0.1:31000` → 1. */
 export type VipTableText = Record<string, Record<string, number>>;
 
-/** The table of virtual IPs that the rules of DC/OS' listener and balancer give on the node with this address, written
- *  from their description only. What is meant to differ is as ours: a
- *  datagram service drops what takes no more at once. */
+/**
+ * Returns the virtual IP table that DC/OS would compute on the node with this address. The model is based only on a
+ * description of the DC/OS rules. It includes one intentional difference: UDP services drop draining backends
+ * immediately.
+ */
 export function referenceTable(state: RawState, node: string): VipTableText {
   const tasks = state.tasks.flatMap((task) => known(task, state) ?? []);
   const local = localPorts(tasks, node);
@@ -98,7 +100,7 @@ export function referenceTable(state: RawState, node: string): VipTableText {
   return table;
 }
 
-/** A backend that one label of a task gives to one service. */
+/** A backend that one task label contributes to one service. */
 interface Share {
   readonly service: string;
   readonly backend: string;
@@ -126,7 +128,7 @@ function placeText({ ip, port }: Place): string {
   return ip.includes(":") ? `[${ip}]:${port}` : `${ip}:${port}`;
 }
 
-/** Undefined for a task that is no backend. */
+/** Returns undefined if the task is not a backend. */
 function weightOf(task: RawTask): number | undefined {
   if (task.state === "TASK_KILLING") return 0;
   return task.state === "TASK_RUNNING" ? Number(isHealthy(task)) : undefined;
@@ -146,8 +148,7 @@ function known(task: RawTask, { agents, frameworks }: RawState): Known | undefin
   return { task, framework, agent, addresses, ports };
 }
 
-/** The status with the greatest time. Updates of master and agent say nothing of the container, which stays as it
- *  was. */
+/** Returns the newest status. Updates from the Mesos master or agent omit the container, so its last value is kept. */
 function latest({ statuses = [] }: RawTask): RawStatus | undefined {
   const sorted = [...statuses].sort((a, b) => a.timestamp - b.timestamp);
   const last = sorted.at(-1);
@@ -194,7 +195,7 @@ function discoveryPorts({ discovery }: RawTask): Port[] {
   });
 }
 
-/** Each port of the first list is laid over the first of the second that it fits. */
+/** Merges each port in `over` into the first matching port in `under`. */
 function merge(over: readonly Port[], under: readonly Port[]): Port[] {
   let all = [...under];
   for (const port of over) {
@@ -216,7 +217,7 @@ function backendsOf({ agent, addresses }: Known, { port, host_port }: Port): Pla
   return port === undefined ? [] : addresses.map((ip) => ({ ip, port }));
 }
 
-/** Where the mapped ports of this node lead that aren't Docker's, which must be reached as they are. */
+/** Returns the targets of this node's port mappings. Docker's mappings are excluded and must be used unchanged. */
 function localPorts(tasks: readonly Known[], node: string): Map<string, Place> {
   const local = new Map<string, Place>();
   for (const { task, agent, addresses, ports } of tasks) {
@@ -229,7 +230,7 @@ function localPorts(tasks: readonly Known[], node: string): Map<string, Place> {
   return local;
 }
 
-/** The service of a label that a backend has a part in. */
+/** Returns the service that a label adds the backend to. */
 function serviceOf(label: string, protocol: string, framework: string, { ip }: Place): string | undefined {
   const family = isIPv6(ip) ? 6 : 4;
   const colon = label.lastIndexOf(":");

@@ -10,11 +10,11 @@ import { NetError } from "../../lib/error.ts";
 import { type Failure, failingKernel } from "./failing-kernel.ts";
 import { services, sorted } from "./vip-services.ts";
 
-/** One round of the keeper: what is wanted from now on, by the short way of news or by a whole pass. */
+/** One reconciler round: a new desired state, applied incrementally or by a full pass. */
 interface Round {
   readonly wanted: readonly Service[];
   readonly isNews: boolean;
-  /** Of so many calls to the kernel in a row, those that fail. */
+  /** The failure, if any, to inject into each consecutive kernel call. */
   readonly failures: readonly (Failure | undefined)[];
 }
 
@@ -28,20 +28,20 @@ const round: fc.Arbitrary<Round> = fc.record({
   failures: fc.array(fc.option(failure, { nil: undefined, freq: 4 }), { maxLength: 30 }),
 });
 
-/** Passes without any failure in which all must be right again: one that reads, and one that puts right what the
- *  reading has found to be there in part. */
+/** Number of failure-free passes allowed for convergence: one to read, and one to repair partial objects. */
 const MAX_PASSES = 2;
 
-/** What the property went through. */
+/** Statistics on the cases that the property test covered. */
 export interface Went {
   failures: number;
   refusals: number;
   failedPasses: number;
 }
 
-/** Whatever calls fail, refused or carried out with their answer lost: the keeper counts it, goes on, and a pass or two
- *  after the last failure the kernel has what is wanted, as another data plane reads it. `open` gives an empty
- *  kernel. */
+/**
+ * Asserts that the reconciler counts and survives any sequence of rejected calls and lost responses. Within two passes
+ * of the last failure, a new data plane instance must read the desired state. `open` returns an empty kernel.
+ */
 export function keepsThrough(
   open: () => { readonly kernel: Kernel; close(): void },
   planeOf: (kernel: Kernel) => Dataplane,

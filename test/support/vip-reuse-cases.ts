@@ -11,15 +11,17 @@ const [FIRST, SECOND] = ADDRESS[4].far;
 const PORT = 8082;
 const NAME = "tcp 11.0.0.1:8082";
 const VIP = { address: "11.0.0.1", port: PORT } as const;
-/** Each comes back many times, while backends, connection tracking and IPVS remember a closed connection for a minute
- *  or two. */
+/**
+ * A small range, so that each port is reused many times while backends, conntrack and IPVS still track the closed
+ * connection (one to two minutes).
+ */
 const CLIENT_PORTS = "40000\t40149";
 const CONNECTIONS = 20_000;
 
-/** Cases about clients whose ports come back at once. */
+/** Declares the tests for rapid source port reuse. */
 export function reuseCases(current: () => VipWorld, harness: VipHarness): void {
   const { name, connections = CONNECTIONS, countsReused = true } = harness;
-  it("a client that opens connections without pause is served each time, and never has to begin again", async () => {
+  it("serves back-to-back connections without SYN retransmissions", async () => {
     const { network, plane, cgroup, want } = current();
     const backends = service(NAME, [FIRST]).backends.map((backend) => ({ ...backend, port: PORT }));
     want({ ...service(NAME, []), backends });
@@ -27,8 +29,8 @@ export function reuseCases(current: () => VipWorld, harness: VipHarness): void {
     const usual = network.client.sysctl(setting) ?? "";
     network.client.setSysctl(setting, CLIENT_PORTS);
     const dropped = droppedPackets();
-    // The server opens the direct place last and the client waits for it first, so no connection through the virtual
-    // IP comes too early: one that is refused would be counted, too.
+    // The server binds the direct endpoint last and the client waits for it first. This prevents early connections to
+    // the virtual IP, which would be refused but still counted.
     const places = { direct: { address: SECOND, port: PORT }, vip: VIP };
     const served = [FIRST, SECOND].map((address) => ({ address, port: PORT }));
     const server = startProgram<ServesReport>("vip-connects.ts", network.far, { serve: served });
@@ -45,13 +47,13 @@ export function reuseCases(current: () => VipWorld, harness: VipHarness): void {
         console.log(`      ${name}, ${to}: ${Math.round(rate)} connections/s, ${times}`);
       }
       expect(report["vip"]).to.include({ served: connections });
-      // With a stall it would be nearly each of them.
+      // A real stall would affect almost every connection.
       const lost = Math.min(droppedPackets() - dropped, connections / 100);
       expect(report["vip"]?.begunAgain, "first packets sent again").to.be.at.most(lost);
-      // Each came to the backend, and one more before them, which found out that somebody listens.
+      // The backend receives every connection plus the readiness probe.
       expect((await server.end())[FIRST]).to.equal(connections + 1);
       const counted = plane.counters()[0]?.backends[0]?.total;
-      // Those that are open at a time have ports of their own, so at least these are told apart, on any machine.
+      // Concurrent connections use distinct ports, so at least that many are counted on any machine.
       expect(counted).to.be.within(countsReused ? connections + 1 : AT_A_TIME, connections + 1);
     } finally {
       await client.abandon();
@@ -61,7 +63,7 @@ export function reuseCases(current: () => VipWorld, harness: VipHarness): void {
   });
 }
 
-/** Packets that the machine has dropped because a processor had too many waiting, of all namespaces. */
+/** Returns the number of packets dropped because a CPU backlog queue was full, across all namespaces. */
 function droppedPackets(): number {
   const lines = readFileSync("/proc/net/softnet_stat", "utf8").trim().split("\n");
   return lines.reduce((sum, line) => sum + Number.parseInt(line.split(" ")[1] ?? "", 16), 0);

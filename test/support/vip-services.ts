@@ -25,12 +25,12 @@ function backend(each: Backends[number]): Backend {
   return { ip: parseIp(address), port: BACKEND_PORT, weight };
 }
 
-/** In the order of their names, for comparison. */
+/** Sorts services by name for comparison. */
 export function sorted(services: readonly Service[]): Service[] {
   return [...services].sort((a, b) => (serviceName(a) < serviceName(b) ? -1 : 1));
 }
 
-/** Any set of services, with few addresses and ports, so that they meet. */
+/** Generates service sets from few addresses and ports, so that overlaps are likely. */
 export const services: fc.Arbitrary<Service[]> = fc
   .constantFrom<Family>(4, 6)
   .chain((family) => fc.uniqueArray(serviceOf(family), { selector: serviceName, maxLength: 8 }));

@@ -10,9 +10,9 @@ import { service, services, sorted } from "./vip-services.ts";
 
 const THREE = [service("tcp 11.0.0.1:80", ADDRESS[4].far), service("tcp [fd11::1]:80", ADDRESS[6].far)];
 
-/** Cases about what stands in the kernel. */
+/** Declares the kernel state tests. */
 export function stateCases(current: () => VipWorld): void {
-  it("reads back what was applied, also by another object, and has then nothing to do", () => {
+  it("reads back the applied state from any instance and plans no further changes", () => {
     const { plane, want, harness, network, cgroup } = current();
     fc.assert(
       fc.property(services, services, (first, second) => {
@@ -32,7 +32,7 @@ export function stateCases(current: () => VipWorld): void {
     expect(planServices(plane.read(), []).map((change) => change.do)).to.not.include("put");
   });
 
-  it("another object takes over what an earlier one made, connections included", async () => {
+  it("a new instance takes over the existing services and connections", async () => {
     const { peers, want, harness, network, cgroup } = current();
     const [first, second] = ADDRESS[4].far;
     want(service("tcp 11.0.0.1:80", [first]));
@@ -51,7 +51,7 @@ export function stateCases(current: () => VipWorld): void {
     }
   });
 
-  it("preparing again makes nothing and disturbs nobody", async () => {
+  it("preparing again creates nothing and does not interrupt traffic", async () => {
     const { peers, plane, want } = current();
     want(...THREE);
     const connection = await peers.client.open("tcp", { address: "11.0.0.1", port: 80 });
@@ -61,7 +61,7 @@ export function stateCases(current: () => VipWorld): void {
     await connection.close();
   });
 
-  it("removing a service that isn't there, and putting one that is there, is no error", async () => {
+  it("accepts removing a missing service and adding an existing one", async () => {
     const { peers, plane, want } = current();
     want(...THREE);
     const [first] = THREE;
@@ -77,7 +77,7 @@ export function stateCases(current: () => VipWorld): void {
     expect(ADDRESS[4].far).to.include.members(Object.keys(heard));
   });
 
-  it("what can't be is refused by itself, and the other changes of the batch are made", async () => {
+  it("rejects an invalid change and applies the rest of the batch", async () => {
     const { peers, plane } = current();
     const [first] = ADDRESS[4].far;
     const good = service("tcp 11.0.0.1:80", [first]);
@@ -92,7 +92,7 @@ export function stateCases(current: () => VipWorld): void {
     expect(await peers.client.ask({ address: "11.0.0.1", port: 80 }, 3)).to.deep.equal({ [first]: 3 });
   });
 
-  it("counters name the services and backends that are in force", async () => {
+  it("reports counters for the current services and backends", async () => {
     const { peers, plane, want } = current();
     want(...THREE);
     await peers.client.ask({ address: "11.0.0.1", port: 80 }, 3);
@@ -109,7 +109,7 @@ export function stateCases(current: () => VipWorld): void {
     expect(named).to.have.deep.members(expected);
   });
 
-  it("each kind of damage is seen, and repaired by preparing and planning again", async () => {
+  it("detects and repairs each kind of drift", async () => {
     const { harness, network, peers, plane, want } = current();
     for (const { what, do: damage } of harness.damages) {
       want(...THREE);
@@ -132,7 +132,7 @@ export function stateCases(current: () => VipWorld): void {
     }
   });
 
-  it("objects of others stay as they are", () => {
+  it("leaves foreign objects unchanged", () => {
     const { harness, network, plane, want } = current();
     harness.foreign.make(network.node);
     const before = harness.foreign.look(network.node);
@@ -146,7 +146,7 @@ export function stateCases(current: () => VipWorld): void {
     expect(harness.foreign.look(network.node)).to.equal(before);
   });
 
-  it("removal leaves nothing, and all can be made again", async () => {
+  it("removes all its resources and can recreate them", async () => {
     const { harness, network, peers, plane, want } = current();
     plane.remove();
     const look = () => ({ ...withoutIndexes(snapshot(network.node)), left: harness.left(network.node) });

@@ -5,17 +5,17 @@ import { join } from "node:path";
 import { freePort } from "./free-port.ts";
 import { HANG_MS } from "./wait.ts";
 
-/** Debian's package `zookeeper` puts its class path here. */
+/** Installed by Debian's `zookeeper` package. */
 const JAR = "/usr/share/java/zookeeper.jar";
 const ANSWER_MS = 1000;
 
-/** Why no ZooKeeper can be started here; undefined when one can. */
+/** Returns the reason ZooKeeper cannot run on this machine, or undefined if it can. */
 export function zooKeeperProblem(): string | undefined {
   if (!existsSync(JAR)) return "the Debian package zookeeper is not installed";
   return Bun.which("java") === null ? "there is no java" : undefined;
 }
 
-/** A real ZooKeeper server on loopback with a directory of its own, started by hand. */
+/** A real ZooKeeper server on loopback with a temporary data directory. */
 export class ZooKeeperServer {
   readonly port: number;
   readonly #directory = mkdtempSync(join(tmpdir(), "dcos-net-zookeeper-"));
@@ -47,7 +47,7 @@ export class ZooKeeperServer {
     }
   }
 
-  /** Starts the program on what the directory holds, and waits until it serves. */
+  /** Starts the server with the existing data and waits until it is ready. */
   async start(): Promise<void> {
     this.#process = Bun.spawn({
       cmd: [
@@ -64,14 +64,14 @@ export class ZooKeeperServer {
     }
   }
 
-  /** Ends the program at once, as a crash does. Its directory stays. */
+  /** Kills the server to simulate a crash. The data directory is kept. */
   async kill(): Promise<void> {
     this.#process?.kill("SIGKILL");
     await this.#process?.exited;
     this.#process = undefined;
   }
 
-  /** Stops it from answering while its connections stay open, and lets it go on. */
+  /** Suspends the server while its connections stay open. */
   freeze(): void {
     this.#process?.kill("SIGSTOP");
   }
@@ -85,7 +85,7 @@ export class ZooKeeperServer {
     rmSync(this.#directory, { recursive: true, force: true });
   }
 
-  /** The command `srvr` is answered with more than a line only when the server serves. */
+  /** The `srvr` command returns more than one line only if the server is ready. */
   async #serves(): Promise<boolean> {
     const { promise, resolve } = Promise.withResolvers<string>();
     let text = "";
@@ -93,7 +93,7 @@ export class ZooKeeperServer {
     socket.on("data", (data) => {
       text += data.toString();
     });
-    // A server that is only just starting may take a connection and forget it.
+    // During startup, the server can accept a connection and never respond.
     socket.setTimeout(ANSWER_MS, () => socket.destroy());
     socket.on("error", () => resolve(""));
     socket.on("close", () => resolve(text));
