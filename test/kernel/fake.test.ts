@@ -29,7 +29,7 @@ describe("fake kernel", () => {
 
     it("reports missing IPVS support and missing modules", () => {
       const { ipvs } = openFake({ schedulers: [] });
-      expect(() => ipvs.services()).to.throw("none");
+      expect(() => ipvs.services()).to.throw("the kernel does not support this family");
       const few = openFake({ schedulers: ["wlc"] });
       const key = { protocol: 6, ip: parseIp("11.0.0.1"), port: 80 };
       const settings = { persistence: 0, onePacket: false, schedulerFlags: 0 };
