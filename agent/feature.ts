@@ -84,7 +84,7 @@ export interface FeatureContext extends AgentEnvironment {
 
 /** A feature's diagnosis rules and their input. The keys of `Seen` must be unique across features. */
 export interface FeatureFindings<Seen extends object = object> {
-  readonly rows: readonly DiagnosisRule<Seen>[];
+  readonly rules: readonly DiagnosisRule<Seen>[];
   /** Runs up to twice per second, so it must read from memory only. */
   observe(state: ApiState, host: HostObservations): Seen;
 }

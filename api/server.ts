@@ -42,7 +42,7 @@ export async function startApi({ state, extensions, address, port, access, clock
     { metricsPage },
     { routes },
     { RequestCounter },
-    { releaseTaskIndex: forgetTaskBoard },
+    { releaseTaskIndex },
   ] = await Promise.all([
     import("./application.ts"),
     import("./events.ts"),
@@ -54,7 +54,7 @@ export async function startApi({ state, extensions, address, port, access, clock
   ]);
   const traffic = new RequestCounter();
   const delays = loopDelays();
-  const events = new Events({ state, clock, onIdle: () => forgetTaskBoard(state) });
+  const events = new Events({ state, clock, onIdle: () => releaseTaskIndex(state) });
   const metrics = extensions.flatMap((extension) => extension.metrics ?? []);
   const all = routes(extensions, state, metricsPage(metrics, { state, traffic, loopDelays: delays }), events);
   const server = listen(address, port, application({ routes: all, traffic, access, clock, log }));

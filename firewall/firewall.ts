@@ -93,10 +93,10 @@ function creationCommands(nft: Nftables, entry: FirewallEntry): string[] {
   return additionCommands(entry, nft.chains(entry.table.family, entry.table.name));
 }
 
-function hasConflicts(nft: Nftables, { table, conflicts: rivals }: FirewallEntry): boolean {
-  return [...new Set(rivals.map(({ set }) => set))].some((set) => {
+function hasConflicts(nft: Nftables, { table, conflicts }: FirewallEntry): boolean {
+  return [...new Set(conflicts.map(({ set }) => set))].some((set) => {
     const held = nft.elements(table.family, table.name, set) ?? [];
-    return held.some(({ key }) => rivals.some((rival) => rival.set === set && endsWith(key, rival.suffix)));
+    return held.some(({ key }) => conflicts.some((rival) => rival.set === set && endsWith(key, rival.suffix)));
   });
 }
 
@@ -111,8 +111,8 @@ function replacementCommands(kernel: Kernel, entry: FirewallEntry): readonly str
   const left = new Set([ownerComment(owner), ...reused.map(({ comment }) => comment)]);
   const isGone = goneHolders(kernel, held);
   const others = holdersOf(entry, held).filter(({ comment }) => !left.has(comment));
-  const [kept, rivals] = split(others, ({ comment }) => isSameContainer(comment, ownerComment(owner)));
-  for (const holder of rivals) {
+  const [kept, conflicts] = split(others, ({ comment }) => isSameContainer(comment, ownerComment(owner)));
+  for (const holder of conflicts) {
     if (!isGone(holder.comment)) throw conflictError(entry, holder);
     left.add(holder.comment);
   }
@@ -135,8 +135,8 @@ function split<T>(all: readonly T[], isFirst: (one: T) => boolean): [T[], T[]] {
 }
 
 /** Returns the elements that conflict with the entry. */
-function holdersOf({ elements, conflicts: rivals }: FirewallEntry, held: readonly HeldElement[]): HeldElement[] {
-  const wanted = [...elements.map(({ set, key }) => ({ set, suffix: key })), ...rivals];
+function holdersOf({ elements, conflicts }: FirewallEntry, held: readonly HeldElement[]): HeldElement[] {
+  const wanted = [...elements.map(({ set, key }) => ({ set, suffix: key })), ...conflicts];
   return held.filter((element) =>
     wanted.some(({ set, suffix }) => set === element.set && endsWith(element.key, suffix)),
   );

@@ -83,9 +83,9 @@ export function readConfig(sources: ConfigSources): Settings {
 
 /** Merges the sources in increasing precedence: built-in defaults, unit defaults, the file and the environment. */
 export function inspectConfig({ text, file, env }: ConfigSources): Settings {
-  const { given, placeOf, problems, warnings = [] } = openFile(text, file);
+  const { given, positionOf, problems, warnings = [] } = openFile(text, file);
   for (const key of Object.keys(given)) {
-    if (!isKey(key)) problems.push(`${placeOf(key)}: unknown setting ${JSON.stringify(key)}${suggestKey(key)}`);
+    if (!isKey(key)) problems.push(`${positionOf(key)}: unknown setting ${JSON.stringify(key)}${suggestKey(key)}`);
   }
   const values: Partial<Record<Key, string | number>> = {};
   const origins: Partial<Record<Key, string>> = {};
@@ -93,7 +93,7 @@ export function inspectConfig({ text, file, env }: ConfigSources): Settings {
     const [value, origin] = givenValue(key, given, file, env);
     const accepted = value === undefined ? SCHEMA[key].fallback : SCHEMA[key].accept(value);
     if (accepted === undefined) {
-      const where = origin.startsWith(ENVIRONMENT_PREFIX) ? origin : `${placeOf(key)}: ${key}`;
+      const where = origin.startsWith(ENVIRONMENT_PREFIX) ? origin : `${positionOf(key)}: ${key}`;
       problems.push(`${where} must be ${withArticle(SCHEMA[key])}, not ${JSON.stringify(value).slice(0, 80)}`);
     }
     values[key] = accepted ?? SCHEMA[key].fallback;
@@ -131,21 +131,21 @@ function withArticle({ article, type }: (typeof SCHEMA)[Key]): string {
 interface OpenedFile {
   readonly given: Readonly<Record<string, unknown>>;
   /** Returns the file name and position of a key. */
-  readonly placeOf: (key: string) => string;
+  readonly positionOf: (key: string) => string;
   readonly problems: string[];
   readonly warnings?: readonly string[];
 }
 
 function openFile(content: ConfigSources["text"], file: string): OpenedFile {
-  const refused = (problem: string): OpenedFile => ({ given: {}, placeOf: () => file, problems: [problem] });
-  if (content === undefined) return { given: {}, placeOf: () => file, problems: [] };
+  const refused = (problem: string): OpenedFile => ({ given: {}, positionOf: () => file, problems: [problem] });
+  if (content === undefined) return { given: {}, positionOf: () => file, problems: [] };
   try {
-    const { value, positionOf: placeOf } = readDocument(content, syntaxOf(file));
+    const { value, positionOf } = readDocument(content, syntaxOf(file));
     if (!isObject(value)) return refused(`${file}: must be a JSON object`);
     const other = OTHER_FILES.find(([key]) => Object.hasOwn(value, key));
     if (other !== undefined) return refused(`${file}: this is ${other[1]}`);
-    const place = (key: string): string => `${file}, ${placeText(placeOf(key))}`;
-    return { given: value, placeOf: place, problems: [], warnings: repeatedKeys(content, file) };
+    const place = (key: string): string => `${file}, ${placeText(positionOf(key))}`;
+    return { given: value, positionOf: place, problems: [], warnings: repeatedKeys(content, file) };
   } catch (error) {
     if (error instanceof DocumentError) return refused(`${file}, ${error.message}`);
     throw error;

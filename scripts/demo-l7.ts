@@ -7,8 +7,10 @@ const POOL = "external.dcos-net.l4lb.thisdcos.directory";
 
 /** Sends HTTPS requests through HAProxy while one backend is replaced. */
 export async function showL7(tools: DemoTools, certificates: string): Promise<void> {
-  const { printHeading: say, run, step, lab, inside, fetch } = tools;
-  say("Layer 7 load balancing: HAProxy on each host routes HTTPS requests to the same instances, using their labels");
+  const { printHeading, run, step, lab, inside, fetch } = tools;
+  printHeading(
+    "Layer 7 load balancing: HAProxy on each host routes HTTPS requests to the same instances, using their labels",
+  );
   const certificate = `${certificates}/pool.pem`;
   writeFileSync(certificate, selfSigned(POOL, Date.now()), { mode: 0o600 });
   console.log(`  saved a certificate for ${POOL} in ${certificates}; the client trusts only this certificate`);
@@ -21,7 +23,7 @@ export async function showL7(tools: DemoTools, certificates: string): Promise<vo
   }
   await step(lab("exec", "--node", "2", "--", "dcos-net", "l7", "ls"), /^shop|:shop/m);
 
-  say("Send 500 requests while replacing the instance on host 3 with one on host 2");
+  printHeading("Send 500 requests while replacing the instance on host 3 with one on host 2");
   const asked = await runUnderLoad(
     tools,
     500,

@@ -2,8 +2,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { diagnose } from "../diagnosis/diagnose.ts";
 import type { Finding, Severity } from "../diagnosis/finding.ts";
-import { EXAMPLES, SEEN_AT, WELL } from "../test/support/diagnosis-examples.ts";
-import { ROWS } from "../test/support/features.ts";
+import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../test/support/diagnosis-examples.ts";
+import { RULES } from "../test/support/features.ts";
 
 // Generates docs/symptoms/findings.md from the diagnosis rules. Run `make docs`.
 
@@ -23,7 +23,7 @@ const PARTS: readonly (readonly [severity: Severity, title: string])[] = [
 /** Renders the page by diagnosing the example observations for each rule. */
 export function findingsPage(): string {
   const findings = Object.values(EXAMPLES).flatMap((examples) =>
-    examples.flatMap((seen) => diagnose({ ...WELL, ...seen }, () => SEEN_AT, ROWS)),
+    examples.flatMap((seen) => diagnose({ ...HEALTHY_NODE, ...seen }, () => SEEN_AT, RULES)),
   );
   const parts = PARTS.map(([severity, title]) => {
     const rows = findings.filter((finding) => finding.severity === severity).map(rowOf);

@@ -19,7 +19,7 @@ const REPAIR_WINDOW_MS = 120_000;
 
 /** Returns the core diagnosis rules, followed by the rules of each feature. */
 export function diagnosisRows(features: readonly Feature[]): DiagnosisRule<object>[] {
-  return [...CORE_RULES, ...features.flatMap(({ findings }) => findings?.rows ?? [])];
+  return [...CORE_RULES, ...features.flatMap(({ findings }) => findings?.rules ?? [])];
 }
 
 /** Collects the input of the diagnosis rules from memory. `problem` is the cluster source's current problem. */
@@ -33,7 +33,7 @@ export function observe(
 }
 
 function observeCore(state: Observed, problem: string | undefined): Observations {
-  const told = peerProblems(state.facts().nodes, state.self.id);
+  const reported = peerProblems(state.facts().nodes, state.self.id);
   return {
     overlay: observeOverlay(state),
     cluster: observeCluster(state, problem),
@@ -42,7 +42,7 @@ function observeCore(state: Observed, problem: string | undefined): Observations
       name,
       ...(said !== undefined && { problem: said }),
     })),
-    ...(told.length > 0 && { told }),
+    ...(reported.length > 0 && { told: reported }),
   };
 }
 

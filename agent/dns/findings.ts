@@ -3,7 +3,7 @@ import type { DnsReport } from "../../dns/report.ts";
 import type { FeatureFindings, HostObservations } from "../feature.ts";
 
 export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
-  rows: DNS_RULES,
+  rules: DNS_RULES,
   observe(state, host) {
     const report = state.dns()?.report();
     return report === undefined ? {} : { dns: dnsSeen(report, host) };

@@ -11,8 +11,8 @@ export const hostFirewallFeature: Feature = {
     const { config, files } = context;
     const { source } = context.get(clusterFeature);
     const docker = context.find(dockerFeature);
-    const { startHostFirewall: keepHostFirewallOpen } = await import("./start.ts");
-    const firewall = keepHostFirewallOpen({
+    const { startHostFirewall } = await import("./start.ts");
+    const firewall = startHostFirewall({
       ...context,
       otherBridges: () => [...(docker?.bridges() ?? []), ...mappedBridges(files, config.cni_dir)],
     });

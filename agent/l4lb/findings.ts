@@ -7,7 +7,7 @@ const MAX_LABEL_PROBLEMS = 5;
 const MAX_IDLE_VIPS = 20;
 
 export const VIP_FINDINGS: FeatureFindings<VipObservations> = {
-  rows: VIP_RULES,
+  rules: VIP_RULES,
   observe(state) {
     const vips = state.vips();
     return vips === undefined ? {} : { vips: observeVips(vips) };

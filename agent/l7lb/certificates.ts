@@ -157,13 +157,13 @@ export class RunningCertificates {
     onChange();
   }
 
-  #watch(folders: readonly string[]): void {
+  #watch(directories: readonly string[]): void {
     for (const [directory, end] of this.#watched) {
-      if (folders.includes(directory)) continue;
+      if (directories.includes(directory)) continue;
       end();
       this.#watched.delete(directory);
     }
-    for (const directory of folders.slice(0, MAX_WATCHES)) {
+    for (const directory of directories.slice(0, MAX_WATCHES)) {
       if (this.#watched.has(directory)) continue;
       try {
         this.#watched.set(

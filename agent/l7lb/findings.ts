@@ -6,7 +6,7 @@ import type { FeatureFindings } from "../feature.ts";
 const MAX_PROBLEMS_PER_POOL = 5;
 
 export const L7_FINDINGS: FeatureFindings<TlsObservations & BalancerObservations> = {
-  rows: [...CERTIFICATE_RULES, ...BALANCER_RULES],
+  rules: [...CERTIFICATE_RULES, ...BALANCER_RULES],
   observe(state) {
     const tls = state.tls();
     return { ...(tls && { tls }), balancers: [...(state.l7()?.pools() ?? [])].map(balancerSeen) };

@@ -41,8 +41,8 @@ export function listNodes(state: ApiState): ListedNode[] {
     .map(({ listed }) => listed);
 }
 
-function rankOf({ state, trouble }: ListedNode): number {
-  return state === "alive" && trouble !== undefined ? ORDER.length - 1.5 : ORDER.indexOf(state);
+function rankOf({ state, trouble: problem }: ListedNode): number {
+  return state === "alive" && problem !== undefined ? ORDER.length - 1.5 : ORDER.indexOf(state);
 }
 
 /** Pads numbers so that `a2` sorts before `a10`. */
@@ -116,7 +116,7 @@ export function rowMaker(state: ApiState): (node: ListedNode) => NodeRow {
   const members = membersOf(state);
   const leader = leaderOf(state)?.id;
   const paths = new Map(state.paths().map((path) => [path.node, path]));
-  return ({ id, name, state: is, trouble }) => {
+  return ({ id, name, state: is, trouble: problem }) => {
     const fact = snapshot.nodes.get(id)?.fact;
     const assignment = snapshot.assignments.get(id);
     const member = members.get(id);
@@ -137,7 +137,7 @@ export function rowMaker(state: ApiState): (node: ListedNode) => NodeRow {
       ...(drained !== undefined && { drained }),
       ...(id === leader && { leader: true }),
       ...(id === state.self.id && { self: true }),
-      ...(trouble !== undefined && { trouble }),
+      ...(problem !== undefined && { trouble: problem }),
       ...(path && { path: pathOf(path, state.now()) }),
       ...(fact && { fact: sourceOf(fact, snapshot) }),
       ...(assignment && { assignment: sourceOf(assignment, snapshot) }),

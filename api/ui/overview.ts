@@ -91,9 +91,12 @@ const NODE_CONDITION: Readonly<Record<NodeState, Condition>> = {
   unknown: "unknown",
 };
 
-function nodeAttentionItem({ id, name, state, trouble }: ListedNode, tasks: number): AttentionItem | undefined {
-  if (state === "alive" && trouble === undefined) return undefined;
-  const text = trouble ?? (tasks === 0 ? state : `${state}, with ${count(tasks, "task")}`);
+function nodeAttentionItem(
+  { id, name, state, trouble: problem }: ListedNode,
+  tasks: number,
+): AttentionItem | undefined {
+  if (state === "alive" && problem === undefined) return undefined;
+  const text = problem ?? (tasks === 0 ? state : `${state}, with ${count(tasks, "task")}`);
   return {
     kind: "node",
     condition: NODE_CONDITION[state],

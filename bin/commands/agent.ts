@@ -43,7 +43,7 @@ overlay configuration. The nodes file is also reloaded automatically when it cha
 
 async function run(app: App, options: Options): Promise<void> {
   requireRoot("start the agent");
-  const { config: settings, warnings: oddities } = app.settings();
+  const { config: settings, warnings } = app.settings();
   const config = withOptions(settings, options);
   const log = jsonLog(
     "agent",
@@ -51,7 +51,7 @@ async function run(app: App, options: Options): Promise<void> {
     () => new Date(),
     (line) => void process.stdout.write(line),
   );
-  for (const problem of oddities) log.warn("odd settings", { problem });
+  for (const problem of warnings) log.warn("odd settings", { problem });
   const { kernel, files } = app;
   const isStatic = options.nodes !== undefined || config.cluster_secret_file === "";
   const { runAgent } = await import("../../agent/agent.ts");

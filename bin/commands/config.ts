@@ -13,8 +13,8 @@ export function addConfig(program: Command, app: App): void {
     .option("--json", "print JSON")
     .action(({ json = false }: { json?: boolean }) => {
       // Tolerate invalid settings, because users run this command to diagnose them.
-      const { config: values, origins, problems, warnings: oddities } = app.inspectSettings();
-      for (const problem of [...problems, ...oddities]) app.out.note(`! ${problem}`);
+      const { config: values, origins, problems, warnings } = app.inspectSettings();
+      for (const problem of [...problems, ...warnings]) app.out.note(`! ${problem}`);
       const settings = KEYS.map((key) => ({
         key,
         value: withoutPassword(values[key]),

@@ -66,7 +66,7 @@ interface LeaseDirectory {
   readonly problems: readonly string[];
 }
 
-function placeOf(app: App, options: Options): LeaseDirectory {
+function positionOf(app: App, options: Options): LeaseDirectory {
   const { config } = app.settings();
   const dataDir = options.dataDir ?? config.data_dir;
   const { networks: all, problems } = configuredNetworks(app.files, options.cniDir ?? config.cni_dir);
@@ -105,7 +105,7 @@ function inspectEach<T>(app: App, names: readonly string[], inspect: (name: stri
 }
 
 function showUsage(app: App, options: Options): void {
-  const directory = placeOf(app, options);
+  const directory = positionOf(app, options);
   for (const problem of directory.problems) app.out.note(`skipped: ${problem}`);
   const usages = inspectEach(app, selectNetworks(app, directory, options.network), (name) =>
     usage(storeOf(app, directory.dataDir, name), directory.ranges.get(name)),
@@ -145,7 +145,7 @@ interface Finding {
 }
 
 function check(app: App, options: Options): void {
-  const directory = placeOf(app, options);
+  const directory = positionOf(app, options);
   const names = selectNetworks(app, directory, options.network);
   const inspected = inspectEach(app, names, (name) => checkLeases(app, directory, name));
   const findings = inspected.flat();
@@ -227,13 +227,13 @@ function readValid(path: string): Owner[] {
   const text = readTextFile(path);
   if (text === undefined) throw refuse("the file does not exist");
   try {
-    const { value: list, positionOf: placeOf } = readDocument(text, syntaxOf(path));
+    const { value: list, positionOf } = readDocument(text, syntaxOf(path));
     if (!Array.isArray(list)) throw refuse("expected a JSON list");
     return list.map((entry: unknown, index) => {
       const { containerID, ifname } = (entry ?? {}) as { containerID?: unknown; ifname?: unknown };
       if (typeof containerID === "string" && typeof ifname === "string") return { id: containerID, ifname };
       const said = `${JSON.stringify(entry).slice(0, 100)} must have containerID and ifname`;
-      throw new DocumentError(said, placeOf(`[${index}]`));
+      throw new DocumentError(said, positionOf(`[${index}]`));
     });
   } catch (error) {
     throw error instanceof DocumentError ? refuse(error.message) : error;

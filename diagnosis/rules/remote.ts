@@ -7,8 +7,8 @@ export const REMOTE_RULES: readonly DiagnosisRule[] = [
     kind: "elsewhere",
     severity: "degraded",
     hides: ["tunnel-silent", "tunnel-lossy"],
-    *find({ told = [], paths = [] }) {
-      for (const { node, name, object, cause, remedy, since } of told) {
+    *find({ told: reported = [], paths = [] }) {
+      for (const { node, name, object, cause, remedy, since } of reported) {
         const affectsThisNode = paths.some((path) => path.node === node && isBroken(path));
         yield {
           object: `${name}: ${object}`,

@@ -115,10 +115,10 @@ export function readMesosDnsConfig(content: Uint8Array | string, file: string, s
   const given = openFile(content, file, problems);
   const config = Object.fromEntries(
     Object.entries(DEFAULTS).map(([key, fallback]) => {
-      const { value, placeOf } = given.get(key.toLowerCase()) ?? {};
+      const { value, positionOf } = given.get(key.toLowerCase()) ?? {};
       const accepted = value === undefined || value === null ? fallback : accept(key, value, fallback);
       if (accepted === undefined)
-        problems.push(`${placeOf?.()}: ${key} can't be ${JSON.stringify(value).slice(0, 100)}`);
+        problems.push(`${positionOf?.()}: ${key} can't be ${JSON.stringify(value).slice(0, 100)}`);
       return [key, accepted ?? fallback];
     }),
   ) as unknown as MesosDnsConfig;
@@ -168,17 +168,17 @@ export function parseHostPort(text: string): { readonly host: string; readonly p
 
 interface Given {
   readonly value: unknown;
-  readonly placeOf: () => string;
+  readonly positionOf: () => string;
 }
 
 /** Returns the file's values by lowercase key. */
 function openFile(content: Uint8Array | string, file: string, problems: string[]): Map<string, Given> {
   try {
-    const { value, positionOf: placeOf } = readDocument(content, syntaxOf(file));
-    if (!isObject(value)) throw new DocumentError("the configuration is not a JSON object", placeOf(""));
+    const { value, positionOf } = readDocument(content, syntaxOf(file));
+    if (!isObject(value)) throw new DocumentError("the configuration is not a JSON object", positionOf(""));
     const entries = Object.entries(value).map(([key, each]): [string, Given] => [
       key.toLowerCase(),
-      { value: each, placeOf: () => placeText(placeOf(key)) },
+      { value: each, positionOf: () => placeText(positionOf(key)) },
     ]);
     return new Map(entries);
   } catch (error) {

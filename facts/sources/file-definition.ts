@@ -134,9 +134,9 @@ export function parseTaskDefinitions(content: unknown, stem: string, agent: Loca
       const made = taskOf(task(entry, at), id, framework, agent, at);
       if (tasks.has(id)) throw new ShapeError(`${at}.id`, `${JSON.stringify(id)} is the id of two tasks`);
       tasks.set(id, made);
-    } catch (mistake) {
-      if (!(mistake instanceof ShapeError)) throw mistake;
-      refused.push({ mistake, id, name: textAt(entry, "name") });
+    } catch (error) {
+      if (!(error instanceof ShapeError)) throw error;
+      refused.push({ mistake: error, id, name: textAt(entry, "name") });
     }
   }
   return { tasks: [...tasks.values()], refused };

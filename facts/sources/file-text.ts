@@ -36,7 +36,7 @@ export function readDefinitions(bytes: Uint8Array, stem: string, agent: LocalAge
     });
     try {
       const { tasks, refused } = parseTaskDefinitions(document.value, stem, agent);
-      return { tasks, refused: refused.map(({ mistake, id, name }) => ({ ...problemOf(mistake), id, name })) };
+      return { tasks, refused: refused.map(({ mistake: error, id, name }) => ({ ...problemOf(error), id, name })) };
     } catch (cause) {
       if (!(cause instanceof ShapeError)) throw cause;
       return { problem: problemOf(cause) };

@@ -129,7 +129,7 @@ export class SocketResources {
       linuxFiles.remove(this.#linkPath(hook));
     }
     for (const name of MAP_NAMES) linuxFiles.remove(this.#mapPath(name));
-    for (const folder of ["maps", "links"] as const) linuxFiles.removeDirectory(this.#directory(folder));
+    for (const directory of ["maps", "links"] as const) linuxFiles.removeDirectory(this.#directory(directory));
     linuxFiles.removeDirectory(this.#pins);
     this.#links.clear();
     this.close();
@@ -220,11 +220,11 @@ export class SocketResources {
   }
 
   #attach(hook: CgroupHook, maps: SocketMaps): CgroupLink {
-    const folder = openDirectory(this.places.cgroup);
+    const directory = openDirectory(this.places.cgroup);
     try {
-      return this.#load(hook, maps, (program) => CgroupLink.attach(program, folder, hook));
+      return this.#load(hook, maps, (program) => CgroupLink.attach(program, directory, hook));
     } finally {
-      closeDirectory(folder);
+      closeDirectory(directory);
     }
   }
 

@@ -56,14 +56,14 @@ class SocketDataplane implements Dataplane {
     const maps = this.foundation.maps();
     if (maps === undefined) return changes.map(() => unprepared());
     this.#read = undefined;
-    const { outcome, orphaning: bereft } = writeChanges(maps, changes, this.#large);
-    if (bereft.length === 0) return outcome;
-    const concerned = new Set(bereft.map((index) => keyOf(changes[index])));
+    const { outcome, orphaning } = writeChanges(maps, changes, this.#large);
+    if (orphaning.length === 0) return outcome;
+    const concerned = new Set(orphaning.map((index) => keyOf(changes[index])));
     try {
       this.#ender.end(maps, (service) => concerned.has(service));
     } catch (error) {
       if (!(error instanceof NetError)) throw error;
-      for (const index of bereft) outcome[index] ??= error;
+      for (const index of orphaning) outcome[index] ??= error;
     }
     return outcome;
   }

@@ -41,14 +41,14 @@ export class ProcessCertificates {
   async sync(): Promise<void> {
     const { certificateStore } = this.#options;
     if (this.#known !== undefined && this.#applied === certificateStore.stored) return;
-    const { stored: shelved, lines } = certificateStore;
+    const { stored, lines } = certificateStore;
     this.#known ??= await this.#readLoaded();
     const known = this.#known;
     const loaded = await this.#lines();
     // If HAProxy has not loaded the crt-list, no frontend uses it.
     const wanted = loaded === undefined ? [] : lines;
     const named = new Set(wanted.map(pathIn));
-    for (const [path, { text, fingerprint }] of shelved) {
+    for (const [path, { text, fingerprint }] of stored) {
       const has = known.get(path);
       if (has === text || has === fingerprint || (has === undefined && !named.has(path))) continue;
       if (!isTooLong(path, text)) await this.#replace(path, text, known);
@@ -59,9 +59,9 @@ export class ProcessCertificates {
     );
     for (const path of known.keys()) {
       // HAProxy rejects the deletion while a frontend still uses the certificate.
-      if (!shelved.has(path) && (await this.#send(`del ssl cert ${path}`)).includes("deleted")) known.delete(path);
+      if (!stored.has(path) && (await this.#send(`del ssl cert ${path}`)).includes("deleted")) known.delete(path);
     }
-    this.#applied = shelved;
+    this.#applied = stored;
   }
 
   /** Adds entries before removing old ones, so that every hostname always has a certificate. */

@@ -107,8 +107,8 @@ export class CertificateStore {
 
   /** Updates the store from the current contents of the source files. */
   async update(contents: ReadonlyMap<string, FileContent>, clients: FileContent = { text: "" }): Promise<void> {
-    const { files, directory: folder, clock } = this.#options;
-    files.makeDirectory(folder, 0o700);
+    const { files, directory, clock } = this.#options;
+    files.makeDirectory(directory, 0o700);
     const now = clock.now();
     const found = findIdentities(contents, this.#caches);
     for (const memory of Object.values(this.#caches)) memory.turn();
@@ -183,13 +183,13 @@ export class CertificateStore {
   }
 
   #write(stored: ReadonlyMap<string, StoredCertificate>, lines: readonly string[]): void {
-    const { files, directory: folder, isUsed } = this.#options;
+    const { files, directory, isUsed } = this.#options;
     for (const [path, { text }] of stored) this.#replace(path, text);
     this.#replace(this.list, `${lines.join("\n")}\n`);
     this.#stored = stored;
     this.#lines = lines;
-    for (const name of files.list(folder)) {
-      const path = `${folder}/${name}`;
+    for (const name of files.list(directory)) {
+      const path = `${directory}/${name}`;
       if (path === this.list || name === CLIENTS || stored.has(path) || isUsed(path)) continue;
       files.remove(path);
       this.#texts.delete(path);

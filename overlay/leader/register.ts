@@ -173,8 +173,8 @@ function sameIp(a: Ip | undefined, b: Ip | undefined): boolean {
   return a === undefined || b === undefined ? a === b : equalIp(a, b);
 }
 
-function exhausted({ key, space, max: most, min: least }: Pool, overlay: string | undefined): Refusal {
-  const reason = `all ${most - least + 1n} entries of ${key} ${formatPrefix(space)} are allocated`;
+function exhausted({ key, space, max, min }: Pool, overlay: string | undefined): Refusal {
+  const reason = `all ${max - min + 1n} entries of ${key} ${formatPrefix(space)} are allocated`;
   const remedy = "forget decommissioned nodes, or widen the range in the configuration";
   return refusal("exhausted", key, overlay, reason, remedy);
 }

@@ -21,10 +21,10 @@ import { draftOf, registryOf } from "../../overlay/leader/registry.ts";
 import { defaultAllocationRequest } from "../../overlay/leader/types.ts";
 import { sampleTask } from "../support/facts.ts";
 
-export const TASKS_OF_NODE = 10;
+export const TASKS_PER_NODE = 10;
 /** Each application has one virtual IP and this many tasks, each on a different node. */
-export const TASKS_OF_APP = 10;
-export const TUNNEL_ENDS = "44.128.0.0/16";
+export const TASKS_PER_APP = 10;
+export const VTEP_SUBNET = "44.128.0.0/16";
 /** Differs from the real agent's port, so that one socket can bind the wildcard address. */
 const PORT = 62_502;
 const EPOCH = 1;
@@ -71,11 +71,11 @@ export class SimulatedCluster {
       random: Math.random,
       emit() {},
     });
-    this.#own = this.#publisherOf(name);
+    this.#own = this.#createPublisher(name);
     for (const statement of assignmentsFor([...machines, guest])) this.#own.put(statement);
     for (const [index, { id, address }] of machines.entries()) {
       if (index > 0) this.#node.members.set(memberRecord(id, `${address}:${PORT}`, GENERATION, 0, "alive"), 0);
-      const publisher = index === 0 ? this.#own : this.#publisherOf(id);
+      const publisher = index === 0 ? this.#own : this.#createPublisher(id);
       for (const statement of statementsOf(index, hasClaims)) publisher.put(statement);
       publisher.flush();
     }
@@ -102,7 +102,7 @@ export class SimulatedCluster {
   }
 
   /** Creates a publisher. Only the first node's publisher supports more than one batch. */
-  #publisherOf(owner: string): Publisher {
+  #createPublisher(owner: string): Publisher {
     const { replica, self } = this.#node;
     return new Publisher({
       owner,
@@ -119,7 +119,10 @@ export class SimulatedCluster {
   async #listen({ keys, log }: ClusterOptions): Promise<void> {
     const node = {
       receive: (via: Via, from: string, packet: Packet) =>
-        this.#node.receive(via, from, { ...packet, messages: packet.messages.map((message) => this.#forAll(message)) }),
+        this.#node.receive(via, from, {
+          ...packet,
+          messages: packet.messages.map((message) => this.#impersonateMembers(message)),
+        }),
       // Disable probing, because all other simulated members are this same node.
       tick: () => [],
       leave: () => [],
@@ -140,7 +143,7 @@ export class SimulatedCluster {
   }
 
   /** Rewrites a message so that the single node answers pings and refutes suspicions for every simulated member. */
-  #forAll(message: Message): Message {
+  #impersonateMembers(message: Message): Message {
     if (message.type === "ping") return { ...message, target: "" };
     if (message.type !== "member" || message.record.state === "alive") return message;
     const { name, address, generation, incarnation } = message.record;
@@ -165,12 +168,12 @@ export function machineOf(node: number): Machine {
 }
 
 export function tasksOf(node: number): Task[] {
-  return Array.from({ length: TASKS_OF_NODE }, (_, index) => taskOf(node, index));
+  return Array.from({ length: TASKS_PER_NODE }, (_, index) => taskOf(node, index));
 }
 
 /** Returns the assignments that a leader would publish for these nodes. */
 function assignmentsFor(nodes: readonly Machine[]): Statement[] {
-  const network = parseOverlayNetwork({ ...DEFAULT_NETWORK, vtep_subnet: TUNNEL_ENDS });
+  const network = parseOverlayNetwork({ ...DEFAULT_NETWORK, vtep_subnet: VTEP_SUBNET });
   const draft = draftOf(registryOf(network, []));
   for (const { id, address } of nodes) {
     const node = { id, address: parseIp(address), address6: undefined, wish: defaultAllocationRequest("agent") };
@@ -205,7 +208,7 @@ function nodeBody({ id, address }: Machine, isMaster: boolean): NodeBody {
 }
 
 function appOf(node: number, index: number): number {
-  return Math.floor(node / TASKS_OF_APP) * TASKS_OF_NODE + index;
+  return Math.floor(node / TASKS_PER_APP) * TASKS_PER_NODE + index;
 }
 
 function taskOf(node: number, index: number): Task {

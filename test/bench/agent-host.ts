@@ -3,10 +3,10 @@ import { requestApi } from "../../api/client.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { EXECUTABLE } from "../support/lab.ts";
-import { SimulatedCluster, TASKS_OF_APP, TASKS_OF_NODE, TUNNEL_ENDS } from "./agent-cluster.ts";
-import { startRivals } from "./agent-rivals.ts";
-import { processorMs } from "./dns-tools.ts";
-import { hostSpec, serve, tool } from "./host.ts";
+import { SimulatedCluster, TASKS_PER_APP, TASKS_PER_NODE, VTEP_SUBNET } from "./agent-cluster.ts";
+import { startReferenceStack } from "./agent-rivals.ts";
+import { cpuTimeMs } from "./dns-tools.ts";
+import { hostSpec, runTool, serve } from "./host.ts";
 import { ADDRESS, agentStatus, DIRECTORY, memoryOf, SECRET, startLoneAgent, timeToKernel } from "./lone-agent.ts";
 
 // The host process for agent.ts. Runs a real agent and a simulated cluster in private namespaces.
@@ -45,7 +45,7 @@ const API = { address: "127.0.0.1", port: 62_080 };
 const JOIN_LIMIT_MS = 600_000;
 /** Answers pings to the remote tunnel endpoints. Otherwise the agent would spend CPU time diagnosing them. */
 const ECHO = `table ip peers { chain echo { type nat hook output priority -100
-  ip daddr ${TUNNEL_ENDS} icmp type echo-request dnat to ${ADDRESS}; }; }`;
+  ip daddr ${VTEP_SUBNET} icmp type echo-request dnat to ${ADDRESS}; }; }`;
 
 const { nodes, runs } = hostSpec<Spec>();
 const kernel = openLinux();
@@ -55,8 +55,8 @@ let joinSeconds = 0;
 let moves = 0;
 
 async function startAgent(): Promise<number[]> {
-  tool(["ip", "route", "add", "local", "10.0.0.0/14", "dev", "lo"]);
-  tool(["nft", ECHO]);
+  runTool(["ip", "route", "add", "local", "10.0.0.0/14", "dev", "lo"]);
+  runTool(["nft", ECHO]);
   const keys = { primary: deriveClusterKey(Buffer.from(SECRET), undefined), others: [] };
   const log = { debug() {}, info() {}, warn: console.error, error: console.error };
   cluster = await SimulatedCluster.start({ nodes, hasClaims: runs === "vips", guest: GUEST, keys, log });
@@ -69,7 +69,7 @@ async function startAgent(): Promise<number[]> {
     dns: runs === "overlay" ? "off" : "on",
     l4lb: runs === "vips" ? "nftables" : "off",
   });
-  while (!(await isWhole())) {
+  while (!(await isSynced())) {
     if (agent.exitCode !== null) throw new Error("the agent exited; see its output above");
     if (performance.now() - startedAt > JOIN_LIMIT_MS)
       throw new Error(`initial sync timed out: ${JSON.stringify(agentStatus())}`);
@@ -79,26 +79,26 @@ async function startAgent(): Promise<number[]> {
   return [agent.pid];
 }
 
-async function isWhole(): Promise<boolean> {
+async function isSynced(): Promise<boolean> {
   const { counts, vips, cluster: members } = agentStatus() ?? {};
-  const tasks = nodes * TASKS_OF_NODE;
+  const tasks = nodes * TASKS_PER_NODE;
   if (counts?.peers !== nodes || members?.alive !== nodes + 1) return false;
-  if (runs === "vips" && vips?.services !== tasks / TASKS_OF_APP) return false;
+  if (runs === "vips" && vips?.services !== tasks / TASKS_PER_APP) return false;
   const page = await requestApi(API, "/v1/tasks?limit=1").catch(() => ({}));
   return (page as { total?: number }).total === tasks;
 }
 
 await serve<Request, Reply>(async ({ seconds, changes = 0 }) => {
-  pids ??= await (runs === "rivals" ? startRivals(nodes) : startAgent());
+  pids ??= await (runs === "rivals" ? startReferenceStack(nodes) : startAgent());
   const sum = (of: (pid: number) => number): number => (pids ?? []).reduce((all, pid) => all + of(pid), 0);
   const megabytes = (key: Parameters<typeof memoryOf>[1]): number => sum((pid) => memoryOf(pid, key)) / 1e6;
-  const [usedMs, sentBytes] = [sum(processorMs), cluster?.receivedBytes ?? 0];
+  const [usedMs, sentBytes] = [sum(cpuTimeMs), cluster?.receivedBytes ?? 0];
   await Bun.sleep(seconds * 1000);
   const idle = {
     resident: megabytes("VmRSS"),
     own: megabytes("RssAnon"),
     peak: megabytes("VmHWM"),
-    processor: (sum(processorMs) - usedMs) / seconds / 10,
+    processor: (sum(cpuTimeMs) - usedMs) / seconds / 10,
     sent: ((cluster?.receivedBytes ?? 0) - sentBytes) / seconds,
   };
   const delays: number[] = [];

@@ -2,7 +2,8 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { recordsOf } from "../../dns/naming.ts";
 import { dataText } from "../../dns/record.ts";
 import { apexRecords, dcosZone } from "../../dns/zone.ts";
-import { eventually, SOON_MS } from "../support/lab.ts";
+import { eventually } from "../support/lab.ts";
+import { HANG_MS } from "../support/wait.ts";
 import { machineOf, tasksOf } from "./agent-cluster.ts";
 import { startCoreDns } from "./dns-programs.ts";
 import { FLANNELD } from "./go-programs.ts";
@@ -14,18 +15,18 @@ const ETCD = "http://127.0.0.1:2379";
  * Starts the reference stack for the cluster in agent-cluster.ts: flanneld with a lease for each node, and CoreDNS with
  * every task's records. Returns their PIDs. etcd is excluded because it would run on other hosts.
  */
-export async function startRivals(nodes: number): Promise<number[]> {
+export async function startReferenceStack(nodes: number): Promise<number[]> {
   addUplink();
   mkdirSync(DIRECTORY);
-  return [await startFlannel(nodes), await startNames(nodes)];
+  return [await startFlannel(nodes), await startDns(nodes)];
 }
 
 async function startFlannel(nodes: number): Promise<number> {
   const start = (...command: string[]) =>
-    untilExit(Bun.spawn(command, { cwd: DIRECTORY, stdio: ["ignore", "ignore", "ignore"] }));
+    killOnExit(Bun.spawn(command, { cwd: DIRECTORY, stdio: ["ignore", "ignore", "ignore"] }));
   start("etcd", "--listen-client-urls", ETCD, "--advertise-client-urls", ETCD);
-  const grant = () => askEtcd("lease/grant", { ID: 1, TTL: 86_400 }).catch(() => false);
-  await eventually(SOON_MS, grant, Boolean);
+  const grant = () => postToEtcd("lease/grant", { ID: 1, TTL: 86_400 }).catch(() => false);
+  await eventually(HANG_MS, grant, Boolean);
   await put("config", { Network: "9.0.0.0/8", Backend: { Type: "vxlan" } });
   for (let node = 0; node < nodes; node++) {
     const [high, low] = [1 + (node >> 8), node & 255];
@@ -35,32 +36,36 @@ async function startFlannel(nodes: number): Promise<number> {
   }
   const pid = start(FLANNELD.path, "-etcd-endpoints", ETCD, "-iface", "eth0", "-ip-masq");
   const routes = async () => (await Bun.$`ip route`.text()).match(/via .* flannel/g)?.length;
-  await eventually(SOON_MS, routes, (count) => count === nodes);
+  await eventually(HANG_MS, routes, (count) => count === nodes);
   return pid;
 }
 
-async function startNames(nodes: number): Promise<number> {
+async function startDns(nodes: number): Promise<number> {
   const tasks = Array.from({ length: nodes }, (_, node) => tasksOf(node)).flat();
   const records = tasks.flatMap((task) => recordsOf({ kind: "task", task }));
   const lines = [...apexRecords(dcosZone("")), ...records].map(
     ({ name, ttl, data }) => `${name}. ${ttl} ${data.type} ${dataText(data)}\n`,
   );
   writeFileSync(`${DIRECTORY}/zone`, lines.join(""));
-  const pid = untilExit(startCoreDns(DIRECTORY, 53, ".", `file ${DIRECTORY}/zone`));
+  const pid = killOnExit(startCoreDns(DIRECTORY, 53, ".", `file ${DIRECTORY}/zone`));
   const ask = () => Bun.$`dig +short @127.0.0.1 ${records[0]?.name}`.nothrow().text();
-  await eventually(SOON_MS, ask, (answer) => answer.includes(machineOf(0).address));
+  await eventually(HANG_MS, ask, (answer) => answer.includes(machineOf(0).address));
   return pid;
 }
 
-function untilExit(child: Bun.Subprocess): number {
+function killOnExit(child: Bun.Subprocess): number {
   process.on("exit", () => child.kill("SIGKILL"));
   return child.pid;
 }
 
 function put(key: string, value: object): Promise<boolean> {
-  return askEtcd("kv/put", { key: btoa(`/coreos.com/network/${key}`), value: btoa(JSON.stringify(value)), lease: 1 });
+  return postToEtcd("kv/put", {
+    key: btoa(`/coreos.com/network/${key}`),
+    value: btoa(JSON.stringify(value)),
+    lease: 1,
+  });
 }
 
-async function askEtcd(path: string, body: object): Promise<boolean> {
+async function postToEtcd(path: string, body: object): Promise<boolean> {
   return (await fetch(`${ETCD}/v3/${path}`, { method: "POST", body: JSON.stringify(body) })).ok;
 }

@@ -2,15 +2,15 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { EXECUTABLE } from "../support/lab.ts";
 import type { Reply, Request, Spec } from "./agent-host.ts";
-import { missingOf } from "./dns-beside.ts";
+import { checkPrograms } from "./dns-beside.ts";
 import { buildGoProgram, COREDNS, FLANNELD } from "./go-programs.ts";
 import { Host } from "./host.ts";
-import { type Benchmark, type Measurement, type Sample, summarise } from "./measurement.ts";
+import { type Benchmark, type Measurement, type Sample, summarize } from "./measurement.ts";
 
 /** Long enough to include one full reconciliation of the overlay. */
 const RUN: Request = { seconds: 30 };
 /** Warm-up time for the JIT to compile the agent's idle code paths. */
-const REST: Request = { seconds: 60 };
+const WARM_UP: Request = { seconds: 60 };
 
 type Figure = Exclude<keyof Reply, "delays">;
 
@@ -23,11 +23,11 @@ export const AGENT: Benchmark = {
   runs: 3,
   whyNot,
   async run(runs) {
-    const noRivals = missingOf("etcd") ?? (await buildGoProgram(FLANNELD)) ?? (await buildGoProgram(COREDNS));
-    if (noRivals !== undefined) console.log(`skipping flanneld and CoreDNS: ${noRivals}`);
-    const sides: Spec["runs"][] = noRivals === undefined ? ["overlay", "names", "rivals"] : ["overlay", "names"];
+    const referenceError = checkPrograms("etcd") ?? (await buildGoProgram(FLANNELD)) ?? (await buildGoProgram(COREDNS));
+    if (referenceError !== undefined) console.log(`skipping flanneld and CoreDNS: ${referenceError}`);
+    const sides: Spec["runs"][] = referenceError === undefined ? ["overlay", "names", "rivals"] : ["overlay", "names"];
     const [overlay = [], names = [], rivals] = await measure(1000, sides, new Array(runs).fill(RUN));
-    const beside = (name: string, unit: string, figure: Figure): Measurement => {
+    const compare = (name: string, unit: string, figure: Figure): Measurement => {
       const line = { name, unit, ours: sampleOf(names, figure) };
       return rivals === undefined
         ? line
@@ -42,10 +42,10 @@ export const AGENT: Benchmark = {
         ours: sampleOf(overlay, "processor"),
         budget: { most: 0.5 },
       },
-      beside("Overlay and DNS: RSS", "MB", "resident"),
-      beside("Overlay and DNS: anonymous RSS", "MB", "own"),
-      beside("Overlay and DNS: peak RSS", "MB", "peak"),
-      beside("Overlay and DNS: idle CPU", "%", "processor"),
+      compare("Overlay and DNS: RSS", "MB", "resident"),
+      compare("Overlay and DNS: anonymous RSS", "MB", "own"),
+      compare("Overlay and DNS: peak RSS", "MB", "peak"),
+      compare("Overlay and DNS: idle CPU", "%", "processor"),
       { name: "Overlay and DNS: initial sync", unit: "s", ours: sampleOf(names, "joinSeconds") },
     ];
   },
@@ -61,8 +61,8 @@ export const SCALE: Benchmark = {
     const delays = replies.flatMap((reply) => reply.delays);
     return [
       { name: "Initial sync", unit: "s", ours: sampleOf(replies, "joinSeconds") },
-      { name: "Task update to kernel, median", ours: summarise(delays) },
-      { name: `Task update to kernel, worst of ${changes}`, ours: summarise([Math.max(...delays)]) },
+      { name: "Task update to kernel, median", ours: summarize(delays) },
+      { name: `Task update to kernel, worst of ${changes}`, ours: summarize([Math.max(...delays)]) },
       { name: "RSS", unit: "MB", ours: sampleOf(replies, "resident") },
       { name: "Peak RSS", unit: "MB", ours: sampleOf(replies, "peak") },
       { name: "Idle CPU", unit: "%", ours: sampleOf(replies, "processor") },
@@ -85,14 +85,14 @@ async function measure(
   const main = join(import.meta.dir, "agent-host.ts");
   const hosts = sides.map((runs) => new Host<Request, Reply>(main, { nodes, runs } satisfies Spec));
   try {
-    for (const host of hosts) await host.ask({ seconds: 1 });
-    await Promise.all(hosts.map((host) => host.ask(REST)));
-    return await Promise.all(hosts.map((host) => Array.fromAsync(requests, (request) => host.ask(request))));
+    for (const host of hosts) await host.send({ seconds: 1 });
+    await Promise.all(hosts.map((host) => host.send(WARM_UP)));
+    return await Promise.all(hosts.map((host) => Array.fromAsync(requests, (request) => host.send(request))));
   } finally {
     await Promise.all(hosts.map((host) => host.close()));
   }
 }
 
 function sampleOf(replies: readonly Reply[], figure: Figure): Sample {
-  return summarise(replies.map((reply) => reply[figure]));
+  return summarize(replies.map((reply) => reply[figure]));
 }

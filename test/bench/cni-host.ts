@@ -2,8 +2,9 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { RELAY_SOCKET } from "../../cni/relay/wire.ts";
-import { eventually, SOON_MS } from "../support/lab.ts";
-import { hostSpec, serve, tool } from "./host.ts";
+import { eventually } from "../support/lab.ts";
+import { HANG_MS } from "../support/wait.ts";
+import { hostSpec, runTool, serve } from "./host.ts";
 import { memoryOf, startLoneAgent } from "./lone-agent.ts";
 import type { Step } from "./plugins.ts";
 
@@ -58,7 +59,7 @@ function environmentOf(verb: string, container: string, netns: string): Record<s
 }
 
 /** Parses a plugin's JSON output, if any. Throws if the plugin failed. */
-function resultOf(step: Step, verb: string, exitCode: number | null, stdout: string, stderr: string): unknown {
+function parseResult(step: Step, verb: string, exitCode: number | null, stdout: string, stderr: string): unknown {
   if (exitCode !== 0) throw new Error(`${step.plugin} ${verb} exited with status ${exitCode}: ${stdout}${stderr}`);
   return stdout === "" ? undefined : JSON.parse(stdout);
 }
@@ -73,7 +74,7 @@ function cycle(): Reply {
     const start = Bun.nanoseconds();
     const { exitCode, stdout, stderr } = Bun.spawnSync([step.plugin], { stdin, stdout: "pipe", stderr: "pipe", env });
     const took = (Bun.nanoseconds() - start) / 1e6;
-    return { took, result: resultOf(step, verb, exitCode, stdout.toString(), stderr.toString()) };
+    return { took, result: parseResult(step, verb, exitCode, stdout.toString(), stderr.toString()) };
   };
   let add = 0;
   for (const step of steps) {
@@ -95,7 +96,7 @@ async function callAll(verb: string, container: string, netns: string): Promise<
       env: environmentOf(verb, container, netns),
     });
     const [stdout, stderr] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
-    prevResult = resultOf(step, verb, child.exitCode, stdout, stderr);
+    prevResult = parseResult(step, verb, child.exitCode, stdout, stderr);
   }
 }
 
@@ -111,13 +112,13 @@ async function sweep(verb: string, count: number, width: number): Promise<number
 }
 
 function ensureNamespaces(count: number): void {
-  for (; namespaces < count; namespaces++) tool(["ip", "netns", "add", `c${namespaces}`]);
+  for (; namespaces < count; namespaces++) runTool(["ip", "netns", "add", `c${namespaces}`]);
 }
 
-async function answer(request: Request): Promise<Reply> {
+async function handleRequest(request: Request): Promise<Reply> {
   if (agent !== undefined) {
     running ??= startLoneAgent([agent], { dns: "off", l4lb: "off" });
-    await eventually(SOON_MS, async () => existsSync(RELAY_SOCKET), Boolean);
+    await eventually(HANG_MS, async () => existsSync(RELAY_SOCKET), Boolean);
   }
   if (request.do === "cycle") {
     ensureNamespaces(1);
@@ -136,7 +137,7 @@ function childOf(pid: number): number {
 }
 
 try {
-  await serve(answer);
+  await serve(handleRequest);
 } finally {
   running?.kill();
   await running?.exited;

@@ -4,8 +4,8 @@ import { relayedPlugins } from "../support/cni-server.ts";
 import { EXECUTABLE } from "../support/lab.ts";
 import type { Reply, Request, Spec } from "./cni-host.ts";
 import { Host } from "./host.ts";
-import { type Benchmark, type Measurement, summarise } from "./measurement.ts";
-import { inTurn } from "./paired.ts";
+import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
+import { measureAlternately } from "./paired.ts";
 import { chainOf, type NetworkOptions, OURS, REFERENCE } from "./plugins.ts";
 
 /** The row label and budget ratio for each CNI command. The budget applies only with a running agent. */
@@ -58,13 +58,13 @@ async function compare(options: NetworkOptions, request: Request, runs: number, 
   const hosts = [hostOf(relayedPlugins(), options, EXECUTABLE), hostOf(OURS, options), hostOf(REFERENCE, options)];
   const reference = `bridge + host-local${options.hostPort === undefined ? "" : ", then portmap"}`;
   try {
-    const [served = [], alone = [], others = []] = await inTurn(
+    const [served = [], alone = [], others = []] = await measureAlternately(
       runs,
-      hosts.map((host) => () => host.ask(request)),
+      hosts.map((host) => () => host.send(request)),
     );
     const times = (["add", "del"] as const).flatMap((verb) => {
       const [name, ratio] = lines[verb];
-      const sample = (replies: readonly Reply[]) => summarise(replies.map((reply) => reply[verb]));
+      const sample = (replies: readonly Reply[]) => summarize(replies.map((reply) => reply[verb]));
       const theirs = sample(others);
       return [
         { name, reference, ours: sample(served), theirs, budget: { ratio } },
@@ -73,7 +73,7 @@ async function compare(options: NetworkOptions, request: Request, runs: number, 
     });
     const held = served.flatMap((reply) => (reply.held === undefined ? [] : reply.held / 1e6));
     if (held.length === 0) return times;
-    return [...times, { name: "CNI server anonymous RSS after the burst", unit: "MB", ours: summarise(held) }];
+    return [...times, { name: "CNI server anonymous RSS after the burst", unit: "MB", ours: summarize(held) }];
   } finally {
     await Promise.all(hosts.map((host) => host.close()));
   }

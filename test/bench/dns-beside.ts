@@ -1,8 +1,8 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ask } from "./dns-tools.ts";
-import { type Measurement, summarise } from "./measurement.ts";
+import { runDnsperf } from "./dns-tools.ts";
+import { type Measurement, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
 
 /** Runs `work` with a temporary directory, then kills the servers that it registered with `keep`. */
@@ -27,7 +27,7 @@ export async function withServers<T>(
 }
 
 /** A server under test, listening on 127.0.0.1. */
-export interface Asked {
+export interface ServerUnderTest {
   readonly port: number;
   readonly pid: number;
 }
@@ -36,29 +36,29 @@ export interface Asked {
  * Queries dcos-net and the reference alternately. Reports the elapsed time, which includes client overhead, and the
  * server's CPU time per 1,000 queries.
  */
-export async function measureBeside(
+export async function compareServers(
   runs: number,
   queries: string,
-  ours: Asked,
-  theirs: Asked & { readonly reference: string },
+  ours: ServerUnderTest,
+  theirs: ServerUnderTest & { readonly reference: string },
   what: string,
 ): Promise<Measurement[]> {
   const taken = await paired(
     runs,
-    () => ask(queries, ours.port, ours.pid),
-    () => ask(queries, theirs.port, theirs.pid),
+    () => runDnsperf(queries, ours.port, ours.pid),
+    () => runDnsperf(queries, theirs.port, theirs.pid),
   );
   return (["elapsed", "processor"] as const).map((figure) => ({
     name: `DNS ${figure === "elapsed" ? "time" : "CPU time"} per 1,000 ${what}`,
     reference: theirs.reference,
-    ours: summarise(taken.ours.map((run) => run[figure])),
-    theirs: summarise(taken.theirs.map((run) => run[figure])),
+    ours: summarize(taken.ours.map((run) => run[figure])),
+    theirs: summarize(taken.theirs.map((run) => run[figure])),
     budget: { ratio: 0.83 },
   }));
 }
 
 /** Returns a skip reason if any of these programs is not installed. */
-export function missingOf(...programs: readonly string[]): string | undefined {
+export function checkPrograms(...programs: readonly string[]): string | undefined {
   const missing = programs.filter((program) => Bun.which(program) === null);
   return missing.length === 0 ? undefined : `${missing.join(" and ")} missing`;
 }

@@ -1,6 +1,6 @@
-import { measureBeside, missingOf, withServers } from "./dns-beside.ts";
+import { checkPrograms, compareServers, withServers } from "./dns-beside.ts";
 import { startKnot, startUnboundForward } from "./dns-programs.ts";
-import { startOurs, writeQueries } from "./dns-tools.ts";
+import { startDnsServer, writeQueries } from "./dns-tools.ts";
 import type { Benchmark, Measurement } from "./measurement.ts";
 
 const NAMES = 1000;
@@ -14,7 +14,7 @@ const UNBOUND_PORT = 25_364;
 export const DNS_FORWARD: Benchmark = {
   name: "dns-forward",
   runs: 5,
-  whyNot: () => missingOf("dnsperf", "knotd", "unbound"),
+  whyNot: () => checkPrograms("dnsperf", "knotd", "unbound"),
   run: measure,
 };
 
@@ -23,9 +23,9 @@ function measure(runs: number): Promise<Measurement[]> {
     const queries = writeQueries(directory, NAMES);
     keep(startKnot(directory, KNOT_PORT, NAMES, 3600));
     const { pid } = keep(startUnboundForward(directory, UNBOUND_PORT, KNOT_PORT));
-    const { server, port } = await startOurs(0, KNOT_PORT);
+    const { server, port } = await startDnsServer(0, KNOT_PORT);
     const ours = { port, pid: keep(server).pid };
     const theirs = { port: UNBOUND_PORT, pid, reference: "unbound, one thread" };
-    return await measureBeside(runs, queries, ours, theirs, "cached queries");
+    return await compareServers(runs, queries, ours, theirs, "cached queries");
   });
 }

@@ -2,15 +2,15 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { freePort } from "../support/free-port.ts";
-import { type Asked, missingOf, withServers } from "./dns-beside.ts";
+import { checkPrograms, type ServerUnderTest, withServers } from "./dns-beside.ts";
 import { PROGRAMS, type Program, startKnot } from "./dns-programs.ts";
 import { isReady } from "./dns-ready.ts";
-import { ask, type Load, type Run, residentMb, startOurs, writeQueries } from "./dns-tools.ts";
-import { waitOf, waitsOf } from "./dns-waits.ts";
+import { type Load, type Run, residentMb, runDnsperf, startDnsServer, writeQueries } from "./dns-tools.ts";
+import { latencyQuantile, measureLatencies } from "./dns-waits.ts";
 import { buildGoProgram, COREDNS } from "./go-programs.ts";
-import { type Compared, summarise } from "./measurement.ts";
-import { inTurn, paired } from "./paired.ts";
-import { HEAD, lineOf, writeResults } from "./report.ts";
+import { type Compared, summarize } from "./measurement.ts";
+import { measureAlternately, paired } from "./paired.ts";
+import { formatMeasurement, HEAD, writeResults } from "./report.ts";
 
 // Compares one DNS worker with other single-threaded DNS servers.
 // Usage: bun test/bench/dns-peers.ts [--runs N] [NAMES...]
@@ -21,28 +21,28 @@ import { HEAD, lineOf, writeResults } from "./report.ts";
 
 const SIZES: readonly number[] = [1000, 1_000_000];
 /** The records for the cache benchmark. */
-const KEPT = { names: 1000, ttl: 3600 };
+const CACHED = { names: 1000, ttl: 3600 };
 const LOAD_LIMIT_MS = 60_000;
 /** Duration of each latency run. */
-const WAIT_SECONDS = 1;
+const LATENCY_SECONDS = 1;
 /**
  * The default socket buffer (208 KiB) holds 194 of these queries. With fewer in flight, a server that pauses drops
  * nothing, so the client never waits for a timeout.
  */
 const LOAD: Load = { seconds: 1, sockets: 8, inFlight: 160 };
 /** The budget is 1.2 times the throughput of these servers. */
-const RIVALS = { local: "knotd", kept: "unbound" };
+const BASELINES = { local: "knotd", kept: "unbound" };
 const BUDGET = { ratio: 0.83 };
 const MEMORY = { names: 1_000_000, budget: { ratio: 1.5 } };
 
 type Keep = (server: Bun.Subprocess) => Bun.Subprocess;
 
-interface Peer extends Asked {
+interface Peer extends ServerUnderTest {
   readonly name: string;
 }
 
 /** The p50 and p99 latency of one run, in microseconds. */
-interface Waits {
+interface Latencies {
   readonly half: number;
   readonly most: number;
 }
@@ -89,7 +89,7 @@ const NOTHING = { ours: [], theirs: [] };
 
 /** Builds a report row that compares one metric. */
 function line<T>(reference: string, name: string, unit: string, pair: Pair<T>, figure: (taken: T) => number): Compared {
-  const [ours, theirs] = [summarise(pair.ours.map(figure)), summarise(pair.theirs.map(figure))];
+  const [ours, theirs] = [summarize(pair.ours.map(figure)), summarize(pair.theirs.map(figure))];
   return { name, reference, unit, ours, theirs };
 }
 
@@ -106,14 +106,14 @@ function speedLines(
   ];
 }
 
-function waitLines(title: string, peer: string, pair: Pair<Waits>): Compared[] {
+function latencyLines(title: string, peer: string, pair: Pair<Latencies>): Compared[] {
   return [
     line(peer, `${title}: p50 latency`, "µs", pair, ({ half }) => half),
     line(peer, `${title}: p99 latency`, "µs", pair, ({ most }) => most),
   ];
 }
 
-function memoryLine(title: string, peer: string, ours: Asked, theirs: Asked): Compared {
+function memoryLine(title: string, peer: string, ours: ServerUnderTest, theirs: ServerUnderTest): Compared {
   const pair = { ours: [residentMb(ours.pid)], theirs: [residentMb(theirs.pid)] };
   return line(peer, `${title}: RSS`, "MB", pair, (megabytes) => megabytes);
 }
@@ -122,66 +122,71 @@ function memoryLine(title: string, peer: string, ours: Asked, theirs: Asked): Co
 function measureLocal(names: number, runs: number): Promise<Compared[]> {
   return withServers(async (directory, keep) => {
     const queries = writeQueries(directory, names);
-    const { server, port } = await startOurs(names);
-    const ours: Asked = { port, pid: keep(server).pid };
+    const { server, port } = await startDnsServer(names);
+    const ours: ServerUnderTest = { port, pid: keep(server).pid };
     const candidates = installed().map(({ name, start }) => ({
       name,
       start: (own: string, port: number) => start(own, port, names),
     }));
     const peers = await startPeers(directory, keep, names, sizeText(names), candidates);
-    const speeds = await speedsOf(queries, ours, peers, runs);
+    const speeds = await measureThroughput(queries, ours, peers, runs);
     const lines: Compared[] = [];
     for (const [index, peer] of peers.entries()) {
       const title = `${sizeText(names)} vs. ${peer.name}`;
-      const speed = speedLines(title, peer.name, RIVALS.local, speeds[index] ?? NOTHING);
+      const speed = speedLines(title, peer.name, BASELINES.local, speeds[index] ?? NOTHING);
       const rate = halfOfSlower(speed[0]);
-      const take = async (side: Asked): Promise<Waits> => {
-        const waits = await waitsOf(directory, queries, side.port, rate, WAIT_SECONDS);
-        return { half: waitOf(waits, 0.5) * 1000, most: waitOf(waits, 0.99) * 1000 };
+      const take = async (side: ServerUnderTest): Promise<Latencies> => {
+        const waits = await measureLatencies(directory, queries, side.port, rate, LATENCY_SECONDS);
+        return { half: latencyQuantile(waits, 0.5) * 1000, most: latencyQuantile(waits, 0.99) * 1000 };
       };
       const waits = await paired(
         Math.ceil(runs / 2),
         () => take(ours),
         () => take(peer),
       );
-      const isBudgeted = peer.name === RIVALS.local && names === MEMORY.names;
+      const isBudgeted = peer.name === BASELINES.local && names === MEMORY.names;
       const memory = { ...memoryLine(title, peer.name, ours, peer), ...(isBudgeted && { budget: MEMORY.budget }) };
-      lines.push(...speed, ...waitLines(title, peer.name, waits), memory);
+      lines.push(...speed, ...latencyLines(title, peer.name, waits), memory);
     }
     return lines;
   });
 }
 
 /** Measures cached responses. Each server fetches each name once from the same Knot server. */
-function measureKept(runs: number): Promise<Compared[]> {
+function measureCached(runs: number): Promise<Compared[]> {
   return withServers(async (directory, keep) => {
-    const queries = writeQueries(directory, KEPT.names);
+    const queries = writeQueries(directory, CACHED.names);
     const upstreamPort = await freePort();
-    const upstream = keep(startKnot(directory, upstreamPort, KEPT.names, KEPT.ttl));
-    await isReady(upstream, upstreamPort, KEPT.names, LOAD_LIMIT_MS);
-    const { server, port } = await startOurs(0, upstreamPort);
-    const ours: Asked = { port, pid: keep(server).pid };
+    const upstream = keep(startKnot(directory, upstreamPort, CACHED.names, CACHED.ttl));
+    await isReady(upstream, upstreamPort, CACHED.names, LOAD_LIMIT_MS);
+    const { server, port } = await startDnsServer(0, upstreamPort);
+    const ours: ServerUnderTest = { port, pid: keep(server).pid };
     const candidates = installed().flatMap(({ name, forward }) =>
       forward === undefined ? [] : [{ name, start: (own: string, port: number) => forward(own, port, upstreamPort) }],
     );
-    const peers = await startPeers(directory, keep, KEPT.names, "cache", candidates);
-    const speeds = await speedsOf(queries, ours, peers, runs);
+    const peers = await startPeers(directory, keep, CACHED.names, "cache", candidates);
+    const speeds = await measureThroughput(queries, ours, peers, runs);
     return peers.flatMap((peer, index) => {
       const title = `Cache vs. ${peer.name}`;
-      const speed = speedLines(title, peer.name, RIVALS.kept, speeds[index] ?? NOTHING);
+      const speed = speedLines(title, peer.name, BASELINES.kept, speeds[index] ?? NOTHING);
       return [...speed, memoryLine(title, peer.name, ours, peer)];
     });
   });
 }
 
 function installed(): readonly Program[] {
-  return PROGRAMS.filter(({ command }) => missingOf(command) === undefined);
+  return PROGRAMS.filter(({ command }) => checkPrograms(command) === undefined);
 }
 
 /** Measures the servers alternately. Returns one comparison per peer, in order. */
-async function speedsOf(queries: string, ours: Asked, peers: readonly Peer[], runs: number): Promise<Pair<Run>[]> {
-  const sides = [ours, ...peers].map((side) => () => ask(queries, side.port, side.pid, LOAD));
-  const [ourRuns = [], ...theirRuns] = await inTurn(runs, sides);
+async function measureThroughput(
+  queries: string,
+  ours: ServerUnderTest,
+  peers: readonly Peer[],
+  runs: number,
+): Promise<Pair<Run>[]> {
+  const sides = [ours, ...peers].map((side) => () => runDnsperf(queries, side.port, side.pid, LOAD));
+  const [ourRuns = [], ...theirRuns] = await measureAlternately(runs, sides);
   return theirRuns.map((theirs) => ({ ours: ourRuns, theirs }));
 }
 
@@ -200,23 +205,23 @@ if (![runs, ...sizes].every((number) => Number.isInteger(number) && number > 0))
   console.error("usage: dns-peers [--runs N] [NAMES...]");
   process.exit(2);
 }
-const client = missingOf("dnsperf");
+const client = checkPrograms("dnsperf");
 if (client !== undefined) {
   console.error(`cannot run dns-peers: ${client}`);
   process.exit(1);
 }
 const noCoreDns = await buildGoProgram(COREDNS);
 if (noCoreDns !== undefined) console.log(`skipping CoreDNS: ${noCoreDns}`);
-const missing = missingOf(...PROGRAMS.map(({ command }) => command).filter((command) => command !== COREDNS.path));
+const missing = checkPrograms(...PROGRAMS.map(({ command }) => command).filter((command) => command !== COREDNS.path));
 if (missing !== undefined) {
   console.log(`skipping part of dns-peers: ${missing}`);
   process.exitCode = 1;
 }
 console.log(HEAD);
 const measured: Compared[] = [];
-for (const measure of [...sizes.map((names) => () => measureLocal(names, runs)), () => measureKept(runs)]) {
+for (const measure of [...sizes.map((names) => () => measureLocal(names, runs)), () => measureCached(runs)]) {
   const lines = await measure();
-  for (const measurement of lines) console.log(lineOf(measurement));
+  for (const measurement of lines) console.log(formatMeasurement(measurement));
   measured.push(...lines);
   await writeResults("dns-peers", measured);
 }

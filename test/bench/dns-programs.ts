@@ -40,7 +40,7 @@ zone:
     zonefile-sync: -1
     journal-content: none
 `;
-  return quiet("knotd", "-c", written(directory, "knot.conf", configuration));
+  return spawnQuietly("knotd", "-c", writeConfig(directory, "knot.conf", configuration));
 }
 
 /** Starts single-threaded Unbound as a caching forwarder. */
@@ -53,7 +53,7 @@ export function startUnboundForward(directory: string, port: number, upstreamPor
 function startUnbound(directory: string, port: number, answers: string): Bun.Subprocess {
   const server = "  do-not-query-localhost: no\n  minimal-responses: yes";
   const configuration = unboundConfiguration(directory, port, server, answers);
-  return quiet("unbound", "-c", written(directory, "unbound.conf", configuration));
+  return spawnQuietly("unbound", "-c", writeConfig(directory, "unbound.conf", configuration));
 }
 
 function startUnboundLocal(directory: string, port: number, names: number): Bun.Subprocess {
@@ -77,8 +77,8 @@ no-hosts
 local=/${BENCH_ZONE}/
 local-ttl=5
 ${addresses}`;
-  const file = written(directory, "dnsmasq.conf", configuration);
-  return quiet("dnsmasq", "--keep-in-foreground", "--pid-file=", `--conf-file=${file}`);
+  const file = writeConfig(directory, "dnsmasq.conf", configuration);
+  return spawnQuietly("dnsmasq", "--keep-in-foreground", "--pid-file=", `--conf-file=${file}`);
 }
 
 /** Starts BIND 9 with one thread. */
@@ -102,7 +102,7 @@ zone "${BENCH_ZONE}" {
   file "${writeZone(directory, names, 5)}";
 };
 `;
-  return quiet("named", "-f", "-n", "1", "-c", written(directory, "named.conf", configuration));
+  return spawnQuietly("named", "-f", "-n", "1", "-c", writeConfig(directory, "named.conf", configuration));
 }
 
 function startCoreDnsLocal(directory: string, port: number, names: number): Bun.Subprocess {
@@ -116,7 +116,7 @@ function startCoreDnsForward(directory: string, port: number, upstreamPort: numb
 /** Starts CoreDNS with all goroutines on one thread. */
 export function startCoreDns(directory: string, port: number, zone: string, plugins: string): Bun.Subprocess {
   const configuration = `${zone}:${port} {\n  bind 127.0.0.1\n  ${plugins}\n}\n`;
-  return quiet("env", "GOMAXPROCS=1", COREDNS.path, "-conf", written(directory, "Corefile", configuration));
+  return spawnQuietly("env", "GOMAXPROCS=1", COREDNS.path, "-conf", writeConfig(directory, "Corefile", configuration));
 }
 
 /** Writes a zone file (RFC 1035 section 5) and returns its path. */
@@ -124,19 +124,19 @@ function writeZone(directory: string, names: number, ttl: number): string {
   const soa = `${BENCH_ZONE}. 5 SOA ns.spartan. support.mesosphere.com. 1 60 180 86400 1\n`;
   const ns = `${BENCH_ZONE}. 5 NS ns.spartan.\n`;
   const records = lines(names, (index) => `${benchName(index)}. ${ttl} A ${benchAddress(index)}`);
-  return written(directory, "zone", soa + ns + records);
+  return writeConfig(directory, "zone", soa + ns + records);
 }
 
 function lines(names: number, lineOf: (index: number) => string): string {
   return Array.from({ length: names }, (_, index) => `${lineOf(index)}\n`).join("");
 }
 
-function written(directory: string, name: string, text: string): string {
+function writeConfig(directory: string, name: string, text: string): string {
   const path = join(directory, name);
   writeFileSync(path, text);
   return path;
 }
 
-function quiet(...command: string[]): Bun.Subprocess {
+function spawnQuietly(...command: string[]): Bun.Subprocess {
   return Bun.spawn(command, { stdio: ["ignore", "ignore", "ignore"] });
 }

@@ -1,7 +1,7 @@
 import { decoded, queryBytes } from "../support/dns.ts";
 import { benchName } from "./dns-names.ts";
 
-const AGAIN_MS = 100;
+const RETRY_INTERVAL_MS = 100;
 
 /**
  * Waits until a server on 127.0.0.1 resolves the zone's last name. Returns false on timeout, and throws if the server
@@ -26,7 +26,7 @@ export async function isReady(server: Bun.Subprocess, port: number, names: numbe
     while (!answered && performance.now() < end) {
       if (server.exitCode !== null) throw new Error(`the server on port ${port} exited with status ${server.exitCode}`);
       socket.send(question);
-      await Bun.sleep(AGAIN_MS);
+      await Bun.sleep(RETRY_INTERVAL_MS);
     }
   } finally {
     socket.close();

@@ -40,7 +40,7 @@ export interface Started {
 }
 
 /** Runs dns-server.ts in a child process with these arguments. */
-export async function startOurs(...given: readonly (string | number)[]): Promise<Started> {
+export async function startDnsServer(...given: readonly (string | number)[]): Promise<Started> {
   const server = Bun.spawn([process.execPath, join(import.meta.dir, "dns-server.ts"), ...given.map(String)], {
     stdio: ["pipe", "pipe", "inherit"],
     env: { ...RUNTIME_SETTINGS, ...process.env },
@@ -51,8 +51,8 @@ export async function startOurs(...given: readonly (string | number)[]): Promise
 }
 
 /** Runs dnsperf once. */
-export async function ask(queries: string, port: number, server: number, load = PIPELINED): Promise<Run> {
-  const before = processorMs(server);
+export async function runDnsperf(queries: string, port: number, server: number, load = PIPELINED): Promise<Run> {
+  const before = cpuTimeMs(server);
   const target = ["-s", "127.0.0.1", "-p", String(port), "-d", queries];
   const { seconds, sockets, inFlight } = load;
   const how = ["-l", String(seconds), "-c", String(sockets), "-T", "1", "-q", String(inFlight)];
@@ -62,14 +62,14 @@ export async function ask(queries: string, port: number, server: number, load = 
   const completed = Number(/Queries completed:\s+(\d+)/.exec(report)?.[1] ?? 0);
   const rate = Number(/Queries per second:\s+([\d.]+)/.exec(report)?.[1] ?? 0);
   if (completed === 0 || rate === 0) throw new Error(`dnsperf completed no queries: ${report}`);
-  return { elapsed: 1e6 / rate, processor: (processorMs(server) - before) / (completed / 1000) };
+  return { elapsed: 1e6 / rate, processor: (cpuTimeMs(server) - before) / (completed / 1000) };
 }
 
 /**
  * Returns a process's CPU time in milliseconds. Fields 14 and 15 of /proc/<pid>/stat count hundredths of a second; see
  * proc(5).
  */
-export function processorMs(pid: number): number {
+export function cpuTimeMs(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   return (Number(fields[11]) + Number(fields[12])) * 10;

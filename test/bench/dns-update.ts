@@ -1,7 +1,7 @@
-import { missingOf, withServers } from "./dns-beside.ts";
-import { startOurs, writeQueries } from "./dns-tools.ts";
-import { waitOf, waitsOf } from "./dns-waits.ts";
-import { type Benchmark, type Measurement, summarise } from "./measurement.ts";
+import { checkPrograms, withServers } from "./dns-beside.ts";
+import { startDnsServer, writeQueries } from "./dns-tools.ts";
+import { latencyQuantile, measureLatencies } from "./dns-waits.ts";
+import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 
 const NAMES = 1_000_000;
 /** Queries per second during the update. The rate is low because the client shares CPUs with the server. */
@@ -15,35 +15,36 @@ const SECONDS = 5;
 export const DNS_UPDATE: Benchmark = {
   name: "dns-update",
   runs: 2,
-  whyNot: () => missingOf("dnsperf"),
+  whyNot: () => checkPrograms("dnsperf"),
   run: measure,
 };
 
 function measure(runs: number): Promise<Measurement[]> {
   return withServers(async (directory, keep) => {
-    const { server, port, line } = await startOurs(NAMES);
+    const { server, port, line } = await startDnsServer(NAMES);
     keep(server);
     const queries = writeQueries(directory, NAMES);
     // Use p99.9, because the maximum reflects unrelated activity on the machine.
-    const waitOfMost = async () => waitOf(await waitsOf(directory, queries, port, RATE, SECONDS), 0.999);
+    const measureTailLatency = async () =>
+      latencyQuantile(await measureLatencies(directory, queries, port, RATE, SECONDS), 0.999);
     const visible: number[] = [];
     const quiet: number[] = [];
     const busy: number[] = [];
     for (let run = 0; run < runs; run++) {
       server.stdin.write("one\n");
       visible.push(Number(await line()));
-      quiet.push(await waitOfMost());
+      quiet.push(await measureTailLatency());
       server.stdin.write("all\n");
-      busy.push(await waitOfMost());
+      busy.push(await measureTailLatency());
       await line();
     }
     return [
-      { name: "DNS update delay, one record", ours: summarise(visible), budget: { most: 5 } },
+      { name: "DNS update delay, one record", ours: summarize(visible), budget: { most: 5 } },
       {
         name: "DNS p99.9 latency while all records change",
         reference: "the same server without updates",
-        ours: summarise(busy),
-        theirs: summarise(quiet),
+        ours: summarize(busy),
+        theirs: summarize(quiet),
         budget: { most: 5 },
       },
     ];

@@ -4,7 +4,7 @@ import { join } from "node:path";
  * Sends `rate` queries per second and returns the latencies in milliseconds, in ascending order. dnsperf writes to a
  * file, because reading a pipe would compete with the server for CPU time.
  */
-export async function waitsOf(
+export async function measureLatencies(
   directory: string,
   queries: string,
   port: number,
@@ -25,6 +25,6 @@ export async function waitsOf(
 }
 
 /** Returns a quantile (0 to 1) of sorted latencies. */
-export function waitOf(waits: Float64Array, part: number): number {
+export function latencyQuantile(waits: Float64Array, part: number): number {
   return waits[Math.floor(waits.length * part)] ?? Number.NaN;
 }

@@ -1,6 +1,6 @@
-import { measureBeside, missingOf, withServers } from "./dns-beside.ts";
+import { checkPrograms, compareServers, withServers } from "./dns-beside.ts";
 import { startKnot } from "./dns-programs.ts";
-import { startOurs, writeQueries } from "./dns-tools.ts";
+import { startDnsServer, writeQueries } from "./dns-tools.ts";
 import type { Benchmark, Measurement } from "./measurement.ts";
 
 const NAMES = 1000;
@@ -10,7 +10,7 @@ const KNOT_PORT = 25_353;
 export const DNS_LOCAL: Benchmark = {
   name: "dns-local",
   runs: 5,
-  whyNot: () => missingOf("dnsperf", "knotd"),
+  whyNot: () => checkPrograms("dnsperf", "knotd"),
   run: measure,
 };
 
@@ -18,9 +18,9 @@ function measure(runs: number): Promise<Measurement[]> {
   return withServers(async (directory, keep) => {
     const queries = writeQueries(directory, NAMES);
     const { pid } = keep(startKnot(directory, KNOT_PORT, NAMES));
-    const { server, port } = await startOurs(NAMES);
+    const { server, port } = await startDnsServer(NAMES);
     const ours = { port, pid: keep(server).pid };
     const theirs = { port: KNOT_PORT, pid, reference: "knotd, one UDP worker" };
-    return await measureBeside(runs, queries, ours, theirs, "local queries");
+    return await compareServers(runs, queries, ours, theirs, "local queries");
   });
 }

@@ -1,6 +1,6 @@
 import { type DockerEngine, NEWER_DOCKER, newerDockerMissing, DOCKER as ON_PATH } from "../support/docker-engines.ts";
 import { DockerNode, IMAGE } from "../support/docker-node.ts";
-import { type Benchmark, type Compared, summarise } from "./measurement.ts";
+import { type Benchmark, type Compared, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
 
 const CONTAINERS = 16;
@@ -38,7 +38,7 @@ function benchmark(name: string, engine: DockerEngine, missing: () => string | u
         return [
           await compare(node, runs, `IPv4, ${engine.name}`, "closed", "plain"),
           await compare(node, runs, `IPv4+6, ${engine.name}`, "dcos", "plain6"),
-          { name: `Agent startup to first response, ${engine.name}`, ours: summarise(started), budget: { most: 200 } },
+          { name: `Agent startup to first response, ${engine.name}`, ours: summarize(started), budget: { most: 200 } },
         ];
       } finally {
         await node.stop();
@@ -56,8 +56,8 @@ async function compare(node: DockerNode, runs: number, what: string, ours: strin
   return {
     name: `docker run --rm, ${AT_ONCE} at once, ${what}`,
     reference: "Docker's bridge driver",
-    ours: summarise(times.ours),
-    theirs: summarise(times.theirs),
+    ours: summarize(times.ours),
+    theirs: summarize(times.theirs),
     budget: { ratio: 1.1 },
   };
 }

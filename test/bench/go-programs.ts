@@ -38,12 +38,12 @@ export async function buildGoProgram(program: GoProgram): Promise<string | undef
 
 /** Confines downloads and build output to `directory`. `-modcacherw` makes the module cache removable. */
 async function install({ module, path }: GoProgram, directory: string): Promise<string | undefined> {
-  const place = { GOPATH: directory, GOBIN: directory, GOCACHE: join(directory, "cache"), GOTMPDIR: directory };
-  const env = { ...process.env, ...place, GOFLAGS: "-modcacherw", GOTOOLCHAIN: "local" };
+  const goPaths = { GOPATH: directory, GOBIN: directory, GOCACHE: join(directory, "cache"), GOTMPDIR: directory };
+  const env = { ...process.env, ...goPaths, GOFLAGS: "-modcacherw", GOTOOLCHAIN: "local" };
   const command = ["go", "install", module];
   const go = Bun.spawn(command, { env, timeout: LIMIT_MS, stdio: ["ignore", "ignore", "pipe"] });
-  const said = await new Response(go.stderr).text();
-  if ((await go.exited) !== 0) return `go install: ${said.trim().split("\n").at(-1) || "timed out"}`;
+  const errorOutput = await new Response(go.stderr).text();
+  if ((await go.exited) !== 0) return `go install: ${errorOutput.trim().split("\n").at(-1) || "timed out"}`;
   renameSync(join(directory, basename(module).replace(/@.*/, "")), path);
   return undefined;
 }

@@ -22,7 +22,7 @@ interface Member {
 
 type Start = (index: number) => readonly string[];
 /** Parses membership changes from a line of output. */
-type Understand = (line: string) => readonly (readonly [name: string, isAlive: boolean])[];
+type LineParser = (line: string) => readonly (readonly [name: string, isAlive: boolean])[];
 
 const nameOf = (index: number): string => `n${index}`;
 
@@ -50,9 +50,9 @@ function serfLine(line: string): readonly (readonly [string, boolean])[] {
   return [[found[2] ?? "", found[1] === "MemberJoin"]];
 }
 
-async function follow(member: Member, understand: Understand): Promise<void> {
+async function follow(member: Member, parseLine: LineParser): Promise<void> {
   for await (const line of linesOf(member.process.stdout)) {
-    for (const [name, isAlive] of understand(line)) {
+    for (const [name, isAlive] of parseLine(line)) {
       if (isAlive) member.alive.add(name);
       else member.alive.delete(name);
     }
@@ -71,7 +71,7 @@ function loopbackBytes(): number {
   return link?.stats64.tx.bytes ?? Number.NaN;
 }
 
-async function measure(who: string, nodes: number, command: Start, understand: Understand): Promise<void> {
+async function measure(who: string, nodes: number, command: Start, parseLine: LineParser): Promise<void> {
   const members: Member[] = [];
   const before = loopbackBytes();
   const began = performance.now();
@@ -79,7 +79,7 @@ async function measure(who: string, nodes: number, command: Start, understand: U
     const child = Bun.spawn([...command(index)], { stdio: ["pipe", "pipe", "ignore"] });
     const member = { name: nameOf(index), process: child, alive: new Set([nameOf(index)]) };
     members.push(member);
-    void follow(member, understand);
+    void follow(member, parseLine);
   }
   await until(() => members.every(({ alive }) => alive.size === nodes));
   const joined = performance.now() - began;

@@ -6,7 +6,7 @@ import { type Host, World } from "../sim/world.ts";
 // Exit status: 0 when every figure is within its budget, 1 otherwise.
 
 const NODES = 1_000;
-const TASKS_OF_NODE = 10;
+const TASKS_PER_NODE = 10;
 const TASK_BYTES = 300;
 const CHANGES = 20;
 const KILLS = 20;
@@ -14,17 +14,17 @@ const LARGE = 10_000;
 const LARGE_CHANGES = 5;
 const HOUR_S = 3_600;
 
-let isAllKept = true;
+let allBudgetsMet = true;
 
-function report(name: string, value: string, budget: string, isKept: boolean): void {
-  isAllKept &&= isKept;
-  console.log(`${name.padEnd(58)} ${value.padEnd(34)} ${budget.padEnd(16)} ${isKept ? "met" : "missed"}`);
+function report(name: string, value: string, budget: string, isMet: boolean): void {
+  allBudgetsMet &&= isMet;
+  console.log(`${name.padEnd(58)} ${value.padEnd(34)} ${budget.padEnd(16)} ${isMet ? "met" : "missed"}`);
 }
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(2)} s`;
 const task = (fill: number): Uint8Array => new Uint8Array(TASK_BYTES).fill(fill);
 
-function listOf(times: readonly number[]): string {
+function formatTimes(times: readonly number[]): string {
   const sorted = times.toSorted((a, b) => a - b);
   return `median ${seconds(sorted[sorted.length >> 1] ?? 0)}, worst ${seconds(sorted.at(-1) ?? 0)}`;
 }
@@ -40,13 +40,13 @@ function cluster(seed: number, loss: number, nodes: number, tasks: number): Worl
       Array.from({ length: tasks }, (_, index) => ({ key: `task-${index}`, value: task(0) })),
     );
   }
-  const took = world.runUntil(() => isWhole(world), 120_000, 50);
+  const took = world.runUntil(() => hasConverged(world), 120_000, 50);
   report(`${nodes} nodes: initial convergence (seed ${seed})`, seconds(took ?? Number.NaN), "", took !== undefined);
   world.run(10_000);
   return world;
 }
 
-function isWhole(world: World): boolean {
+function hasConverged(world: World): boolean {
   const up = world.up();
   const first = up[0]?.node;
   return up.every(({ node }) => node?.members.present === up.length && first?.summary.isEqual(node.summary.root()));
@@ -75,8 +75,13 @@ function spread(world: World, changes = CHANGES): void {
     all.push(world.now - start);
     world.run(2_000);
   }
-  report(`${changes} changes, 1 % loss: propagation to 99 %`, listOf(most), "≤ 1 s", Math.max(...most) <= 1_000);
-  report(`${changes} changes, 1 % loss: propagation to all nodes`, listOf(all), "≤ 3 s", Math.max(...all) <= 3_000);
+  report(`${changes} changes, 1 % loss: propagation to 99 %`, formatTimes(most), "≤ 1 s", Math.max(...most) <= 1_000);
+  report(
+    `${changes} changes, 1 % loss: propagation to all nodes`,
+    formatTimes(all),
+    "≤ 3 s",
+    Math.max(...all) <= 3_000,
+  );
   const each = `${((sentBy(world) - sentBefore) / changes).toFixed(0)} B in ${seconds((world.now - startedAt) / changes)}`;
   report("Traffic per node and change, including probes", each, "", true);
 }
@@ -106,7 +111,7 @@ function deaths(world: World): void {
     all.push(world.runUntil(knowing, 30_000, 20) ?? Number.POSITIVE_INFINITY);
     world.run(2_000);
   }
-  report(`${KILLS} sequential failures: detection by all nodes`, listOf(all), "≤ 5 s", Math.max(...all) <= 5_000);
+  report(`${KILLS} sequential failures: detection by all nodes`, formatTimes(all), "≤ 5 s", Math.max(...all) <= 5_000);
 }
 
 function hour(seed: number): void {
@@ -148,7 +153,7 @@ function large(seed: number): void {
     100,
   );
   world.start(victim, world.hosts.slice(0, 3));
-  const joined = world.runUntil(() => isWhole(world), 60_000, 250);
+  const joined = world.runUntil(() => hasConverged(world), 60_000, 250);
   const memory = `${(process.memoryUsage.rss() / 1e9).toFixed(1)} GB`;
   const name = `${LARGE} nodes (seed ${seed})`;
   report(`${name}: failure detection by all nodes`, seconds(took ?? Number.NaN), "≤ 5 s", (took ?? 9e9) <= 5_000);
@@ -165,11 +170,11 @@ const { values, positionals } = parseArgs({
 const seed = Number(values.seed);
 const wants = (name: string): boolean => positionals.length === 0 || positionals.includes(name);
 if (["spread", "idle", "deaths"].some(wants)) {
-  const world = cluster(seed, 0.01, NODES, TASKS_OF_NODE);
+  const world = cluster(seed, 0.01, NODES, TASKS_PER_NODE);
   if (wants("spread")) spread(world);
   if (wants("idle")) idle(world);
   if (wants("deaths")) deaths(world);
 }
 if (wants("hour")) hour(seed);
 if (wants("large")) large(seed);
-process.exitCode = isAllKept ? 0 : 1;
+process.exitCode = allBudgetsMet ? 0 : 1;

@@ -7,7 +7,7 @@ import { ADDRESS, addressOf, agentStatus, DIRECTORY, discovery, memoryOf, startL
 // The host process for growth.ts. Starts an agent with an input of the requested size.
 
 export interface Spec {
-  readonly way: keyof typeof WAYS;
+  readonly way: keyof typeof SCENARIOS;
   readonly count: number;
 }
 
@@ -19,7 +19,7 @@ export interface Reply {
 }
 
 const BACKENDS = 4;
-const TASKS_OF_FILE = 2000;
+const TASKS_PER_FILE = 2000;
 const LIMIT_MS = 300_000;
 
 const { way, count } = hostSpec<Spec>();
@@ -29,7 +29,7 @@ const hasServices = ({ vips }: AgentStatus) => vips?.services === count / BACKEN
 const startMesos = () => new FakeMesos({ id: "S1", hostname: ADDRESS, pidAddress: ADDRESS });
 
 /** Each scenario prepares its input and returns the agent's settings and a completion check. */
-const WAYS = {
+const SCENARIOS = {
   async "tasks in files"() {
     const tasks = numbers.map((number) => ({
       id: `task.${number}`,
@@ -37,8 +37,8 @@ const WAYS = {
       addresses: [addressOf(number)],
       ports: [{ container: 8080, vips: [`${nameOf(number)}:80`] }],
     }));
-    for (let at = 0; at < count; at += TASKS_OF_FILE) {
-      await Bun.write(`${DIRECTORY}/tasks/${at}.json`, JSON.stringify({ tasks: tasks.slice(at, at + TASKS_OF_FILE) }));
+    for (let at = 0; at < count; at += TASKS_PER_FILE) {
+      await Bun.write(`${DIRECTORY}/tasks/${at}.json`, JSON.stringify({ tasks: tasks.slice(at, at + TASKS_PER_FILE) }));
     }
     return { settings: { task_dir: `${DIRECTORY}/tasks` }, isDone: hasServices };
   },
@@ -69,7 +69,7 @@ const WAYS = {
 };
 
 await serve<null, Reply>(async () => {
-  const { settings, isDone } = await WAYS[way]();
+  const { settings, isDone } = await SCENARIOS[way]();
   const start = performance.now();
   const agent = startLoneAgent([EXECUTABLE], settings);
   const ask = async () => {

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { Reply, Spec } from "./growth-host.ts";
 import { Host } from "./host.ts";
-import { type Benchmark, type Measurement, summarise } from "./measurement.ts";
+import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 
 const USUAL: readonly Spec[] = [
   { way: "tasks in files", count: 200 },
@@ -24,8 +24,8 @@ export const GROWTH: Benchmark = {
       while (replies.length < runs) replies.push(await measure(spec));
       const input = `${spec.count.toLocaleString("en")} ${spec.way}`;
       lines.push(
-        { name: `${input}: startup time`, ours: summarise(replies.map(({ took }) => took)) },
-        { name: `${input}: peak RSS`, unit: "MB", ours: summarise(replies.map(({ peak }) => peak / 1e6)) },
+        { name: `${input}: startup time`, ours: summarize(replies.map(({ took }) => took)) },
+        { name: `${input}: peak RSS`, unit: "MB", ours: summarize(replies.map(({ peak }) => peak / 1e6)) },
       );
     }
     return lines;
@@ -35,7 +35,7 @@ export const GROWTH: Benchmark = {
 async function measure(spec: Spec): Promise<Reply> {
   const host = new Host<null, Reply>(join(import.meta.dir, "growth-host.ts"), spec);
   try {
-    return await host.ask(null);
+    return await host.send(null);
   } finally {
     await host.close();
   }

@@ -15,7 +15,7 @@ export class Host<Request, Reply> {
     this.#replies = linesOf(this.#child.stdout);
   }
 
-  async ask(request: Request): Promise<Reply> {
+  async send(request: Request): Promise<Reply> {
     this.#child.stdin.write(`${JSON.stringify(request)}\n`);
     await this.#child.stdin.flush();
     const { value, done } = await this.#replies.next();
@@ -37,22 +37,22 @@ export function hostSpec<Spec>(): Spec {
 /** Handles requests sequentially until the parent closes the {@link Host}. */
 export async function serve<Request, Reply>(answer: (request: Request) => Reply | Promise<Reply>): Promise<void> {
   // Isolate the measured programs from the machine's own state.
-  for (const directory of ["/run", "/var/lib", "/var/log"]) tool(["mount", "-t", "tmpfs", "bench", directory]);
-  tool(["ip", "link", "set", "lo", "up"]);
+  for (const directory of ["/run", "/var/lib", "/var/log"]) runTool(["mount", "-t", "tmpfs", "bench", directory]);
+  runTool(["ip", "link", "set", "lo", "up"]);
   for await (const line of linesOf(Bun.stdin.stream())) {
     console.log(JSON.stringify(await answer(JSON.parse(line) as Request)));
   }
 }
 
 /** Runs a setup command. Throws if it fails. */
-export function tool(command: readonly string[], stdin = ""): void {
+export function runTool(command: readonly string[], stdin = ""): void {
   const input = new TextEncoder().encode(stdin);
   const { exitCode, stderr } = Bun.spawnSync([...command], { stdin: input, stdout: "ignore", stderr: "pipe" });
   if (exitCode !== 0) throw new Error(`${command.join(" ")}: ${stderr.toString()}`);
 }
 
 /** Returns the duration of `action` in milliseconds. */
-export function timeOf(action: () => void): number {
+export function measureMs(action: () => void): number {
   const start = Bun.nanoseconds();
   action();
   return (Bun.nanoseconds() - start) / 1e6;

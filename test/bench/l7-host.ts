@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
 import { L7Balancer } from "../support/l7-balancer.ts";
 import { byFacts, Deploys, type DeployTarget } from "../support/l7-deploys.ts";
-import { hostSpec, serve, tool } from "./host.ts";
+import { hostSpec, runTool, serve } from "./host.ts";
 import { MarathonLb } from "./l7-marathon-lb.ts";
 
 const APPS = 20;
@@ -138,7 +138,7 @@ async function throughput(seconds: number): Promise<Reply> {
   ];
   for (const [name, lines] of Object.entries({ servers, plain })) {
     writeFileSync(`/run/${name}.cfg`, `${[...common, ...lines].join("\n")}\n`);
-    tool(["haproxy", "-D", "-f", `/run/${name}.cfg`, "-p", `/run/${name}.pid`]);
+    runTool(["haproxy", "-D", "-f", `/run/${name}.cfg`, "-p", `/run/${name}.pid`]);
   }
   for (const port of ports) target.tell("web", `web.${port}`, port, "running");
   await balancer.start();
@@ -149,7 +149,7 @@ async function throughput(seconds: number): Promise<Reply> {
     rates[side] += rateOf(side === "ours" ? balancer.http : PLAIN_PORT, seconds) / TURNS;
   }
   await balancer.stop();
-  for (const name of ["servers", "plain"]) tool(["sh", "-c", `kill $(cat /run/${name}.pid)`]);
+  for (const name of ["servers", "plain"]) runTool(["sh", "-c", `kill $(cat /run/${name}.pid)`]);
   return { ...NOTHING, rates };
 }
 

@@ -1,16 +1,16 @@
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import type { TaskState } from "../../facts/task.ts";
 import type { DeployTarget } from "../support/l7-deploys.ts";
-import { tool } from "./host.ts";
+import { runTool } from "./host.ts";
 
-const FOLDER = "/run/marathon-lb";
-const CONFIG = `${FOLDER}/haproxy.cfg`;
+const RUN_DIRECTORY = "/run/marathon-lb";
+const CONFIG = `${RUN_DIRECTORY}/haproxy.cfg`;
 const MARATHON_PORT = 8080;
 
 /** The static part of marathon-lb's configuration, without options that depend on paths in its container. */
 const HEAD = `global
   maxconn 5000
-  stats socket ${FOLDER}/socket expose-fd listeners
+  stats socket ${RUN_DIRECTORY}/socket expose-fd listeners
 defaults
   retries 3
   timeout connect 3s
@@ -34,7 +34,7 @@ interface Instance {
 export class MarathonLb implements DeployTarget {
   readonly http = 80;
   readonly #apps = new Map<string, Map<string, Instance>>();
-  readonly #ends: (() => void)[] = [];
+  readonly #cleanups: (() => void)[] = [];
   readonly #streams = new Set<ReadableStreamDefaultController<Uint8Array>>();
 
   tell(app: string, id: string, port: number, state: TaskState): void {
@@ -53,15 +53,19 @@ export class MarathonLb implements DeployTarget {
   }
 
   /** Starts marathon_lb.py from the given directory. */
-  start(folder: string): void {
-    mkdirSync(FOLDER, { recursive: true });
+  start(sourceDirectory: string): void {
+    mkdirSync(RUN_DIRECTORY, { recursive: true });
     const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "1", "-subj", "/CN=*"];
-    tool(["sh", "-c", `openssl req -x509 ${key.join(" ")} -keyout ${FOLDER}/key -out ${FOLDER}/chain`]);
-    tool(["sh", "-c", `cat ${FOLDER}/chain ${FOLDER}/key >${FOLDER}/cert.pem`]);
+    runTool([
+      "sh",
+      "-c",
+      `openssl req -x509 ${key.join(" ")} -keyout ${RUN_DIRECTORY}/key -out ${RUN_DIRECTORY}/chain`,
+    ]);
+    runTool(["sh", "-c", `cat ${RUN_DIRECTORY}/chain ${RUN_DIRECTORY}/key >${RUN_DIRECTORY}/cert.pem`]);
     writeFileSync(CONFIG, `${HEAD}frontend none\n  mode http\n  bind 127.0.0.1:1080\n`);
-    tool(["haproxy", "-W", "-D", "-f", CONFIG, "-p", `${FOLDER}/pid`]);
-    writeFileSync(`${FOLDER}/reload`, `#!/bin/sh\nkill -USR2 $(cat ${FOLDER}/pid)\n`);
-    chmodSync(`${FOLDER}/reload`, 0o755);
+    runTool(["haproxy", "-W", "-D", "-f", CONFIG, "-p", `${RUN_DIRECTORY}/pid`]);
+    writeFileSync(`${RUN_DIRECTORY}/reload`, `#!/bin/sh\nkill -USR2 $(cat ${RUN_DIRECTORY}/pid)\n`);
+    chmodSync(`${RUN_DIRECTORY}/reload`, 0o755);
     const marathon = Bun.serve({
       hostname: "127.0.0.1",
       port: MARATHON_PORT,
@@ -69,24 +73,31 @@ export class MarathonLb implements DeployTarget {
       fetch: (request) => this.#answer(request),
     });
     const options = ["--marathon", `http://127.0.0.1:${MARATHON_PORT}`, "--group", "external", "--sse"];
-    const files = ["--haproxy-config", CONFIG, "--ssl-certs", `${FOLDER}/cert.pem`, "--command", `${FOLDER}/reload`];
+    const files = [
+      "--haproxy-config",
+      CONFIG,
+      "--ssl-certs",
+      `${RUN_DIRECTORY}/cert.pem`,
+      "--command",
+      `${RUN_DIRECTORY}/reload`,
+    ];
     const program = Bun.spawn(
-      ["/usr/bin/python3", `${folder}/marathon_lb.py`, ...options, ...files, "--log-level", "ERROR"],
+      ["/usr/bin/python3", `${sourceDirectory}/marathon_lb.py`, ...options, ...files, "--log-level", "ERROR"],
       {
-        cwd: folder,
+        cwd: sourceDirectory,
         env: { PATH: process.env["PATH"] ?? "", HAPROXY_HEAD: HEAD.replaceAll("\n", "\\n") },
         stdio: ["ignore", "ignore", "inherit"],
       },
     );
-    this.#ends.push(
+    this.#cleanups.push(
       () => program.kill(),
-      () => tool(["sh", "-c", `kill $(cat ${FOLDER}/pid)`]),
+      () => runTool(["sh", "-c", `kill $(cat ${RUN_DIRECTORY}/pid)`]),
       () => void marathon.stop(true),
     );
   }
 
   stop(): void {
-    for (const end of this.#ends) end();
+    for (const end of this.#cleanups) end();
   }
 
   #answer({ url }: Request): Response {

@@ -2,12 +2,12 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Host } from "./host.ts";
 import type { Reply, Request, Spec } from "./l7-host.ts";
-import { type Benchmark, type Measurement, type Sample, summarise } from "./measurement.ts";
+import { type Benchmark, type Measurement, type Sample, summarize } from "./measurement.ts";
 
 const { MARATHON_LB } = process.env;
 const REPLACED = 100;
 /** Fewer replacements for marathon-lb, which takes about a second for each. */
-const REPLACED_THERE = 20;
+const MARATHON_LB_REPLACED = 20;
 const FEW = 20;
 const MANY = 2000;
 const TASKS = 10;
@@ -27,19 +27,19 @@ export const L7: Benchmark = {
   run: async () => {
     if (MARATHON_LB === undefined) console.log("skipping marathon-lb: MARATHON_LB is not set");
     const spec: Spec = { ...(MARATHON_LB !== undefined && { marathonLb: MARATHON_LB }) };
-    const ours = await ask(spec, { what: "deploys", side: "ours", replaced: REPLACED });
+    const ours = await runInHost(spec, { what: "deploys", side: "ours", replaced: REPLACED });
     const theirs =
       MARATHON_LB === undefined
         ? undefined
-        : await ask(spec, { what: "deploys", side: "marathon-lb", replaced: REPLACED_THERE });
-    const few = await ask(spec, { what: "change", apps: FEW, tasks: TASKS, changes: CHANGES });
-    const many = await ask(spec, { what: "change", apps: MANY, tasks: TASKS, changes: CHANGES });
-    const { rates } = await ask(spec, { what: "throughput", seconds: 1 });
+        : await runInHost(spec, { what: "deploys", side: "marathon-lb", replaced: MARATHON_LB_REPLACED });
+    const few = await runInHost(spec, { what: "change", apps: FEW, tasks: TASKS, changes: CHANGES });
+    const many = await runInHost(spec, { what: "change", apps: MANY, tasks: TASKS, changes: CHANGES });
+    const { rates } = await runInHost(spec, { what: "throughput", seconds: 1 });
     return [
-      beside("Task start to first request, p99", of(ours, 0.99), theirs && of(theirs, 0.99), { most: 100 }),
-      beside("Task start to first request, p50", of(ours, 0.5), theirs && of(theirs, 0.5)),
-      beside("Failures per 10,000 requests", failed(ours), theirs && failed(theirs), undefined, "requests"),
-      beside(
+      buildRow("Task start to first request, p99", of(ours, 0.99), theirs && of(theirs, 0.99), { most: 100 }),
+      buildRow("Task start to first request, p50", of(ours, 0.5), theirs && of(theirs, 0.5)),
+      buildRow("Failures per 10,000 requests", failed(ours), theirs && failed(theirs), undefined, "requests"),
+      buildRow(
         "HAProxy workers after the deployment",
         one(ours.workers),
         theirs && one(theirs.workers),
@@ -66,10 +66,10 @@ export const L7: Benchmark = {
 };
 
 /** Runs a request in new namespaces, so that no state carries over between measurements. */
-async function ask(spec: Spec, request: Request): Promise<Reply> {
+async function runInHost(spec: Spec, request: Request): Promise<Reply> {
   const host = new Host<Request, Reply>(join(import.meta.dir, "l7-host.ts"), spec);
   try {
-    return await host.ask(request);
+    return await host.send(request);
   } finally {
     await host.close();
   }
@@ -85,10 +85,10 @@ function failed({ failures, requests }: Reply): Sample {
 }
 
 function one(value: number): Sample {
-  return summarise([value]);
+  return summarize([value]);
 }
 
-function beside(
+function buildRow(
   name: string,
   ours: Sample,
   theirs: Sample | undefined,

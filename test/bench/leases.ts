@@ -6,8 +6,8 @@ import { completeRangeSets } from "../../ipam/range.ts";
 import { openStore } from "../../ipam/store.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { formatIp, offsetIp, parseIp, parsePrefix } from "../../lib/address.ts";
-import { timeOf } from "./host.ts";
-import { type Benchmark, summarise } from "./measurement.ts";
+import { measureMs } from "./host.ts";
+import { type Benchmark, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
 import { REFERENCE } from "./plugins.ts";
 
@@ -31,8 +31,8 @@ export const LEASES: Benchmark = {
         {
           name: `Address allocation with ${HELD} leases`,
           reference: "host-local, a process",
-          ours: summarise(ours),
-          theirs: summarise(theirs),
+          ours: summarize(ours),
+          theirs: summarize(theirs),
           budget: { most: 1 },
         },
       ];
@@ -62,7 +62,7 @@ function oursIn(dataDir: string): () => number {
   let serial = 0;
   return () => {
     const owner = { id: `new-${serial++}`, ifname: "eth0" };
-    const took = timeOf(() => allocate(openStore(linuxFiles, options), sets, owner));
+    const took = measureMs(() => allocate(openStore(linuxFiles, options), sets, owner));
     release(openStore(linuxFiles, options), owner);
     return took;
   };
@@ -87,7 +87,7 @@ function theirsIn(dataDir: string): () => number {
       });
       if (exitCode !== 0) throw new Error(`host-local ${verb} exited with status ${exitCode}: ${stdout.toString()}`);
     };
-    const took = timeOf(() => call("ADD"));
+    const took = measureMs(() => call("ADD"));
     call("DEL");
     serial++;
     return took;

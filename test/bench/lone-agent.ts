@@ -2,7 +2,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { readStatus } from "../../host/status-file.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { tool } from "./host.ts";
+import { runTool } from "./host.ts";
 
 // Helpers for running a single real agent inside a benchmark host.
 
@@ -12,9 +12,9 @@ export const SECRET = "a secret for benchmarks only";
 const KERNEL_LIMIT_MS = 120_000;
 
 export function addUplink(): void {
-  tool(["ip", "link", "add", "eth0", "up", "type", "veth", "peer", "name", "wire"]);
-  tool(["ip", "link", "set", "wire", "up"]);
-  tool(["ip", "address", "add", `${ADDRESS}/24`, "dev", "eth0"]);
+  runTool(["ip", "link", "add", "eth0", "up", "type", "veth", "peer", "name", "wire"]);
+  runTool(["ip", "link", "set", "wire", "up"]);
+  runTool(["ip", "address", "add", `${ADDRESS}/24`, "dev", "eth0"]);
 }
 
 /** Creates the uplink and starts an agent with these extra settings. The agent is killed when this process exits. */

@@ -8,7 +8,7 @@ export interface Sample {
 }
 
 /** A report row. `ours` is dcos-net, and `theirs` is the baseline from the same run. */
-export type Measurement = Compared | Alone;
+export type Measurement = Compared | Standalone;
 
 interface Measured {
   readonly name: string;
@@ -26,7 +26,7 @@ export interface Compared extends Measured {
 }
 
 /** A measurement without a baseline. */
-export interface Alone extends Measured {
+export interface Standalone extends Measured {
   readonly theirs?: never;
   /** Omitted for informational measurements. */
   readonly budget?: { readonly most: number };
@@ -49,7 +49,7 @@ export interface Benchmark {
   readonly run: (runs: number) => Promise<Measurement[]>;
 }
 
-export function summarise(times: readonly number[]): Sample {
+export function summarize(times: readonly number[]): Sample {
   const middle = median(times);
   return {
     runs: times.length,
@@ -65,7 +65,7 @@ export function ratioOf({ ours, theirs }: Measurement): number | undefined {
 }
 
 /** Returns the fraction of the budget used, or undefined without a budget. A value above 1 is a miss. */
-export function shareOf(measurement: Measurement): number | undefined {
+export function budgetUsage(measurement: Measurement): number | undefined {
   const { budget, ours } = measurement;
   if (budget === undefined) return undefined;
   if ("most" in budget) return ours.median / budget.most;

@@ -36,7 +36,7 @@ const AGENT_NICE = "-10";
 /** This process needs a higher priority, because late polling would count as agent latency. */
 const OWN_NICE = -15;
 /** Delay between startup and the first change. */
-const REST_MS = 5000;
+const WARM_UP_MS = 5000;
 const POLL_INTERVAL_MS = 1;
 /** Delay between changes, so that they are not processed together. */
 const PAUSE_MS = 50;
@@ -53,22 +53,22 @@ function launch(id: string, number: number): void {
 }
 
 /** Starts the background tasks. If the master is a task source, they run on other nodes, four per name. */
-function keep(): void {
-  if (hears === "agent") for (let number = 0; number < tasks; number++) launch(keptName(number), number);
+function startBackgroundTasks(): void {
+  if (hears === "agent") for (let number = 0; number < tasks; number++) launch(backgroundTaskName(number), number);
   else {
     mesos?.fill(tasks, (number) => {
-      return { id: `kept-${number}`, address: addressOf(number), more: discovery(keptName(number)) };
+      return { id: `kept-${number}`, address: addressOf(number), more: discovery(backgroundTaskName(number)) };
     });
   }
 }
 
-function keptName(number: number): string {
+function backgroundTaskName(number: number): string {
   return hears === "agent" ? `kept-${number}` : `kept-${number >> 2}`;
 }
 
 async function start(): Promise<void> {
   mesos = new FakeMesos({ id: "S1", hostname: ADDRESS, pidAddress: ADDRESS });
-  keep();
+  startBackgroundTasks();
   agent = startLoneAgent(["nice", "-n", AGENT_NICE, executable], {
     ...(hears === "master" ? {} : { mesos_agent: mesos.agent.url }),
     ...(hears === "agent" ? {} : { mesos_master: mesos.master.url }),
@@ -90,8 +90,8 @@ async function start(): Promise<void> {
   }
   await until("first", "there");
   // Tasks are reported in order, so the last one marks the end of the sync.
-  await until(keptName(tasks - 1), "there");
-  await Bun.sleep(REST_MS);
+  await until(backgroundTaskName(tasks - 1), "there");
+  await Bun.sleep(WARM_UP_MS);
 }
 
 /** Returns the milliseconds until a task's name appears in or disappears from the node's DNS server. */

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Host } from "./host.ts";
-import { type Benchmark, type Measurement, type Sample, summarise } from "./measurement.ts";
+import { type Benchmark, type Measurement, type Sample, summarize } from "./measurement.ts";
 import type { Reply, Request, Spec } from "./mesos-host.ts";
 
 const EXECUTABLE = resolve(import.meta.dir, "../../dist/dcos-net");
@@ -32,8 +32,8 @@ async function measure(hears: Spec["hears"], tasks: number, runs: number): Promi
   const source = `${hears === "both" ? "mesos_agent and mesos_master" : `mesos_${hears}`}${among}`;
   try {
     const replies: Reply[] = [];
-    while (replies.length < runs) replies.push(await host.ask({ changes: CHANGES }));
-    const late = (key: keyof Reply): Sample => summarise(replies.map((reply) => p99(reply[key])));
+    while (replies.length < runs) replies.push(await host.send({ changes: CHANGES }));
+    const late = (key: keyof Reply): Sample => summarize(replies.map((reply) => p99(reply[key])));
     return [
       { name: `${source}: DNS record added, p99`, ours: late("named"), budget: BUDGET },
       { name: `${source}: VIP programmed, p99`, ours: late("balanced"), budget: BUDGET },

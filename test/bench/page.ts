@@ -2,7 +2,7 @@ import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { browserPath, openBrowser } from "../support/browser.ts";
 import { linesOf } from "./lines.ts";
-import { type Benchmark, type Measurement, type Sample, summarise } from "./measurement.ts";
+import { type Benchmark, type Measurement, type Sample, summarize } from "./measurement.ts";
 import type { Reply } from "./page-host.ts";
 
 const SIZE = { nodes: 1000, tasks: 10_000, vips: 1000 };
@@ -41,7 +41,7 @@ export const PAGE: Benchmark = {
   run: async (runs) => {
     const all: Run[] = [];
     while (all.length < runs) all.push(await measure());
-    const of = (key: keyof Run): Sample => summarise(all.map((run) => run[key]));
+    const of = (key: keyof Run): Sample => summarize(all.map((run) => run[key]));
     const size = "1,000 nodes, 10,000 tasks";
     return [
       { name: `${size}: time to first content`, ours: of("first"), budget: { most: 1000 } },

@@ -2,7 +2,7 @@
  * Measures each side `runs` times and returns the results in the order of `sides`. The sides alternate in random order,
  * so that background load affects them equally. Warm-up runs are discarded.
  */
-export async function inTurn<T>(runs: number, sides: readonly (() => T | Promise<T>)[]): Promise<T[][]> {
+export async function measureAlternately<T>(runs: number, sides: readonly (() => T | Promise<T>)[]): Promise<T[][]> {
   const takers = sides.map((measure) => ({ measure, taken: [] as T[], turn: 0 }));
   const warmUp = Math.max(1, Math.ceil(runs / 20));
   for (let run = 0; run < warmUp + runs; run++) {
@@ -21,6 +21,6 @@ export async function paired<T>(
   ours: () => T | Promise<T>,
   theirs: () => T | Promise<T>,
 ): Promise<{ ours: T[]; theirs: T[] }> {
-  const [takenOurs = [], takenTheirs = []] = await inTurn(runs, [ours, theirs]);
+  const [takenOurs = [], takenTheirs = []] = await measureAlternately(runs, [ours, theirs]);
   return { ours: takenOurs, theirs: takenTheirs };
 }

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { openLinux } from "../../kernel/linux.ts";
 import { batchText } from "./batch-text.ts";
-import { hostSpec, serve, timeOf, tool } from "./host.ts";
+import { hostSpec, measureMs, runTool, serve } from "./host.ts";
 import { firstSync, overlayBench } from "./overlay.ts";
 
 // The host process for peers.ts (see host.ts).
@@ -40,17 +40,17 @@ function programTheirs(): () => void {
   writeFileSync(join(directory, "ip6"), text.ip6);
   writeFileSync(join(directory, "bridge"), text.bridge);
   return () => {
-    tool(["ip", "-batch", join(directory, "ip")]);
-    tool(["ip", "-6", "-batch", join(directory, "ip6")]);
-    tool(["bridge", "-batch", join(directory, "bridge")]);
+    runTool(["ip", "-batch", join(directory, "ip")]);
+    runTool(["ip", "-6", "-batch", join(directory, "ip6")]);
+    runTool(["bridge", "-batch", join(directory, "bridge")]);
   };
 }
 
 /** Removes the rules and links. Deleting a link also deletes its addresses, routes, neighbors and FDB entries. */
 function clear(): void {
   for (const operation of firstSync(bench)) {
-    if (operation.do === "link.add") tool(["ip", "link", "delete", operation.link.name]);
-    if (operation.do === "rule.add") tool(["ip", `-${operation.rule.family}`, "rule", "delete", "lookup", "42"]);
+    if (operation.do === "link.add") runTool(["ip", "link", "delete", operation.link.name]);
+    if (operation.do === "rule.add") runTool(["ip", `-${operation.rule.family}`, "rule", "delete", "lookup", "42"]);
   }
 }
 
@@ -73,7 +73,7 @@ function check(): void {
 
 const program = PROGRAM[side]();
 await serve<Request, Reply>(() => {
-  const took = timeOf(program);
+  const took = measureMs(program);
   check();
   clear();
   return { took };

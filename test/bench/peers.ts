@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { Host } from "./host.ts";
-import { type Benchmark, summarise } from "./measurement.ts";
+import { type Benchmark, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
 import type { Reply, Request, Spec } from "./peers-host.ts";
 
@@ -20,15 +20,15 @@ export const PEERS_PROGRAMMED: Benchmark = {
     try {
       const times = await paired(
         runs,
-        async () => (await ours.ask("program")).took,
-        async () => (await theirs.ask("program")).took,
+        async () => (await ours.send("program")).took,
+        async () => (await theirs.send("program")).took,
       );
       return [
         {
           name: `${PEERS} peers programmed`,
           reference: "ip -batch, then bridge -batch",
-          ours: summarise(times.ours),
-          theirs: summarise(times.theirs),
+          ours: summarize(times.ours),
+          theirs: summarize(times.theirs),
           budget: { ratio: 1.2 },
         },
       ];

@@ -10,7 +10,7 @@ import { withPlainProgram } from "../support/socket-place.ts";
 const BPF_ENABLE_STATS = 32;
 
 /** The kernel's cumulative statistics for a BPF program. */
-interface Spent {
+interface ProgramStats {
   readonly nanoseconds: number;
   readonly runs: number;
 }
@@ -27,20 +27,20 @@ export async function programCost(
   action: () => Promise<unknown>,
 ): Promise<number> {
   const counting = systemCall("enable BPF run time statistics", "bpf", BPF_ENABLE_STATS, bpfAttribute({}), 4);
-  const folder = openDirectory(cgroup);
+  const cgroupDirectory = openDirectory(cgroup);
   const watched = hooks.map((hook) => {
     const link = CgroupLink.pinned(`${pins}/links/${hook}`);
     if (link === undefined) throw new Error(`no link ${hook}`);
-    const idle = withPlainProgram(hook, (program) => CgroupLink.attach(program, folder, hook));
+    const idle = withPlainProgram(hook, (program) => CgroupLink.attach(program, cgroupDirectory, hook));
     return { link, idle };
   });
   try {
-    const before = watched.map(({ link, idle }) => [spentBy(link), spentBy(idle)] as const);
+    const before = watched.map(({ link, idle }) => [readStats(link), readStats(idle)] as const);
     await action();
     const costs = watched.map(({ link, idle }, index) => {
       const [ours, plain] = before[index] ?? [];
-      const { nanoseconds, runs } = since(spentBy(link), ours);
-      const empty = since(spentBy(idle), plain);
+      const { nanoseconds, runs } = since(readStats(link), ours);
+      const empty = since(readStats(idle), plain);
       return nanoseconds - (runs * empty.nanoseconds) / empty.runs;
     });
     return costs.reduce((sum, cost) => sum + cost, 0) / count;
@@ -49,16 +49,16 @@ export async function programCost(
       link.close();
       idle.close();
     }
-    closeDirectory(folder);
+    closeDirectory(cgroupDirectory);
     trySystemCall("close", counting);
   }
 }
 
-function since(now: Spent, before: Spent | undefined): Spent {
+function since(now: ProgramStats, before: ProgramStats | undefined): ProgramStats {
   return { nanoseconds: now.nanoseconds - (before?.nanoseconds ?? 0), runs: now.runs - (before?.runs ?? 0) };
 }
 
-function spentBy(link: CgroupLink): Spent {
+function readStats(link: CgroupLink): ProgramStats {
   const program = bpf("open a BPF program", "programById", bpfAttribute({ u32: { 0: link.info()?.program ?? 0 } }));
   const info = readFileSync(`/proc/self/fdinfo/${program}`, "utf8");
   closeProgram(program);

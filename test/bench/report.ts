@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Measurement, ratioOf, type Sample, shareOf } from "./measurement.ts";
+import { budgetUsage, type Measurement, ratioOf, type Sample } from "./measurement.ts";
 
 const RESULTS = join(import.meta.dir, "../../bench-results");
 const COLUMNS = [60, 17, 17, 7, 9, 0] as const;
@@ -19,30 +19,37 @@ function sampleText({ median, mad }: Sample, unit: string): string {
   return `${median.toFixed(2)} ±${mad.toFixed(2)} ${unit}`;
 }
 
-export function limitText({ budget, unit = "ms" }: Measurement): string {
+export function formatBudget({ budget, unit = "ms" }: Measurement): string {
   if (budget === undefined) return "";
   if ("most" in budget) return `≤ ${budget.most} ${unit}`;
   return "ratio" in budget ? `≤ ${budget.ratio} ×` : `≥ ${budget.atLeast} ×`;
 }
 
-export function verdictText(share: number | undefined): string {
+export function formatVerdict(share: number | undefined): string {
   if (share === undefined) return "";
   return share <= 1 ? "met" : `missed by ${Math.round((share - 1) * 100)} %`;
 }
 
 /** Formats a measurement as a row of the console report. */
-export function lineOf(measurement: Measurement): string {
+export function formatMeasurement(measurement: Measurement): string {
   const { name, ours, theirs, unit = "ms" } = measurement;
   const theirText = theirs === undefined ? "" : sampleText(theirs, unit);
   const ratio = ratioOf(measurement)?.toFixed(2) ?? "";
-  return row(name, sampleText(ours, unit), theirText, ratio, limitText(measurement), verdictText(shareOf(measurement)));
+  return row(
+    name,
+    sampleText(ours, unit),
+    theirText,
+    ratio,
+    formatBudget(measurement),
+    formatVerdict(budgetUsage(measurement)),
+  );
 }
 
 /** Writes the measurements and a description of the machine to bench-results/NAME.json. */
 export async function writeResults(name: string, measurements: readonly Measurement[]): Promise<void> {
   const machine = { cpus: navigator.hardwareConcurrency, kernel: (await Bun.file("/proc/version").text()).trim() };
   const results = measurements.map((measurement) => {
-    const share = shareOf(measurement);
+    const share = budgetUsage(measurement);
     return { ...measurement, ratio: ratioOf(measurement), kept: share === undefined ? undefined : share <= 1 };
   });
   mkdirSync(RESULTS, { recursive: true });

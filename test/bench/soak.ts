@@ -31,8 +31,8 @@ let containers = 0;
 async function churn(): Promise<void> {
   const { cluster } = lab;
   const name = `brief${++containers}`;
-  const place = ["--node", String(1 + (containers % nodes)), "--name", name, "--publish", "8081:80"];
-  await cluster.labs.ok("lab", "run", ...place, "--vip", `${name}:80`, "--", "dcos-net", "lab", "serve");
+  const runOptions = ["--node", String(1 + (containers % nodes)), "--name", name, "--publish", "8081:80"];
+  await cluster.labs.ok("lab", "run", ...runOptions, "--vip", `${name}:80`, "--", "dcos-net", "lab", "serve");
   await Bun.sleep(PAUSE_MS);
   const api = "curl -sf 127.0.0.1:62080/metrics 127.0.0.1:62080/v1/vips";
   await cluster.onHost(2, "sh", "-ec", `${api}; dig @198.51.100.1 ${name}.${VIP_SUFFIX}`);
@@ -44,11 +44,11 @@ async function churn(): Promise<void> {
 
 async function usageOf(host: number): Promise<string> {
   const { pid } = (await lab.status(host)).process;
-  const folder = `/proc/${pid}`;
+  const procDirectory = `/proc/${pid}`;
   const megabytes = (key: "VmRSS" | "RssAnon") => Math.round(memoryOf(pid, key) / 2 ** 20);
-  const open = readdirSync(`${folder}/fd`).flatMap((name) => {
+  const open = readdirSync(`${procDirectory}/fd`).flatMap((name) => {
     try {
-      return readlinkSync(`${folder}/fd/${name}`);
+      return readlinkSync(`${procDirectory}/fd/${name}`);
     } catch {
       return [];
     }

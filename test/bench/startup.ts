@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { OPTIONS } from "../../scripts/build-options.ts";
-import { type Benchmark, summarise } from "./measurement.ts";
+import { type Benchmark, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
 
 const EXECUTABLE = resolve(import.meta.dir, "../../dist/dcos-net");
@@ -25,8 +25,8 @@ export const STARTUP: Benchmark = {
         {
           name: "Startup, CNI VERSION",
           reference: "compiled hello world",
-          ours: summarise(ours),
-          theirs: summarise(theirs),
+          ours: summarize(ours),
+          theirs: summarize(theirs),
           budget: { ratio: 1.3 },
         },
       ];

@@ -25,7 +25,7 @@ interface Report {
 const SECONDS = 2;
 
 /** Runs iperf3 over one TCP connection for two seconds and returns the received Gbit/s. */
-export async function gigabitsOf({ serve, send, listens, to }: Stream): Promise<number> {
+export async function measureThroughput({ serve, send, listens, to }: Stream): Promise<number> {
   const bound = ["--bind", listens.address, "--port", String(listens.port)];
   const server = serve(["iperf3", "--server", "--one-off", "--forceflush", ...bound]);
   try {

@@ -1,9 +1,10 @@
 import { ClusterLab } from "../support/cluster-lab.ts";
-import { eventually, SOON_MS } from "../support/lab.ts";
+import { eventually } from "../support/lab.ts";
 import { imageScript } from "../support/peer-image.ts";
-import { missingOf } from "./dns-beside.ts";
-import { type Benchmark, type Measurement, summarise } from "./measurement.ts";
-import { inTurn } from "./paired.ts";
+import { HANG_MS } from "../support/wait.ts";
+import { checkPrograms } from "./dns-beside.ts";
+import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
+import { measureAlternately } from "./paired.ts";
 
 const SECONDS = "2";
 const IMAGE = "busybox:test";
@@ -13,7 +14,7 @@ const LOADS = [
 ];
 
 /** Builds a minimal routed VXLAN overlay: two extra hosts on the underlay bridge, each with one container. */
-const BY_HAND = `
+const BARE_VXLAN_SCRIPT = `
 for n in 1 2; do
   other=$((3 - n))
   for name in host$n box$n; do touch $name; unshare --net=$name true; done
@@ -37,7 +38,7 @@ END
 done`;
 
 /** A client's network namespace and the address of an iperf3 server on another host. */
-interface Way {
+interface TrafficPath {
   readonly netns: string;
   readonly address: string;
 }
@@ -46,7 +47,7 @@ interface Way {
 export const TUNNEL: Benchmark = {
   name: "tunnel",
   runs: 7,
-  whyNot: () => (process.getuid?.() === 0 ? missingOf("iperf3", "dockerd", "busybox") : "needs root"),
+  whyNot: () => (process.getuid?.() === 0 ? checkPrograms("iperf3", "dockerd", "busybox") : "needs root"),
   async run(runs) {
     const [lab, swarm] = [new ClusterLab(), new ClusterLab()];
     const servers: Bun.Subprocess[] = [];
@@ -55,10 +56,10 @@ export const TUNNEL: Benchmark = {
         Bun.spawn(["nsenter", `--net=${netns}`, "iperf3", "--server"], { stdout: "ignore", stderr: "ignore" }),
       );
     try {
-      const ways = [await ourWay(lab), await bareWay(lab, serve), await dockerWay(swarm, serve)];
+      const ways = [await setUpOverlay(lab), await setUpBareVxlan(lab, serve), await setUpDockerOverlay(swarm, serve)];
       const lines: Measurement[] = [];
       for (const { name, unit, options, bits } of LOADS) {
-        const rate = async ({ netns, address }: Way) => {
+        const rate = async ({ netns, address }: TrafficPath) => {
           // The server needs a moment to listen.
           await Bun.sleep(200);
           const { end, error } =
@@ -66,12 +67,12 @@ export const TUNNEL: Benchmark = {
           if (error !== undefined) throw new Error(`iperf3 to ${address}: ${error}`);
           return end.sum_received.bits_per_second / bits;
         };
-        const [ours = [], ...theirs] = await inTurn(
+        const [ours = [], ...theirs] = await measureAlternately(
           runs,
           ways.map((way) => () => rate(way)),
         );
         for (const [index, reference] of ["bare VXLAN", "Docker's overlay"].entries()) {
-          const samples = { ours: summarise(ours), theirs: summarise(theirs[index] ?? []) };
+          const samples = { ours: summarize(ours), theirs: summarize(theirs[index] ?? []) };
           lines.push({ name: `${name} vs. ${reference}`, unit, reference, ...samples, budget: { atLeast: 0.99 } });
         }
       }
@@ -83,22 +84,22 @@ export const TUNNEL: Benchmark = {
   },
 };
 
-async function ourWay(lab: ClusterLab): Promise<Way> {
+async function setUpOverlay(lab: ClusterLab): Promise<TrafficPath> {
   await lab.up("--nodes", "2");
   await lab.labs.ok("lab", "run", "--node", "2", "--name", "server", "--", "iperf3", "--server");
   await lab.labs.ok("lab", "run", "--node", "1", "--name", "client", "--", "sleep", "1h");
   return { netns: await lab.netnsOf("client"), address: await lab.addressOf("server") };
 }
 
-async function bareWay(lab: ClusterLab, serve: (netns: string) => void): Promise<Way> {
-  const folder = `${lab.labs.root}/lab`;
-  await Bun.$`bash -ec ${BY_HAND}`.cwd(folder);
-  serve(`${folder}/box2`);
-  return { netns: `${folder}/box1`, address: "10.9.2.2" };
+async function setUpBareVxlan(lab: ClusterLab, serve: (netns: string) => void): Promise<TrafficPath> {
+  const directory = `${lab.labs.root}/lab`;
+  await Bun.$`bash -ec ${BARE_VXLAN_SCRIPT}`.cwd(directory);
+  serve(`${directory}/box2`);
+  return { netns: `${directory}/box1`, address: "10.9.2.2" };
 }
 
 /** Creates a two-node Docker swarm, then removes dcos-net from both hosts. */
-async function dockerWay(lab: ClusterLab, serve: (netns: string) => void): Promise<Way> {
+async function setUpDockerOverlay(lab: ClusterLab, serve: (netns: string) => void): Promise<TrafficPath> {
   const docker = async (host: number, ...args: string[]) => (await lab.onHost(host, "docker", ...args)).trim();
   await lab.up("--nodes", "2", "--docker");
   const tar = lab.path(1, "rootfs.tar");
@@ -116,7 +117,7 @@ async function dockerWay(lab: ClusterLab, serve: (netns: string) => void): Promi
   const netns = await container(1);
   serve(await container(2));
   await eventually(
-    SOON_MS,
+    HANG_MS,
     () => Bun.$`nsenter --net=${netns} busybox ping -c 1 -W 1 10.8.0.102`.nothrow().quiet(),
     ({ exitCode }) => exitCode === 0,
   );

@@ -25,10 +25,10 @@ export interface Reply {
 
 const TASKS = `${DIRECTORY}/tasks`;
 const BACKENDS = 3;
-const TASKS_OF_FILE = 3000;
+const TASKS_PER_FILE = 3000;
 const LIMIT_MS = 120_000;
 /** Time for the agent to become idle before the first change. */
-const REST_MS = 15_000;
+const WARM_UP_MS = 15_000;
 /** Delay between changes. */
 const PAUSE_MS = 20;
 
@@ -49,8 +49,8 @@ function writeTasks(name: string, tasks: readonly object[]): void {
 async function start(): Promise<Bun.Subprocess> {
   mkdirSync(TASKS, { recursive: true });
   const all = Array.from({ length: vips * BACKENDS }, (_, number) => taskOf(number, addressOf(number)));
-  for (let at = 0; at < all.length; at += TASKS_OF_FILE) {
-    writeTasks(`part-${at}.json`, all.slice(at, at + TASKS_OF_FILE));
+  for (let at = 0; at < all.length; at += TASKS_PER_FILE) {
+    writeTasks(`part-${at}.json`, all.slice(at, at + TASKS_PER_FILE));
   }
   change(0);
   const child = startLoneAgent([executable], { task_dir: TASKS });
@@ -61,7 +61,7 @@ async function start(): Promise<Bun.Subprocess> {
       throw new Error(`only ${services()} services were programmed within ${LIMIT_MS} ms`);
     await Bun.sleep(500);
   }
-  await Bun.sleep(REST_MS);
+  await Bun.sleep(WARM_UP_MS);
   return child;
 }
 

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Host } from "./host.ts";
-import { type Benchmark, type Measurement, type Sample, summarise } from "./measurement.ts";
+import { type Benchmark, type Measurement, type Sample, summarize } from "./measurement.ts";
 import type { Reply, Request, Spec } from "./vip-event-host.ts";
 
 const EXECUTABLE = resolve(import.meta.dir, "../../dist/dcos-net");
@@ -55,16 +55,16 @@ async function measure(vips: number, runs: number): Promise<Measures> {
   const host = new Host<Request, Reply>(join(import.meta.dir, "vip-event-host.ts"), spec);
   try {
     const replies: Reply[] = [];
-    while (replies.length < runs) replies.push(await host.ask({ changes: CHANGES }));
+    while (replies.length < runs) replies.push(await host.send({ changes: CHANGES }));
     const share = (part: number) =>
-      summarise(
+      summarize(
         replies.map(({ delays }) => {
           const sorted = delays.toSorted((a, b) => a - b);
           return sorted[Math.ceil(part * sorted.length) - 1] ?? Number.NaN;
         }),
       );
-    const resident = summarise(replies.map((reply) => reply.resident / MEGABYTE));
-    const peak = summarise(replies.map((reply) => reply.peak / MEGABYTE));
+    const resident = summarize(replies.map((reply) => reply.resident / MEGABYTE));
+    const peak = summarize(replies.map((reply) => reply.peak / MEGABYTE));
     return { middle: share(0.5), late: share(0.99), resident, peak };
   } finally {
     await host.close();

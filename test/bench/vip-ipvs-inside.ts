@@ -59,7 +59,7 @@ const machine = openLinux();
 let spaces = 0;
 
 /** Creates an empty network namespace. */
-function openSpace(): { readonly kernel: Kernel; close(): void } {
+function openNamespace(): { readonly kernel: Kernel; close(): void } {
   const path = join("/run/netns", `bench${++spaces}`);
   machine.createNetns(path);
   const netns = machine.openNetns(path);
@@ -76,8 +76,8 @@ function openSpace(): { readonly kernel: Kernel; close(): void } {
   return { kernel, close };
 }
 
-function inSpace(action: (kernel: Kernel) => number): number {
-  const { kernel, close } = openSpace();
+function withNamespace(action: (kernel: Kernel) => number): number {
+  const { kernel, close } = openNamespace();
   try {
     return action(kernel);
   } finally {
@@ -106,7 +106,7 @@ function expectServices(kernel: Kernel): void {
 
 /** Times the initial sync of all services and their addresses. */
 function firstOurs(services: readonly Service[]): number {
-  return inSpace((kernel) => {
+  return withNamespace((kernel) => {
     const plane = planeOf(kernel);
     plane.prepare();
     const took = timed(() => settle(plane, services));
@@ -116,7 +116,7 @@ function firstOurs(services: readonly Service[]): number {
 }
 
 function firstTheirs(): number {
-  return inSpace((kernel) => {
+  return withNamespace((kernel) => {
     const took = timed(() => {
       const { success, stderr } = kernel.enter(() => Bun.spawnSync(["ipvsadm", "-R"], { stdin: Bun.file(RULES) }));
       if (!success) throw new Error(`ipvsadm: ${stderr}`);
@@ -147,7 +147,7 @@ function change(plane: Dataplane, services: readonly Service[]): number {
 
 async function changes(runs: number): Promise<IpvsTimes["change"]> {
   const sides = [MANY, FEW].map((count) => {
-    const { kernel, close } = openSpace();
+    const { kernel, close } = openNamespace();
     const services = servicesOf(count);
     const plane = planeOf(kernel);
     plane.prepare();

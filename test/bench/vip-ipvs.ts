@@ -1,5 +1,5 @@
 import { runInUml, UML_PROGRAMS } from "../support/uml.ts";
-import { type Benchmark, summarise } from "./measurement.ts";
+import { type Benchmark, summarize } from "./measurement.ts";
 import { FEW, type IpvsTimes, MANY } from "./vip-ipvs-inside.ts";
 
 /** Measures the IPVS data plane in user-mode Linux. A system call there costs about 9 µs, so only ratios matter. */
@@ -16,15 +16,15 @@ export const VIP_IPVS: Benchmark = {
       {
         name: `ipvs: initial sync, ${MANY} VIPs`,
         reference: "ipvsadm -R",
-        ours: summarise(first.ours),
-        theirs: summarise(first.theirs),
+        ours: summarize(first.ours),
+        theirs: summarize(first.theirs),
         budget: { ratio: 0.5 },
       },
       {
         name: `ipvs: backend update, ${MANY} vs. ${FEW} VIPs`,
         reference: `dcos-net with ${FEW} virtual IPs`,
-        ours: summarise(change.many),
-        theirs: summarise(change.few),
+        ours: summarize(change.many),
+        theirs: summarize(change.few),
         budget: { ratio: 1.2 },
       },
     ];

@@ -4,8 +4,8 @@ import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";
 import type { Service } from "../../l4lb/service.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { openSocketPlace } from "../support/socket-place.ts";
-import { serve, timeOf } from "./host.ts";
+import { openBpfSandbox } from "../support/socket-place.ts";
+import { measureMs, serve } from "./host.ts";
 import { serviceNumber } from "./vip-nft-plane.ts";
 
 // The host process for vip-large.ts (see host.ts).
@@ -21,7 +21,7 @@ export type Change = "backend" | "weight";
 
 const CHANGES = 20;
 
-const place = openSocketPlace();
+const place = openBpfSandbox();
 const planes: Readonly<Record<Plane, Dataplane>> = {
   nftables: openNftablesDataplane(openLinux(), systemClock),
   socket: openSocketDataplane(place),
@@ -50,7 +50,7 @@ function changed(plane: Dataplane, what: Change, count: number): number {
     if (error !== undefined) throw error;
   };
   put(whole, undefined);
-  const took = timeOf(() => {
+  const took = measureMs(() => {
     for (let time = 0; time < CHANGES / 2; time++) {
       put(less, whole);
       put(whole, less);

@@ -1,7 +1,7 @@
 import { join } from "node:path";
-import { socketPlaceUnavailable } from "../support/socket-place.ts";
+import { bpfSandboxUnavailable } from "../support/socket-place.ts";
 import { Host } from "./host.ts";
-import { type Benchmark, type Measurement, summarise } from "./measurement.ts";
+import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
 import type { Change, Plane, Request } from "./vip-large-host.ts";
 
@@ -9,7 +9,7 @@ import type { Change, Plane, Request } from "./vip-large-host.ts";
 export const VIP_LARGE: Benchmark = {
   name: "vip-large",
   runs: 20,
-  whyNot: socketPlaceUnavailable,
+  whyNot: bpfSandboxUnavailable,
   run: measure,
 };
 
@@ -29,20 +29,20 @@ async function measure(runs: number): Promise<Measurement[]> {
   try {
     for (const plane of PLANES) {
       for (const what of ["backend", "weight"] as const) {
-        const change = (backends: number) => () => host.ask({ do: "change", plane, what, backends });
+        const change = (backends: number) => () => host.send({ do: "change", plane, what, backends });
         const { ours, theirs } = await paired(runs, change(MANY), change(FEW));
         measurements.push({
           name: `${plane}: ${WHAT[what]} of ${MANY}`,
           reference: `${FEW} backends`,
-          ours: summarise(ours),
-          theirs: summarise(theirs),
+          ours: summarize(ours),
+          theirs: summarize(theirs),
           budget: { most: LIMIT },
         });
       }
     }
     return measurements;
   } finally {
-    await host.ask({ do: "close" });
+    await host.send({ do: "close" });
     await host.close();
   }
 }

@@ -8,23 +8,23 @@ import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import type { Service } from "../../l4lb/service.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { serve, timeOf, tool } from "./host.ts";
+import { measureMs, runTool, serve } from "./host.ts";
 import { linesOf } from "./lines.ts";
 import { openMemoryGroup } from "./memory-group.ts";
-import { gigabitsOf, type Start } from "./stream.ts";
+import { measureThroughput, type Start } from "./stream.ts";
 import { planeWith, serviceNumber, servicesOf, settle } from "./vip-nft-plane.ts";
 
 // The host process for vip-nft.ts (see host.ts). Three otherwise identical nodes each have a backend server: one has no
 // firewall, one has 10,000 virtual IPs and one has a handwritten DNAT rule. A fourth node has ten virtual IPs.
 
-export type Place = "direct" | "ours" | "rule";
+export type NodeKind = "direct" | "ours" | "rule";
 
 export type Request =
-  | { readonly do: "talk"; readonly what: "connects" | "requests"; readonly place: Place }
+  | { readonly do: "talk"; readonly what: "connects" | "requests"; readonly place: NodeKind }
   /** An initial sync by dcos-net, by `nft -f` with the same table, or by `nft -f` with a minimal table. */
   | { readonly do: "sync"; readonly by: "ours" | "same" | "least" }
   | { readonly do: "change"; readonly what: "weight" | "backend"; readonly services: "few" | "many" }
-  | { readonly do: "stream"; readonly place: Place }
+  | { readonly do: "stream"; readonly place: NodeKind }
   | { readonly do: "memory" | "kernel memory" | "close" };
 
 export interface Reply {
@@ -46,17 +46,17 @@ const FILL = join(import.meta.dir, "vip-nft-fill.ts");
 const ALL = servicesOf(MANY);
 
 const machine = openLinux();
-const folder = mkdtempSync(join(tmpdir(), "dcos-net-bench-"));
-const ends: (() => void)[] = [() => rmSync(folder, { recursive: true, force: true })];
+const directory = mkdtempSync(join(tmpdir(), "dcos-net-bench-"));
+const cleanups: (() => void)[] = [() => rmSync(directory, { recursive: true, force: true })];
 
 function namespace(name: string): Kernel {
-  const path = `${folder}/${name}`;
+  const path = `${directory}/${name}`;
   machine.createNetns(path);
   const netns = machine.openNetns(path);
   if (netns === undefined) throw new Error(`no namespace ${path}`);
   const kernel = machine.within(netns);
   kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
-  ends.push(() => {
+  cleanups.push(() => {
     kernel.close();
     netns.close();
     machine.deleteNetns(path);
@@ -68,7 +68,7 @@ function namespace(name: string): Kernel {
 async function openNode(name: string) {
   const node = namespace(name);
   const behind = namespace(`${name}-server`);
-  const netns = machine.openNetns(`${folder}/${name}-server`);
+  const netns = machine.openNetns(`${directory}/${name}-server`);
   if (netns === undefined) throw new Error("no namespace");
   node.apply([
     { do: "link.add", link: { kind: "veth", name: "eth0", up: true, peer: { name: "eth0", netns } } },
@@ -82,7 +82,7 @@ async function openNode(name: string) {
   const serverCommand = [process.execPath, TALK, "serve", SERVER.address, String(SERVER.port)];
   const server = behind.enter(() => Bun.spawn(serverCommand, { stdio: ["pipe", "pipe", "inherit"] }));
   const client = node.enter(() => Bun.spawn([process.execPath, TALK, "ask"], { stdio: ["pipe", "pipe", "inherit"] }));
-  ends.push(() => {
+  cleanups.push(() => {
     server.kill();
     client.kill();
   });
@@ -94,7 +94,7 @@ async function openNode(name: string) {
     return Number((await answers.next()).value);
   };
   const stream = (address: string): Promise<number> =>
-    gigabitsOf({
+    measureThroughput({
       serve: startIn(behind),
       send: startIn(node),
       listens: { address: SERVER.address, port: STREAM_PORT },
@@ -108,7 +108,7 @@ function startIn(kernel: Kernel): Start {
 }
 
 /** Returns a service for the virtual IP that the clients connect to. */
-function leadingTo(port: number, backendPort: number): Service {
+function targetService(port: number, backendPort: number): Service {
   const backends = [{ ip: parseIp(SERVER.address), port: backendPort, weight: 1 }];
   return { ...serviceNumber(0), ip: parseIp(VIP), port, backends };
 }
@@ -120,7 +120,7 @@ const reached = [
   [STREAM_PORT, STREAM_PORT],
 ] as const;
 const planes = {
-  many: planeWith(nodes.ours.node, [...ALL, ...reached.map(([from, to]) => leadingTo(from, to))]),
+  many: planeWith(nodes.ours.node, [...ALL, ...reached.map(([from, to]) => targetService(from, to))]),
   few: planeWith(namespace("few"), ALL.slice(0, FEW)),
 };
 
@@ -142,7 +142,7 @@ function writeRuleSets(): Readonly<Record<"same" | "least", string>> {
   const same = vacant.nftables.table("inet", "dcos_l4lb") ?? "";
   plane.remove();
   const least = same.replaceAll(/(set (?:services|backends)4 \{[^{}]*?)elements = \{[^{}]*\}/g, "$1");
-  const files = { same: `${folder}/same.nft`, least: `${folder}/least.nft` } as const;
+  const files = { same: `${directory}/same.nft`, least: `${directory}/least.nft` } as const;
   writeFileSync(files.same, same);
   writeFileSync(files.least, least);
   return files;
@@ -150,13 +150,13 @@ function writeRuleSets(): Readonly<Record<"same" | "least", string>> {
 
 function sync(by: "ours" | "same" | "least"): number {
   if (by !== "ours") {
-    const took = vacant.enter(() => timeOf(() => tool(["nft", "-f", texts[by]])));
+    const took = vacant.enter(() => measureMs(() => runTool(["nft", "-f", texts[by]])));
     vacant.nftables.run(["delete table inet dcos_l4lb"]);
     return took;
   }
   const plane = openNftablesDataplane(vacant, systemClock);
   plane.prepare();
-  const took = timeOf(() => settle(plane, ALL));
+  const took = measureMs(() => settle(plane, ALL));
   plane.remove();
   return took;
 }
@@ -167,7 +167,7 @@ let turn = 0;
 function change(what: "weight" | "backend", plane: Dataplane): number {
   const changed = (number: number): Service =>
     what === "weight" ? serviceNumber(number, (turn % 7) + 1) : serviceNumber(number, 1, 2 + (turn % 2));
-  const took = timeOf(() => {
+  const took = measureMs(() => {
     for (let time = 0; time < CHANGES; time++) {
       if (time % FEW === 0) turn++;
       const [error] = plane.apply([{ do: "put", service: changed(time % FEW), before: undefined }]);
@@ -196,7 +196,7 @@ async function measured(request: Request): Promise<number> {
       return kernelMemory();
     case "close":
       for (const plane of Object.values(planes)) plane.remove();
-      for (const end of ends.reverse()) end();
+      for (const end of cleanups.reverse()) end();
       return 0;
   }
 }

@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { Host } from "./host.ts";
-import { type Benchmark, type Compared, type Measurement, type Sample, summarise } from "./measurement.ts";
+import { type Benchmark, type Compared, type Measurement, type Sample, summarize } from "./measurement.ts";
 import { memoryGroupUnavailable } from "./memory-group.ts";
 import { paired } from "./paired.ts";
 import type { Reply, Request } from "./vip-nft-host.ts";
@@ -28,14 +28,14 @@ async function measure(runs: number): Promise<Measurement[]> {
   const both = async (count: number, ours: Request, theirs: Request) => {
     const times = await paired(
       count,
-      async () => (await host.ask(ours)).value,
-      async () => (await host.ask(theirs)).value,
+      async () => (await host.send(ours)).value,
+      async () => (await host.send(theirs)).value,
     );
-    return { ours: summarise(times.ours), theirs: summarise(times.theirs) };
+    return { ours: summarize(times.ours), theirs: summarize(times.theirs) };
   };
   try {
     return [
-      ...(await talks(runs, both)),
+      ...(await measureLatency(runs, both)),
       ...(await streams(Math.ceil(runs / FEWER), both)),
       ...(await syncs(Math.ceil(runs / FEWER), both)),
       ...(await changes(runs, both)),
@@ -43,14 +43,14 @@ async function measure(runs: number): Promise<Measurement[]> {
       ...(await kernelMemory(host)),
     ];
   } finally {
-    await host.ask({ do: "close" });
+    await host.send({ do: "close" });
     await host.close();
   }
 }
 
 type Both = (runs: number, ours: Request, theirs: Request) => Promise<Pick<Compared, "ours" | "theirs">>;
 
-async function talks(runs: number, both: Both): Promise<Measurement[]> {
+async function measureLatency(runs: number, both: Both): Promise<Measurement[]> {
   const references = [
     { place: "direct", reference: "direct connection", ratio: 1.5 },
     { place: "rule", reference: "DNAT rule", ratio: 1.1 },
@@ -105,19 +105,19 @@ async function changes(runs: number, both: Both): Promise<Measurement[]> {
 }
 
 async function ownMemory(host: Host<Request, Reply>): Promise<Measurement> {
-  const ours = await often(host, { do: "memory" });
+  const ours = await sampleRepeatedly(host, { do: "memory" });
   return { name: "nftables: heap memory, 10,000 VIPs × 3", unit: "MB", ours, budget: { most: 30 } };
 }
 
 /** Returns no rows if the cgroup memory controller is unavailable. */
 async function kernelMemory(host: Host<Request, Reply>): Promise<Measurement[]> {
   if (memoryGroupUnavailable() !== undefined) return [];
-  const ours = await often(host, { do: "kernel memory" });
+  const ours = await sampleRepeatedly(host, { do: "kernel memory" });
   return [{ name: "nftables: kernel memory, 10,000 VIPs × 3", unit: "MB", ours, budget: { most: 64 } }];
 }
 
-async function often(host: Host<Request, Reply>, request: Request): Promise<Sample> {
+async function sampleRepeatedly(host: Host<Request, Reply>, request: Request): Promise<Sample> {
   const taken: number[] = [];
-  for (let time = 0; time < 3; time++) taken.push((await host.ask(request)).value);
-  return summarise(taken);
+  for (let time = 0; time < 3; time++) taken.push((await host.send(request)).value);
+  return summarize(taken);
 }

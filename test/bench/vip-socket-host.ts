@@ -8,21 +8,21 @@ import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
 import { parseIp } from "../../lib/address.ts";
 import { inCgroup } from "../support/in-cgroup.ts";
-import { openSocketPlace, type SocketPlace, testCgroups } from "../support/socket-place.ts";
-import { serve, timeOf } from "./host.ts";
+import { type BpfSandbox, openBpfSandbox, testCgroups } from "../support/socket-place.ts";
+import { measureMs, serve } from "./host.ts";
 import { linesOf } from "./lines.ts";
 import { programCost } from "./program-cost.ts";
-import { gigabitsOf, type Start } from "./stream.ts";
+import { measureThroughput, type Start } from "./stream.ts";
 
 /**
  * A `direct` client has no BPF programs attached. The others do: `through` connects to a virtual IP, and `beside` to an
  * ordinary address.
  */
-export type How = "direct" | "beside" | "through";
+export type ClientMode = "direct" | "beside" | "through";
 
 export type Request =
-  | { readonly do: "talk"; readonly what: "connects" | "requests"; readonly how: How }
-  | { readonly do: "stream"; readonly how: How }
+  | { readonly do: "talk"; readonly what: "connects" | "requests"; readonly how: ClientMode }
+  | { readonly do: "stream"; readonly how: ClientMode }
   | { readonly do: "cost"; readonly how: "beside" | "through" }
   | { readonly do: "sync" | "memory" | "close" }
   | { readonly do: "change"; readonly services: "few" | "many" };
@@ -48,12 +48,12 @@ function serviceNumber(number: number, weight = 1): Service {
 }
 
 interface Node {
-  readonly place: SocketPlace;
+  readonly place: BpfSandbox;
   readonly plane: Dataplane;
 }
 
 function nodeWith(services: readonly Service[]): Node {
-  const place = openSocketPlace();
+  const place = openBpfSandbox();
   const plane = openSocketDataplane(place);
   plane.prepare();
   settle(plane, services);
@@ -76,11 +76,11 @@ const server = Bun.spawn([process.execPath, PEER, "serve"], { stdio: ["ignore", 
 const { value: printed } = await linesOf(server.stdout).next();
 const port = Number(printed);
 const few = nodeWith(all.slice(0, FEW));
-const many = nodeWith([...all, leadingTo(80, port), leadingTo(STREAM_PORT, STREAM_PORT)]);
+const many = nodeWith([...all, targetService(80, port), targetService(STREAM_PORT, STREAM_PORT)]);
 let weight = 1;
 
 /** Returns a service for the virtual IP that the clients connect to. */
-function leadingTo(from: number, to: number): Service {
+function targetService(from: number, to: number): Service {
   return {
     ...serviceNumber(0),
     ip: parseIp(VIP),
@@ -104,17 +104,17 @@ async function talk({ what, how }: Extract<Request, { do: "talk" }>): Promise<nu
   return Number((await answers.next()).value);
 }
 
-function cgroupOf(how: How): string {
+function cgroupOf(how: ClientMode): string {
   return how === "direct" ? testCgroups() : many.place.cgroup;
 }
 
 /** Returns the throughput in Gbit/s for a client in the selected cgroup. */
-function stream(how: How): Promise<number> {
+function stream(how: ClientMode): Promise<number> {
   const startIn =
     (cgroup: string): Start =>
     (command) =>
       Bun.spawn(inCgroup(cgroup, command), { stdio: ["ignore", "pipe", "inherit"] });
-  return gigabitsOf({
+  return measureThroughput({
     serve: startIn(testCgroups()),
     send: startIn(cgroupOf(how)),
     listens: { address: LOOPBACK, port: STREAM_PORT },
@@ -136,14 +136,14 @@ await serve<Request, number>(async (request) => {
     case "sync": {
       const node = nodeWith([]);
       try {
-        return timeOf(() => settle(node.plane, all));
+        return measureMs(() => settle(node.plane, all));
       } finally {
         end(node);
       }
     }
     case "change": {
       const { plane } = request.services === "few" ? few : many;
-      const took = timeOf(() => {
+      const took = measureMs(() => {
         for (let time = 0; time < CHANGES; time++) {
           const service = serviceNumber(time % FEW, (weight++ % 100) + 2);
           const [error] = plane.apply([{ do: "put", service, before: undefined }]);
@@ -166,7 +166,7 @@ await serve<Request, number>(async (request) => {
 });
 
 /** Returns the memory of the BPF maps in MB, as reported by the kernel. */
-function memoryOf({ pins }: SocketPlace): number {
+function memoryOf({ pins }: BpfSandbox): number {
   let bytes = 0;
   for (const name of Object.keys(MAPS) as MapName[]) {
     const map = BpfMap.pinned(`${pins}/maps/${name}`, MAPS[name]);

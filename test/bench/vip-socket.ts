@@ -1,7 +1,7 @@
 import { join } from "node:path";
-import { socketPlaceUnavailable } from "../support/socket-place.ts";
+import { bpfSandboxUnavailable } from "../support/socket-place.ts";
 import { Host } from "./host.ts";
-import { type Benchmark, type Measurement, type Sample, summarise } from "./measurement.ts";
+import { type Benchmark, type Measurement, type Sample, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
 import type { Request } from "./vip-socket-host.ts";
 
@@ -12,7 +12,7 @@ import type { Request } from "./vip-socket-host.ts";
 export const VIP_SOCKET: Benchmark = {
   name: "vip-socket",
   runs: 100,
-  whyNot: () => socketPlaceUnavailable() ?? (Bun.which("iperf3") === null ? "not installed: iperf3" : undefined),
+  whyNot: () => bpfSandboxUnavailable() ?? (Bun.which("iperf3") === null ? "not installed: iperf3" : undefined),
   run: measure,
 };
 
@@ -28,77 +28,87 @@ const FEWER = 10;
 async function measure(runs: number): Promise<Measurement[]> {
   const host = new Host<Request, number>(join(import.meta.dir, "vip-socket-host.ts"), {});
   try {
-    const talks: Measurement[] = [];
+    const latencies: Measurement[] = [];
     for (const what of ["connects", "requests"] as const) {
       for (const how of ["through", "beside"] as const) {
         const times = await paired(
           runs * MORE,
-          () => host.ask({ do: "talk", what, how }),
-          () => host.ask({ do: "talk", what, how: "direct" }),
+          () => host.send({ do: "talk", what, how }),
+          () => host.send({ do: "talk", what, how: "direct" }),
         );
-        talks.push({
+        latencies.push({
           name: `socket: ${what.slice(0, -1)} latency, ${how === "through" ? "VIP" : "non-VIP"}`,
           unit: "µs",
           reference: "direct connection without BPF",
-          ours: summarise(times.ours),
-          theirs: summarise(times.theirs),
+          ours: summarize(times.ours),
+          theirs: summarize(times.theirs),
           budget: { ratio: RATIOS[what] },
         });
       }
     }
     const costs = await paired(
       runs,
-      () => host.ask({ do: "cost", how: "through" }),
-      () => host.ask({ do: "cost", how: "beside" }),
+      () => host.send({ do: "cost", how: "through" }),
+      () => host.send({ do: "cost", how: "beside" }),
     );
     const rates = await paired(
       Math.ceil(runs / FEWER),
-      () => host.ask({ do: "stream", how: "through" }),
-      () => host.ask({ do: "stream", how: "direct" }),
+      () => host.send({ do: "stream", how: "through" }),
+      () => host.send({ do: "stream", how: "direct" }),
     );
     const changes = await paired(
       runs,
-      () => host.ask({ do: "change", services: "many" }),
-      () => host.ask({ do: "change", services: "few" }),
+      () => host.send({ do: "change", services: "many" }),
+      () => host.send({ do: "change", services: "few" }),
     );
     return [
-      ...talks,
+      ...latencies,
       {
         name: "socket: BPF run time per connection",
         unit: "ns",
         reference: "non-VIP connection",
-        ours: summarise(costs.ours),
-        theirs: summarise(costs.theirs),
+        ours: summarize(costs.ours),
+        theirs: summarize(costs.theirs),
       },
       {
         name: "socket: throughput, VIP",
         unit: "Gbit/s",
         reference: "direct connection without BPF",
-        ours: summarise(rates.ours),
-        theirs: summarise(rates.theirs),
+        ours: summarize(rates.ours),
+        theirs: summarize(rates.theirs),
         budget: { atLeast: MIN_STREAM },
       },
       {
         name: "socket: weight update, 10,000 vs. 10 VIPs",
         unit: "µs",
         reference: "among 10 VIPs",
-        ours: summarise(changes.ours),
-        theirs: summarise(changes.theirs),
+        ours: summarize(changes.ours),
+        theirs: summarize(changes.theirs),
         budget: { ratio: 1.2 },
       },
-      alone("socket: initial sync, 10,000 VIPs × 3", "ms", await often(5, () => host.ask({ do: "sync" })), 500),
-      alone("socket: kernel memory, 10,000 VIPs × 3", "MB", await often(1, () => host.ask({ do: "memory" })), 64),
+      alone(
+        "socket: initial sync, 10,000 VIPs × 3",
+        "ms",
+        await sampleRepeatedly(5, () => host.send({ do: "sync" })),
+        500,
+      ),
+      alone(
+        "socket: kernel memory, 10,000 VIPs × 3",
+        "MB",
+        await sampleRepeatedly(1, () => host.send({ do: "memory" })),
+        64,
+      ),
     ];
   } finally {
-    await host.ask({ do: "close" });
+    await host.send({ do: "close" });
     await host.close();
   }
 }
 
-async function often(times: number, ask: () => Promise<number>): Promise<Sample> {
+async function sampleRepeatedly(times: number, ask: () => Promise<number>): Promise<Sample> {
   const taken: number[] = [];
   for (let time = 0; time < times; time++) taken.push(await ask());
-  return summarise(taken);
+  return summarize(taken);
 }
 
 function alone(name: string, unit: string, ours: Sample, most: number): Measurement {

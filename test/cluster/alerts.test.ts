@@ -2,11 +2,11 @@ import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node
 import { join } from "node:path";
 import { expect } from "chai";
 import { parse } from "yaml";
-import { firing, type Play, RULES, type Scrape, withScrapeTime } from "../support/alert-rules.ts";
+import { type AlertScenario, firing, RULES, type Scrape, withScrapeTime } from "../support/alert-rules.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, SOON_MS, TEST_LIMIT_MS } from "../support/lab.ts";
-import { REPLY_SECONDS, retry } from "../support/wait.ts";
+import { describeLab, eventually } from "../support/lab.ts";
+import { HANG_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const HOSTS = [1, 2, 3];
 /** Duration of each agent stall. It must exceed the alert's lag threshold. */
@@ -36,7 +36,7 @@ function stall(pid: number): void {
 describeLab("Prometheus alerts on a real cluster", function () {
   this.timeout(TEST_LIMIT_MS);
   const lab = new ClusterLab();
-  const plays: Play[] = [];
+  const plays: AlertScenario[] = [];
   let well: Scrape;
   /** Scraped before host 2 gets a dead upstream, which its agent eventually detects without any queries. */
   let untouched: Scrape;
@@ -61,7 +61,7 @@ describeLab("Prometheus alerts on a real cluster", function () {
   /** Waits until one host's metrics show the fault, then records the metrics of all agents. */
   const sees = async (host: number, alerts: readonly string[], says: (page: string | undefined) => boolean) => {
     await eventually(
-      SOON_MS,
+      HANG_MS,
       async () => says(await scrapeOne(host)),
       (is) => is,
     );
@@ -81,14 +81,14 @@ describeLab("Prometheus alerts on a real cluster", function () {
 
   before(async () => {
     await lab.up("--nodes", "3");
-    untouched = await eventually(SOON_MS, scrape, (pages) =>
+    untouched = await eventually(HANG_MS, scrape, (pages) =>
       Object.values(pages).every((page) => value(page, 'dcos_net_findings{severity="failing"}') === 0),
     );
     await restart(2, { dns_upstreams: NOBODY });
     const gone = { name: "gone", addresses: ["9.0.0.99"], ports: [{ container: 80, vips: ["/gone:80"] }] };
     write(3, "tasks/gone.json", { tasks: [gone] });
     await eventually(
-      SOON_MS,
+      HANG_MS,
       async () => value(await scrapeOne(1), "dcos_net_l4lb_vips"),
       (vips) => vips > 0,
     );
@@ -124,7 +124,7 @@ describeLab("Prometheus alerts on a real cluster", function () {
     const repairs = (page: string | undefined): number => value(page, "dcos_net_overlay_repairs_total");
     // An object deleted during a cluster update is restored by that update and does not count as a repair.
     await eventually(
-      SOON_MS,
+      HANG_MS,
       async () => {
         await lab.onHost(2, "sh", "-c", "ip link delete m-dcos || true");
         return repairs(await scrapeOne(2));
@@ -176,14 +176,14 @@ describeLab("Prometheus alerts on a real cluster", function () {
   });
 
   it("have metrics for a failed overlay setup", async () => {
-    const folder = lab.path(2, "cni");
-    rmSync(folder, { recursive: true });
-    writeFileSync(folder, "");
+    const directory = lab.path(2, "cni");
+    rmSync(directory, { recursive: true });
+    writeFileSync(directory, "");
     await lab.onHost(2, "ip", "link", "delete", "vtep1024");
     await sees(2, ["DcosNetOverlayFailing"], (page) => value(page, "dcos_net_overlay_failures_in_a_row") > 2);
     const fault = await scrape();
     const failures = value(fault["n2"], "dcos_net_overlay_failures_in_a_row");
-    const later = await eventually(SOON_MS, scrape, ({ n2 }) => {
+    const later = await eventually(HANG_MS, scrape, ({ n2 }) => {
       return value(n2, "dcos_net_overlay_failures_in_a_row") > failures;
     });
     plays.push({ alert: "DcosNetOverlayStale", well, fault, later });

@@ -3,9 +3,9 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { expectNoLoss, expectNoLossTillSignal } from "../support/ping.ts";
-import { REPLY_SECONDS } from "../support/wait.ts";
+import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const ALL = [1, 2, 3] as const;
 
@@ -77,7 +77,7 @@ describeLab("a cluster of three hosts with one master", function () {
         const sign = offset.startsWith("+") ? 1 : -1;
         for (const host of hosts) {
           const ahead = async () => sign * (lab.lastLogged(host) - Date.now());
-          await eventually(SOON_MS, ahead, (milliseconds) => milliseconds > 80_000_000);
+          await eventually(HANG_MS, ahead, (milliseconds) => milliseconds > 80_000_000);
         }
         // Give any code that depends on the wall clock time to misbehave.
         await Bun.sleep(2000);
@@ -97,7 +97,7 @@ describeLab("a cluster of three hosts with one master", function () {
       await lab.plug(3, false);
       await lab.agree([1, 2], 2, 1);
       const cutOff = async () => (await lab.node(3)).cluster?.unreachable;
-      await eventually(SOON_MS, cutOff, (unreachable) => unreachable === 2);
+      await eventually(HANG_MS, cutOff, (unreachable) => unreachable === 2);
       expect((await lab.node(3)).peers, "ways of the overlay that stay").to.equal(2);
       await lab.plug(3, true);
       await lab.agree(ALL, 3);
@@ -142,7 +142,7 @@ describeLab("a cluster of three hosts with one master", function () {
             .split("\n")
             .filter((line) => line.includes("stranger"));
         await eventually(
-          SOON_MS,
+          HANG_MS,
           async () => warnings(),
           (lines) => lines.length > 0,
         );
@@ -162,7 +162,7 @@ describeLab("a cluster of three hosts with one master", function () {
       for (const number of ALL) await lab.signal(number, "SIGKILL");
       for (const number of [2, 3]) await lab.start(number);
       const members = async () => (await lab.node(2)).cluster?.alive;
-      await eventually(SOON_MS, members, (alive) => alive === 2);
+      await eventually(HANG_MS, members, (alive) => alive === 2);
       await lab.start(1);
       await lab.agree(ALL, 3);
     });

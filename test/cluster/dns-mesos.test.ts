@@ -3,8 +3,8 @@ import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { becomes, describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
-import { REPLY_SECONDS } from "../support/wait.ts";
+import { becomes, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const STATE_SERVER = fileURLToPath(new URL("../support/mesos-state-server.ts", import.meta.url));
 /** Mesos masters run on the first two hosts. */
@@ -48,7 +48,7 @@ describeLab("Mesos-DNS names in a three-host cluster", function () {
 
   it("resolve in both zones on the master's DNS addresses and its Mesos-DNS endpoint", async () => {
     const ask = () => onMaster("@198.51.100.1", "nginx.marathon.mesos");
-    await becomes(SOON_MS, ask, "10.1.1.1\n");
+    await becomes(HANG_MS, ask, "10.1.1.1\n");
     expect(await onMaster("@10.77.0.1", "-p", "61053", "nginx.*.marathon.mesos")).to.equal("10.1.1.1\n");
     expect(await onMaster("@198.51.100.1", "nginx.marathon.mesos.thisdcos.directory")).to.equal("10.1.1.1\n");
     expect(await onMaster("@198.51.100.1", "_nginx._tcp.marathon.mesos", "SRV")).to.match(/^0 1 31000 nginx-\w+-s1\./);
@@ -56,13 +56,13 @@ describeLab("Mesos-DNS names in a three-host cluster", function () {
   });
 
   it("resolve through the master for containers on other hosts, with complete responses", async () => {
-    await becomes(SOON_MS, () => short("nginx.marathon.mesos"), "10.1.1.1\n");
+    await becomes(HANG_MS, () => short("nginx.marathon.mesos"), "10.1.1.1\n");
     expect(await dig("nothing.marathon.mesos"))
       .to.match(/status: NXDOMAIN/)
       .and.to.match(/SOA\s+ns1\.mesos/);
     const config = cluster.path(2, "config.json");
-    const told = await cluster.onHost(2, "dcos-net", "--config", config, "dns", "query", "nginx.marathon.mesos");
-    expect(told)
+    const reported = await cluster.onHost(2, "dcos-net", "--config", config, "dns", "query", "nginx.marathon.mesos");
+    expect(reported)
       .to.match(/zone mesos/)
       .and.to.match(/10\.77\.0\.1:61053 answered/);
   });
@@ -71,13 +71,13 @@ describeLab("Mesos-DNS names in a three-host cluster", function () {
     const ask = (host: number) =>
       cluster.onHost(host, "dig", "+short", "+tries=1", "@198.51.100.1", "leader.mesos").catch(String);
     const leaders = async () => (await Promise.all([1, 2, 3].map(ask))).join("");
-    await becomes(SOON_MS, leaders, `${MASTERS[0]}\n`.repeat(3));
+    await becomes(HANG_MS, leaders, `${MASTERS[0]}\n`.repeat(3));
     const begun = performance.now();
     lead(MASTERS[1]);
-    await becomes(SOON_MS, leaders, `${MASTERS[1]}\n`.repeat(3));
+    await becomes(HANG_MS, leaders, `${MASTERS[1]}\n`.repeat(3));
     console.log(`      after ${((performance.now() - begun) / 1000).toFixed(1)} s`);
     lead(MASTERS[0]);
-    await becomes(SOON_MS, leaders, `${MASTERS[0]}\n`.repeat(3));
+    await becomes(HANG_MS, leaders, `${MASTERS[0]}\n`.repeat(3));
   });
 
   it("are available from the Mesos-DNS HTTP API", async () => {
@@ -93,7 +93,7 @@ describeLab("Mesos-DNS names in a three-host cluster", function () {
     expect(await dig("ready.spartan")).to.match(/status: NOERROR/);
     await cluster.start(1);
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => dig("other.marathon.mesos"),
       (text) => text.includes("NXDOMAIN"),
     );

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { becomes, describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
-import { REPLY_SECONDS } from "../support/wait.ts";
+import { becomes, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const ZONE = "lab.containerip.dcos.thisdcos.directory";
 /** Compiling the Go standard library takes much longer than the test, so the result is cached. */
@@ -101,8 +101,8 @@ describeLab("third-party resolvers in a container", function () {
         ports: [{ name: "http", container: 8080 }],
       },
     ]);
-    await becomes(SOON_MS, () => dig("+short", `web.${ZONE}`), `${v4}\n`);
-    await becomes(SOON_MS, () => dig("+short", `shop.${ZONE}`), "9.0.77.1\n");
+    await becomes(HANG_MS, () => dig("+short", `web.${ZONE}`), `${v4}\n`);
+    await becomes(HANG_MS, () => dig("+short", `shop.${ZONE}`), "9.0.77.1\n");
   });
   printsLogsOfFailures(() => labs.logs());
   after(async () => {
@@ -246,7 +246,7 @@ describeLab("third-party resolvers in a container", function () {
     const short = (...how: string[]) => dig("+short", ...how, `many.${ZONE}`);
     // A TCP message is limited to 65,535 bytes, which fits 4,090 records of 16 bytes.
     const whole = async () => (await short("+tcp")).trim().split("\n");
-    const all = await eventually(SOON_MS, whole, (lines) => lines.length > 4000);
+    const all = await eventually(HANG_MS, whole, (lines) => lines.length > 4000);
     expect(new Set(all).size).to.equal(all.length);
     const parts = await Promise.all(["1", "2"].map(() => short("+ignore", "+nocookie", "+notcp")));
     const [first = [], second = []] = parts.map((part) => part.trim().split("\n"));
@@ -256,7 +256,7 @@ describeLab("third-party resolvers in a container", function () {
     expect((await resolving("getent", "ahostsv4", `many.${ZONE}`)).split("\n").length).to.be.greaterThan(4000);
     define("many", []);
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => short("+tcp"),
       (text) => text === "",
     );
@@ -294,7 +294,7 @@ options timeout:1 attempts:3
   const ownText = async () => (await read()).replace(/^#.*\n/, "");
 
   it("points to the agent once it serves DNS, and the previous nameservers become upstreams", async () => {
-    await becomes(SOON_MS, ownText, OWN);
+    await becomes(HANG_MS, ownText, OWN);
     expect(await command("dns", "zones")).to.include("10.77.0.99:53");
     expect(await command("dns", "query", "www.example.org")).to.include("10.77.0.99:53");
   });
@@ -303,9 +303,9 @@ options timeout:1 attempts:3
     // Replace the file atomically, or the agent may read it while it is empty.
     writeFileSync(`${file}.new`, "nameserver 10.77.0.88\nnameserver 198.51.100.1\n");
     renameSync(`${file}.new`, file);
-    await becomes(SOON_MS, ownText, OWN.replace(" corp.example", ""));
+    await becomes(HANG_MS, ownText, OWN.replace(" corp.example", ""));
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => command("dns", "zones"),
       (text) => text.includes("10.77.0.88:53"),
     );

@@ -3,8 +3,8 @@ import { expect } from "chai";
 import { NOTRACK_TABLE } from "../../dns/notrack.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { becomes, describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
-import { PROBE_SECONDS, REPLY_SECONDS } from "../support/wait.ts";
+import { becomes, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const DIRECTORY = "thisdcos.directory";
 const LOAD = fileURLToPath(new URL("../support/dns-load.ts", import.meta.url));
@@ -36,7 +36,7 @@ describeLab("DNS names in a three-host cluster", function () {
 
   it("resolve in a container on every server address, over UDP and TCP", async () => {
     const v4 = await cluster.addressOf("web");
-    await becomes(SOON_MS, () => lookUp("client", web), `${v4}\n`);
+    await becomes(HANG_MS, () => lookUp("client", web), `${v4}\n`);
     for (const server of ["198.51.100.1", "198.51.100.2", "198.51.100.3", "fd01:d::c633:6401"]) {
       for (const how of ["+nocookie", "+notcp", "+tcp"]) {
         expect(await digIn("client", server, how, web), `${server} ${how}`).to.equal(`${v4}\n`);
@@ -79,11 +79,11 @@ describeLab("DNS names in a three-host cluster", function () {
       await labs.ok("lab", "run", "--node", node, "--name", name, "--task", "many", "--", "sleep", "1h");
     const lines = async () => (await lookUp("client", many)).trim().split("\n").sort();
     const addresses = [await cluster.addressOf("many-a"), await cluster.addressOf("many-b")];
-    await eventually(SOON_MS, lines, (found) => found.join() === [...addresses].sort().join());
+    await eventually(HANG_MS, lines, (found) => found.join() === [...addresses].sort().join());
     await labs.ok("lab", "stop", "--name", "many-a");
-    await eventually(SOON_MS, lines, (found) => found.join() === addresses[1]);
+    await eventually(HANG_MS, lines, (found) => found.join() === addresses[1]);
     await labs.ok("lab", "stop", "--name", "many-b");
-    await eventually(SOON_MS, lines, (found) => found.join() === "");
+    await eventually(HANG_MS, lines, (found) => found.join() === "");
   });
 
   it("resolve without conntrack entries, while other container traffic is still tracked", async () => {
@@ -106,12 +106,12 @@ describeLab("DNS names in a three-host cluster", function () {
     it(`resolve again after another process deletes ${object}`, async () => {
       await cluster.onHost(2, "sh", "-c", damage);
       await eventually(
-        SOON_MS,
+        HANG_MS,
         () => cluster.onHost(2, "nft", "list", "tables"),
         (tables) => tables.includes(NOTRACK_TABLE),
       );
       for (const server of ["198.51.100.2", "fd01:d::c633:6401"])
-        await becomes(SOON_MS, () => probe(`thisnode.${DIRECTORY}`, server), "10.77.0.2\n");
+        await becomes(HANG_MS, () => probe(`thisnode.${DIRECTORY}`, server), "10.77.0.2\n");
     });
   }
 
@@ -119,7 +119,7 @@ describeLab("DNS names in a three-host cluster", function () {
   it("keep resolving while the only master is down and the local agent restarts", async () => {
     await labs.ok("lab", "run", "--node", "3", "--name", "far", "--", "sleep", "1h");
     const far = [`far.lab.containerip.dcos.${DIRECTORY}`, `${await cluster.addressOf("far")}\n`] as const;
-    const isAnswered = () => becomes(SOON_MS, () => probe(far[0]), far[1]);
+    const isAnswered = () => becomes(HANG_MS, () => probe(far[0]), far[1]);
     await isAnswered();
     await cluster.signal(1, "SIGKILL");
     await isAnswered();
@@ -128,7 +128,7 @@ describeLab("DNS names in a three-host cluster", function () {
     await isAnswered();
     await cluster.start(1);
     await cluster.agree([1, 2, 3], 3);
-    await becomes(SOON_MS, () => lookUp("client", web), `${await cluster.addressOf("web")}\n`);
+    await becomes(HANG_MS, () => lookUp("client", web), `${await cluster.addressOf("web")}\n`);
   });
 
   it("resolve for thousands of queries without loss while the local agent restarts twice", async () => {

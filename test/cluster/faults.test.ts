@@ -3,8 +3,9 @@ import type { Finding } from "../../diagnosis/finding.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { FAULTS, type Fault } from "../support/faults.ts";
-import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
+import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 interface Said {
   /** `object: cause`, or the text of the broken hop. */
@@ -31,7 +32,7 @@ describeLab("fault diagnosis in a cluster", () => {
   };
   const isWell = () =>
     eventually(
-      SOON_MS,
+      HANG_MS,
       async () => (await Promise.all([1, 2, 3].map(findings))).flat(),
       (said) => said.length === 0,
     );
@@ -55,21 +56,21 @@ describeLab("fault diagnosis in a cluster", () => {
   it("reports no findings initially", isWell);
 
   for (const fault of FAULTS.filter(({ isQuick }) => isQuick === true || IS_FULL)) {
-    const { name, on, seenOn = on, breaks, cause, mend, after } = fault;
+    const { name, on, seenOn = on, breaks, cause, fix, after } = fault;
     it(`reports the cause and suggests a fix that works: ${name}`, async () => {
       if (typeof breaks === "string") await lab.onHost(on, "bash", "-c", breaks);
       else await breaks(lab);
       const brokenAt = performance.now();
       const all = await eventually(
-        SOON_MS,
+        HANG_MS,
         () => said(fault),
         (each) => each.some(({ text }) => cause.test(text)),
       );
       console.log(`      named after ${((performance.now() - brokenAt) / 1000).toFixed(1)} s`);
       const { remedy = "" } = all.find(({ text }) => cause.test(text)) ?? {};
       expect(remedy).to.match(/\w/);
-      if (mend === undefined) await carryOut(remedy, seenOn);
-      else await mend(lab, remedy);
+      if (fix === undefined) await carryOut(remedy, seenOn);
+      else await fix(lab, remedy);
       await isWell();
       if (after !== undefined) await lab.onHost(on, "bash", "-c", after);
     });

@@ -1,5 +1,6 @@
 import { ClusterLab } from "../support/cluster-lab.ts";
-import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 describeLab("hosts on an IPv6-only underlay", function () {
   this.timeout(TEST_LIMIT_MS);
@@ -21,7 +22,7 @@ describeLab("hosts on an IPv6-only underlay", function () {
     for (const host of [v4, `[${v6}]`, name]) {
       const options = ["--resolver", "198.51.100.1", `http://${host}/bytes/100000`];
       const fetch = () => lab.labs.run("lab", "exec", "--name", "near", "--", "dcos-net", "lab", "fetch", ...options);
-      await eventually(SOON_MS, fetch, ({ status }) => status === 0);
+      await eventually(HANG_MS, fetch, ({ status }) => status === 0);
     }
   });
 });

@@ -5,17 +5,8 @@ import type { PeerView } from "../../bin/overlay-view.ts";
 import { isAlive, majorityNetnsOf, processesIn, processOf } from "../../host/process.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import {
-  becomes,
-  describeLab,
-  eventually,
-  Labs,
-  mountsWith,
-  SOON_MS,
-  sweepLabs,
-  TEST_LIMIT_MS,
-} from "../support/lab.ts";
-import { PROBE_SECONDS, REPLY_SECONDS } from "../support/wait.ts";
+import { becomes, describeLab, eventually, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
+import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** Prints a host's overlay state with standard tools, omitting numbers that the kernel reassigns. */
 const SNAPSHOT = `
@@ -140,7 +131,7 @@ describeLab("a static lab of three hosts", function () {
     const tasks = (await ask("task", "ls")) as { name: string }[];
     expect(tasks.map(({ name }) => name)).to.deep.equal(["web"]);
     const made = await eventually(
-      SOON_MS,
+      HANG_MS,
       () => labs.run("lab", "exec", "--node", "1", "--", "dcos-net", "ping", "web.lab", "--count", "2"),
       (answer) => answer.status === 0,
     );
@@ -179,8 +170,8 @@ describeLab("a static lab of three hosts", function () {
         const repairs = async () => (await status()).nodes[2]?.repairs ?? 0;
         const before = await repairs();
         await onHost(3, "sh", "-ec", damage, "sh", cniDir(3));
-        await becomes(SOON_MS, () => snapshot(3), whole);
-        await eventually(SOON_MS, repairs, (now) => now > before);
+        await becomes(HANG_MS, () => snapshot(3), whole);
+        await eventually(HANG_MS, repairs, (now) => now > before);
       });
     }
 
@@ -190,7 +181,7 @@ describeLab("a static lab of three hosts", function () {
       const all = async () => [await snapshot(3), await ports()].join("\n");
       const whole = await all();
       await onHost(3, "ip", "link", "delete", "m-dcos");
-      await becomes(SOON_MS, all, whole);
+      await becomes(HANG_MS, all, whole);
       for (const url of ["http://9.0.0.2/", "http://[fd01:b::2]/"]) {
         expect(await fetchFrom("third", url)).to.match(/^200 /);
       }
@@ -206,22 +197,22 @@ describeLab("a static lab of three hosts", function () {
     writeFileSync(nodesFile(), JSON.stringify(without));
     for (const node of [1, 2]) {
       await eventually(
-        SOON_MS,
+        HANG_MS,
         () => snapshot(node),
         (now) => !/44\.128\.0\.3|fd01:a::3|10\.77\.0\.3|fd77::3|9\.0\.2\.0|70:b3:d5:80:00:03/.test(now),
       );
     }
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => labs.run("lab", "status"),
       ({ stdout }) => /^n3: .*find node "n3"/m.test(stdout),
     );
     expect(await snapshot(3)).to.equal(departed);
     expect(await fetchFrom("client", "http://9.0.0.2/")).to.match(/^200 /);
     writeFileSync(nodesFile(), text);
-    await becomes(SOON_MS, () => snapshot(1), whole);
+    await becomes(HANG_MS, () => snapshot(1), whole);
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => labs.run("lab", "status"),
       (answer) => answer.status === 0,
     );
@@ -232,7 +223,7 @@ describeLab("a static lab of three hosts", function () {
     const whole = await snapshot(1);
     writeFileSync(nodesFile(), text.replace('"address": "10.77.0.2"', '"address": "10.77.0.2000"'));
     const answer = await eventually(
-      SOON_MS,
+      HANG_MS,
       () => labs.run("lab", "status"),
       ({ stdout }) => /^n1: .*nodes\[1\]\.address/m.test(stdout),
     );
@@ -240,7 +231,7 @@ describeLab("a static lab of three hosts", function () {
     expect(await snapshot(1)).to.equal(whole);
     writeFileSync(nodesFile(), text);
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => labs.run("lab", "status"),
       ({ status: code }) => code === 0,
     );
@@ -252,7 +243,7 @@ describeLab("a static lab of three hosts", function () {
     const links = await onHost(2, "ip", "-o", "-br", "link");
     process.kill(killed, "SIGKILL");
     const down = await eventually(
-      SOON_MS,
+      HANG_MS,
       () => labs.run("lab", "status"),
       ({ stdout }) => stdout.includes(`process ${killed}`),
     );
@@ -264,7 +255,7 @@ describeLab("a static lab of three hosts", function () {
     const config = join(labs.root, "lab", "n2", "config.json");
     labs.spawn("lab", "exec", "--node", "2", "--", "dcos-net", "--config", config, "agent");
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => labs.run("lab", "status"),
       (answer) => answer.status === 0,
     );
@@ -312,7 +303,7 @@ describeLab("a static lab of three hosts", function () {
       process.kill(agent, "SIGCONT");
     }
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => labs.run(...peers),
       (answer) => answer.status === 0,
     );
@@ -345,7 +336,7 @@ describeLab("a static lab of three hosts", function () {
       process.kill(agent, "SIGCONT");
     }
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => labs.run(...explain),
       (answer) => answer.status === 0,
     );
@@ -460,7 +451,7 @@ describeLab("labs", function () {
   it("are torn down automatically if `lab up` is interrupted", async () => {
     const up = labs.spawn("lab", "up", "--lab", "cut", "--nodes", "16");
     await eventually(
-      SOON_MS,
+      HANG_MS,
       async () => mountsWith(join(labs.root, "cut")).length,
       (count) => count > 0,
     );

@@ -2,9 +2,10 @@ import { expect } from "chai";
 import { requireZooKeeper } from "../../lab/zookeeper.ts";
 import { ClusterLab, LabZooKeeper } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { expectNoLossTillSignal } from "../support/ping.ts";
+import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const ALL = [1, 2, 3, 4, 5] as const;
 const MASTERS = [1, 2, 3] as const;
@@ -42,7 +43,7 @@ describeLab("a cluster of five hosts with three masters and ZooKeeper", function
     );
   };
   const leader = async (): Promise<number> => {
-    const [one] = await eventually(SOON_MS, leaders, ({ length }) => length === 1);
+    const [one] = await eventually(HANG_MS, leaders, ({ length }) => length === 1);
     return one ?? 0;
   };
 
@@ -60,7 +61,7 @@ describeLab("a cluster of five hosts with three masters and ZooKeeper", function
         lab.wipe(number);
       }
       await Promise.all([...others.map((number) => lab.start(number)), lab.signal(old, "SIGKILL")]);
-      const next = await eventually(SOON_MS, leaders, (now) => now.some((number) => number !== old));
+      const next = await eventually(HANG_MS, leaders, (now) => now.some((number) => number !== old));
       expect(next).to.not.include(old);
       await lab.start(old);
       await lab.agree(ALL, 5, others.length);
@@ -71,12 +72,12 @@ describeLab("a cluster of five hosts with three masters and ZooKeeper", function
   it("keeps working without ZooKeeper and resumes allocation when it returns", async () => {
     const output = await lab.pinging("c4", "c5", async () => {
       zooKeeper.kill();
-      await eventually(SOON_MS, leaders, ({ length }) => length === 0);
+      await eventually(HANG_MS, leaders, ({ length }) => length === 0);
       // A running agent does not depend on the leader.
       const agent = async () => (await lab.node(4)).agent;
-      await eventually(SOON_MS, agent, ({ healthy }) => healthy);
+      await eventually(HANG_MS, agent, ({ healthy }) => healthy);
       const problems = await eventually(
-        SOON_MS,
+        HANG_MS,
         async () => {
           return (await lab.status()).nodes
             .slice(0, MASTERS.length)
@@ -90,7 +91,7 @@ describeLab("a cluster of five hosts with three masters and ZooKeeper", function
       zooKeeper.start();
       await leader();
       await eventually(
-        SOON_MS,
+        HANG_MS,
         async () => (await lab.status()).healthy,
         (healthy) => healthy,
       );
@@ -102,13 +103,13 @@ describeLab("a cluster of five hosts with three masters and ZooKeeper", function
   it("marks a host as gone as soon as it announces its departure", async () => {
     await lab.signal(5, "SIGUSR1");
     const seen = async () => (await lab.node(4)).cluster?.alive;
-    await eventually(SOON_MS, seen, (alive) => alive === 4);
-    const told = async () =>
+    await eventually(HANG_MS, seen, (alive) => alive === 4);
+    const reported = async () =>
       lab
         .log(4)
         .split("\n")
         .filter((line) => /"node":"n5-/.test(line));
-    await eventually(SOON_MS, told, (lines) => lines.at(-1)?.includes('"status":"left"') === true);
+    await eventually(HANG_MS, reported, (lines) => lines.at(-1)?.includes('"status":"left"') === true);
     await lab.start(5);
     await lab.agree(ALL, 5, 2);
   });

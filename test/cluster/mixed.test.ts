@@ -4,12 +4,12 @@ import { expect } from "chai";
 import type { NodeEntry } from "../../api/nodes.ts";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, EXECUTABLE, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { describeLab, EXECUTABLE, eventually, sweepLabs } from "../support/lab.ts";
 import { byLevel } from "../support/level.ts";
 import { LATEST_RELEASE, RELEASES, releasedExecutable, requireRelease } from "../support/released.ts";
 import { VIP_SUFFIX, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-judge.ts";
-import { PROBE_SECONDS, REPLY_MS, retry } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS, REPLY_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const VIPS = { tcp: ["11.9.0.1:80", "/web:80"], udp: ["11.9.0.1:53"] };
 const LOAD = {
@@ -38,7 +38,7 @@ for (const release of byLevel([LATEST_RELEASE], RELEASES)) {
     async function awaitName(label: string, wanted: boolean): Promise<void> {
       for (const host of lab.hosts) {
         const ask = () => lab.cluster.onHost(host, "dig", "+short", "@198.51.100.1", `${label}.${VIP_SUFFIX}`);
-        await eventually(SOON_MS, ask, (answer) => answer.startsWith("11.") === wanted);
+        await eventually(HANG_MS, ask, (answer) => answer.startsWith("11.") === wanted);
       }
     }
 

@@ -1,5 +1,6 @@
 import { ClusterLab } from "../support/cluster-lab.ts";
-import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 describeLab("a path whose MTU is below the link MTU", function () {
   this.timeout(TEST_LIMIT_MS);
@@ -22,6 +23,6 @@ describeLab("a path whose MTU is below the link MTU", function () {
     const fetching = ["lab", "exec", "--name", "near", "--", "dcos-net", "lab", "fetch"];
     const address = await lab.addressOf("far");
     const fetch = () => lab.labs.run(...fetching, `http://${address}/bytes/1000000`);
-    await eventually(SOON_MS, fetch, ({ status }) => status === 0);
+    await eventually(HANG_MS, fetch, ({ status }) => status === 0);
   });
 });

@@ -1,7 +1,7 @@
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
-import { REPLY_SECONDS } from "../support/wait.ts";
+import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 describeLab("a host behind NAT", function () {
   this.timeout(TEST_LIMIT_MS);
@@ -17,6 +17,6 @@ describeLab("a host behind NAT", function () {
   it("reaches its peers, which report it as unreachable", async () => {
     await lab.onHost(2, "ping", "-c", "1", "-w", String(REPLY_SECONDS), "10.77.0.1");
     const status = () => lab.labs.run("lab", "exec", "--node", "1", "--", "dcos-net", "status");
-    await eventually(SOON_MS, status, ({ stdout }) => /! (?:node n2.*10\.78\.0\.2|tunnel to n2)/.test(stdout));
+    await eventually(HANG_MS, status, ({ stdout }) => /! (?:node n2.*10\.78\.0\.2|tunnel to n2)/.test(stdout));
   });
 });

@@ -6,10 +6,11 @@ import { AdminRouter } from "../support/admin-router.ts";
 import { BROKEN_TASKS, type BrokenTask, TRIAL } from "../support/broken-tasks.ts";
 import { browserPath, openBrowser, type TestBrowser } from "../support/browser.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
-import { describeLab, eventually, SOON_MS, TEST_LIMIT_MS } from "../support/lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { byLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { OpenApi } from "../support/open-api.ts";
+import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 /** The URL fragment of every view. */
@@ -80,7 +81,7 @@ describeLab("the web UI in a browser", function () {
   }
 
   const text = (): Promise<string> => page.locator("main").innerText();
-  const shows = (wanted: string): Promise<string> => eventually(SOON_MS, text, (now) => now.includes(wanted));
+  const shows = (wanted: string): Promise<string> => eventually(HANG_MS, text, (now) => now.includes(wanted));
 
   it("updates as soon as a task starts or stops", async () => {
     await show("tasks");
@@ -89,7 +90,7 @@ describeLab("the web UI in a browser", function () {
     await lab.labs.ok(...run);
     await shows("shop");
     await lab.labs.ok("lab", "stop", "--name", "shop");
-    await eventually(SOON_MS, text, (now) => !now.includes("shop"));
+    await eventually(HANG_MS, text, (now) => !now.includes("shop"));
   });
 
   it("traces a label to a backend, and resolves a name with its source fact", async () => {
@@ -110,13 +111,13 @@ describeLab("the web UI in a browser", function () {
   for (const [fault, said, named, asked = "trial.lab"] of [...BROKEN_TASKS, otherPort]) {
     it(`shows the failed hop for ${fault}`, async () => {
       const vip = asked.includes("::") ? `[${asked}]:80` : asked.replace(/^[^:]*$/, "$&:80");
-      lab.tell(1, "trial", said);
+      lab.setTask(1, "trial", said);
       try {
         await show(`vips/${encodeURIComponent(vip)}/tcp`);
         const hop = async () => (await page.locator(".chain .broken > *").allTextContents()).join(": ");
-        await eventually(SOON_MS, hop, (shown) => named.test(shown));
+        await eventually(HANG_MS, hop, (shown) => named.test(shown));
       } finally {
-        lab.tell(1, "trial");
+        lab.setTask(1, "trial");
       }
     });
   }
@@ -221,7 +222,7 @@ describeLab("the web UI in a browser", function () {
     await lab.start(2);
     await lab.agree([1, 2, 3], 3);
     await show("tasks");
-    await eventually(SOON_MS, text, (now) => now.includes("web") && !now.includes("node unreachable"));
+    await eventually(HANG_MS, text, (now) => now.includes("web") && !now.includes("node unreachable"));
   });
 
   it("does not block other clients while many tabs are open", async function () {

@@ -3,7 +3,8 @@ import { collectJoinShapes, collectLabShapes, type Shapes } from "../released/ou
 import { Recording } from "../released/recording.ts";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, Labs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { describeLab, Labs } from "../support/lab.ts";
+import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 function itKeepsShapes(file: string, current: () => Shapes): void {
   for (const recording of Recording.containing(file)) {

@@ -4,7 +4,8 @@ import { expect } from "chai";
 import { setCurrentBootId } from "../released/recording.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 // Starts current agents on the directories that three lab nodes of an earlier release wrote, and compares their reports
 // with the recorded ones. See test/released/README.md.
@@ -63,7 +64,7 @@ for (const recorded of RECORDED) {
         return JSON.stringify(keep(JSON.parse(text)), null, 1);
       };
       const wanted = JSON.stringify(keep(JSON.parse(readFileSync(join(recorded, file), "utf8"))), null, 1);
-      const actual = await eventually(SOON_MS, ask, (answer) => answer === wanted).catch(ask);
+      const actual = await eventually(HANG_MS, ask, (answer) => answer === wanted).catch(ask);
       expect(actual).to.equal(wanted);
     };
 

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, EXECUTABLE, eventually, type Finished, Labs, TEST_LIMIT_MS } from "../support/lab.ts";
-import { HANG_MS } from "../support/wait.ts";
+import { describeLab, EXECUTABLE, eventually, type Finished, Labs } from "../support/lab.ts";
+import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** Extracts the dcos-net commands that an error message suggests. */
 function commandsIn({ stderr }: Finished): string[][] {

@@ -3,10 +3,10 @@ import { CUT_OFF_MS } from "../../cluster/initial-sync.ts";
 import { firstAddress } from "../../l4lb/address.ts";
 import { parseIp } from "../../lib/address.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { becomes, describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { becomes, describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { VIP_SUFFIX, type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-judge.ts";
-import { REPLY_MS } from "../support/wait.ts";
+import { HANG_MS, REPLY_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** A small address pool, so that names collide. */
 const POOL = { min: parseIp("11.8.0.0"), max: parseIp("11.8.0.7") };
@@ -97,7 +97,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     const killedAt = Date.now();
     await Promise.all([cluster.plug(3, false), cluster.signal(3, "SIGKILL")]);
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => lab.status(2),
       ({ cluster: known }) => known?.unreachable === 1,
     );
@@ -151,7 +151,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     expect(new Set(whole).size).to.equal(4);
     for (const host of lab.hosts) {
       await eventually(
-        SOON_MS,
+        HANG_MS,
         () => lab.status(host),
         ({ vips }) => vips?.problems.length === 0,
       );
@@ -166,14 +166,14 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
       const [before] = await lab.countsOf(c);
       lab.declare(c, { vips: { tcp: ["shop:80"] } });
       await eventually(
-        SOON_MS,
+        HANG_MS,
         () => lab.countsOf(c),
         ([connections]) => connections > before + 1,
       );
       await Bun.sleep(TOGGLE_MS + 10 * toggle);
       lab.withdraw(c);
       await eventually(
-        SOON_MS,
+        HANG_MS,
         () => lab.addressOf(client.node, "shop"),
         (address) => address === undefined,
       );
@@ -191,14 +191,14 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     const before = await look(host);
     const { repairs: count = 0 } = (await lab.status(host)).vips ?? {};
     await cluster.onHost(host, "sh", "-ec", command);
-    await becomes(SOON_MS, () => look(host), before);
+    await becomes(HANG_MS, () => look(host), before);
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => lab.status(host),
       ({ vips }) => (vips?.repairs ?? 0) > count,
     );
     const said = () => cluster.labs.ok("--config", cluster.path(host, "config.json"), "status");
-    await eventually(SOON_MS, said, (text) => new RegExp(`repaired .*${named}`).test(text));
+    await eventually(HANG_MS, said, (text) => new RegExp(`repaired .*${named}`).test(text));
     const peer = containers.client.node === host ? containers.client.peer : undefined;
     if (peer !== undefined) expect(Object.values(await peer.ask(TCP, 3))).to.not.include("refused");
   }
@@ -212,7 +212,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
   /** Waits until the hosts agree on the addresses of the names, and returns them. */
   async function agreedOn(labels: readonly string[], hosts: readonly number[]): Promise<(string | undefined)[]> {
     const ask = () => Promise.all(hosts.map((host) => Promise.all(labels.map((label) => lab.addressOf(host, label)))));
-    const answers = await eventually(SOON_MS, ask, (all) => {
+    const answers = await eventually(HANG_MS, ask, (all) => {
       return all.every((answer) => !answer.includes(undefined) && Bun.deepEquals(answer, all[0]));
     });
     return answers[0] ?? [];

@@ -2,13 +2,13 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { skipBecause } from "../support/needs-root.ts";
-import { openSocketPlace, type SocketPlace, socketPlaceUnavailable } from "../support/socket-place.ts";
+import { type BpfSandbox, bpfSandboxUnavailable, openBpfSandbox } from "../support/socket-place.ts";
 import { type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { type Death, expectServed } from "../support/vip-load-judge.ts";
 import type { PeerConnection } from "../support/vip-peers.ts";
-import { REPLY_MS } from "../support/wait.ts";
+import { HANG_MS, REPLY_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const PLANES = ["nftables", "socket"] as const;
 type Plane = (typeof PLANES)[number];
@@ -30,14 +30,14 @@ const POLL_MS = 100;
 describeLab("virtual IPs under load", function () {
   this.timeout(TEST_LIMIT_MS);
   const lab = new VipLab();
-  let place: SocketPlace;
+  let place: BpfSandbox;
   let containers: Record<"a" | "b" | "c" | "d" | "client", VipContainer>;
 
   before(async function () {
-    const reason = socketPlaceUnavailable();
+    const reason = bpfSandboxUnavailable();
     if (reason !== undefined) skipBecause(this, reason);
     await sweepLabs();
-    place = openSocketPlace();
+    place = openBpfSandbox();
     await lab.up(3, { l4lb_drain_ms: DRAIN_MS });
     containers = {
       a: await lab.container("a", 1),
@@ -103,7 +103,7 @@ describeLab("virtual IPs under load", function () {
       await balances(plane, [a, c]);
       const other = plane === "socket" ? undefined : place;
       await eventually(
-        SOON_MS,
+        HANG_MS,
         async () => lab.inKernel(HOST, other),
         (left) => Bun.deepEquals(left, {}),
       );
@@ -125,7 +125,7 @@ describeLab("virtual IPs under load", function () {
       l4lb_drain_ms: DRAIN_MS,
     });
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => lab.status(HOST),
       ({ vips }) => vips?.dataplane?.kind === plane,
     );
@@ -149,7 +149,7 @@ describeLab("virtual IPs under load", function () {
     if (plane === "socket") rmSync(join(place.pins, "links/connect6"));
     else forget(lab.kernel(HOST), "backends4", "0b090002");
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => lab.status(HOST),
       ({ vips }) => (vips?.repairs ?? 0) > 0,
     );
@@ -164,7 +164,7 @@ describeLab("virtual IPs under load", function () {
     await lab.kill(doomed);
     lab.withdraw(doomed);
     const tables = async () => JSON.stringify(lab.inKernel(HOST, placeOf(plane)));
-    await eventually(SOON_MS, tables, (text) => !text.includes(`"${doomed.address}:`));
+    await eventually(HANG_MS, tables, (text) => !text.includes(`"${doomed.address}:`));
     await lab.leaves(doomed, others);
     const until = Date.now();
     const before = await lab.countsOf(doomed);
@@ -201,7 +201,7 @@ async function endsAt(connection: PeerConnection, moment: number): Promise<void>
       expect(Date.now(), "the end of a drained connection").to.be.at.least(moment);
       return;
     }
-    expect(said, "a drained connection lives").to.be.lessThan(moment + SOON_MS);
+    expect(said, "a drained connection lives").to.be.lessThan(moment + HANG_MS);
     await Bun.sleep(POLL_MS);
   }
 }

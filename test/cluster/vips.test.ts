@@ -3,8 +3,8 @@ import type { VipEntry } from "../../api/vips.ts";
 import { BROKEN_TASKS, type BrokenTask, TRIAL } from "../support/broken-tasks.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
-import { PROBE_SECONDS, REPLY_SECONDS } from "../support/wait.ts";
+import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const ALL = [1, 2, 3] as const;
 const NAME = "web.lab.l4lb.thisdcos.directory";
@@ -48,7 +48,7 @@ describeLab("virtual IPs on three hosts", function () {
   /** Waits until `count` IPv4 backends accept new connections on every host. */
   const isBackedBy = (count: number) =>
     eventually(
-      SOON_MS,
+      HANG_MS,
       async () => Promise.all(ALL.map((number) => vips(number))),
       (all) =>
         all.every(([entry]) => {
@@ -82,7 +82,7 @@ describeLab("virtual IPs on three hosts", function () {
 
   const named = (wanted: RegExp, ...asked: readonly string[]) =>
     eventually(
-      SOON_MS,
+      HANG_MS,
       () => broken(...asked),
       (said) => wanted.test(said),
     );
@@ -111,7 +111,7 @@ describeLab("virtual IPs on three hosts", function () {
     let isChanging = true;
     const change = async () => {
       await stop("web2");
-      lab.tell(2, "joining", spare);
+      lab.setTask(2, "joining", spare);
       await isBackedBy(3);
     };
     const load = async () => {
@@ -123,7 +123,7 @@ describeLab("virtual IPs on three hosts", function () {
         isChanging = false;
       }),
     ]);
-    lab.tell(2, "joining");
+    lab.setTask(2, "joining");
     await isBackedBy(2);
     await stop("spare");
     await serve(2, "web2");
@@ -149,7 +149,7 @@ describeLab("virtual IPs on three hosts", function () {
     ]) {
       await lab.onHost(1, ...command);
       await eventually(
-        SOON_MS,
+        HANG_MS,
         // A connection opened while the rules are missing never completes.
         () => fetch("client", 1, PROBE_SECONDS).catch(String),
         (output) => /^200 /m.test(output),
@@ -157,7 +157,7 @@ describeLab("virtual IPs on three hosts", function () {
     }
     const status = ["dcos-net", "--config", lab.path(1, "config.json"), "status"];
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => lab.onHost(1, ...status),
       (text) => /repaired +.*table inet dcos_l4lb/.test(text),
     );
@@ -171,7 +171,7 @@ describeLab("virtual IPs on three hosts", function () {
     await drain("node", "n2", "--off");
     await drain("task", "web3");
     await eventually(
-      SOON_MS,
+      HANG_MS,
       async () => servers(await fetch("client", 30)),
       (seen) => seen.join() === "web1,web2",
     );
@@ -184,7 +184,7 @@ describeLab("virtual IPs on three hosts", function () {
     await named(/^nothing$/, "lone.lab:80");
     await lab.signal(3, "SIGKILL");
     await eventually(
-      SOON_MS,
+      HANG_MS,
       async () => servers(await fetch("client", 30)),
       (seen) => seen.join() === "web1,web2",
     );
@@ -199,7 +199,7 @@ describeLab("virtual IPs on three hosts", function () {
   });
 
   describe("have a trace that diagnoses", () => {
-    afterEach(() => lab.tell(1, "trial"));
+    afterEach(() => lab.setTask(1, "trial"));
 
     const TASKS: readonly BrokenTask[] = [
       ...BROKEN_TASKS,
@@ -217,14 +217,14 @@ describeLab("virtual IPs on three hosts", function () {
     ];
     for (const [fault, said, wanted, asked = "trial.lab"] of TASKS) {
       it(fault, async () => {
-        lab.tell(1, "trial", said);
+        lab.setTask(1, "trial", said);
         await named(wanted, asked);
       });
     }
 
     it("a port with no listener", async () => {
       const client = await lab.addressOf("client");
-      lab.tell(1, "trial", { ...TRIAL, addresses: [client] });
+      lab.setTask(1, "trial", { ...TRIAL, addresses: [client] });
       await named(
         /^backend: backend 9\.0\.\d\.\d:80 \(trial\): the container is not listening on any tcp port/,
         "trial.lab",
@@ -244,12 +244,12 @@ describeLab("virtual IPs on three hosts", function () {
     });
 
     it("an address that belongs to a named virtual IP", async () => {
-      lab.tell(1, "trial", { ...TRIAL, ports: [{ container: 80, vips: [`${address}:80`] }] });
+      lab.setTask(1, "trial", { ...TRIAL, ports: [{ container: 80, vips: [`${address}:80`] }] });
       await named(/^address: tcp ip .* is not served: tcp web\.lab:80 has the same address/, address);
     });
 
     it("an operator's drain", async () => {
-      lab.tell(1, "trial", { ...TRIAL, addresses: [await lab.addressOf("web1")] });
+      lab.setTask(1, "trial", { ...TRIAL, addresses: [await lab.addressOf("web1")] });
       await named(/^nothing$/, "trial.lab");
       await lab.onHost(1, "dcos-net", "drain", "task", "trial");
       await named(/^task: .*trial: an operator drained it or its node/, "trial.lab");
@@ -271,7 +271,7 @@ describeLab("virtual IPs on three hosts", function () {
         await lab.labs.run("lab", "exec", "--node", "1", "--", "nft", "delete", "table", "inet", "dcos_l4lb");
         return broken("web.lab:80");
       };
-      await eventually(SOON_MS, deletedAndTraced, (said) => wanted.test(said));
+      await eventually(HANG_MS, deletedAndTraced, (said) => wanted.test(said));
       await named(/^nothing$/, "web.lab:80");
     });
 
@@ -281,11 +281,11 @@ describeLab("virtual IPs on three hosts", function () {
       lab.configure(2, { ...config, l4lb: "ipvs" });
       await lab.start(2);
       const ask = () => lab.labs.run("lab", "exec", "--node", "2", "--", "dcos-net", "trace", "vip", "web.lab");
-      await eventually(SOON_MS, ask, ({ stderr }) => /this node's virtual IPs: .*(?:IPVS|ipvs|ip_vs)/.test(stderr));
+      await eventually(HANG_MS, ask, ({ stderr }) => /this node's virtual IPs: .*(?:IPVS|ipvs|ip_vs)/.test(stderr));
       await lab.signal(2, "SIGTERM");
       lab.configure(2, { ...config, l4lb: "off" });
       await lab.start(2);
-      await eventually(SOON_MS, ask, ({ stderr }) => stderr.includes("the setting l4lb is off"));
+      await eventually(HANG_MS, ask, ({ stderr }) => stderr.includes("the setting l4lb is off"));
       await lab.signal(2, "SIGTERM");
       lab.configure(2, config);
       await lab.start(2);

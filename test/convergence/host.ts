@@ -2,7 +2,7 @@ import { renameSync, rmSync } from "node:fs";
 import type { AgentStatus } from "../../host/status-file.ts";
 import { readText } from "../../lib/text-file.ts";
 import { EXECUTABLE, eventually } from "../support/lab.ts";
-import { Machine, type Ran } from "../support/peer-machine.ts";
+import { Machine, type RunResult } from "../support/peer-machine.ts";
 import { HANG_MS } from "../support/wait.ts";
 import type { Input } from "./model.ts";
 
@@ -54,7 +54,7 @@ END`;
 /** An isolated host that runs the real agent. All hosts have the same node ID, addresses and paths. */
 export class Host {
   readonly machine: Machine;
-  #agent: Promise<Ran> | undefined;
+  #agent: Promise<RunResult> | undefined;
 
   private constructor(machine: Machine) {
     this.machine = machine;
@@ -123,7 +123,7 @@ export class Host {
   }
 
   /** Runs a dcos-net command. If it is still running at the deadline, its exit status is 137. */
-  cli(...args: string[]): Promise<Ran> {
+  cli(...args: string[]): Promise<RunResult> {
     return this.machine.run(["timeout", "--signal=KILL", String(DEADLINE_MS / 1000), EXECUTABLE, ...args], {
       timeoutMs: 2 * DEADLINE_MS,
     });

@@ -1,7 +1,7 @@
 import { BpfMap } from "../../kernel/bpf/map.ts";
 import { MAPS } from "../../l4lb/dataplanes/socket-layout.ts";
 import { inCgroup } from "../support/in-cgroup.ts";
-import { socketPlaceUnavailable } from "../support/socket-place.ts";
+import { bpfSandboxUnavailable } from "../support/socket-place.ts";
 import { REPLY_SECONDS } from "../support/wait.ts";
 import { type Host, NODES_FILE, PEER, SECRET_FILE, SELF, TASK_DIR } from "./host.ts";
 import type { Model } from "./model.ts";
@@ -9,7 +9,7 @@ import { dig, readNetwork, readNftables } from "./observe.ts";
 import { describeConvergence, type Scenario } from "./suite.ts";
 import { startUpstream } from "./upstream.ts";
 
-const HAS_BPF = socketPlaceUnavailable() === undefined;
+const HAS_BPF = bpfSandboxUnavailable() === undefined;
 /** Links to a separate cgroup for each host, so that BPF programs affect only that host's client. */
 const CGROUP = "/run/client-cgroup";
 const TABLE = "inet dcos_l4lb";

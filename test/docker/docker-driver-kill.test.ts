@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { type LifeCall, lifeOf, RECORDED, type Release } from "../support/docker-life.ts";
+import { type LifecycleCall, lifecycleCalls, RECORDED, type Release } from "../support/docker-life.ts";
 import { DockerNode, lines } from "../support/docker-node.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { seededRandom } from "../support/random.ts";
@@ -74,7 +74,7 @@ describePeer("an agent that is killed while serving Docker", { programs: ["curl"
     const early = release >= 28;
     // Allocation is round-robin. Reset it so that each replay gets the first address.
     await node.machine.script("rm -rf /var/lib/leases-n1/dcos.docker*");
-    for (const [index, life] of lifeOf(PLACE, release).entries()) {
+    for (const [index, life] of lifecycleCalls(PLACE, release).entries()) {
       const [method, , expected] = life;
       if (method === "NetworkDriver.RevokeExternalConnectivity") seen = await container();
       if (method === "NetworkDriver.Join" && early) await node.machine.script(MAKE_NAMESPACE);
@@ -94,7 +94,7 @@ describePeer("an agent that is killed while serving Docker", { programs: ["curl"
 
   for (const release of RECORDED) {
     it(`recovers from SIGKILL between any two calls from Docker ${release}`, async () => {
-      const calls = lifeOf(PLACE, release).length;
+      const calls = lifecycleCalls(PLACE, release).length;
       // Each release covers half of the kill points.
       for (let kill = release === 20 ? 0 : 1; kill < calls; kill += 2) {
         const seen = await live(release, async (index, call) => {
@@ -111,7 +111,7 @@ describePeer("an agent that is killed while serving Docker", { programs: ["curl"
 
   it(`leaks nothing after ${KILLS_WITHIN} kills during calls that Docker retries`, async () => {
     let within = 0;
-    const methods = lifeOf(PLACE, 28).map(([method]) => method);
+    const methods = lifecycleCalls(PLACE, 28).map(([method]) => method);
     for (let kills = 0; kills < KILLS_WITHIN; ) {
       const seen = await live(28, async (index, call) => {
         // If the response is lost, the allocated address can only be reclaimed by age.
@@ -136,6 +136,6 @@ describePeer("an agent that is killed while serving Docker", { programs: ["curl"
 });
 
 /** Returns the request body to send. Some calls have none. */
-function bodyOf([, body]: LifeCall): object | string {
+function bodyOf([, body]: LifecycleCall): object | string {
   return body ?? "";
 }

@@ -5,10 +5,10 @@ import { expect } from "chai";
 import { cgroupOf } from "../../lab/cgroup.ts";
 import { labLayout } from "../../lab/layout.ts";
 import type { LabStatus } from "../../lab/status.ts";
-import { eventually, Labs, mountsWith, SOON_MS, sweepLabs, TEST_LIMIT_MS } from "../support/lab.ts";
+import { eventually, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
 import { imageScript, nameServer } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { REPLY_SECONDS } from "../support/wait.ts";
+import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const IMAGE = "busybox:test";
 const NEEDS = { programs: ["dockerd", "docker", "containerd", "runc", "busybox", "ping", "bridge"] };
@@ -25,15 +25,15 @@ interface Member {
 describePeer("two hosts with a Docker engine each", NEEDS, function () {
   this.timeout(TEST_LIMIT_MS);
   const labs = new Labs();
-  const folder = mkdtempSync(join(tmpdir(), "docker-lab-"));
+  const directory = mkdtempSync(join(tmpdir(), "docker-lab-"));
   const machineBefore = machinesOwn();
   let members: readonly Member[] = [];
 
   before(async () => {
     await sweepLabs();
     await labs.ok("lab", "up", "--nodes", "2", "--docker");
-    const tar = join(folder, "rootfs.tar");
-    await Bun.$`sh -ec ${imageScript(join(folder, "rootfs"), tar)}`.quiet();
+    const tar = join(directory, "rootfs.tar");
+    await Bun.$`sh -ec ${imageScript(join(directory, "rootfs"), tar)}`.quiet();
     for (const host of [1, 2]) await docker(host, "import", tar, IMAGE);
     members = await Promise.all([dockerContainer(1), dockerContainer(2), cniContainer(1), cniContainer(2)]);
     for (const member of members) await serves(member);
@@ -41,7 +41,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
 
   after(async () => {
     await labs.clear();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
     expect(mountsWith(labs.root), "mounts").to.deep.equal([]);
     expect(controlGroups(cgroupOf(labLayout(labs.root, "lab"), "")), "control groups").to.deep.equal([]);
   });
@@ -81,7 +81,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
   /** Waits until a container's server listens. */
   async function serves(member: Member): Promise<void> {
     const ask = () => fetchFrom(member, addressOf(member, 4)).catch(String);
-    await eventually(SOON_MS, ask, (answer) => answer.includes(member.name));
+    await eventually(HANG_MS, ask, (answer) => answer.includes(member.name));
   }
 
   it("allocate the upper half of each host's subnet to Docker and the lower half to CNI", () => {
@@ -133,14 +133,14 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
     const show = ["dcos-net", "--config", config, "task", "ls", "--json"];
     const hasAll = (text: string) => addresses.every((address) => text.includes(address));
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => onHost(2, ...show),
       (tasks) => tasks.includes('"shop"') && hasAll(tasks),
     );
     // Docker's embedded resolver forwards the query to the agent on the container's host.
     const asked = ["busybox", "nslookup", "shop.docker.containerip.dcos.thisdcos.directory", "127.0.0.11"];
     for (const host of [1, 2]) {
-      await eventually(SOON_MS, () => docker(host, "exec", `docker${host}`, ...asked).catch(String), hasAll);
+      await eventually(HANG_MS, () => docker(host, "exec", `docker${host}`, ...asked).catch(String), hasAll);
     }
     await docker(1, "rm", "--force", "labelled");
   });

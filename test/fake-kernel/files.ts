@@ -16,7 +16,7 @@ interface File {
   versions: (Uint8Array | undefined)[];
 }
 
-interface Folder {
+interface Directory {
   readonly number: number;
   readonly entries: Map<string, Entry>;
   modified: number;
@@ -24,9 +24,9 @@ interface Folder {
   readonly changes: Map<string, (Entry | undefined)[]>;
 }
 
-type Entry = File | Folder;
+type Entry = File | Directory;
 
-const isFolder = (entry: Entry | undefined): entry is Folder => entry !== undefined && "entries" in entry;
+const isDirectory = (entry: Entry | undefined): entry is Directory => entry !== undefined && "entries" in entry;
 
 /**
  * An in-memory disk that can lose unflushed data. {@link powerCut} returns the state after a reboot. As POSIX allows,
@@ -36,13 +36,13 @@ const isFolder = (entry: Entry | undefined): entry is Folder => entry !== undefi
 export class FakeDisk {
   /** Called before each operation. Throw to make the operation fail. */
   onStep: (operation: string, path: string) => void = () => {};
-  readonly #root: Folder;
+  readonly #root: Directory;
   readonly #locks = new Set<string>();
   #numbers = 1;
   #time = 1;
 
-  constructor(root?: Folder) {
-    this.#root = root ?? this.#newFolder();
+  constructor(root?: Directory) {
+    this.#root = root ?? this.#newDirectory();
   }
 
   /** Returns the disk's state after a power failure. `random` returns values in [0, 1). */
@@ -50,14 +50,14 @@ export class FakeDisk {
     const disk = new FakeDisk();
     // Preserve hard links.
     const survivors = new Map<File, File>();
-    const survive = (from: Folder, to: Folder): void => {
+    const survive = (from: Directory, to: Directory): void => {
       for (const name of new Set([...from.entries.keys(), ...from.changes.keys()])) {
         const entry = pick(from.changes.get(name) ?? [from.entries.get(name)], random);
         if (entry === undefined) continue;
-        if (isFolder(entry)) {
-          const folder = disk.#newFolder();
-          to.entries.set(name, folder);
-          survive(entry, folder);
+        if (isDirectory(entry)) {
+          const directory = disk.#newDirectory();
+          to.entries.set(name, directory);
+          survive(entry, directory);
         } else {
           const file = survivors.get(entry) ?? disk.#newFile(contentAfterCut(entry, random));
           survivors.set(entry, file);
@@ -84,7 +84,7 @@ export class FakeDisk {
     };
     const write = (path: string, content: string | Uint8Array): void => {
       const file = this.#find(path);
-      if (file === undefined || isFolder(file)) create(path, content);
+      if (file === undefined || isDirectory(file)) create(path, content);
       else this.#change(file, bytesOf(content));
     };
     const remove = (path: string): boolean => {
@@ -116,15 +116,16 @@ export class FakeDisk {
       }),
       remove: step("remove", remove),
       removeDirectory: step("removeDirectory", (path: string) => {
-        const folder = this.#find(path);
-        if (isFolder(folder) && folder.entries.size > 0) throw errnoError(ENOTEMPTY, { tried: `remove ${path}` });
+        const directory = this.#find(path);
+        if (isDirectory(directory) && directory.entries.size > 0)
+          throw errnoError(ENOTEMPTY, { tried: `remove ${path}` });
         return remove(path);
       }),
       list: step("list", (path: string) => {
-        const folder = this.#find(path);
-        return isFolder(folder) ? [...folder.entries.keys()] : [];
+        const directory = this.#find(path);
+        return isDirectory(directory) ? [...directory.entries.keys()] : [];
       }),
-      makeDirectory: step("makeDirectory", (path: string) => void this.#makeFolder(path)),
+      makeDirectory: step("makeDirectory", (path: string) => void this.#makeDirectory(path)),
       stat: step("stat", (path: string) => this.#stat(path)),
       touch: step("touch", (path: string, modifiedNs: bigint) => {
         const entry = this.#find(path);
@@ -138,7 +139,7 @@ export class FakeDisk {
 
   #read(path: string, limit: number): Uint8Array | undefined {
     const file = this.#find(path);
-    if (file === undefined || isFolder(file)) return undefined;
+    if (file === undefined || isDirectory(file)) return undefined;
     if (file.content.length <= limit) return file.content.slice();
     throw new NetError("invalid", { tried: `read ${path}`, said: `the content is larger than ${limit} bytes` });
   }
@@ -149,16 +150,16 @@ export class FakeDisk {
     return {
       device: 1n,
       inode: BigInt(entry.number),
-      size: isFolder(entry) ? entry.entries.size : entry.content.length,
+      size: isDirectory(entry) ? entry.entries.size : entry.content.length,
       modifiedNs: BigInt(entry.modified),
-      type: isFolder(entry) ? "directory" : "file",
+      type: isDirectory(entry) ? "directory" : "file",
     };
   }
 
   #flush(path: string): void {
     const entry = this.#find(path);
     if (entry === undefined) throw errnoError(ENOENT, { tried: `flush ${path}` });
-    if (isFolder(entry)) entry.changes.clear();
+    if (isDirectory(entry)) entry.changes.clear();
     else entry.versions = [entry.content];
   }
 
@@ -174,7 +175,7 @@ export class FakeDisk {
 
   #find(path: string): Entry | undefined {
     let entry: Entry | undefined = this.#root;
-    for (const name of partsOf(path)) entry = isFolder(entry) ? entry.entries.get(name) : undefined;
+    for (const name of partsOf(path)) entry = isDirectory(entry) ? entry.entries.get(name) : undefined;
     return entry;
   }
 
@@ -182,22 +183,22 @@ export class FakeDisk {
   #put(path: string, entry: Entry | undefined): void {
     const parts = partsOf(path);
     const name = parts.pop() ?? "";
-    const folder = this.#find(`/${parts.join("/")}`);
-    if (!isFolder(folder)) throw errnoError(ENOENT, { tried: `write ${path}` });
-    const changes = folder.changes.get(name) ?? [folder.entries.get(name)];
-    folder.changes.set(name, [...changes, entry]);
-    if (entry === undefined) folder.entries.delete(name);
-    else folder.entries.set(name, entry);
-    folder.modified = ++this.#time;
+    const directory = this.#find(`/${parts.join("/")}`);
+    if (!isDirectory(directory)) throw errnoError(ENOENT, { tried: `write ${path}` });
+    const changes = directory.changes.get(name) ?? [directory.entries.get(name)];
+    directory.changes.set(name, [...changes, entry]);
+    if (entry === undefined) directory.entries.delete(name);
+    else directory.entries.set(name, entry);
+    directory.modified = ++this.#time;
   }
 
-  #makeFolder(path: string): void {
+  #makeDirectory(path: string): void {
     const parts = partsOf(path);
     for (let count = 1; count <= parts.length; count++) {
       const above = `/${parts.slice(0, count).join("/")}`;
       const entry = this.#find(above);
-      if (entry !== undefined && !isFolder(entry)) throw errnoError(EEXIST, { tried: `create directory ${above}` });
-      if (entry === undefined) this.#put(above, this.#newFolder());
+      if (entry !== undefined && !isDirectory(entry)) throw errnoError(EEXIST, { tried: `create directory ${above}` });
+      if (entry === undefined) this.#put(above, this.#newDirectory());
     }
   }
 
@@ -212,7 +213,7 @@ export class FakeDisk {
     return { number: ++this.#numbers, content, modified: ++this.#time, versions };
   }
 
-  #newFolder(): Folder {
+  #newDirectory(): Directory {
     return { number: ++this.#numbers, entries: new Map(), modified: ++this.#time, changes: new Map() };
   }
 }

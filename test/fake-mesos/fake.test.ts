@@ -156,11 +156,11 @@ describeWithFixtures("fake Mesos master compared with real captures", () => {
   });
 
   it("includes the captured fields in agent responses", async () => {
-    const folder = "mesos-live/snapshots/71-clean-single-task-running";
+    const directory = "mesos-live/snapshots/71-clean-single-task-running";
     const agent = new FakeAgent({ id: "A", hostname: "127.0.0.1" });
     agent.frameworks = [{ id: "F", name: "mesos-execute instance" }];
     for (const type of ["GET_STATE", "GET_AGENT"]) {
-      const real = JSON.parse(fixtureText(`${folder}/agent-v1-${type}.json`));
+      const real = JSON.parse(fixtureText(`${directory}/agent-v1-${type}.json`));
       const fake = await (await call(agent.url, type)).json();
       expect(lacks(real, fake, type)).to.deep.equal([]);
     }

@@ -14,10 +14,10 @@ export function fixtureText(path: string): string {
 }
 
 /** Lists the files in a fixture directory whose names end in `ending`. */
-export function fixtureNames(folder: string, ending: string): string[] {
+export function fixtureNames(directory: string, ending: string): string[] {
   return FIXTURES === undefined
     ? []
-    : readdirSync(join(FIXTURES, folder))
+    : readdirSync(join(FIXTURES, directory))
         .filter((name) => name.endsWith(ending))
         .sort();
 }

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { rcodeText } from "../../dns/codes.ts";
 import { queryBytes } from "../support/dns.ts";
-import { faultOf, rcodeOf, type Verdict, verdictOf, type World } from "../support/dns-oracle.ts";
+import { type ExpectedResponse, expectedResponse, faultOf, rcodeOf, type ServerModel } from "../support/dns-oracle.ts";
 import { DnsProcess } from "../support/dns-process.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
@@ -29,7 +29,7 @@ const LIES = "lies.example.net";
 const [A, NS, SOA, PTR, AAAA] = [1, 2, 6, 12, 28];
 
 /** Expected records of `dns serve` with one task and no masters: the DC/OS names plus dcos-net extensions. */
-const WORLD: World = {
+const WORLD: ServerModel = {
   zones: ["spartan", "localhost", "zk", "thisdcos.directory", "9.in-addr.arpa", "11.in-addr.arpa"],
   names: new Map([
     ...["spartan", "zk", "thisdcos.directory", "dcos.thisdcos.directory", "mesos.thisdcos.directory"].map(
@@ -144,7 +144,7 @@ function replyTo(message: Uint8Array, rcode: number): Uint8Array {
 /** A sent packet and its expected response. */
 interface Sent {
   readonly message: Uint8Array;
-  readonly verdict: Verdict | undefined;
+  readonly verdict: ExpectedResponse | undefined;
 }
 
 /** Sends packets with unique IDs, retries until all required responses arrive, and validates each response. */
@@ -178,7 +178,7 @@ class Judge {
     const id = this.#id;
     this.#id = (this.#id + 1) % 0x10000;
     if (message.length > 1) message.set([id >> 8, id & 0xff]);
-    const sent = { message, verdict: verdictOf(message, over, WORLD) };
+    const sent = { message, verdict: expectedResponse(message, over, WORLD) };
     if (sent.verdict === undefined) this.silences++;
     return { ...sent, id };
   }

@@ -1,4 +1,4 @@
-import type { Ran } from "../support/peer-machine.ts";
+import type { RunResult } from "../support/peer-machine.ts";
 import { retry } from "../support/wait.ts";
 
 /** Upper bound for the uptime of a host, and for a suite's setup, which may build an image. */
@@ -9,7 +9,7 @@ export abstract class Host {
   abstract readonly name: string;
 
   /** Runs a Bash script, which stops at the first failing command. */
-  abstract run(script: string): Promise<Ran>;
+  abstract run(script: string): Promise<RunResult>;
 
   /** Returns the trimmed standard output of a script. Throws if the script fails. */
   async must(script: string): Promise<string> {

@@ -3,7 +3,7 @@ import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { eventually } from "../support/lab.ts";
-import type { Machine, Ran } from "../support/peer-machine.ts";
+import type { Machine, RunResult } from "../support/peer-machine.ts";
 import { HANG_MS } from "../support/wait.ts";
 import { Host, MAX_UPTIME_MS } from "./host.ts";
 import { startSandbox } from "./sandbox.ts";
@@ -54,7 +54,7 @@ export class QemuHost extends Host {
   }
 
   /** Scripts run one at a time, in the order of the calls. */
-  async run(script: string): Promise<Ran> {
+  async run(script: string): Promise<RunResult> {
     this.#socket.write(`${Buffer.from(script).toString("base64")}\n`);
     const [code, stdout, stderr] = (await this.#nextReply()).split(",");
     const decode = (text = ""): string => Buffer.from(text, "base64").toString();

@@ -1,7 +1,7 @@
 import { basename } from "node:path";
 import { inCgroup } from "../support/in-cgroup.ts";
 import { eventually } from "../support/lab.ts";
-import type { Machine, Ran } from "../support/peer-machine.ts";
+import type { Machine, RunResult } from "../support/peer-machine.ts";
 import { HANG_MS } from "../support/wait.ts";
 import { Host, MAX_UPTIME_MS } from "./host.ts";
 
@@ -21,7 +21,7 @@ export class SystemdHost extends Host {
   /** Duration of the last boot, until systemd finished its startup jobs. */
   bootMs = 0;
   readonly #options: SystemdHostOptions;
-  #nspawn: Promise<Ran> | undefined;
+  #nspawn: Promise<RunResult> | undefined;
   /** PID of systemd in the sandbox; undefined while the host is off. */
   #init: string | undefined;
 
@@ -36,7 +36,7 @@ export class SystemdHost extends Host {
     return this.#init !== undefined;
   }
 
-  run(script: string): Promise<Ran> {
+  run(script: string): Promise<RunResult> {
     const { sandbox, cgroup } = this.#options;
     const enter = ["nsenter", "--all", `--target=${this.#requireInit()}`];
     const shell = ["timeout", "--signal=KILL", `${HANG_MS / 1000}`, "bash", "-ec", script];
@@ -60,7 +60,7 @@ export class SystemdHost extends Host {
     const { sandbox, cgroup } = this.#options;
     const start = performance.now();
     await this.#control(`mkdir -p ${cgroup}`);
-    let exit: Ran | undefined;
+    let exit: RunResult | undefined;
     this.#nspawn = sandbox.run(inCgroup(cgroup, this.#nspawnCommand()), { timeoutMs: MAX_UPTIME_MS });
     void this.#nspawn.then((result) => {
       exit = result;

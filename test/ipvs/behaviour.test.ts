@@ -1,7 +1,7 @@
 import { release } from "node:os";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
 import { MAX_BACKENDS_BY_SCHEDULER } from "../../l4lb/dataplanes/ipvs-service.ts";
-import { forgetsAtOnce } from "../support/forgets-at-once.ts";
+import { withSyncConntrack } from "../support/forgets-at-once.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { masqueradeByIptables, runIn as run } from "../support/uml-masquerade.ts";
@@ -14,7 +14,7 @@ vipBehaviour({
   unavailable: () => undefined,
   open(node) {
     masqueradeByIptables(node);
-    return openIpvsDataplane(forgetsAtOnce(node), { release: release(), random });
+    return openIpvsDataplane(withSyncConntrack(node), { release: release(), random });
   },
   balances: MAX_BACKENDS_BY_SCHEDULER,
   connections: 2000,

@@ -4,7 +4,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
-import { deviceAndRoutes, keeps } from "../support/vip-damages.ts";
+import { deviceAndRoutes, expectRepairs } from "../support/vip-damages.ts";
 import type { VipDamage } from "../support/vip-harness.ts";
 import { openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
 import { HANG_MS } from "../support/wait.ts";
@@ -22,7 +22,7 @@ describe("external deletion of IPVS objects", () => {
     const { node } = network;
     const open = () => openIpvsDataplane(node, { release: release(), random });
     const local = () => node.routes({ table: 255, dev: "minuteman", local: true });
-    const damages = keeps(open, node, () => [...servicesAndBackends(node), ...deviceAndRoutes(local())]);
+    const damages = expectRepairs(open, node, () => [...servicesAndBackends(node), ...deviceAndRoutes(local())]);
     expect(damages.filter((what) => what.startsWith("service "))).to.have.length(5);
     expect(damages.filter((what) => what.startsWith("backend "))).to.have.length(8);
     expect(damages.filter((what) => what.startsWith("route "))).to.have.length.greaterThan(1);

@@ -12,10 +12,10 @@ import { cgroupRoot, mountBpfFilesystem, mounts } from "../../kernel/mounts.ts";
 import { NetError } from "../../lib/error.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import {
-  openSocketPlace,
+  type BpfSandbox,
+  bpfSandboxUnavailable,
+  openBpfSandbox,
   programsOf,
-  type SocketPlace,
-  socketPlaceUnavailable,
   testCgroups,
   withPlainProgram,
 } from "../support/socket-place.ts";
@@ -51,7 +51,7 @@ function refused(action: () => unknown): NetError {
 }
 
 describe("eBPF on the real kernel", () => {
-  let place: SocketPlace;
+  let place: BpfSandbox;
   const undo: (() => void)[] = [];
   const create = (spec: MapSpec): BpfMap => {
     const map = BpfMap.create(spec);
@@ -60,12 +60,12 @@ describe("eBPF on the real kernel", () => {
   };
 
   before(function () {
-    const reason = socketPlaceUnavailable();
+    const reason = bpfSandboxUnavailable();
     if (reason === undefined) return;
     skipBecause(this, reason);
   });
   beforeEach(() => {
-    place = openSocketPlace();
+    place = openBpfSandbox();
     undo.push(() => place.close());
     linuxFiles.makeDirectory(place.pins);
   });
@@ -175,9 +175,9 @@ describe("eBPF on the real kernel", () => {
   });
 
   it("attaches, updates, reopens and detaches a pinned link", () => {
-    const folder = openDirectory(place.cgroup);
-    undo.push(() => closeDirectory(folder));
-    const link = withPlainProgram("connect4", (program) => CgroupLink.attach(program, folder, "connect4"));
+    const directory = openDirectory(place.cgroup);
+    undo.push(() => closeDirectory(directory));
+    const link = withPlainProgram("connect4", (program) => CgroupLink.attach(program, directory, "connect4"));
     undo.push(() => link.close());
     const first = link.info();
     expect(first?.attachType).to.equal(attachTypeOf("connect4"));
@@ -199,41 +199,41 @@ describe("eBPF on the real kernel", () => {
   });
 
   it("cannot attach to a path that is not a cgroup", () => {
-    const folder = openDirectory("/proc");
+    const directory = openDirectory("/proc");
     const error = refused(() =>
-      withPlainProgram("connect4", (program) => CgroupLink.attach(program, folder, "connect4")),
+      withPlainProgram("connect4", (program) => CgroupLink.attach(program, directory, "connect4")),
     );
-    closeDirectory(folder);
+    closeDirectory(directory);
     expect(error.message).to.include("attach a BPF program to cgroup hook connect4");
   });
 
   it("finds the cgroup mount, or creates one", () => {
-    const folder = mkdtempSync(join(tmpdir(), "dcos-net-cgroup-"));
-    undo.push(() => rmdirSync(folder));
-    expect(cgroupRoot(folder)).to.equal(testCgroups());
+    const directory = mkdtempSync(join(tmpdir(), "dcos-net-cgroup-"));
+    undo.push(() => rmdirSync(directory));
+    expect(cgroupRoot(directory)).to.equal(testCgroups());
     const program = `
       import { cgroupRoot } from "${join(import.meta.dir, "../../kernel/mounts.ts")}";
-      console.log(cgroupRoot("${folder}"));`;
+      console.log(cgroupRoot("${directory}"));`;
     const script = 'for at in $(findmnt -rno TARGET -t cgroup2 | tac); do umount -l "$at"; done; "$@"; ls "$0"';
-    const command = ["unshare", "--mount", "sh", "-c", script, folder, process.execPath, "-e", program];
+    const command = ["unshare", "--mount", "sh", "-c", script, directory, process.execPath, "-e", program];
     const { stdout, stderr } = Bun.spawnSync(command);
     expect(stderr.toString()).to.equal("");
     expect(stdout.toString())
-      .to.match(new RegExp(`^${folder}\n`))
+      .to.match(new RegExp(`^${directory}\n`))
       .and.include("cgroup.procs");
   });
 
   it("mounts the BPF file system once, and reports mount failures", () => {
-    const folder = mkdtempSync(join(tmpdir(), "dcos-net-bpf-"));
-    undo.push(() => rmdirSync(folder));
-    mountBpfFilesystem(folder);
-    undo.push(() => Bun.spawnSync(["umount", folder]));
-    mountBpfFilesystem(folder);
-    expect(mounts().filter(({ path }) => path === folder)).to.deep.equal([
-      { path: folder, type: "bpf", isReadOnly: false },
+    const directory = mkdtempSync(join(tmpdir(), "dcos-net-bpf-"));
+    undo.push(() => rmdirSync(directory));
+    mountBpfFilesystem(directory);
+    undo.push(() => Bun.spawnSync(["umount", directory]));
+    mountBpfFilesystem(directory);
+    expect(mounts().filter(({ path }) => path === directory)).to.deep.equal([
+      { path: directory, type: "bpf", isReadOnly: false },
     ]);
-    const error = refused(() => mountBpfFilesystem(`${folder}-missing`));
+    const error = refused(() => mountBpfFilesystem(`${directory}-missing`));
     expect(error.errno).to.equal("ENOENT");
-    expect(error.message).to.include(`${folder}-missing`);
+    expect(error.message).to.include(`${directory}-missing`);
   });
 });

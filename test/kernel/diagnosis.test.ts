@@ -10,22 +10,23 @@ import { openLinux } from "../../kernel/linux.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { SocketDiag } from "../../kernel/socket-diag.ts";
 import { formatIp, parseIp, parsePrefix } from "../../lib/address.ts";
-import { eventually, SOON_MS } from "../support/lab.ts";
+import { eventually } from "../support/lab.ts";
 import { Namespaces } from "../support/namespaces.ts";
 import { skipBecause } from "../support/needs-root.ts";
+import { HANG_MS } from "../support/wait.ts";
 
 const [HERE, THERE] = [parseIp("10.9.0.1"), parseIp("10.9.0.2")];
 
 describe("kernel queries for diagnosis", () => {
-  let folder: string;
+  let directory: string;
   let namespaces: Namespaces;
   let kernel: Kernel;
 
   before(function () {
     if (process.getuid?.() !== 0) skipBecause(this, "needs root");
-    folder = mkdtempSync(join(tmpdir(), "dcos-net-diagnosis-"));
+    directory = mkdtempSync(join(tmpdir(), "dcos-net-diagnosis-"));
     const machine = openLinux();
-    namespaces = new Namespaces(machine, folder);
+    namespaces = new Namespaces(machine, directory);
     kernel = namespaces.open("here").kernel;
     const there = namespaces.open("there");
     kernel.apply([
@@ -40,7 +41,7 @@ describe("kernel queries for diagnosis", () => {
   });
   after(() => {
     namespaces?.close();
-    if (folder !== undefined) rmSync(folder, { recursive: true });
+    if (directory !== undefined) rmSync(directory, { recursive: true });
   });
 
   it("echoes the payload of small and MTU-sized pings, and rejects larger ones", async () => {
@@ -52,9 +53,9 @@ describe("kernel queries for diagnosis", () => {
       expect(socket.send(THERE, 9, content, 1501)).to.equal("EMSGSIZE");
       const replies: ReturnType<EchoSocket["receive"]> = [];
       const receive = async () => replies.push(...socket.receive());
-      await eventually(SOON_MS, receive, (count) => count === 2);
-      const told = replies.map(({ type, from, identifier }) => [type, formatIp(from), identifier]);
-      expect(told).to.deep.equal([
+      await eventually(HANG_MS, receive, (count) => count === 2);
+      const reported = replies.map(({ type, from, identifier }) => [type, formatIp(from), identifier]);
+      expect(reported).to.deep.equal([
         ["reply", "10.9.0.2", 7],
         ["reply", "10.9.0.2", 8],
       ]);

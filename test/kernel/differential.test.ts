@@ -168,13 +168,13 @@ function errnoOf(error: Error | undefined): string {
 
 /** Applies each operation to both kernels and describes the first difference. */
 function firstDifference(fake: Kernel, real: Kernel, operations: readonly Operation[]): string | undefined {
-  const told: string[] = [];
+  const reported: string[] = [];
   for (const each of operations) {
     const [inMemory, onLinux] = [fake, real].map((kernel) => errnoOf(kernel.attempt([each])[0]));
-    told.push(`${describeOperation(each)}: ${onLinux}`);
+    reported.push(`${describeOperation(each)}: ${onLinux}`);
     const state = linesOnlyIn(comparable(fake), comparable(real));
     if (inMemory === onLinux && state.length === 0) continue;
-    return [...told, `the kernel in memory says ${inMemory}, and of the state:`, ...state].join("\n");
+    return [...reported, `the kernel in memory says ${inMemory}, and of the state:`, ...state].join("\n");
   }
   return undefined;
 }
@@ -194,12 +194,12 @@ describe("fake kernel compared with the real kernel", function () {
   before(needsRoot);
 
   it("produces the same state and errors for random operations", () => {
-    const folder = mkdtempSync(join(tmpdir(), "dcos-net-differential-"));
+    const directory = mkdtempSync(join(tmpdir(), "dcos-net-differential-"));
     const linux = openLinux();
     try {
       fc.assert(
         fc.property(fc.array(operation, { maxLength: OPERATIONS_MAX, size: "max" }), (operations) => {
-          const real = openFixture(linux, folder, () => undefined);
+          const real = openFixture(linux, directory, () => undefined);
           try {
             // A namespace that never had an IPv4 address has no local table and treats every gateway as a broadcast
             // address. Bringing up loopback creates the table.
@@ -214,7 +214,7 @@ describe("fake kernel compared with the real kernel", function () {
       );
     } finally {
       linux.close();
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 });

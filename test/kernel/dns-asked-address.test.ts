@@ -17,8 +17,8 @@ describe("DNS server on a wildcard address", () => {
   before(needsRoot);
 
   it("sends UDP responses from the queried address", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "dcos-net-asked-"));
-    const namespaces = new Namespaces(openLinux(), folder);
+    const directory = mkdtempSync(join(tmpdir(), "dcos-net-asked-"));
+    const namespaces = new Namespaces(openLinux(), directory);
     const { kernel, path } = namespaces.open("host");
     kernel.apply([
       { do: "link.set", dev: "lo", set: { up: true } },
@@ -55,7 +55,7 @@ describe("DNS server on a wildcard address", () => {
     } finally {
       for (const server of servers) await server.stop();
       namespaces.close();
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 });

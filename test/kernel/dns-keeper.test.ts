@@ -1,8 +1,8 @@
-import { dnsKeeperSuite } from "../support/dns-keeper-suite.ts";
+import { dnsReconcilerSuite } from "../support/dns-keeper-suite.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { openRealFixture } from "./fixture.ts";
 
 describe("DNS reconciler on the real kernel", () => {
   before(needsRoot);
-  dnsKeeperSuite(openRealFixture);
+  dnsReconcilerSuite(openRealFixture);
 });

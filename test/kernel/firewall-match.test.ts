@@ -5,8 +5,9 @@ import { expect } from "chai";
 import { readForeignRules } from "../../diagnosis/firewall/read.ts";
 import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
 import { openLinux } from "../../kernel/linux.ts";
-import { eventually, SOON_MS } from "../support/lab.ts";
+import { eventually } from "../support/lab.ts";
 import { Namespaces } from "../support/namespaces.ts";
+import { HANG_MS } from "../support/wait.ts";
 
 const FLOW = { hook: "input", incoming: "lo", from: "127.0.0.1", protocol: "udp", port: 64_000 } as const;
 const withBothOperators = (match: string): string[] => [match.replace(" != ", " "), match];
@@ -69,7 +70,7 @@ describe("firewall match evaluation against the kernel", () => {
           "add rule inet site input counter",
         ]);
         sender.send("probe", FLOW.port, FLOW.from);
-        const [dropped] = await eventually(SOON_MS, counters, (packets) => packets.includes(1));
+        const [dropped] = await eventually(HANG_MS, counters, (packets) => packets.includes(1));
         const { dropper, suspects } = evaluateRuleset(kernel.enter(readForeignRules), FLOW);
         if (suspects.length > 0) expect(match).to.be.oneOf(OTHERS);
         else expect(dropper !== undefined, match).to.equal(dropped === 1);

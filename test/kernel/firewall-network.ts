@@ -28,9 +28,9 @@ export interface FirewallNetwork {
 }
 
 export function openFirewallNetwork(): FirewallNetwork {
-  const folder = mkdtempSync(join(tmpdir(), "dcos-net-firewall-"));
+  const directory = mkdtempSync(join(tmpdir(), "dcos-net-firewall-"));
   const machine = openLinux();
-  const namespaces = new Namespaces(machine, folder);
+  const namespaces = new Namespaces(machine, directory);
   const space = (name: string) => {
     const { kernel, netns } = namespaces.open(name);
     // Duplicate address detection would delay link-local addresses, and therefore all IPv6 traffic, by a second.
@@ -41,7 +41,7 @@ export function openFirewallNetwork(): FirewallNetwork {
   const close = () => {
     namespaces.close();
     machine.close();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   };
   try {
     const [host, web, job, outside] = [space("host"), space("web"), space("job"), space("outside")];
@@ -82,13 +82,21 @@ export function openFirewallNetwork(): FirewallNetwork {
         if (kernel.addresses().some(({ tentative }) => tentative)) throw new Error("an address is still tentative");
       }
     });
-    const ownPath = (path: string) => (path.startsWith("/run/") ? `${folder}${path}` : path);
+    const ownPath = (path: string) => (path.startsWith("/run/") ? `${directory}${path}` : path);
     const files: Files = {
       ...linuxFiles,
       makeDirectory: (path, mode) => linuxFiles.makeDirectory(ownPath(path), mode),
       lock: (path, waitMs) => linuxFiles.lock(ownPath(path), waitMs),
     };
-    return { host: host.kernel, web: web.kernel, job: job.kernel, outside: outside.kernel, files, folder, close };
+    return {
+      host: host.kernel,
+      web: web.kernel,
+      job: job.kernel,
+      outside: outside.kernel,
+      files,
+      folder: directory,
+      close,
+    };
   } catch (error) {
     close();
     throw error;

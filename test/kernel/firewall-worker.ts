@@ -10,12 +10,12 @@ import { parsePrefix } from "../../lib/address.ts";
  * Concurrency test worker: repeatedly adds and removes one container in the inherited network namespace. Arguments:
  * lock directory, container number (2 to 250), number of rounds.
  */
-const [folder = "", number = "", rounds = ""] = process.argv.slice(2);
+const [directory = "", number = "", rounds = ""] = process.argv.slice(2);
 const kernel = openLinux();
 const files = {
   ...linuxFiles,
-  makeDirectory: (path: string) => linuxFiles.makeDirectory(`${folder}${path}`),
-  lock: (path: string, waitMs: number) => linuxFiles.lock(`${folder}${path}`, waitMs),
+  makeDirectory: (path: string) => linuxFiles.makeDirectory(`${directory}${path}`),
+  lock: (path: string, waitMs: number) => linuxFiles.lock(`${directory}${path}`, waitMs),
 };
 const owner = { network: `net-${Number(number) % 3}`, containerId: `job-${number}`, ifname: "eth0" };
 const addresses = [parsePrefix(`10.77.${Number(number) % 3}.${number}/24`)];

@@ -9,9 +9,9 @@ import type { Owner } from "../../firewall/owner.ts";
 import { HOST_PORTS, type HostPortsRequest, hostPortsEntries } from "../../firewall/portmap-rules.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { becomes, SOON_MS } from "../support/lab.ts";
+import { becomes } from "../support/lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
-import { PROBE_MS, REPLY_MS, retrySync } from "../support/wait.ts";
+import { HANG_MS, PROBE_MS, REPLY_MS, retrySync } from "../support/wait.ts";
 import {
   askTcp,
   askUdp,
@@ -292,7 +292,7 @@ describe("firewall on the real kernel", () => {
     remove(WEB);
     expect(ruleset(net.host)).to.equal("");
     // After neighbor resolution fails, the kernel rejects connections to that neighbor for a few seconds.
-    await becomes(SOON_MS, () => askTcp(net.web, "10.77.0.1", 7000, PROBE_MS), "host sees 10.77.0.5");
+    await becomes(HANG_MS, () => askTcp(net.web, "10.77.0.1", 7000, PROBE_MS), "host sees 10.77.0.5");
   });
 
   it("handles concurrent changes from sixteen processes without errors or leaks", async () => {

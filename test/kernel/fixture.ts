@@ -26,10 +26,10 @@ export interface Fixture {
 /** Creates namespaces in the given directory through the kernel interface. */
 export function openFixture<Inner extends Kernel>(
   machine: Machine<Inner>,
-  folder: string,
+  directory: string,
   sendUdp: (kernel: Inner, port: number) => void,
 ): Fixture {
-  const namespaces = new Namespaces(machine, folder);
+  const namespaces = new Namespaces(machine, directory);
   let count = 0;
   const another = () => {
     count += 1;
@@ -41,15 +41,15 @@ export function openFixture<Inner extends Kernel>(
 
 /** Opens an empty namespace on the real kernel, for suites that send no datagrams. */
 export function openRealFixture(): Fixture {
-  const folder = mkdtempSync(join(tmpdir(), "dcos-net-fixture-"));
+  const directory = mkdtempSync(join(tmpdir(), "dcos-net-fixture-"));
   const machine = openLinux();
-  const fixture = openFixture(machine, folder, () => {});
+  const fixture = openFixture(machine, directory, () => {});
   return {
     ...fixture,
     close: () => {
       fixture.close();
       machine.close();
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     },
   };
 }

@@ -28,16 +28,16 @@ describe("real kernel", () => {
   before(needsRoot);
 
   const open = () => {
-    const folder = mkdtempSync(join(tmpdir(), "dcos-net-kernel-"));
+    const directory = mkdtempSync(join(tmpdir(), "dcos-net-kernel-"));
     const machine = openLinux();
-    const fixture = openFixture(machine, folder, sendUdp);
+    const fixture = openFixture(machine, directory, sendUdp);
     return {
       ...fixture,
-      folder,
+      folder: directory,
       close: () => {
         fixture.close();
         machine.close();
-        rmSync(folder, { recursive: true });
+        rmSync(directory, { recursive: true });
       },
     };
   };
@@ -45,9 +45,9 @@ describe("real kernel", () => {
   kernelSuite(open);
 
   it("rejects a named pipe as a namespace without blocking", () => {
-    const { machine, folder, close } = open();
+    const { machine, folder: directory, close } = open();
     try {
-      const path = join(folder, "pipe");
+      const path = join(directory, "pipe");
       expect(Bun.spawnSync(["mkfifo", path]).exitCode).to.equal(0);
       expect(machine.openNetns(path)).to.equal(undefined);
     } finally {

@@ -67,10 +67,10 @@ describe("nft commands encoded directly as netlink", () => {
       "none is left to libnftables",
     ).to.have.length(commands.length);
     net.host.nftables.run(commands);
-    const told = net.outside.enter(() =>
+    const reported = net.outside.enter(() =>
       Bun.spawnSync(["nft", "-f", "-"], { stdin: new TextEncoder().encode(`${commands.join("\n")}\n`) }),
     );
-    expect(told.stderr.toString()).to.equal("");
+    expect(reported.stderr.toString()).to.equal("");
     expect(ruleset(net.host)).to.equal(ruleset(net.outside)).and.include("dnat ip to");
   });
 
@@ -84,8 +84,10 @@ describe("nft commands encoded directly as netlink", () => {
     for (const rule of rules) net.host.nftables.run([rule]);
     const nft = Bun.which("nft") ?? "";
     const text = `${commands.map(asNftDeclares).join("\n")}\n`;
-    const told = net.outside.enter(() => Bun.spawnSync([nft, "-f", "-"], { stdin: new TextEncoder().encode(text) }));
-    expect(told.stderr.toString()).to.equal("");
+    const reported = net.outside.enter(() =>
+      Bun.spawnSync([nft, "-f", "-"], { stdin: new TextEncoder().encode(text) }),
+    );
+    expect(reported.stderr.toString()).to.equal("");
     const untyped = (kernel: typeof net.host) => ruleset(kernel).replaceAll(/^\s*type(?:of)? .*\n/gm, "");
     expect(untyped(net.host)).to.equal(untyped(net.outside)).and.include("numgen random mod 3 map @random6_3");
   });

@@ -80,26 +80,26 @@ describe("overlay traffic", () => {
   });
 
   it("is blocked from an isolated overlay to other overlays on any node", () => {
-    expect(closedHere.knock("9.0.0.2", 80)).to.equal("filtered");
-    expect(closedHere.knock("9.0.1.2", 80)).to.equal("filtered");
+    expect(closedHere.probeTcp("9.0.0.2", 80)).to.equal("filtered");
+    expect(closedHere.probeTcp("9.0.1.2", 80)).to.equal("filtered");
     expect(closedHere.ping(first(there6), undefined, PROBE_SECONDS)).to.equal(false);
   });
 
   it("is blocked from an isolated overlay to nodes and the gateway, except for gateway pings", () => {
-    expect(closedHere.knock("10.0.0.1", 22)).to.equal("filtered");
-    expect(closedHere.knock("10.0.0.2", 22)).to.equal("filtered");
+    expect(closedHere.probeTcp("10.0.0.1", 22)).to.equal("filtered");
+    expect(closedHere.probeTcp("10.0.0.2", 22)).to.equal("filtered");
     const gateway = first(closedHere).replace(/\.2$/, ".1");
-    expect(closedHere.knock(gateway, 22)).to.equal("filtered");
+    expect(closedHere.probeTcp(gateway, 22)).to.equal("filtered");
     expect(closedHere.ping(gateway)).to.equal(true);
   });
 
   it("is blocked from other overlays to an isolated overlay", () => {
-    expect(here.knock(first(closedHere), 80)).to.equal("filtered");
-    expect(here.knock(first(closedThere), 80)).to.equal("filtered");
+    expect(here.probeTcp(first(closedHere), 80)).to.equal("filtered");
+    expect(here.probeTcp(first(closedThere), 80)).to.equal("filtered");
   });
 
   it("flows between non-isolated overlays", () => {
-    expect(here.knock("9.0.1.2", 80)).to.equal("refused");
+    expect(here.probeTcp("9.0.1.2", 80)).to.equal("refused");
   });
 
   it("flows from the local node to an isolated container, for health checks", () => {
@@ -110,8 +110,8 @@ describe("overlay traffic", () => {
   it("flows from an isolated overlay to the DNS addresses on the DNS port only", () => {
     const { kernel } = network.node(1);
     kernel.apply([{ do: "address.add", address: { dev: "lo", address: parsePrefix("198.51.100.1/32") } }]);
-    expect(closedHere.knock("198.51.100.1", 53)).to.equal("refused");
-    expect(closedHere.knock("198.51.100.1", 22)).to.equal("filtered");
+    expect(closedHere.probeTcp("198.51.100.1", 53)).to.equal("refused");
+    expect(closedHere.probeTcp("198.51.100.1", 22)).to.equal("filtered");
   });
 
   it("flows from an isolated overlay to virtual IP backends, including remote ones", () => {
@@ -121,8 +121,8 @@ describe("overlay traffic", () => {
       "add chain ip vip prerouting { type nat hook prerouting priority dstnat ; }",
       "add rule ip vip prerouting ip daddr 11.0.0.1 tcp dport 80 dnat to 9.0.1.2:8080",
     ]);
-    expect(closedHere.knock("11.0.0.1", 80)).to.equal("refused");
-    expect(closedHere.knock("9.0.1.2", 8080)).to.equal("filtered");
+    expect(closedHere.probeTcp("11.0.0.1", 80)).to.equal("refused");
+    expect(closedHere.probeTcp("9.0.1.2", 8080)).to.equal("filtered");
   });
 
   it("resumes after reconciliation restores deleted tunnel entries", () => {

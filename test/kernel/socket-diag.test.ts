@@ -8,8 +8,9 @@ import { createNetns, deleteNetns, openNetns, ownNetns } from "../../kernel/netn
 import { netnsCookie, openAllNetns } from "../../kernel/netns-list.ts";
 import { type Destination, SocketDiag } from "../../kernel/socket-diag.ts";
 import { parseIp } from "../../lib/address.ts";
-import { eventually, SOON_MS } from "../support/lab.ts";
+import { eventually } from "../support/lab.ts";
 import { skipBecause } from "../support/needs-root.ts";
+import { HANG_MS } from "../support/wait.ts";
 
 const LOOPBACK = parseIp("127.0.0.1");
 
@@ -68,7 +69,7 @@ describe("socket diagnostics", () => {
       diag.connected("tcp", [{ ip: LOOPBACK, port }]).map(({ id }) => ((id[0] ?? 0) << 8) | (id[1] ?? 0));
     const known = [own.localPort, mapped.localPort];
     const found = await eventually(
-      SOON_MS,
+      HANG_MS,
       async () => connected().filter((each) => !known.includes(each)),
       (all) => all.length > 0,
     );
@@ -76,7 +77,7 @@ describe("socket diagnostics", () => {
     expect(diag.owners(source, port)).to.deep.equal([65_534]);
     other.stdin.end();
     await eventually(
-      SOON_MS,
+      HANG_MS,
       async () => diag.owners(source, port),
       (owners) => owners.length === 0,
     );
@@ -124,9 +125,9 @@ describe("socket diagnostics", () => {
   });
 
   it("lists each namespace once, including one held only by a mount", () => {
-    const folder = mkdtempSync(join(tmpdir(), "dcos-net-netns-"));
-    undo.push(() => rmSync(folder, { recursive: true }));
-    const path = join(folder, "kept");
+    const directory = mkdtempSync(join(tmpdir(), "dcos-net-netns-"));
+    undo.push(() => rmSync(directory, { recursive: true }));
+    const path = join(directory, "kept");
     createNetns(path);
     undo.push(() => deleteNetns(path));
     const all = openAllNetns();
@@ -149,13 +150,13 @@ describe("socket diagnostics", () => {
   it("lists only the sockets of the queried namespace", async () => {
     const { port } = await server("127.0.0.1");
     await client("127.0.0.1", port);
-    const folder = mkdtempSync(join(tmpdir(), "dcos-net-netns-"));
-    undo.push(() => rmSync(folder, { recursive: true }));
-    createNetns(join(folder, "empty"));
-    undo.push(() => deleteNetns(join(folder, "empty")));
+    const directory = mkdtempSync(join(tmpdir(), "dcos-net-netns-"));
+    undo.push(() => rmSync(directory, { recursive: true }));
+    createNetns(join(directory, "empty"));
+    undo.push(() => deleteNetns(join(directory, "empty")));
     const machine = openLinux();
     undo.push(() => machine.close());
-    const netns = machine.openNetns(join(folder, "empty"));
+    const netns = machine.openNetns(join(directory, "empty"));
     if (netns === undefined) throw new Error("no namespace");
     const inside = machine.within(netns);
     const elsewhere = inside.enter(() => SocketDiag.open());

@@ -9,8 +9,8 @@ import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";
 import { MAPS, type MapName } from "../../l4lb/dataplanes/socket-layout.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
-import { openSocketPlace, type SocketPlace, socketPlaceUnavailable } from "../support/socket-place.ts";
-import { deviceAndRoutes, keeps } from "../support/vip-damages.ts";
+import { type BpfSandbox, bpfSandboxUnavailable, openBpfSandbox } from "../support/socket-place.ts";
+import { deviceAndRoutes, expectRepairs } from "../support/vip-damages.ts";
 import type { VipDamage } from "../support/vip-harness.ts";
 import { openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
 
@@ -25,18 +25,22 @@ describe("external deletion of data plane objects", () => {
   it("nftables: restores and reports each object", () => {
     const { node } = network;
     const open = () => openNftablesDataplane(node, systemClock);
-    const damages = keeps(open, node, () => [...nftObjects(node), ...elements(node), ...deviceAndRoutes(routes(node))]);
+    const damages = expectRepairs(open, node, () => [
+      ...nftObjects(node),
+      ...elements(node),
+      ...deviceAndRoutes(routes(node)),
+    ]);
     expect(damages.filter((what) => what.startsWith("rule "))).to.have.length.greaterThan(20);
     expect(damages.filter((what) => what.startsWith("element "))).to.have.length.greaterThan(20);
     expect(damages.filter((what) => what.startsWith("route "))).to.have.length(3);
   });
 
   it("socket: restores and reports each object", function () {
-    const reason = socketPlaceUnavailable();
+    const reason = bpfSandboxUnavailable();
     if (reason !== undefined) skipBecause(this, reason);
-    const place = openSocketPlace();
+    const place = openBpfSandbox();
     try {
-      const damages = keeps(
+      const damages = expectRepairs(
         () => openSocketDataplane(place),
         network.node,
         () => [...links(place), ...maps(place)],
@@ -103,7 +107,7 @@ function routes(node: Kernel): Route[] {
   return node.routes({ dev: "minuteman" }).filter(({ protocol }) => protocol === 172);
 }
 
-function links({ pins }: SocketPlace): VipDamage[] {
+function links({ pins }: BpfSandbox): VipDamage[] {
   return readdirSync(join(pins, "links")).flatMap((name): VipDamage[] => {
     const path = join(pins, "links", name);
     return [
@@ -123,7 +127,7 @@ function links({ pins }: SocketPlace): VipDamage[] {
 /** Maps that hold service configuration. Client state does not need to be restored. */
 const SERVING: readonly MapName[] = ["addresses", "services", "slots", "tables", "members"];
 
-function maps({ pins }: SocketPlace): VipDamage[] {
+function maps({ pins }: BpfSandbox): VipDamage[] {
   const path = (name: MapName) => join(pins, "maps", name);
   const pinned = readdirSync(join(pins, "maps")).map((name): VipDamage => {
     return { what: `pin of map ${name}`, do: () => rmSync(join(pins, "maps", name)) };

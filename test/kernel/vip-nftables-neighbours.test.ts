@@ -8,7 +8,7 @@ import { parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Overlay } from "../../overlay/cluster.ts";
 import { isolationCommands } from "../../overlay/isolation.ts";
-import { forgetsAtOnce } from "../support/forgets-at-once.ts";
+import { withSyncConntrack } from "../support/forgets-at-once.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { ADDRESS, BACKEND_PORT, openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
 import { type Peer, startPeer } from "../support/vip-peers.ts";
@@ -26,7 +26,7 @@ describe("virtual IPs on nftables alongside other dcos-net tables", () => {
     return peer;
   };
   const want = (...services: readonly Service[]): void => {
-    const plane = openNftablesDataplane(forgetsAtOnce(network.node), systemClock);
+    const plane = openNftablesDataplane(withSyncConntrack(network.node), systemClock);
     plane.prepare();
     for (const error of plane.apply(planServices(plane.read(), services))) if (error !== undefined) throw error;
     plane.close();

@@ -2,7 +2,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { forgetsAtOnce } from "../support/forgets-at-once.ts";
+import { withSyncConntrack } from "../support/forgets-at-once.ts";
 import { vipBehaviour } from "../support/vip-behaviour.ts";
 import type { VipDamage } from "../support/vip-harness.ts";
 
@@ -61,7 +61,7 @@ const FOREIGN = [
 vipBehaviour({
   name: "nftables",
   unavailable: () => (process.getuid?.() === 0 ? undefined : "making network namespaces needs root"),
-  open: (node) => openNftablesDataplane(forgetsAtOnce(node), systemClock),
+  open: (node) => openNftablesDataplane(withSyncConntrack(node), systemClock),
   damages: DAMAGES,
   foreign: {
     make(node) {

@@ -13,21 +13,21 @@ import { planeWith } from "../bench/vip-nft-plane.ts";
 import { type Failure, failingKernel } from "../support/failing-kernel.ts";
 import { Namespaces } from "../support/namespaces.ts";
 import { needsRoot } from "../support/needs-root.ts";
-import { keepsThrough } from "../support/vip-refusals.ts";
+import { expectConvergence } from "../support/vip-refusals.ts";
 import { service } from "../support/vip-services.ts";
 
 describe("virtual IP reconciler with failing calls to the real kernel", () => {
-  const folder = mkdtempSync(join(tmpdir(), "dcos-net-refusals-"));
+  const directory = mkdtempSync(join(tmpdir(), "dcos-net-refusals-"));
   const machine = openLinux();
   let count = 0;
   before(needsRoot);
   after(() => {
     machine.close();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
   function open() {
-    const namespaces = new Namespaces(machine, folder);
+    const namespaces = new Namespaces(machine, directory);
     const { kernel } = namespaces.open(String(count++));
     kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
     return { kernel, close: () => namespaces.close() };
@@ -35,7 +35,7 @@ describe("virtual IP reconciler with failing calls to the real kernel", () => {
   const planeOf = (kernel: Kernel) => openNftablesDataplane(kernel, systemClock);
 
   it("converges on nftables", () => {
-    const went = keepsThrough(open, planeOf, 40);
+    const went = expectConvergence(open, planeOf, 40);
     expect(went.failures).to.be.greaterThan(40);
     expect(went.refusals).to.be.greaterThan(5);
     expect(went.failedPasses).to.be.greaterThan(5);
@@ -75,14 +75,14 @@ describe("virtual IP reconciler with failing calls to the real kernel", () => {
     const { kernel, close } = open();
     const failures: Failure[] = [];
     const plane = planeOf(failingKernel(kernel, () => failures.shift()));
-    const keeper = new VipReconciler({ dataplane: plane, metrics: newVipMetrics(), monotonic: () => 0 });
+    const reconciler = new VipReconciler({ dataplane: plane, metrics: newVipMetrics(), monotonic: () => 0 });
     try {
-      keeper.reconcile(new Map(), true);
+      reconciler.reconcile(new Map(), true);
       failures.push({ errno: "ENOBUFS", isDone: true }, { errno: "ENOBUFS", isDone: false });
       const after = service("tcp [fd11::1]:1", []);
-      expect(keeper.change([[serviceName(after), { before: undefined, after }]], true)).to.have.length(1);
+      expect(reconciler.change([[serviceName(after), { before: undefined, after }]], true)).to.have.length(1);
       expect(planeOf(kernel).read().map(serviceName), "what was made").to.deep.equal([serviceName(after)]);
-      keeper.reconcile(new Map(), true);
+      reconciler.reconcile(new Map(), true);
       expect(planeOf(kernel).read(), "after the pass").to.deep.equal([]);
     } finally {
       plane.close();

@@ -21,10 +21,10 @@ import { becomes } from "../support/lab.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { SEED } from "../support/seed.ts";
 import {
-  openSocketPlace,
+  type BpfSandbox,
+  bpfSandboxUnavailable,
+  openBpfSandbox,
   programsOf,
-  type SocketPlace,
-  socketPlaceUnavailable,
   testCgroups,
   withExclusiveProgram,
 } from "../support/socket-place.ts";
@@ -130,15 +130,15 @@ function onLoopback(name: string, ports: readonly (number | readonly [port: numb
 
 describe("socket-level load balancing", () => {
   const undo: (() => void)[] = [];
-  let place: SocketPlace;
+  let place: BpfSandbox;
   let plane: Dataplane;
 
   const want = (...services: readonly Service[]): void => {
     const changes = planServices(plane.read(), services);
     expect(plane.apply(changes)).to.deep.equal(changes.map(() => undefined));
   };
-  const openPlace = (): { readonly place: SocketPlace; readonly plane: Dataplane } => {
-    const made = openSocketPlace();
+  const openPlace = (): { readonly place: BpfSandbox; readonly plane: Dataplane } => {
+    const made = openBpfSandbox();
     undo.push(() => made.close());
     const opened = openSocketDataplane(made);
     undo.push(() => {
@@ -209,7 +209,7 @@ describe("socket-level load balancing", () => {
   };
 
   before(function () {
-    const reason = socketPlaceUnavailable();
+    const reason = bpfSandboxUnavailable();
     if (reason === undefined) return;
     skipBecause(this, reason);
   });

@@ -6,10 +6,10 @@ import { closeDirectory, openDirectory } from "../../kernel/directory.ts";
 import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";
 import { MAPS, type MapName } from "../../l4lb/dataplanes/socket-layout.ts";
 import {
-  openSocketPlace,
+  type BpfSandbox,
+  bpfSandboxUnavailable,
+  openBpfSandbox,
   programsOf,
-  type SocketPlace,
-  socketPlaceUnavailable,
   withPlainProgram,
 } from "../support/socket-place.ts";
 import { vipBehaviour } from "../support/vip-behaviour.ts";
@@ -29,15 +29,15 @@ const HOOKS: readonly CgroupHook[] = [
 /** Maps that have entries for every service. */
 const SERVING: readonly MapName[] = ["addresses", "services", "slots", "members"];
 
-function unmount(folder: string): void {
-  const { exitCode, stderr } = Bun.spawnSync(["umount", folder]);
+function unmount(directory: string): void {
+  const { exitCode, stderr } = Bun.spawnSync(["umount", directory]);
   if (exitCode !== 0) throw new Error(stderr.toString());
 }
 
-let opened: SocketPlace | undefined;
+let opened: BpfSandbox | undefined;
 const foreign: CgroupLink[] = [];
 
-function place(): SocketPlace {
+function place(): BpfSandbox {
   if (opened === undefined) throw new Error("there is no control group yet");
   return opened;
 }
@@ -106,9 +106,9 @@ function mapDamages(name: MapName): VipDamage[] {
 
 vipBehaviour({
   name: "sockets (eBPF)",
-  unavailable: socketPlaceUnavailable,
+  unavailable: bpfSandboxUnavailable,
   openCgroup() {
-    const made = openSocketPlace();
+    const made = openBpfSandbox();
     opened = made;
     return {
       path: made.cgroup,
@@ -127,11 +127,11 @@ vipBehaviour({
   ],
   foreign: {
     make() {
-      const folder = openDirectory(place().cgroup);
+      const directory = openDirectory(place().cgroup);
       for (const hook of ["connect4", "release"] as const) {
-        foreign.push(withPlainProgram(hook, (program) => CgroupLink.attach(program, folder, hook)));
+        foreign.push(withPlainProgram(hook, (program) => CgroupLink.attach(program, directory, hook)));
       }
-      closeDirectory(folder);
+      closeDirectory(directory);
     },
     look: () => foreign.map((each) => JSON.stringify(each.info(), (_, value) => String(value))).join("\n"),
   },

@@ -7,7 +7,7 @@ import { ClusterLab } from "../support/cluster-lab.ts";
 import { eventually, type Finished, sweepLabs } from "../support/lab.ts";
 import { imageScript } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { openSocketPlace, type SocketPlace } from "../support/socket-place.ts";
+import { type BpfSandbox, openBpfSandbox } from "../support/socket-place.ts";
 import { HANG_MS } from "../support/wait.ts";
 
 const IMAGE = "busybox:test";
@@ -15,28 +15,28 @@ const NEEDS = { programs: ["dockerd", "docker", "containerd", "runc", "busybox",
 
 describePeer("host cleanup", NEEDS, () => {
   const lab = new ClusterLab();
-  const folder = mkdtempSync(join(tmpdir(), "cleanup-"));
-  let place: SocketPlace;
+  const directory = mkdtempSync(join(tmpdir(), "cleanup-"));
+  let place: BpfSandbox;
 
   before(async () => {
     await sweepLabs();
-    place = openSocketPlace();
+    place = openBpfSandbox();
     await lab.up("--nodes", "1", "--docker");
-    const tar = join(folder, "rootfs.tar");
-    await Bun.$`sh -ec ${imageScript(join(folder, "rootfs"), tar)}`.quiet();
+    const tar = join(directory, "rootfs.tar");
+    await Bun.$`sh -ec ${imageScript(join(directory, "rootfs"), tar)}`.quiet();
     await lab.onHost(1, "docker", "import", tar, IMAGE);
   });
 
   after(async () => {
     await lab.labs.clear();
     place.close();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
   /** Each entry of `variables` has the form NAME=VALUE. */
   const run = (options: readonly string[] = [], variables: readonly string[] = []): Promise<Finished> => {
     const command = ["dcos-net", "--config", lab.path(1, "config.json"), "cleanup", ...options];
-    const bins = ["--cni-bin-dir", join(folder, "plugins")];
+    const bins = ["--cni-bin-dir", join(directory, "plugins")];
     return lab.labs.run("lab", "exec", "--node", "1", "--", "env", ...variables, ...command, ...bins);
   };
   const steps = async (...options: string[]) => {
@@ -65,7 +65,7 @@ describePeer("host cleanup", NEEDS, () => {
   it("lists resources without changing them in a dry run", async () => {
     await lab.labs.ok("lab", "run", "--node", "1", "--name", "web", "--publish", "8080:80", "--", "sleep", "1d");
     await lab.onHost(1, "docker", "run", "--detach", "--name", "peer", "--network", "dcos", IMAGE, "sleep", "999");
-    await lab.onHost(1, "dcos-net", "cni", "install", "--dir", join(folder, "plugins"));
+    await lab.onHost(1, "dcos-net", "cni", "install", "--dir", join(directory, "plugins"));
     await lab.signal(1, "SIGTERM");
     const before = await kernel();
     const found = await steps("--dry-run");
@@ -81,7 +81,7 @@ describePeer("host cleanup", NEEDS, () => {
       "link spartan and table inet dcos_dns",
       "table ip dcos_masquerade",
       "table ip dcos_host_ports",
-      `CNI plugins in ${join(folder, "plugins")}`,
+      `CNI plugins in ${join(directory, "plugins")}`,
     ]);
     expect(found.steps.every(({ did }) => did === "found")).to.equal(true);
     expect(await kernel()).to.equal(before);
@@ -98,7 +98,7 @@ describePeer("host cleanup", NEEDS, () => {
       "left table ip6 dcos_masquerade",
       "left table ip dcos_host_ports",
       "left table ip6 dcos_host_ports",
-      `left CNI plugins in ${join(folder, "plugins")}`,
+      `left CNI plugins in ${join(directory, "plugins")}`,
     ]);
     expect(done.filter(({ did }) => did === "left").every(({ reason }) => reason !== undefined)).to.equal(true);
     expect(existsSync(lab.path(1, "state")), "its memory").to.equal(true);

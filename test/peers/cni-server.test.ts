@@ -1,10 +1,11 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
-import { EXECUTABLE, eventually, SOON_MS, TEST_LIMIT_MS } from "../support/lab.ts";
+import { EXECUTABLE, eventually } from "../support/lab.ts";
 import { attachment, invoke } from "../support/peer-cni.ts";
 import { leftovers } from "../support/peer-leftovers.ts";
 import { Machine, NODE, PLUGIN_PATH } from "../support/peer-machine.ts";
 import { describePeer, REFERENCE } from "../support/peer-needs.ts";
+import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const CONFIG = {
   cniVersion: "1.0.0",
@@ -28,7 +29,7 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
 
   const until = (script: string) =>
     eventually(
-      SOON_MS,
+      HANG_MS,
       () => machine.run(["bash", "-ec", script]),
       ({ code }) => code === 0,
     );
@@ -43,7 +44,7 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
   };
   const isServed = () =>
     eventually(
-      SOON_MS,
+      HANG_MS,
       () => via("DEL"),
       (who) => who === "server",
     );

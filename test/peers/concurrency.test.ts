@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { WAYS } from "../support/cni-server.ts";
+import { PLUGIN_MODES } from "../support/cni-server.ts";
 import { byLevel } from "../support/level.ts";
 import { leftovers } from "../support/peer-leftovers.ts";
 import { Machine, PLUGIN_PATH } from "../support/peer-machine.ts";
@@ -54,7 +54,7 @@ function addressOf({ stdout }: Answer): string {
   return result.ips[0]?.address ?? "none";
 }
 
-for (const { way, plugins } of WAYS) {
+for (const { way, plugins } of PLUGIN_MODES) {
   describePeer(`${CONTAINERS} concurrent containers (${way})`, { programs: ["xargs", "seq"] }, () => {
     let machine: Machine;
     let added: Answer[];

@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { listFile } from "../../overlay/cni-config.ts";
-import { WAYS } from "../support/cni-server.ts";
+import { PLUGIN_MODES } from "../support/cni-server.ts";
 import { nameServer, ROOTFS, ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
-import { Machine, PLUGIN_PATH, type Ran } from "../support/peer-machine.ts";
+import { Machine, PLUGIN_PATH, type RunResult } from "../support/peer-machine.ts";
 import { describePeer, namedProgram, REFERENCE } from "../support/peer-needs.ts";
 import { networkCases } from "../support/peer-networks.ts";
 import { configurePodman } from "../support/peer-podman.ts";
@@ -71,7 +71,7 @@ async function openNerdctl(plugins: string, conflist: string): Promise<Runtime> 
 
 async function openContainerd(plugins: string, bare: string, published: string): Promise<Runtime> {
   const machine = await startContainerd(plugins);
-  const attempts = new Map<string, Promise<Ran>>();
+  const attempts = new Map<string, Promise<RunResult>>();
   return {
     machine,
     run: async (name, isPublished) => {
@@ -113,7 +113,7 @@ function ctr(machine: Machine, argv: readonly string[]): Promise<string> {
   return machine.must(["ctr", "--address", SOCKET, ...argv]);
 }
 
-function failed({ code, stderr }: Ran): never {
+function failed({ code, stderr }: RunResult): never {
   throw new Error(`ctr run ended early with ${code}: ${stderr}`);
 }
 
@@ -126,7 +126,7 @@ async function find(machine: Machine, name: string): Promise<Container> {
   return { name, id: `default-${name}`, pid: Number(pid) };
 }
 
-for (const { way, plugins } of WAYS) {
+for (const { way, plugins } of PLUGIN_MODES) {
   describePeer(`nerdctl (${way})`, { programs: ["containerd"], unavailable: NERDCTL.unavailable }, () => {
     const conflist = networkCases("1.0.0", false).at(-1)?.conflist ?? "";
     runtimeCases({ restarts: true, lateDel: true }, () => openNerdctl(plugins(), conflist));

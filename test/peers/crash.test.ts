@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { WAYS } from "../support/cni-server.ts";
+import { PLUGIN_MODES } from "../support/cni-server.ts";
 import { byLevel } from "../support/level.ts";
 import { attachment, invoke } from "../support/peer-cni.ts";
 import { leftovers, ruleset } from "../support/peer-leftovers.ts";
@@ -36,7 +36,7 @@ const MARKS = ["8080", "5353", ...Array.from({ length: 253 }, (_, host) => `10.7
 
 const NEEDS = { beyondReference: "keep what a kill leaves" };
 
-for (const { way, plugins } of WAYS) {
+for (const { way, plugins } of PLUGIN_MODES) {
   describePeer(`a plugin killed at a random moment (${way})`, NEEDS, () => {
     const random = seededRandom(SEED);
     let machine: Machine;

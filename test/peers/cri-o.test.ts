@@ -1,5 +1,5 @@
 import { listFile, listHead } from "../../overlay/cni-config.ts";
-import { WAYS } from "../support/cni-server.ts";
+import { PLUGIN_MODES } from "../support/cni-server.ts";
 import { nameServer, ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer, namedProgram } from "../support/peer-needs.ts";
@@ -78,7 +78,7 @@ async function openCrio(plugins: string): Promise<Runtime> {
   };
 }
 
-for (const { way, plugins } of WAYS) {
+for (const { way, plugins } of PLUGIN_MODES) {
   describePeer(`CRI-O (${way})`, { programs: ["podman", "runc"], unavailable: PROGRAMS.unavailable }, () => {
     runtimeCases({ restarts: true, lateDel: false, ownPorts: true }, () => openCrio(plugins()));
   });

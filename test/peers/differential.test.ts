@@ -1,10 +1,10 @@
 import { existsSync } from "node:fs";
 import { expect } from "chai";
-import { waysForCase } from "../support/cni-server.ts";
+import { modesForCase } from "../support/cni-server.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { type Difference, INTENDED } from "../support/peer-intended.ts";
 import { describePeer, PLUGINS, REFERENCE, TESTING_REFERENCE } from "../support/peer-needs.ts";
-import { CONTAINERS, type Observation, play, type Scenario } from "../support/peer-scenario.ts";
+import { CONTAINERS, type Observation, runScenario, type Scenario } from "../support/peer-scenario.ts";
 import { scenarios } from "../support/peer-scenarios.ts";
 
 /** Lists the paths that are missing or different on either side after each call of a scenario. */
@@ -53,8 +53,8 @@ describePeer("identical calls to the reference plugins and the dcos-net plugins"
   for (const [index, scenario] of scenarios().entries()) {
     it(`have the same effect: ${scenario.name}`, async () => {
       const [reference, ...ways] = await Promise.all([
-        play(scenario, REFERENCE),
-        ...waysForCase(index).map(({ plugins }) => play(scenario, plugins())),
+        runScenario(scenario, REFERENCE),
+        ...modesForCase(index).map(({ plugins }) => runScenario(scenario, plugins())),
       ]);
       calls += scenario.steps.length;
       const differences = ways.flatMap((ours) => compare(scenario, reference, ours));

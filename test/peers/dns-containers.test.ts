@@ -1,12 +1,12 @@
 import { expect } from "chai";
 import { describeDocker } from "../support/docker-engines.ts";
 import { DockerMachine } from "../support/docker-machine.ts";
-import { EXECUTABLE, eventually, SOON_MS } from "../support/lab.ts";
+import { EXECUTABLE, eventually } from "../support/lab.ts";
 import { ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine, NODE } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
 import { configurePodman, whyNoCni } from "../support/peer-podman.ts";
-import { PROBE_SECONDS } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS } from "../support/wait.ts";
 
 /** The test machine's uplink already uses the first default DNS address. */
 const SERVER = "198.51.100.3";
@@ -22,14 +22,14 @@ async function startAgent(machine: Pick<Machine, "write" | "start" | "run">): Pr
   await machine.start([EXECUTABLE, "agent", "--nodes", "/etc/dcos-net/nodes.json"]);
   const ask = ["dig", "+short", "+tries=1", `+timeout=${PROBE_SECONDS}`, `@${SERVER}`, NAME];
   await eventually(
-    SOON_MS,
+    HANG_MS,
     async () => (await machine.run(ask)).stdout,
     (text) => text === "9.0.77.1\n",
   );
 }
 
 /** Queries the agent's HTTP API from the host. */
-async function told(machine: Pick<Machine, "must">, path: string): Promise<unknown> {
+async function reported(machine: Pick<Machine, "must">, path: string): Promise<unknown> {
   return JSON.parse(await machine.must(["curl", "--silent", "--fail", `http://127.0.0.1:62080${path}`]));
 }
 
@@ -57,11 +57,11 @@ describePeer("DNS names in a Podman container", PODMAN, () => {
   after(() => machine?.stop());
 
   it("are available from the agent's HTTP API, even in a static cluster", async () => {
-    expect(await told(machine, `/v1/hosts/${NAME}`)).to.deep.equal([{ host: NAME, ip: "9.0.77.1" }]);
-    expect(await told(machine, `/v1/services/_http._tcp.${NAME}`)).to.deep.equal([]);
-    expect(await told(machine, "/v1/records")).to.deep.include({ name: NAME, rtype: "A", host: "9.0.77.1" });
-    expect(await told(machine, "/v1/vips")).to.deep.equal([]);
-    expect(await told(machine, "/v1/version")).to.include({ Service: "dcos-net" });
+    expect(await reported(machine, `/v1/hosts/${NAME}`)).to.deep.equal([{ host: NAME, ip: "9.0.77.1" }]);
+    expect(await reported(machine, `/v1/services/_http._tcp.${NAME}`)).to.deep.equal([]);
+    expect(await reported(machine, "/v1/records")).to.deep.include({ name: NAME, rtype: "A", host: "9.0.77.1" });
+    expect(await reported(machine, "/v1/vips")).to.deep.equal([]);
+    expect(await reported(machine, "/v1/version")).to.include({ Service: "dcos-net" });
     const found = await machine.must([EXECUTABLE, "dns", "query", NAME]);
     expect(found).to.match(/by rule containerip .* task fact from node-a/);
     expect(await machine.must([EXECUTABLE, "dns", "zones"])).to.include("dcos.thisdcos.directory");

@@ -2,10 +2,10 @@ import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import type { LabStatus } from "../../lab/status.ts";
-import { becomes, EXECUTABLE, eventually, SOON_MS, TEST_LIMIT_MS } from "../support/lab.ts";
+import { becomes, EXECUTABLE, eventually } from "../support/lab.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
-import { PROBE_SECONDS, REPLY_SECONDS } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** The directory where scripts/install-beside installs firewalld and ufw, or records why it failed. */
 const FIREWALLS = fileURLToPath(new URL("../../.cache/firewalls", import.meta.url));
@@ -97,26 +97,26 @@ describePeer("a host firewall", NEEDS, function () {
 
   async function stopAgent(): Promise<void> {
     await machine.must(["pkill", "--full", "--", AGENT]);
-    await eventually(SOON_MS, isAgentRunning, (isRunning) => !isRunning);
+    await eventually(HANG_MS, isAgentRunning, (isRunning) => !isRunning);
   }
 
   async function startFirewalld(): Promise<void> {
     const argv = ["/usr/bin/python3", "/usr/sbin/firewalld", "--nofork", "--nopid", "--log-target", "console"];
     await machine.script(`setsid ${onHost(1, ...argv).join(" ")} >/run/firewalld.log 2>&1 </dev/null &`);
-    await becomes(SOON_MS, async () => (await machine.run(["firewall-cmd", "--state"])).stdout, "running\n");
+    await becomes(HANG_MS, async () => (await machine.run(["firewall-cmd", "--state"])).stdout, "running\n");
   }
 
   async function stopFirewalld(): Promise<void> {
     const daemon = ["--full", "^/usr/bin/python3 /usr/sbin/firewalld"];
     await machine.must(["pkill", ...daemon]);
     const isRunning = async () => (await machine.run(["pgrep", ...daemon])).code === 0;
-    await eventually(SOON_MS, isRunning, (running) => !running);
+    await eventually(HANG_MS, isRunning, (running) => !running);
   }
 
   const ufw = (...words: string[]) => machine.must(onHost(1, "ufw", ...words));
 
   it("blocks nothing before it is configured", async () => {
-    await becomes(SOON_MS, open, OPEN);
+    await becomes(HANG_MS, open, OPEN);
   });
 
   it("is checked by preflight, which reports dropped traffic and suggests rules to allow it", async () => {
@@ -133,7 +133,7 @@ describePeer("a host firewall", NEEDS, function () {
     expect(closed?.problem).to.contain("chain incoming of table inet site").and.contain("chain passing of");
     const commands = closed?.remedy.split("\n").filter((line) => line.trim().startsWith("nft ")) ?? [];
     await machine.must(onHost(1, "sh", "-e"), { stdin: commands.join("\n") });
-    await becomes(SOON_MS, open, OPEN);
+    await becomes(HANG_MS, open, OPEN);
     expect(await preflight()).to.include({ works: true });
     await machine.must(onHost(1, "nft", "delete table inet site"));
   });
@@ -143,11 +143,11 @@ describePeer("a host firewall", NEEDS, function () {
     await ufw("--force", "enable");
     expect(await open(), "before").to.equal("");
     await startAgent();
-    await becomes(SOON_MS, open, OPEN);
+    await becomes(HANG_MS, open, OPEN);
     await ufw("default", "reject", "routed");
     await ufw("--force", "disable");
     await ufw("--force", "enable");
-    await becomes(SOON_MS, open, OPEN);
+    await becomes(HANG_MS, open, OPEN);
     await ufw("--force", "disable");
   });
 
@@ -156,7 +156,7 @@ describePeer("a host firewall", NEEDS, function () {
     await startFirewalld();
     expect(await open("host port"), "before").to.equal("host port");
     await startAgent();
-    await becomes(SOON_MS, open, OPEN);
+    await becomes(HANG_MS, open, OPEN);
     await stopAgent();
     // A stopped agent keeps DNS up only briefly, and restarting firewalld can take longer.
     await machine.must(["mkdir", "/run/no-tasks"]);
@@ -176,11 +176,11 @@ describePeer("a host firewall", NEEDS, function () {
   it("is closed again when host_firewall is disabled, and reopened when it is enabled", async () => {
     const zones = () => machine.must(["firewall-cmd", "--permanent", "--list-all-zones"]);
     await startAgent("DCOS_NET_HOST_FIREWALL=off");
-    await eventually(SOON_MS, zones, (listed) => !/vtep1024|m-dcos|64000|62501/.test(listed));
+    await eventually(HANG_MS, zones, (listed) => !/vtep1024|m-dcos|64000|62501/.test(listed));
     expect(await machine.must(onHost(1, "iptables-save"))).not.to.contain("DCOS-NET");
     await stopAgent();
     await startAgent();
-    await becomes(SOON_MS, open, OPEN);
+    await becomes(HANG_MS, open, OPEN);
     await stopAgent();
   });
 
@@ -192,7 +192,7 @@ describePeer("a host firewall", NEEDS, function () {
       .and.contain("64000/udp");
     await machine.must(onHost(1, "iptables", "--policy", "FORWARD", "DROP"));
     await startAgent();
-    await eventually(SOON_MS, chains, (saved) => saved.includes("-A FORWARD -j DCOS-NET"));
+    await eventually(HANG_MS, chains, (saved) => saved.includes("-A FORWARD -j DCOS-NET"));
     await stopAgent();
     await machine.must(onHost(1, ...CONFIGURED, "cleanup", "--force"));
     expect(await zones()).not.to.match(/vtep1024|m-dcos|64000|62501/);

@@ -1,9 +1,9 @@
 import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { eventually, SOON_MS, TEST_LIMIT_MS } from "../support/lab.ts";
+import { eventually } from "../support/lab.ts";
 import { describePeer, namedProgram, REFERENCE } from "../support/peer-needs.ts";
-import { PROBE_SECONDS } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const { path: FLANNELD, unavailable } = namedProgram("FLANNELD");
 const ETCD = "http://10.77.0.1:2379";
@@ -20,7 +20,7 @@ describePeer("flannel on the same hosts", { programs: ["etcd", "curl", "iptables
   const script = (host: number, text: string) => lab.onHost(host, "bash", "-ec", `cd ${lab.path(host, "")}; ${text}`);
   const pings = async (netns: string, address = "") =>
     (await Bun.$`nsenter --net=${netns} ping -c 1 -W ${PROBE_SECONDS} ${address}`.nothrow().quiet()).exitCode === 0;
-  const reaches = (netns: string, address?: string) => eventually(SOON_MS, () => pings(netns, address), Boolean);
+  const reaches = (netns: string, address?: string) => eventually(HANG_MS, () => pings(netns, address), Boolean);
 
   /** Starts flanneld, and attaches a container as its plugin would. */
   async function startFlannel(host: number): Promise<void> {

@@ -13,11 +13,12 @@ import { jsonLog } from "../../lib/log.ts";
 import { TestAuthority } from "../support/certificates.ts";
 import { nodeFact } from "../support/facts.ts";
 import { freePort } from "../support/free-port.ts";
-import { endPrograms, until } from "../support/l7-balancer.ts";
+import { endPrograms } from "../support/l7-balancer.ts";
 import { shownCertificate } from "../support/l7-clients.ts";
 import { Pebble } from "../support/pebble.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
+import { until } from "../support/wait.ts";
 
 const random = seededRandom(SEED);
 
@@ -157,9 +158,9 @@ describe("ACME certificates", () => {
     const facts = [...(nodes[0]?.member?.view.snapshot().certificates.values() ?? [])];
     expect(facts.length).to.be.greaterThan(2);
     expect(JSON.stringify(facts) + logs()).not.to.match(/PRIVATE|-----BEGIN/);
-    for (const { folder } of nodes) {
-      const [server = ""] = readdirSync(`${folder}/state/l7/acme`);
-      const file = `${folder}/state/l7/acme/${server}/certificates/${NAME}.pem`;
+    for (const { folder: directory } of nodes) {
+      const [server = ""] = readdirSync(`${directory}/state/l7/acme`);
+      const file = `${directory}/state/l7/acme/${server}/certificates/${NAME}.pem`;
       expect(readFileSync(file, "utf8")).to.include("PRIVATE KEY");
       expect(statSync(file).mode & 0o777).to.equal(0o600);
     }

@@ -4,8 +4,8 @@ import { expect } from "chai";
 import { TestAuthority } from "../support/certificates.ts";
 import { nodeFact } from "../support/facts.ts";
 import { freePort } from "../support/free-port.ts";
-import { L7Balancer, until } from "../support/l7-balancer.ts";
-import { REPLY_SECONDS } from "../support/wait.ts";
+import { L7Balancer } from "../support/l7-balancer.ts";
+import { REPLY_SECONDS, until } from "../support/wait.ts";
 
 const NAME = "dcos.example";
 const ASKERS = 4;
@@ -23,8 +23,8 @@ describe("the admin-router pool", () => {
     [own, cluster, stranger] = [new TestAuthority(), new TestAuthority(), new TestAuthority()];
     balancer = new L7Balancer();
     [port, masterPort] = [await freePort(), await freePort()];
-    writeFileSync(`${balancer.folder}/own.crt`, own.root);
-    writeFileSync(`${balancer.folder}/cluster.crt`, cluster.root);
+    writeFileSync(`${balancer.directory}/own.crt`, own.root);
+    writeFileSync(`${balancer.directory}/cluster.crt`, cluster.root);
     await begin("127.0.0.2", cluster);
     await begin("127.0.0.3", cluster);
     const { certificate, key } = own.issue([NAME]);
@@ -36,7 +36,7 @@ describe("the admin-router pool", () => {
       l7_admin_router_port: port,
       l7_admin_router_http_port: balancer.http,
       l7_admin_router_master_port: masterPort,
-      l7_admin_router_authorities: `${balancer.folder}/cluster.crt`,
+      l7_admin_router_authorities: `${balancer.directory}/cluster.crt`,
     });
   });
 
@@ -72,7 +72,7 @@ describe("the admin-router pool", () => {
   }
 
   async function curl(path: string, ...words: string[]): Promise<string> {
-    const resolved = ["--resolve", `${NAME}:${port}:127.0.0.1`, "--cacert", `${balancer.folder}/own.crt`];
+    const resolved = ["--resolve", `${NAME}:${port}:127.0.0.1`, "--cacert", `${balancer.directory}/own.crt`];
     const url = `https://${NAME}:${port}${path}`;
     return await Bun.spawn([
       "curl",

@@ -88,19 +88,19 @@ const labels = fc.record(Object.fromEntries(Object.entries(GOOD).map(([name, goo
 const application = fc.record({ name: fc.oneof(nasty, fc.constant("web")), labels });
 
 describePeer("layer 7: user input", { programs: ["haproxy"] }, () => {
-  const folder = mkdtempSync(join(tmpdir(), "l7-text-"));
+  const directory = mkdtempSync(join(tmpdir(), "l7-text-"));
   const places: HaproxyEnvironment = {
-    config: `${folder}/haproxy.cfg`,
-    maps: folder,
-    runtimeSocket: `${folder}/r`,
-    masterSocket: `${folder}/m`,
+    config: `${directory}/haproxy.cfg`,
+    maps: directory,
+    runtimeSocket: `${directory}/r`,
+    masterSocket: `${directory}/m`,
     user: undefined,
     ipv6: false,
     statistics: undefined,
   };
 
   before(() => {
-    mkdirSync(folder, { recursive: true });
+    mkdirSync(directory, { recursive: true });
     const name = [
       "-subj",
       "/CN=a.example",
@@ -112,11 +112,19 @@ describePeer("layer 7: user input", { programs: ["haproxy"] }, () => {
       "-pkeyopt",
       "ec_paramgen_curve:P-256",
     ];
-    const made = spawnSync("openssl", ["req", "-x509", ...name, "-keyout", `${folder}/key`, "-out", `${folder}/chain`]);
+    const made = spawnSync("openssl", [
+      "req",
+      "-x509",
+      ...name,
+      "-keyout",
+      `${directory}/key`,
+      "-out",
+      `${directory}/chain`,
+    ]);
     expect(made.status, String(made.stderr)).to.equal(0);
-    spawnSync("sh", ["-c", `cat ${folder}/chain ${folder}/key >${folder}/cert.pem`]);
+    spawnSync("sh", ["-c", `cat ${directory}/chain ${directory}/key >${directory}/cert.pem`]);
   });
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  after(() => rmSync(directory, { recursive: true, force: true }));
 
   it("is never interpreted as HAProxy configuration", () => {
     fc.assert(
@@ -138,8 +146,8 @@ function write(
   places: HaproxyEnvironment,
 ): string {
   const view = new FactView();
-  for (const [index, { name, labels: said }] of applications.entries()) {
-    const all = Object.entries(said).map(([label, text]) => [`HAPROXY_0_${label}`, text ?? ""] as const);
+  for (const [index, { name, labels }] of applications.entries()) {
+    const all = Object.entries(labels).map(([label, text]) => [`HAPROXY_0_${label}`, text ?? ""] as const);
     const l7 = l7LabelsOf([["HAPROXY_GROUP", "external"], ...all]);
     const ports = [{ protocol: "tcp" as const, container: 1000 + index, vips: [] }];
     const task = sampleTask({ id: `task-${index}`, name: `${name}${index}`, ports, ...(l7 && { l7 }) });

@@ -1,14 +1,14 @@
 import { expect } from "chai";
 import type { L7Result } from "../support/l7-case.ts";
 import { OWN_CASE, wrongWith } from "../support/l7-own-cases.ts";
-import { HAPROXY, play } from "../support/l7-play.ts";
+import { HAPROXY, runL7Cases } from "../support/l7-play.ts";
 import { describePeer } from "../support/peer-needs.ts";
 
 describePeer("layer 7: labels, through a real HAProxy", HAPROXY, () => {
   let result: L7Result;
 
   before(async () => {
-    const [only] = await play([OWN_CASE]);
+    const [only] = await runL7Cases([OWN_CASE]);
     if (only === undefined) throw new Error("no result");
     result = only;
   });

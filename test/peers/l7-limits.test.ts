@@ -1,7 +1,8 @@
 import { gunzipSync } from "node:zlib";
 import { expect } from "chai";
-import { L7Balancer, until } from "../support/l7-balancer.ts";
+import { L7Balancer } from "../support/l7-balancer.ts";
 import { describePeer } from "../support/peer-needs.ts";
+import { until } from "../support/wait.ts";
 
 const PAGE = "<p>The same again. </p>".repeat(500);
 

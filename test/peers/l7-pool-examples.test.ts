@@ -3,8 +3,9 @@ import { documentEntries, writePool } from "../../api/pools.ts";
 import { selfSigned } from "../../l7lb/tls/make.ts";
 import { freePort } from "../support/free-port.ts";
 import { L7Balancer } from "../support/l7-balancer.ts";
-import { becomes, SOON_MS } from "../support/lab.ts";
+import { becomes } from "../support/lab.ts";
 import { describePeer } from "../support/peer-needs.ts";
+import { HANG_MS } from "../support/wait.ts";
 
 // One pool for each kind of example in the Edge-LB 1.5 manual. The weighted example is in l7-pools.test.ts.
 
@@ -45,7 +46,7 @@ describePeer("layer 7: pool examples from the Edge-LB manual", { programs: ["hap
   }
   const answers = (url: string, wanted: string, ...options: string[]) =>
     becomes(
-      SOON_MS,
+      HANG_MS,
       () => Bun.$`curl -sS --noproxy '*' --connect-to ::127.0.0.1: ${options} ${url} 2>&1`.nothrow().text(),
       wanted,
     );

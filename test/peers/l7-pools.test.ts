@@ -1,8 +1,9 @@
 import { expect } from "chai";
 import { documentEntries, writePool } from "../../api/pools.ts";
 import { freePort } from "../support/free-port.ts";
-import { HAPROXIES, L7Balancer, until } from "../support/l7-balancer.ts";
+import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
 import { describePeer } from "../support/peer-needs.ts";
+import { until } from "../support/wait.ts";
 
 for (const program of HAPROXIES) {
   describePeer(`layer 7: Edge-LB pools (${program})`, { programs: ["haproxy"] }, () => {

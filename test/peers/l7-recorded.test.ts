@@ -4,7 +4,7 @@ import { expect } from "chai";
 import type { L7Case, L7Result } from "../support/l7-case.ts";
 import { kindsOf, recordedKinds } from "../support/l7-compare.ts";
 import { INTENDED } from "../support/l7-intended.ts";
-import { HAPROXY, play } from "../support/l7-play.ts";
+import { HAPROXY, runL7Cases } from "../support/l7-play.ts";
 import { describePeer, recordingsAt } from "../support/peer-needs.ts";
 
 const RECORDINGS = recordingsAt("marathon-lb");
@@ -14,7 +14,7 @@ describePeer("layer 7: a replay of requests to marathon-lb", { ...HAPROXY, recor
   let results: readonly L7Result[] = [];
 
   before(async () => {
-    results = await play(cases);
+    results = await runL7Cases(cases);
   });
 
   it("matches the recorded responses, except for intended differences", () => {
@@ -31,8 +31,8 @@ describePeer("layer 7: a replay of requests to marathon-lb", { ...HAPROXY, recor
   });
 });
 
-function casesIn(folder: string | undefined): L7Case[] {
-  if (folder === undefined) return [];
-  const files = readdirSync(folder).filter((name) => name.endsWith(".json"));
-  return files.sort().map((name) => JSON.parse(readFileSync(join(folder, name), "utf8")) as L7Case);
+function casesIn(directory: string | undefined): L7Case[] {
+  if (directory === undefined) return [];
+  const files = readdirSync(directory).filter((name) => name.endsWith(".json"));
+  return files.sort().map((name) => JSON.parse(readFileSync(join(directory, name), "utf8")) as L7Case);
 }

@@ -1,9 +1,9 @@
 import { expect } from "chai";
-import { HAPROXIES, L7Balancer, until } from "../support/l7-balancer.ts";
+import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
 import { byFacts, Deploys } from "../support/l7-deploys.ts";
 import { byLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { TEST_LIMIT_MS } from "../support/wait.ts";
+import { TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const RELOADS = Number(process.env["RELOADS"] ?? byLevel(20, 200));
 /** The agent rate-limits reloads after this many. Restarting it resets the limit and leaves HAProxy running. */

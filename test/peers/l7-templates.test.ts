@@ -1,7 +1,8 @@
 import { expect } from "chai";
 import { l7LabelsOf } from "../../facts/l7-labels.ts";
-import { HAPROXIES, L7Balancer, until } from "../support/l7-balancer.ts";
+import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
 import { describePeer } from "../support/peer-needs.ts";
+import { until } from "../support/wait.ts";
 
 const MARK = "  http-response set-header X-Backend {backend} if {{ status 200 }}\r\n";
 const HEADS = {
@@ -20,10 +21,10 @@ for (const program of HAPROXIES) {
     const problems = () => JSON.stringify([...(balancer.pools[0]?.problems() ?? [])]);
 
     before(async () => {
-      await Bun.write(`${balancer.folder}/error-pages/503.html`, "<p>Back soon: 100% sure…");
-      await Bun.write(`${balancer.folder}/error-pages/502.html`, "x".repeat(20_000));
-      await Bun.write(`${balancer.folder}/error-pages/504.html`, "x".repeat(14_000));
-      await Bun.write(`${balancer.folder}/error-pages/500.html`, "");
+      await Bun.write(`${balancer.directory}/error-pages/503.html`, "<p>Back soon: 100% sure…");
+      await Bun.write(`${balancer.directory}/error-pages/502.html`, "x".repeat(20_000));
+      await Bun.write(`${balancer.directory}/error-pages/504.html`, "x".repeat(14_000));
+      await Bun.write(`${balancer.directory}/error-pages/500.html`, "");
       for (const [app, head] of Object.entries(HEADS)) {
         const l7 = l7LabelsOf(Object.entries({ HAPROXY_0_VHOST: `${app}.example`, HAPROXY_0_BACKEND_HEAD: head }));
         await balancer.serve(app, l7?.values ?? {}, (_, response) => void response.end(app));

@@ -3,9 +3,9 @@ import { createServer as createHttp2Server, type ServerHttp2Stream } from "node:
 import type { PeerCertificate } from "node:tls";
 import { expect } from "chai";
 import { type Issued, TestAuthority } from "../support/certificates.ts";
-import { HAPROXIES, L7Balancer, until } from "../support/l7-balancer.ts";
+import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
 import { askHttp2, shownCertificate } from "../support/l7-clients.ts";
-import { REPLY_SECONDS } from "../support/wait.ts";
+import { REPLY_SECONDS, until } from "../support/wait.ts";
 
 for (const program of HAPROXIES) suite(program);
 
@@ -17,9 +17,9 @@ function suite(program: string): void {
     before(async () => {
       authority = new TestAuthority();
       balancer = new L7Balancer();
-      writeFileSync(`${balancer.folder}/root.crt`, authority.root);
-      writeFileSync(`${balancer.folder}/authorities.crt`, authority.intermediate + authority.root);
-      await balancer.start({ l7_haproxy: program, l7_client_authorities: `${balancer.folder}/authorities.crt` });
+      writeFileSync(`${balancer.directory}/root.crt`, authority.root);
+      writeFileSync(`${balancer.directory}/authorities.crt`, authority.intermediate + authority.root);
+      await balancer.start({ l7_haproxy: program, l7_client_authorities: `${balancer.directory}/authorities.crt` });
     });
 
     after(async () => {
@@ -47,7 +47,12 @@ function suite(program: string): void {
 
     async function curl(name: string, ...words: string[]): Promise<string> {
       const url = `https://${name}:${balancer.https}/cart`;
-      const resolved = ["--resolve", `${name}:${balancer.https}:127.0.0.1`, "--cacert", `${balancer.folder}/root.crt`];
+      const resolved = [
+        "--resolve",
+        `${name}:${balancer.https}:127.0.0.1`,
+        "--cacert",
+        `${balancer.directory}/root.crt`,
+      ];
       const child = Bun.spawn(["curl", "-sS", "--max-time", String(REPLY_SECONDS), ...resolved, ...words, url], {
         stderr: "pipe",
       });
@@ -79,22 +84,22 @@ function suite(program: string): void {
     });
 
     it("are found in certbot, lego, dehydrated, acme.sh and hand-made layouts", async () => {
-      const folder = balancer.certificates;
+      const directory = balancer.certificates;
       const files = (name: string, all: Readonly<Record<string, string>>): void => {
-        mkdirSync(`${folder}/${name}`, { recursive: true });
-        for (const [file, text] of Object.entries(all)) writeFileSync(`${folder}/${name}/${file}`, text);
+        mkdirSync(`${directory}/${name}`, { recursive: true });
+        for (const [file, text] of Object.entries(all)) writeFileSync(`${directory}/${name}/${file}`, text);
       };
       const { intermediate } = authority;
       const issued = ["certbot", "lego", "dehydrated", "acme-sh", "people"].map((by) =>
         authority.issue([`${by}.example`]),
       );
       const [certbot, lego, dehydrated, acmeSh, people] = issued as [Issued, Issued, Issued, Issued, Issued];
-      mkdirSync(`${balancer.folder}/archive`);
-      mkdirSync(`${folder}/certbot.example`);
+      mkdirSync(`${balancer.directory}/archive`);
+      mkdirSync(`${directory}/certbot.example`);
       const parts = { cert: certbot.certificate, chain: intermediate, fullchain: certbot.certificate + intermediate };
       for (const [name, text] of Object.entries({ ...parts, privkey: certbot.key })) {
-        writeFileSync(`${balancer.folder}/archive/${name}1.pem`, text);
-        symlinkSync(`../../archive/${name}1.pem`, `${folder}/certbot.example/${name}.pem`);
+        writeFileSync(`${balancer.directory}/archive/${name}1.pem`, text);
+        symlinkSync(`../../archive/${name}1.pem`, `${directory}/certbot.example/${name}.pem`);
       }
       files("", { "lego.example.crt": lego.certificate + intermediate, "lego.example.key": lego.key });
       files("", { "lego.example.issuer.crt": intermediate, "lego.example.json": "{}" });
@@ -133,7 +138,7 @@ function suite(program: string): void {
       await problemOf("nameless.pem", /no hostname/);
       await problemOf("link.pem", /ENOENT/);
       await problemOf("note.pem", /no PEM certificate/);
-      const authorities = `${balancer.folder}/authorities.crt`;
+      const authorities = `${balancer.directory}/authorities.crt`;
       const before = readFileSync(authorities, "utf8");
       writeFileSync(authorities, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n");
       await problemOf("client authorities", /HAProxy rejected/);
@@ -142,7 +147,7 @@ function suite(program: string): void {
       await problemOf("steady.pem", /no PEM certificate/);
       await shows("steady.example", good);
       await balancer.leave();
-      await balancer.start({ l7_haproxy: program, l7_client_authorities: `${balancer.folder}/authorities.crt` });
+      await balancer.start({ l7_haproxy: program, l7_client_authorities: `${balancer.directory}/authorities.crt` });
       await shows("steady.example", good);
       const last = authority.issue(["last.example"]);
       put("last.pem", last);
@@ -200,7 +205,7 @@ function suite(program: string): void {
       expect([call.status, call.text, call.trailers["grpc-status"]]).to.deep.equal([200, "shoe", "0"]);
 
       const alice = authority.issue([], { commonName: "alice" });
-      const own = [`${balancer.folder}/alice.crt`, `${balancer.folder}/alice.key`] as const;
+      const own = [`${balancer.directory}/alice.crt`, `${balancer.directory}/alice.key`] as const;
       writeFileSync(own[0], alice.certificate);
       writeFileSync(own[1], alice.key);
       expect(await curl("admin.example")).to.include("403 Forbidden");
@@ -249,9 +254,9 @@ function suite(program: string): void {
 
     it("keep their private keys out of logs, in files that only root can read", () => {
       expect(balancer.log.join("")).not.to.include("PRIVATE KEY");
-      const shelf = `${balancer.folder}/state/l7/certificates`;
-      const open = readdirSync(shelf).filter((file) => (statSync(`${shelf}/${file}`).mode & 0o077) !== 0);
-      expect([open, statSync(shelf).mode & 0o777]).to.deep.equal([[], 0o700]);
+      const store = `${balancer.directory}/state/l7/certificates`;
+      const open = readdirSync(store).filter((file) => (statSync(`${store}/${file}`).mode & 0o077) !== 0);
+      expect([open, statSync(store).mode & 0o777]).to.deep.equal([[], 0o700]);
     });
   });
 }

@@ -4,10 +4,10 @@ import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { formatIp, offsetIp, parsePrefix } from "../../lib/address.ts";
-import { WAYS } from "../support/cni-server.ts";
+import { PLUGIN_MODES } from "../support/cni-server.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { leftovers, present } from "../support/peer-leftovers.ts";
-import { INTERNET, Machine, NODE, PLUGIN_PATH, type Ran } from "../support/peer-machine.ts";
+import { INTERNET, Machine, NODE, PLUGIN_PATH, type RunResult } from "../support/peer-machine.ts";
 import { callsOfMesos, parseAsMesos, type Recorded } from "../support/peer-mesos.ts";
 import { describePeer, PLUGINS, recordingsAt, TESTING_REFERENCE } from "../support/peer-needs.ts";
 
@@ -50,7 +50,7 @@ async function agentMachine(plugins: string, calls: readonly Recorded[]): Promis
 }
 
 /** Replays a call with its recorded environment and input. `env` overrides variables; undefined unsets one. */
-function replay(machine: Machine, call: Recorded, env: Record<string, string | undefined> = {}): Promise<Ran> {
+function replay(machine: Machine, call: Recorded, env: Record<string, string | undefined> = {}): Promise<RunResult> {
   const merged = Object.entries({ ...call.env, ...env }).filter((entry): entry is [string, string] => !!entry[1]);
   return machine.run([`/var/lib/mesos/plugins/${call.plugin}`], { env: Object.fromEntries(merged), stdin: call.stdin });
 }
@@ -99,7 +99,7 @@ function marksOf(calls: readonly Recorded[]): string[] {
 
 const NEEDS = { recordings: RECORDINGS, programs: ["flock", "curl"] };
 
-for (const { way, plugins } of WAYS) {
+for (const { way, plugins } of PLUGIN_MODES) {
   describePeer(`calls recorded on a Mesos agent (${way})`, NEEDS, () => {
     let machine: Machine | undefined;
 

@@ -15,7 +15,7 @@ import type { Term } from "../../overlay/leader/store.ts";
 import { defaultAllocationRequest, type NodeRequest } from "../../overlay/leader/types.ts";
 import { zooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
-import { Cable } from "../support/cable.ts";
+import { InterruptibleProxy } from "../support/cable.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
@@ -201,7 +201,7 @@ describe("leader election with a real ZooKeeper", () => {
   });
 
   it("notifies a leader when its session expires", async () => {
-    const cable = await Cable.to(server.port);
+    const cable = await InterruptibleProxy.to(server.port);
     cleanups.push(() => cable.remove());
     const far = parseZooKeeperUrl(`zk://127.0.0.1:${cable.port}${url.path}`);
     const first = await lead("first", far, never, EXPIRING_SESSION_MS);

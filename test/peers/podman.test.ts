@@ -1,4 +1,4 @@
-import { WAYS } from "../support/cni-server.ts";
+import { PLUGIN_MODES } from "../support/cni-server.ts";
 import { nameServer, ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer } from "../support/peer-needs.ts";
@@ -51,7 +51,7 @@ async function inspect(machine: Machine, name: string): Promise<Container> {
   return { name, id, pid: Number(pid) };
 }
 
-for (const { way, plugins } of WAYS) {
+for (const { way, plugins } of PLUGIN_MODES) {
   describePeer(`podman (${way})`, NEEDS, () => {
     for (const { title, conflist } of networkCases("0.4.0", false)) {
       describe(`with ${title}`, () => {

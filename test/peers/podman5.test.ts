@@ -2,12 +2,13 @@ import { existsSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
-import { EXECUTABLE, eventually, SOON_MS, TEST_LIMIT_MS } from "../support/lab.ts";
+import { EXECUTABLE, eventually } from "../support/lab.ts";
 import { nameServer, ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
 import { configurePodman5 } from "../support/peer-podman.ts";
 import { type Container, NETWORK, PORTS, type Runtime, runtimeCases } from "../support/peer-runtime.ts";
+import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** The directory where scripts/install-beside installs Podman 5, or records why it failed. */
 const PODMAN = fileURLToPath(new URL("../../.cache/podman", import.meta.url));
@@ -152,7 +153,7 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
     await podman("run", "--detach", "--name", "web", ...placing, IMAGE, ...nameServer("web"));
     for (const name of ["web", "shop"])
       await eventually(
-        SOON_MS,
+        HANG_MS,
         () => ask(name),
         (status) => status === 0,
       );
@@ -163,7 +164,7 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
   it("removes the DNS names of removed containers", async () => {
     await podman("rm", "--force", "--time", "0", "web");
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => ask("web"),
       (status) => status !== 0,
     );

@@ -342,18 +342,18 @@ describePeer("the CNI protocol compared with the reference plugins", { files: [j
   const undo: (() => void)[] = [];
   let machine: Kernel;
   let host: Kernel;
-  let folder = "";
+  let directory = "";
 
   before(() => {
-    folder = mkdtempSync(join(tmpdir(), "dcos-net-protocol-"));
-    undo.push(() => rmSync(folder, { recursive: true, force: true }));
+    directory = mkdtempSync(join(tmpdir(), "dcos-net-protocol-"));
+    undo.push(() => rmSync(directory, { recursive: true, force: true }));
     machine = openLinux();
     undo.push(() => machine.close());
     for (const name of ["host", "theirs", "ours"]) {
-      machine.createNetns(join(folder, name));
-      undo.push(() => machine.deleteNetns(join(folder, name)));
+      machine.createNetns(join(directory, name));
+      undo.push(() => machine.deleteNetns(join(directory, name)));
     }
-    const netns = machine.openNetns(join(folder, "host"));
+    const netns = machine.openNetns(join(directory, "host"));
     if (netns === undefined) throw new Error("the namespace that was just made is missing");
     host = machine.within(netns);
     undo.push(() => {
@@ -368,7 +368,7 @@ describePeer("the CNI protocol compared with the reference plugins", { files: [j
   const environment = (side: string, changes: Readonly<Record<string, string>> = {}) => ({
     CNI_COMMAND: "ADD",
     CNI_CONTAINERID: "c1",
-    CNI_NETNS: join(folder, side),
+    CNI_NETNS: join(directory, side),
     CNI_IFNAME: "eth0",
     CNI_PATH: REFERENCE,
     ...changes,

@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { eventually, type Finished, type Labs, SOON_MS } from "../support/lab.ts";
+import { eventually, type Finished, type Labs } from "../support/lab.ts";
+import { HANG_MS } from "../support/wait.ts";
 
 /** An Edge-LB pool definition that routes port 8088 to the lab's `web` task. */
 const POOL = {
@@ -39,5 +40,5 @@ export function runOnNode(labs: Labs, node: number, command: string): Promise<Fi
 /** Repeats a command until it succeeds and prints `expected`. Returns the output. */
 export async function awaitOutput(labs: Labs, node: number, command: string, expected = ""): Promise<string> {
   const isReady = ({ status, stdout }: Finished): boolean => status === 0 && stdout.includes(expected);
-  return (await eventually(SOON_MS, () => runOnNode(labs, node, command), isReady)).stdout;
+  return (await eventually(HANG_MS, () => runOnNode(labs, node, command), isReady)).stdout;
 }

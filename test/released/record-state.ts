@@ -3,7 +3,7 @@ import { selfSigned } from "../../l7lb/tls/make.ts";
 import { withImage } from "../../scripts/demo-docker.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { DcosCluster } from "../support/dcos-host.ts";
-import { TEST_LIMIT_MS } from "../support/lab.ts";
+import { TEST_LIMIT_MS } from "../support/wait.ts";
 import { awaitOutput, WEB_SERVER, writePoolFile } from "./lab-node.ts";
 import { captureJoin } from "./record-wire.ts";
 import type { Recording } from "./recording.ts";

@@ -10,7 +10,7 @@ import { DatagramSealer, SESSION_BYTES } from "../../gossip/seal.ts";
 import { STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
 import { VERSION } from "../../lib/version.ts";
 import { MESSAGES, SENDER } from "../golden/gossip-packets.ts";
-import { SOON_MS } from "../support/lab.ts";
+import { HANG_MS } from "../support/wait.ts";
 
 /** One encrypted packet of each message type, as datagrams and as a stream. Bytes are hexadecimal. */
 export interface GossipCapture {
@@ -71,7 +71,7 @@ export async function captureJoin(netns: string, token: string): Promise<JoinCap
       key: deriveTokenKey(token),
       question: { release: VERSION, name: "n4", id: "n4-000000000000", trial: false },
       randomBytes,
-      limitMs: SOON_MS,
+      limitMs: HANG_MS,
     });
     return { token, ...sent, response };
   } finally {

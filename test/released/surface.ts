@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Offered, offered } from "../golden/offered.ts";
-import { METRICS, ROWS } from "../support/features.ts";
+import { METRICS, RULES } from "../support/features.ts";
 
 const TREE = join(import.meta.dir, "../..");
 /** The first argument of a logging call: a string literal, or a conditional between two. */
@@ -21,7 +21,7 @@ export function currentSurface(): Required<Surface> {
   return {
     ...offered(),
     metrics: METRICS.map(({ name, type, labels }) => [name, type, ...labels.toSorted()].join(" ")).sort(),
-    findings: [...new Set(ROWS.map(({ kind }) => kind))].sort(),
+    findings: [...new Set(RULES.map(({ kind }) => kind))].sort(),
     logEvents: findLogEvents(),
   };
 }

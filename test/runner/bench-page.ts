@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Measurement, ratioOf, type Sample, shareOf } from "../bench/measurement.ts";
-import { limitText, verdictText } from "../bench/report.ts";
+import { budgetUsage, type Measurement, ratioOf, type Sample } from "../bench/measurement.ts";
+import { formatBudget, formatVerdict } from "../bench/report.ts";
 
 const ROOT = join(import.meta.dir, "../..");
 /** The page that publishes the benchmark results. */
@@ -17,11 +17,11 @@ export interface Results {
 }
 
 /** Regenerates the page's tables. A table is left unchanged unless all of its benchmarks have results. */
-export function pageWith(page: string, resultsOf: (name: string) => Results | undefined): string {
+export function updateTables(page: string, resultsOf: (name: string) => Results | undefined): string {
   return page.replaceAll(TABLE, (table, comment: string, names: string) => {
     const results = names.trim().split(/ +/).map(resultsOf);
     if (results.some((result) => result === undefined)) return table;
-    const rows = results.flatMap((result) => result?.results ?? []).map(rowOf);
+    const rows = results.flatMap((result) => result?.results ?? []).map(formatRow);
     return `${comment}${HEAD}${rows.join("")}`;
   });
 }
@@ -32,18 +32,18 @@ export function writePage(names: readonly string[]): void {
     if (!names.includes(name)) return undefined;
     return JSON.parse(readFileSync(join(ROOT, "bench-results", `${name}.json`), "utf8"));
   };
-  writeFileSync(PAGE, pageWith(readFileSync(PAGE, "utf8"), read));
+  writeFileSync(PAGE, updateTables(readFileSync(PAGE, "utf8"), read));
 }
 
-function rowOf(measurement: Measurement): string {
+function formatRow(measurement: Measurement): string {
   const { name, ours, theirs, unit = "ms" } = measurement;
   const cells = [
     name,
     sampleText(ours, unit),
     theirs === undefined ? "" : sampleText(theirs, unit),
     ratioOf(measurement)?.toFixed(2) ?? "",
-    limitText(measurement),
-    verdictText(shareOf(measurement)),
+    formatBudget(measurement),
+    formatVerdict(budgetUsage(measurement)),
   ];
   return `| ${cells.join(" | ")} |\n`;
 }

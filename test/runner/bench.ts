@@ -13,7 +13,7 @@ import type { Benchmark } from "../bench/measurement.ts";
 import { MESOS } from "../bench/mesos.ts";
 import { PAGE as NETWORK_PAGE } from "../bench/page.ts";
 import { PEERS_PROGRAMMED } from "../bench/peers.ts";
-import { HEAD, lineOf, writeResults } from "../bench/report.ts";
+import { formatMeasurement, HEAD, writeResults } from "../bench/report.ts";
 import { STARTUP } from "../bench/startup.ts";
 import { TUNNEL } from "../bench/tunnel.ts";
 import { VIP_EVENT } from "../bench/vip-event.ts";
@@ -75,7 +75,7 @@ async function measure({ name, runs, whyNot, run }: Benchmark, wanted: number | 
   }
   const measurements = await run(wanted ?? runs);
   await writeResults(name, measurements);
-  for (const measurement of measurements) console.log(lineOf(measurement));
+  for (const measurement of measurements) console.log(formatMeasurement(measurement));
   return true;
 }
 

@@ -1,7 +1,7 @@
 import { linkSync, mkdirSync, mkdtempSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { beyond, type Package } from "./package-closure.ts";
+import { findUnlistedPackages, type Package } from "./package-closure.ts";
 
 // Hides unlisted Debian packages under /usr and programs in /usr/local, so that an incomplete package list fails as it
 // would on a fresh machine. The base system, the prerequisites of `make` and the lists named as arguments (see
@@ -45,21 +45,21 @@ function listed(name: string): string[] {
 }
 
 const packages = installed();
-const unlisted = beyond(packages, ["bare", ...process.argv.slice(2)].flatMap(listed));
+const unlisted = findUnlistedPackages(packages, ["bare", ...process.argv.slice(2)].flatMap(listed));
 const kept = new Set(["/usr", ...pathsOf(packages.map(({ name }) => name).filter((name) => !unlisted.includes(name)))]);
-const gone = new Set(["/usr/local/bin", "/usr/local/sbin"]);
+const hiddenPaths = new Set(["/usr/local/bin", "/usr/local/sbin"]);
 // Hiding a directory also hides its contents.
-for (const path of pathsOf(unlisted)) if (!kept.has(path) && kept.has(dirname(path))) gone.add(path);
+for (const path of pathsOf(unlisted)) if (!kept.has(path) && kept.has(dirname(path))) hiddenPaths.add(path);
 
 // overlayfs treats a character device numbered 0:0 as a deleted file (a whiteout).
 const layer = mkdtempSync(join(tmpdir(), "hidden-"));
 Bun.spawnSync(["mount", "-t", "tmpfs", "hidden", layer]);
 const whiteout = join(layer, "whiteout");
 Bun.spawnSync(["mknod", whiteout, "c", "0", "0"]);
-for (const path of gone) {
-  const place = join(layer, path);
-  mkdirSync(dirname(place), { recursive: true });
-  linkSync(whiteout, place);
+for (const path of hiddenPaths) {
+  const whiteoutPath = join(layer, path);
+  mkdirSync(dirname(whiteoutPath), { recursive: true });
+  linkSync(whiteout, whiteoutPath);
 }
 const { exitCode, stderr } = Bun.spawnSync([
   ...["mount", "-t", "overlay", "-o", `ro,lowerdir=${join(layer, "usr")}:/usr`, "listed", "/usr"],

@@ -16,7 +16,7 @@ function namesIn(field: string): string[] {
 }
 
 /** Returns the packages outside the dependency closure of `wanted` and the base system. */
-export function beyond(packages: readonly Package[], wanted: readonly string[]): string[] {
+export function findUnlistedPackages(packages: readonly Package[], wanted: readonly string[]): string[] {
   const providers = new Map<string, Package[]>();
   for (const each of packages) {
     for (const name of [each.name, ...namesIn(each.provides)]) {

@@ -19,7 +19,7 @@ describe("tasks on a failed node in a simulated cluster", () => {
     const world = new World({ seed: 11, loss: 0.01 });
     const views = new Map<Host, FactView>();
     /** For each node, when it first saw the victim as unreachable and when it last listed one of its tasks. */
-    const toldAt = new Map<Host, number>();
+    const reportedAt = new Map<Host, number>();
     let victim: Host | undefined;
     world.listeners.push((host, event) => {
       const view = views.get(host);
@@ -28,7 +28,7 @@ describe("tasks on a failed node in a simulated cluster", () => {
       if (event.type !== "member" || event.status === "remembered" || event.status === "forgotten") return;
       const isAlive = event.status === "alive";
       view.apply([{ type: "owner", owner: event.record.name, liveness: isAlive ? "alive" : "unreachable" }]);
-      if (!isAlive && event.record.name === victim?.name) toldAt.set(host, world.now);
+      if (!isAlive && event.record.name === victim?.name) reportedAt.set(host, world.now);
     });
     for (let count = 0; count < NODES; count++) views.set(world.addHost(), new FactView());
     for (const host of world.hosts) world.start(host, world.hosts.slice(0, 3));
@@ -60,7 +60,7 @@ describe("tasks on a failed node in a simulated cluster", () => {
     world.kill(agent);
     for (let left = others; left.length > 0; world.run(1)) {
       left = left.filter((host) => shown(host) > 0);
-      for (const host of left) expect(toldAt.has(host), `${host.name} knows, and shows them still`).to.equal(false);
+      for (const host of left) expect(reportedAt.has(host), `${host.name} knows, and shows them still`).to.equal(false);
       expect(world.now - killedAt, "since the death").to.be.below(10_000);
     }
   });

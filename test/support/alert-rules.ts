@@ -21,7 +21,7 @@ const WELL = 12;
 const FAULT = 5;
 
 /** An alert with the scrapes from before and after its fault. */
-export interface Play {
+export interface AlertScenario {
   readonly alert: string;
   readonly well: Scrape;
   readonly fault: Scrape;
@@ -38,7 +38,7 @@ export function withScrapeTime(page: string, unixSeconds: number): string {
  * Returns the alerts that fire if Prometheus scrapes `well` and then `fault` for 5 minutes. `promtool` replays the
  * agents' series in simulated time.
  */
-export async function firing(plays: readonly Play[]): Promise<string[]> {
+export async function firing(plays: readonly AlertScenario[]): Promise<string[]> {
   const directory = mkdtempSync(join(tmpdir(), "dcos-net-alerts-"));
   try {
     const tests = plays.map(({ alert, well, fault, later }) => ({

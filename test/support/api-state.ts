@@ -11,7 +11,7 @@ import type { LoopStatus } from "../../lib/loop.ts";
 import type { PendingRetry } from "../../lib/retries.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import { drainFact, nodeFact } from "./facts.ts";
-import { observeState, ROWS } from "./features.ts";
+import { observeState, RULES } from "./features.ts";
 
 /** 2027-01-15T08:00:00Z. */
 export const NOW = 1_800_000_000_000;
@@ -123,7 +123,7 @@ export function sampleState(): SampleState {
       unfinished: () => sample.unfinished,
       sources: () => sample.sources,
       paths: () => [],
-      findings: () => diagnose(observeState(sample.state), () => NOW, ROWS),
+      findings: () => diagnose(observeState(sample.state), () => NOW, RULES),
       async forget(ids) {
         sample.forgotten.push([...ids]);
         await sample.forget(ids);

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { EXECUTABLE } from "./lab.ts";
-import { Machine, type Ran } from "./peer-machine.ts";
+import { Machine, type RunResult } from "./peer-machine.ts";
 import { HANG_MS } from "./wait.ts";
 
 /** An unconfigured host: a {@link Machine} with its own hostname and a link to its neighbors. */
@@ -36,7 +36,7 @@ export class BareHost {
 
   /** Runs a command that must fail and returns its error message. */
   async refused(line: string, options: Parameters<BareHost["type"]>[1] = {}): Promise<string> {
-    const { code, stdout, stderr }: Ran = await this.type(line, options);
+    const { code, stdout, stderr }: RunResult = await this.type(line, options);
     if (code === 0) throw new Error(`${this.name}# ${line} succeeded: ${stderr}${stdout}`);
     return stderr.trimEnd().split("\n").at(-1) ?? "";
   }

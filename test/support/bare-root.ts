@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { Machine, type Ran, type Running, type RunOptions } from "./peer-machine.ts";
+import { Machine, type Running, type RunOptions, type RunResult } from "./peer-machine.ts";
 import { TEST_LIMIT_MS } from "./wait.ts";
 
 const TREE = fileURLToPath(new URL("../..", import.meta.url));
@@ -61,7 +61,7 @@ export class BareRoot {
   }
 
   /** Runs a shell script as root of the host, stopping at its first failing command. */
-  run(script: string, options: RunOptions = {}): Promise<Ran> {
+  run(script: string, options: RunOptions = {}): Promise<RunResult> {
     return this.machine.run(inside("bash", "-ec", script), { timeoutMs: TEST_LIMIT_MS, env: ENV, ...options });
   }
 

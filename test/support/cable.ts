@@ -2,7 +2,7 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { freePort } from "./free-port.ts";
 
 /** A TCP proxy whose connections a test can interrupt. */
-export class Cable {
+export class InterruptibleProxy {
   readonly port: number;
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
@@ -13,10 +13,10 @@ export class Cable {
     this.port = port;
   }
 
-  static async to(target: number): Promise<Cable> {
+  static async to(target: number): Promise<InterruptibleProxy> {
     const port = await freePort();
     const server = createServer();
-    const cable = new Cable(server, port);
+    const cable = new InterruptibleProxy(server, port);
     server.on("connection", (socket) => cable.#accept(socket, target));
     const { promise, resolve } = Promise.withResolvers<void>();
     server.listen(port, "127.0.0.1", resolve);
@@ -29,7 +29,7 @@ export class Cable {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  mend(): void {
+  fix(): void {
     this.#cut = false;
   }
 

@@ -19,7 +19,7 @@ export interface IssueOptions {
 export class TestAuthority {
   readonly root: string;
   readonly intermediate: string;
-  readonly #folder = mkdtempSync(`${tmpdir()}/authority-`);
+  readonly #directory = mkdtempSync(`${tmpdir()}/authority-`);
 
   constructor() {
     this.root = this.#make("root", "/CN=test root", ["basicConstraints=critical,CA:true"], undefined).certificate;
@@ -41,7 +41,7 @@ export class TestAuthority {
   }
 
   remove(): void {
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 
   #make(
@@ -51,7 +51,7 @@ export class TestAuthority {
     signer: string | undefined,
     { algorithm, days = 90 }: IssueOptions = {},
   ): Issued {
-    const at = `${this.#folder}/${name}`;
+    const at = `${this.#directory}/${name}`;
     const newKey = algorithm === undefined ? ["ec", "-pkeyopt", "ec_paramgen_curve:prime256v1"] : [algorithm];
     const common = ["req", "-newkey", ...newKey, "-nodes", "-subj", subject, "-keyout", `${at}.key`];
     if (signer === undefined) {
@@ -59,7 +59,13 @@ export class TestAuthority {
     } else {
       openssl(...common, "-out", `${at}.csr`);
       writeFileSync(`${at}.ext`, `${extensions.join("\n")}\n`);
-      const by = ["-CA", `${this.#folder}/${signer}.crt`, "-CAkey", `${this.#folder}/${signer}.key`, "-CAcreateserial"];
+      const by = [
+        "-CA",
+        `${this.#directory}/${signer}.crt`,
+        "-CAkey",
+        `${this.#directory}/${signer}.key`,
+        "-CAcreateserial",
+      ];
       const signing = ["x509", "-req", "-in", `${at}.csr`, "-days", String(days), "-extfile", `${at}.ext`];
       openssl(...signing, ...by, "-out", `${at}.crt`);
     }

@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { expect } from "chai";
 import type { LabNodeStatus, LabStatus } from "../../lab/status.ts";
 import { type Agreement, agreementOf } from "./agreement.ts";
-import { eventually, Labs, SOON_MS } from "./lab.ts";
-import { REPLY_SECONDS, until } from "./wait.ts";
+import { eventually, Labs } from "./lab.ts";
+import { HANG_MS, REPLY_SECONDS, until } from "./wait.ts";
 
 /** Debian's libfaketime, which offsets a process's clock. */
 const FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
@@ -41,7 +41,7 @@ export class ClusterLab {
   }
 
   /** Writes a task file on a host, or removes the task if no definition is given. */
-  tell(number: number, name: string, said?: object): void {
+  setTask(number: number, name: string, said?: object): void {
     const path = this.path(number, `tasks/${name}.json`);
     if (said === undefined) rmSync(path, { force: true });
     else writeFileSync(path, JSON.stringify({ framework: "lab", tasks: [{ id: name, name, ...said }] }));
@@ -96,7 +96,7 @@ export class ClusterLab {
     process.kill(agent.pid, signal);
     if (signal === "SIGSTOP" || signal === "SIGCONT" || signal === "SIGHUP") return;
     await eventually(
-      SOON_MS,
+      HANG_MS,
       () => this.#isThere(agent.pid ?? 0),
       (isThere) => !isThere,
     );
@@ -113,7 +113,7 @@ export class ClusterLab {
       'config=$1 log=$2; shift 2; setsid env "$@" dcos-net --config "$config" agent >>"$log" 2>&1 </dev/null &';
     const files = [this.path(number, "config.json"), this.path(number, "agent.log")];
     await this.onHost(number, "sh", "-c", script, "sh", ...files, ...variables);
-    await eventually(SOON_MS, pid, (now) => now !== before);
+    await eventually(HANG_MS, pid, (now) => now !== before);
   }
 
   /** Starts a host's agent with a wall clock that {@link moveClock} controls. */
@@ -175,7 +175,7 @@ export class ClusterLab {
     const names = numbers.map((number) => `n${number}`);
     const ask = async (): Promise<Agreement> =>
       agreementOf((await this.status()).nodes.filter(({ name }) => names.includes(name)));
-    await eventually(SOON_MS, ask, (seen) => {
+    await eventually(HANG_MS, ask, (seen) => {
       return (
         seen.problems.length === 0 &&
         seen.contents.length === 1 &&
@@ -207,7 +207,7 @@ export class ClusterLab {
     const show = ["dcos-net", "--config", config, "overlay", "show", "--json"];
     // The command reads state that the agent saves periodically.
     const ask = () => this.labs.run("lab", "exec", "--node", String(number), "--", ...show);
-    const { stdout } = await eventually(SOON_MS, ask, ({ status }) => status === 0);
+    const { stdout } = await eventually(HANG_MS, ask, ({ status }) => status === 0);
     return JSON.parse(stdout) as Explained;
   }
 

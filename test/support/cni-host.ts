@@ -87,7 +87,7 @@ export function callPlugin(
 ): Outcome {
   const { files: own, appended } = appendOnlyFiles();
   const printed: string[] = [];
-  const told: string[] = [];
+  const reported: string[] = [];
   let ticks = 0;
   const exitCode = serve(
     { name: plugin.name, load: () => ({ plugin, answer: executeCall }) },
@@ -95,7 +95,7 @@ export function callPlugin(
       env: { ...ENVIRONMENT, ...env },
       readStdin: (limit) => bounded(bytesOf(stdin), limit),
       writeStdout: (text) => void printed.push(text),
-      writeStderr: (text) => void told.push(text),
+      writeStderr: (text) => void reported.push(text),
       kernel: () => kernel ?? cniMachine(),
       files: { ...own, ...files },
       clock: { now: () => Date.UTC(2026, 0, 2), monotonic: () => 1.5 * ticks++ },
@@ -104,7 +104,7 @@ export function callPlugin(
   );
   const lines = [...appended.values()].join("").trim();
   const log = lines === "" ? [] : lines.split("\n").map((line): Record<string, unknown> => JSON.parse(line));
-  return { exitCode, stdout: printed.join(""), stderr: told.join(""), log, appended };
+  return { exitCode, stdout: printed.join(""), stderr: reported.join(""), log, appended };
 }
 
 /** Returns the CNI error on stdout. Fails unless there is exactly one. */

@@ -20,12 +20,12 @@ export function relayedPlugins(): string {
 }
 
 /** The two plugin invocation modes, for suites that must pass in both. */
-export const WAYS = [
+export const PLUGIN_MODES = [
   { way: "each call a process", plugins: () => PLUGINS },
   ...(TESTING_REFERENCE ? [] : [{ way: "through the CNI server", plugins: relayedPlugins }]),
 ];
 
-/** Consecutive cases alternate between the {@link WAYS}. At full level, every case uses both. */
-export function waysForCase(index: number): typeof WAYS {
-  return WAYS.filter((_, position) => IS_FULL || position === index % WAYS.length);
+/** Consecutive cases alternate between the {@link PLUGIN_MODES}. At full level, every case uses both. */
+export function modesForCase(index: number): typeof PLUGIN_MODES {
+  return PLUGIN_MODES.filter((_, position) => IS_FULL || position === index % PLUGIN_MODES.length);
 }

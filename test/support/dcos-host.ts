@@ -3,7 +3,7 @@ import { fileURLToPath } from "node:url";
 import { firstAddress } from "../../l4lb/address.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import type { MesosSpec, MesosTask } from "./dcos-mesos.ts";
-import type { Asked } from "./dcos-traffic.ts";
+import type { TrafficStats } from "./dcos-traffic.ts";
 import { Machine } from "./peer-machine.ts";
 import { PLUGINS, REFERENCE } from "./peer-needs.ts";
 
@@ -146,11 +146,11 @@ export class DcosCluster {
   }
 
   /** Returns the traffic results so far, by target. */
-  async traffic(): Promise<Record<string, Asked>> {
+  async traffic(): Promise<Record<string, TrafficStats>> {
     const reports = [HOSTS[0] as Host, HOSTS[3] as Host].flatMap((host) => {
       // Open the file only once, because it is replaced four times per second.
       const path = this.machine(host).path(REPORT);
-      const asked: Record<string, Asked> = existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : {};
+      const asked: Record<string, TrafficStats> = existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : {};
       return Object.entries(asked).map(([target, value]) => [`${host.address} ${target}`, value] as const);
     });
     return Object.fromEntries(reports);

@@ -8,7 +8,7 @@ import { REPLY_MS } from "./wait.ts";
 // times per second.
 
 /** The results for one target. */
-export interface Asked {
+export interface TrafficStats {
   answered: number;
   /** Maximum request latency in milliseconds. */
   slowest: number;
@@ -64,7 +64,7 @@ async function lookUp(name: string): Promise<string> {
   return address;
 }
 
-async function ask(target: string, asked: Asked): Promise<void> {
+async function ask(target: string, asked: TrafficStats): Promise<void> {
   const [host = "", port = "80"] = target.split(":");
   for (;;) {
     const start = performance.now();
@@ -86,7 +86,7 @@ async function main([verb, first = "", ...targets]: readonly string[]): Promise<
     console.log("ready");
     return;
   }
-  const report: Record<string, Asked> = {};
+  const report: Record<string, TrafficStats> = {};
   const enter = (name: string) => {
     report[name] = { answered: 0, slowest: 0, failures: [] };
     return report[name];

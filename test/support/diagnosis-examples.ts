@@ -58,7 +58,7 @@ const EXPIRED = {
 };
 
 /** A healthy node. */
-export const WELL: Example = {
+export const HEALTHY_NODE: Example = {
   agent: { pid: 4711, isAlive: true, state: "S", silentMs: 900, runDir: "/run/dcos-net" },
   overlay: OVERLAY,
   cluster: CLUSTER,

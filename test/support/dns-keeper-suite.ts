@@ -10,7 +10,7 @@ const PREFIXES = ["198.51.100.1/32", "198.51.100.2/32", "fd01:d::c633:6401/128"]
 const DEVICE = "spartan";
 
 /** Declares the tests for the DNS server's kernel reconciler. `open` must return an empty namespace. */
-export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): void }): void {
+export function dnsReconcilerSuite(open: () => { readonly kernel: Kernel; close(): void }): void {
   let kernel: Kernel;
   let close = () => {};
 
@@ -23,7 +23,7 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
 
   afterEach(() => close());
 
-  const keeper = (changes: Partial<DnsReconcilerOptions> = {}) =>
+  const reconciler = (changes: Partial<DnsReconcilerOptions> = {}) =>
     new DnsReconciler({ kernel, device: DEVICE, addresses: ADDRESSES, untracked: ADDRESSES, port: 53, ...changes });
   const globals = () =>
     kernel
@@ -34,7 +34,7 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
   const rules = () => kernel.nftables.table("inet", NOTRACK_TABLE);
 
   it("creates the link, addresses and rules in one pass and changes nothing in the next", () => {
-    const own = keeper();
+    const own = reconciler();
     expect(own.pass()).to.have.length(5);
     expect(kernel.link(DEVICE)?.up).to.equal(true);
     expect(kernel.link(DEVICE)?.kind).to.equal(own.kind);
@@ -45,7 +45,7 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
   });
 
   it("creates no rules for an unused address family", () => {
-    keeper({ untracked: ADDRESSES.slice(0, 1) }).pass();
+    reconciler({ untracked: ADDRESSES.slice(0, 1) }).pass();
     expect(rules()).to.include("own4").and.not.to.include("own6");
   });
 
@@ -62,7 +62,7 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
 
   for (const [object, damage] of damages) {
     it(`restores ${object}, reports the repair and converges`, () => {
-      const own = keeper();
+      const own = reconciler();
       own.pass();
       damage();
       expect(own.pass()).to.not.deep.equal([]);
@@ -73,32 +73,32 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
   }
 
   it("removes addresses that are no longer configured", () => {
-    keeper().pass();
-    keeper({ addresses: ADDRESSES.slice(0, 1), untracked: ADDRESSES.slice(0, 1) }).pass();
+    reconciler().pass();
+    reconciler({ addresses: ADDRESSES.slice(0, 1), untracked: ADDRESSES.slice(0, 1) }).pass();
     expect(globals()).to.deep.equal(["198.51.100.1/32"]);
   });
 
   for (const device of ["dns0", ""]) {
     it(`removes the previous link if dns_device changes to "${device}"`, () => {
-      keeper().pass();
-      keeper({ device }).pass();
+      reconciler().pass();
+      reconciler({ device }).pass();
       expect(kernel.links().map(({ name }) => name)).to.have.members(["lo", device].filter(Boolean));
     });
   }
 
   it("removes the table if dns_notrack changes to off", () => {
-    keeper().pass();
-    keeper({ untracked: [] }).pass();
+    reconciler().pass();
+    reconciler({ untracked: [] }).pass();
     expect(rules()).to.equal(undefined);
   });
 
   it("corrects the prefix length of its addresses", () => {
-    keeper().pass();
+    reconciler().pass();
     kernel.apply([removal("fd01:d::c633:6401/128")]);
     for (const address of ["198.51.100.1/24", "fd01:d::c633:6401/64"].map(parsePrefix)) {
       kernel.apply([{ do: "address.add", address: { dev: DEVICE, address } }]);
     }
-    keeper().pass();
+    reconciler().pass();
     expect(globals()).to.deep.equal(PREFIXES);
   });
 
@@ -108,7 +108,7 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
       { do: "link.add", link: { kind: "bridge", name: DEVICE, up: true } },
       { do: "address.add", address: foreign },
     ]);
-    const own = keeper();
+    const own = reconciler();
     own.pass();
     expect(globals()).to.deep.equal(["192.0.2.9/24", ...PREFIXES]);
     own.remove();
@@ -116,21 +116,21 @@ export function dnsKeeperSuite(open: () => { readonly kernel: Kernel; close(): v
   });
 
   it("removes resources created by any process and reports each once", () => {
-    keeper().pass();
-    const removed = keeper().remove();
+    reconciler().pass();
+    const removed = reconciler().remove();
     expect(removed).to.deep.equal([`delete link ${DEVICE}`, `remove table inet ${NOTRACK_TABLE}`]);
     expect(kernel.link(DEVICE)).to.equal(undefined);
     expect(rules()).to.equal(undefined);
-    expect(keeper().remove()).to.deep.equal([]);
+    expect(reconciler().remove()).to.deep.equal([]);
   });
 
   it("creates no link or rules if they are disabled", () => {
-    expect(keeper({ device: "", untracked: [] }).pass()).to.deep.equal([]);
+    expect(reconciler({ device: "", untracked: [] }).pass()).to.deep.equal([]);
     expect(kernel.links().map(({ name }) => name)).to.deep.equal(["lo"]);
   });
 
   it("marks the link with its owner", () => {
-    keeper().pass();
+    reconciler().pass();
     expect(kernel.link(DEVICE)?.alias).to.equal(DEVICE_ALIAS);
   });
 }

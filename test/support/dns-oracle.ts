@@ -4,7 +4,7 @@
  */
 
 /** The data and configuration of the server under test. */
-export interface World {
+export interface ServerModel {
   /** The local zones, in lower case. */
   readonly zones: readonly string[];
   /** Record types by lower-case name. */
@@ -18,7 +18,7 @@ export interface World {
 export type Over = "udp" | "tcp";
 
 /** The constraints on a valid response. */
-export interface Verdict {
+export interface ExpectedResponse {
   /** The acceptable response codes. */
   readonly rcodes: ReadonlySet<number>;
   /** The question section, which must be echoed byte for byte. Undefined if the server may omit it. */
@@ -38,11 +38,11 @@ const HEADER = 12;
 const COOKIE = 10;
 
 /** Returns the expected response, or undefined if the server must drop the message. */
-export function verdictOf(message: Uint8Array, over: Over, world: World): Verdict | undefined {
+export function expectedResponse(message: Uint8Array, over: Over, world: ServerModel): ExpectedResponse | undefined {
   // RFC 1035 section 4.1.1: a message without a header has no ID to echo. Replying to a response could cause a loop.
   if (message.length < HEADER || ((message[2] ?? 0) & 0x80) !== 0) return undefined;
   const unread = { question: undefined, limit: over === "tcp" ? 65_535 : 512, opt: undefined, answers: false };
-  const bad: Verdict = { ...unread, rcodes: new Set([FORMERR]) };
+  const bad: ExpectedResponse = { ...unread, rcodes: new Set([FORMERR]) };
   if (((message[2] ?? 0) & 0x78) !== 0) return { ...bad, rcodes: new Set([NOTIMP]) };
   // RFC 9619: a query has one question.
   const name = word(message, 4) === 1 ? nameAt(message, HEADER) : undefined;
@@ -52,7 +52,7 @@ export function verdictOf(message: Uint8Array, over: Over, world: World): Verdic
   const [type, klass] = [word(message, name.end), word(message, name.end + 2)];
   const edns = ednsOf(message, end);
   if (edns === "malformed") return bad;
-  const read: Verdict = {
+  const read: ExpectedResponse = {
     rcodes: new Set([NOERROR]),
     question: message.slice(HEADER, end),
     limit: over === "tcp" ? 65_535 : Math.max(512, edns?.size ?? 512),
@@ -72,7 +72,11 @@ interface Asked {
   readonly isRecursive: boolean;
 }
 
-function answerOf(labels: readonly string[], asked: Asked, world: World): Pick<Verdict, "rcodes" | "answers"> {
+function answerOf(
+  labels: readonly string[],
+  asked: Asked,
+  world: ServerModel,
+): Pick<ExpectedResponse, "rcodes" | "answers"> {
   const { type, over, isRecursive } = asked;
   const key = aliased(keyOf(labels), world.aliases);
   if (world.zones.some((zone) => isWithin(key, keyOfText(zone)))) {
@@ -95,7 +99,11 @@ function answerOf(labels: readonly string[], asked: Asked, world: World): Pick<V
 }
 
 /** Describes how a response is invalid, or returns undefined if it is valid. */
-export function faultOf(reply: Uint8Array, message: Uint8Array, verdict: Verdict | undefined): string | undefined {
+export function faultOf(
+  reply: Uint8Array,
+  message: Uint8Array,
+  verdict: ExpectedResponse | undefined,
+): string | undefined {
   if (verdict === undefined) return "answered, where silence was due";
   const read = readReply(reply);
   if (read === undefined) return "can't be read";

@@ -15,28 +15,28 @@ export const PROGRAM = { ...BOTH, Options: PORT_OPTIONS };
 export const JOIN = { ...BOTH, SandboxKey: SANDBOX, Options: PORT_OPTIONS };
 
 /** A request from Docker and the expected response. */
-export type LifeCall = readonly [method: string, body: object | undefined, reply: object];
+export type LifecycleCall = readonly [method: string, body: object | undefined, reply: object];
 
 /** A Docker release with recorded calls: 20.10 or 28.5. Since 28, the container's namespace exists at Join. */
 export type Release = 20 | 28;
 export const RECORDED: readonly Release[] = [20, 28];
 
 /** The address prefixes of a node's Docker half of overlay `dcos`, such as `9.0.1` and `fd01:b::1:8000:0`. */
-export interface LifePlace {
+export interface SubnetPrefixes {
   readonly v4: string;
   readonly v6: string;
 }
 
 /** Returns the address pools in CreateNetwork format. */
-export function poolData({ v4, v6 }: LifePlace) {
+export function poolData({ v4, v6 }: SubnetPrefixes) {
   return [
     { AddressSpace: "dcos-local", Pool: `${v4}.128/25`, Gateway: `${v4}.129/25` },
     { AddressSpace: "dcos-local", Pool: `${v6}:0/81`, Gateway: `${v6}:1/81` },
   ] as const;
 }
 
-/** The call that creates the network of {@link lifeOf}. */
-export function createNetworkCall(place: LifePlace, release: Release) {
+/** The call that creates the network of {@link lifecycleCalls}. */
+export function createNetworkCall(place: SubnetPrefixes, release: Release) {
   const [IPv4Data, IPv6Data] = poolData(place);
   const ipv4 = release < 28 ? {} : { "com.docker.network.enable_ipv4": true };
   return {
@@ -47,8 +47,8 @@ export function createNetworkCall(place: LifePlace, release: Release) {
   };
 }
 
-/** The call that creates the endpoint of {@link lifeOf}. */
-export function createEndpointCall({ v4, v6 }: LifePlace) {
+/** The call that creates the endpoint of {@link lifecycleCalls}. */
+export function createEndpointCall({ v4, v6 }: SubnetPrefixes) {
   return {
     ...BOTH,
     Interface: { Address: `${v4}.130/25`, AddressIPv6: `${v6}:2/81`, MacAddress: "" },
@@ -63,11 +63,11 @@ export function createEndpointCall({ v4, v6 }: LifePlace) {
  * - `docker rm --force web` and `docker network rm life`
  * `docker-calls.test.ts` verifies the sequence against a real engine.
  */
-export function lifeOf(place: LifePlace, release: Release): readonly LifeCall[] {
+export function lifecycleCalls(place: SubnetPrefixes, release: Release): readonly LifecycleCall[] {
   return [...activation(), ...creation(place, release), ...start(place, release), ...end(place)];
 }
 
-function activation(): LifeCall[] {
+function activation(): LifecycleCall[] {
   const capabilities = { Scope: "local", ConnectivityScope: "global", GwAllocChecker: false };
   return [
     ["Plugin.Activate", undefined, { Implements: ["NetworkDriver", "IpamDriver"] }],
@@ -76,10 +76,10 @@ function activation(): LifeCall[] {
   ];
 }
 
-function creation(place: LifePlace, release: Release): LifeCall[] {
+function creation(place: SubnetPrefixes, release: Release): LifecycleCall[] {
   const { v4, v6 } = place;
   const { pool4, pool6 } = poolIds(place);
-  const spaces: LifeCall = [
+  const spaces: LifecycleCall = [
     "IpamDriver.GetDefaultAddressSpaces",
     undefined,
     { LocalDefaultAddressSpace: "dcos-local", GlobalDefaultAddressSpace: "dcos-global" },
@@ -103,7 +103,7 @@ function creation(place: LifePlace, release: Release): LifeCall[] {
   ];
 }
 
-function start(place: LifePlace, release: Release): LifeCall[] {
+function start(place: SubnetPrefixes, release: Release): LifecycleCall[] {
   const { v4, v6 } = place;
   const { pool4, pool6 } = poolIds(place);
   const bytes = [...v4.split(".").map(Number), 130];
@@ -119,7 +119,7 @@ function start(place: LifePlace, release: Release): LifeCall[] {
     "dcos.addresses": [`${v4}.130/25`, `${v6}:2/81`],
     "dcos.host_ports": ["8080->80/tcp"],
   };
-  const infoCall: LifeCall = ["NetworkDriver.EndpointOperInfo", BOTH, { Value: info }];
+  const infoCall: LifecycleCall = ["NetworkDriver.EndpointOperInfo", BOTH, { Value: info }];
   const proxy = release < 28 ? {} : { "com.docker.network.driver.private.no_proxy_6to4": false };
   return [
     ["IpamDriver.RequestAddress", { PoolID: pool4, Address: "", Options: null }, { Address: `${v4}.130/25`, Data: {} }],
@@ -132,7 +132,7 @@ function start(place: LifePlace, release: Release): LifeCall[] {
   ];
 }
 
-function end(place: LifePlace): LifeCall[] {
+function end(place: SubnetPrefixes): LifecycleCall[] {
   const { v4, v6 } = place;
   const { pool4, pool6 } = poolIds(place);
   return [
@@ -150,6 +150,6 @@ function end(place: LifePlace): LifeCall[] {
 }
 
 /** Returns the pool IDs that the IPAM driver assigns. */
-function poolIds({ v4, v6 }: LifePlace) {
+function poolIds({ v4, v6 }: SubnetPrefixes) {
   return { pool4: `dcos,${v4}.128/25`, pool6: `dcos,${v6}:0/81` };
 }

@@ -109,7 +109,7 @@ export function certificateFact(owner: string, name: string, version = 1): Certi
 }
 
 /** Returns a wrapper that adds a fact's key to `reads` whenever the fact is accessed. */
-export function noting(reads: Set<string>): (fact: Fact) => Fact {
+export function trackReads(reads: Set<string>): (fact: Fact) => Fact {
   return (fact) =>
     new Proxy(fact, {
       get(target, name, receiver) {

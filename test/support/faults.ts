@@ -12,7 +12,7 @@ export interface Fault {
   readonly traced?: (lab: ClusterLab) => Promise<string>;
   readonly cause: RegExp;
   /** Applies a suggested fix that is not a command, such as changing a listen address. */
-  readonly mend?: (lab: ClusterLab, remedy: string) => Promise<unknown>;
+  readonly fix?: (lab: ClusterLab, remedy: string) => Promise<unknown>;
   /** Shell commands that clean up after the fix. */
   readonly after?: string;
   /** Runs in `make test`. The other faults run only in `make test-full`. */
@@ -170,7 +170,7 @@ export const FAULTS: readonly Fault[] = [
     },
     seenOn: 1,
     cause: /^clock of n3: the clock is 24 h ahead/,
-    mend: async (lab) => lab.moveClock(3, "+0"),
+    fix: async (lab) => lab.moveClock(3, "+0"),
   },
   {
     name: "two containers have the same address",
@@ -190,7 +190,7 @@ export const FAULTS: readonly Fault[] = [
     breaks: serving("inner", ...httpd("--bind", "127.0.0.1", "80")),
     traced: async () => "inner.lab",
     cause: /listens on port 80 of 127\.0\.0\.1 only/,
-    mend: listensAsSaid("inner"),
+    fix: listensAsSaid("inner"),
     isQuick: true,
   },
   {
@@ -198,7 +198,7 @@ export const FAULTS: readonly Fault[] = [
     on: 2,
     breaks: serving("shifted", ...httpd("8080")),
     cause: /^task shifted .* the container listens on port 8080, not on 80/,
-    mend: listensAsSaid("shifted"),
+    fix: listensAsSaid("shifted"),
   },
   {
     name: "a task accepts connections and never responds",
@@ -206,24 +206,24 @@ export const FAULTS: readonly Fault[] = [
     breaks: serving("mute", "python3", "-c", "import socket,time\ns=socket.create_server(('',80))\ntime.sleep(1e6)"),
     traced: async () => "mute.lab",
     cause: /accepted the connection but did not respond/,
-    mend: (lab) => listensAsSaid("mute")(lab, "listen on 0.0.0.0:80"),
+    fix: (lab) => listensAsSaid("mute")(lab, "listen on 0.0.0.0:80"),
   },
   {
     name: "a full disk prevents writing leases",
     on: 2,
     breaks: (lab) => {
-      const folder = lab.path(2, "leases");
+      const directory = lab.path(2, "leases");
       return lab.onHost(
         ...([
           2,
           "sh",
           "-c",
-          `mount -t tmpfs -o size=1m tmpfs ${folder} && head -c 2M /dev/zero >${folder}/large; true`,
+          `mount -t tmpfs -o size=1m tmpfs ${directory} && head -c 2M /dev/zero >${directory}/large; true`,
         ] as const),
       );
     },
     cause: /leases: the disk is full/,
-    mend: async (lab, remedy) => {
+    fix: async (lab, remedy) => {
       const [, command = ""] = /`(du[^`]*)`/.exec(remedy) ?? [];
       const found = await lab.onHost(2, "sh", "-c", command);
       const [, path = ""] = /(\S+large)/.exec(found) ?? [];
@@ -235,11 +235,11 @@ export const FAULTS: readonly Fault[] = [
     name: "a file system is mounted read-only",
     on: 2,
     breaks: (lab) => {
-      const folder = lab.path(2, "leases");
-      return lab.onHost(2, "sh", "-c", `mount -t tmpfs tmpfs ${folder} && mount -o remount,ro ${folder}`);
+      const directory = lab.path(2, "leases");
+      return lab.onHost(2, "sh", "-c", `mount -t tmpfs tmpfs ${directory} && mount -o remount,ro ${directory}`);
     },
     cause: /leases: the file system is mounted read-only/,
-    mend: async (lab, remedy) => {
+    fix: async (lab, remedy) => {
       await lab.onHost(2, "sh", "-c", /`(mount[^`]*)`/.exec(remedy)?.[1] ?? "false");
       await lab.onHost(2, "umount", lab.path(2, "leases"));
     },
@@ -270,21 +270,21 @@ export const FAULTS: readonly Fault[] = [
     on: 3,
     breaks: restarted(3, "DCOS_NET_DNS_UPSTREAMS=10.77.0.3:5398"),
     cause: /^DNS upstreams: all resolvers for external names are failing/,
-    mend: restarted(3),
+    fix: restarted(3),
   },
   {
     name: "the upstream is slow",
     on: 3,
     breaks: asking("0.9"),
     cause: /^upstream 9\.[\d.]+:53: the resolver takes \d+ ms/,
-    mend: askingNobody,
+    fix: askingNobody,
   },
   {
     name: "the upstream resolves nonexistent names",
     on: 3,
     breaks: asking("0"),
     cause: /^upstream 9\.[\d.]+:53: the resolver returns addresses for nonexistent names/,
-    mend: askingNobody,
+    fix: askingNobody,
   },
   {
     name: "the tunnel's packets are lost in one direction",
@@ -298,7 +298,7 @@ export const FAULTS: readonly Fault[] = [
     on: 2,
     breaks: (lab) => lab.cable(2, "down"),
     cause: /^link eth0: no carrier/,
-    mend: (lab) => lab.cable(2, "up"),
+    fix: (lab) => lab.cable(2, "up"),
   },
   {
     name: "the switch drops a host's traffic",
@@ -306,7 +306,7 @@ export const FAULTS: readonly Fault[] = [
     breaks: (lab) => lab.plug(2, false),
     seenOn: 1,
     cause: /^node n2: the host does not respond at 10\.77\.0\.2/,
-    mend: (lab) => lab.plug(2, true),
+    fix: (lab) => lab.plug(2, true),
   },
   {
     name: "resolv.conf lists only the node itself",
@@ -317,7 +317,7 @@ export const FAULTS: readonly Fault[] = [
       await lab.onHost(3, "ip", "route", "add", "default", "via", "10.77.0.1");
     },
     cause: /^DNS upstreams: no resolver is configured/,
-    mend: async (lab) => {
+    fix: async (lab) => {
       await asking("0.001")(lab);
       await lab.onHost(3, "ip", "route", "del", "default");
     },
@@ -333,7 +333,7 @@ export const FAULTS: readonly Fault[] = [
     ),
     traced: async (lab) => `${await lab.addressOf("six")}:80`,
     cause: /listens on port 80 for IPv6 only/,
-    mend: listensAsSaid("six"),
+    fix: listensAsSaid("six"),
   },
   {
     name: "a task has no listening socket",
@@ -341,39 +341,39 @@ export const FAULTS: readonly Fault[] = [
     breaks: serving("deaf", "sleep", "1d"),
     traced: async () => "deaf.lab",
     cause: /is not listening on any tcp port/,
-    mend: listensAsSaid("deaf"),
+    fix: listensAsSaid("deaf"),
   },
   {
     name: "all backends are unhealthy",
     on: 2,
-    breaks: async (lab) => lab.tell(2, "far", { ...FAR, health: "unhealthy" }),
+    breaks: async (lab) => lab.setTask(2, "far", { ...FAR, health: "unhealthy" }),
     seenOn: 1,
     cause: /^.*far\.lab.*: the only task is unhealthy/,
-    mend: async (lab) => lab.tell(2, "far", { ...FAR, health: "healthy" }),
+    fix: async (lab) => lab.setTask(2, "far", { ...FAR, health: "healthy" }),
   },
   {
     name: "a drain was forgotten",
     on: 2,
     breaks: async (lab) => {
-      lab.tell(2, "far", FAR);
+      lab.setTask(2, "far", FAR);
       await lab.onHost(2, "sh", "-c", "until dcos-net drain task far; do sleep 0.1; done");
     },
     cause: /the only task is drained by an operator/,
-    mend: (lab) => lab.onHost(2, "sh", "-c", "dcos-net drain ls | grep far && dcos-net drain task far --off"),
+    fix: (lab) => lab.onHost(2, "sh", "-c", "dcos-net drain ls | grep far && dcos-net drain task far --off"),
   },
   {
     name: "a label specifies an invalid virtual IP address",
     on: 2,
-    breaks: async (lab) => lab.tell(2, "far", { ...FAR, ports: [{ container: 80, vips: ["127.0.0.1:80"] }] }),
+    breaks: async (lab) => lab.setTask(2, "far", { ...FAR, ports: [{ container: 80, vips: ["127.0.0.1:80"] }] }),
     cause: /^virtual IPs: .*127\.0\.0\.1:80/,
-    mend: async (lab) => lab.tell(2, "far", FAR),
+    fix: async (lab) => lab.setTask(2, "far", FAR),
   },
   {
     name: "a task file is truncated",
     on: 2,
     breaks: (lab) => Bun.write(lab.path(2, "tasks/far.json"), '{"tasks": ['),
     cause: /^source file: .*far\.json.*line 1/,
-    mend: async (lab) => lab.tell(2, "far", FAR),
+    fix: async (lab) => lab.setTask(2, "far", FAR),
   },
   {
     name: "the Docker engine hangs",
@@ -385,7 +385,7 @@ export const FAULTS: readonly Fault[] = [
     },
     cause: /^source docker: /,
     // The lab has no Docker engine to restart.
-    mend: restarted(3),
+    fix: restarted(3),
     after: END_HOLDER,
   },
   {
@@ -397,14 +397,14 @@ export const FAULTS: readonly Fault[] = [
       await lab.start(3);
     },
     cause: /^agent: cannot open the HTTP API/,
-    mend: (lab) => lab.onHost(3, "sh", "-c", END_HOLDER),
+    fix: (lab) => lab.onHost(3, "sh", "-c", END_HOLDER),
   },
   {
     name: "a route discards traffic to a node's containers",
     on: 1,
     breaks: "ip route add blackhole $(ip route | sed -n 's|^\\(9[0-9.]*\\)/24 via.*|\\1/25|p' | head -n 1)",
     cause: /containers on n\d are rejected/,
-    mend: (lab, remedy) => lab.onHost(1, "sh", "-c", `ip route del $(${/`(.*)`/.exec(remedy)?.[1]})`),
+    fix: (lab, remedy) => lab.onHost(1, "sh", "-c", `ip route del $(${/`(.*)`/.exec(remedy)?.[1]})`),
   },
   {
     name: "a firewall's default policy drops forwarded traffic",
@@ -419,6 +419,6 @@ export const FAULTS: readonly Fault[] = [
     breaks: "for i in 1 2 3 4; do sysctl -qw net.ipv4.ip_forward=0; sleep 4; done",
     cause: /^net\.ipv4\.ip_forward: another program changed this sysctl \d times/,
     // The program has already exited. The finding persists for two minutes.
-    mend: async () => {},
+    fix: async () => {},
   },
 ];

@@ -3,7 +3,7 @@ import { FEATURES } from "../../agent/features.ts";
 import type { ApiState } from "../../api/state.ts";
 
 export const METRICS = FEATURES.flatMap(({ metrics = [] }) => metrics);
-export const ROWS = diagnosisRows(FEATURES);
+export const RULES = diagnosisRows(FEATURES);
 
 /** Returns the agent's observations of a state, on a host with a default route and no port conflicts. */
 export function observeState(state: ApiState) {

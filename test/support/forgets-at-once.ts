@@ -5,7 +5,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
  * Wraps a kernel so that conntrack entries are deleted synchronously. Data planes normally delete them in the
  * background, which would force tests to wait.
  */
-export function forgetsAtOnce(kernel: Kernel): Kernel {
+export function withSyncConntrack(kernel: Kernel): Kernel {
   const { conntrack } = kernel;
   const atOnce: Conntrack = {
     list: (family) => conntrack.list(family),

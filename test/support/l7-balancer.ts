@@ -15,8 +15,6 @@ import { localFacts, sourceOf } from "./l7-source.ts";
 import { byLevel } from "./level.ts";
 import { until } from "./wait.ts";
 
-export { until };
-
 /** The installed HAProxy and, at full level, the newer one from `scripts/install-beside haproxy`. */
 export const HAPROXIES: readonly string[] = [
   SCHEMA.l7_haproxy.fallback,
@@ -28,9 +26,9 @@ const ADDRESS = "127.0.0.1";
 
 /** A label-driven layer 7 load balancer that runs a real HAProxy on free ports. */
 export class L7Balancer {
-  readonly folder = mkdtempSync(`${tmpdir()}/l7-`);
+  readonly directory = mkdtempSync(`${tmpdir()}/l7-`);
   /** The directory for operator-provided certificates. */
-  readonly certificates = `${this.folder}/certificates`;
+  readonly certificates = `${this.directory}/certificates`;
   readonly log: string[] = [];
   readonly facts = localFacts(
     NODE,
@@ -61,14 +59,14 @@ export class L7Balancer {
     const config: Config = {
       ...defaults,
       l7: "on",
-      run_dir: `${this.folder}/run`,
-      state_dir: `${this.folder}/state`,
+      run_dir: `${this.directory}/run`,
+      state_dir: `${this.directory}/state`,
       l7_certificates: this.certificates,
       l7_http_port: this.http,
       l7_https_port: this.https,
       l7_application_port: 0,
       l7_statistics: "",
-      l7_error_pages: `${this.folder}/error-pages`,
+      l7_error_pages: `${this.directory}/error-pages`,
       ...settings,
     };
     const write = (line: string): void => void this.log.push(line);
@@ -129,7 +127,7 @@ export class L7Balancer {
 
   /** The HAProxy master PID of each pool. */
   get masters(): number[] {
-    const run = `${this.folder}/run/l7`;
+    const run = `${this.directory}/run/l7`;
     return readdirSync(run).map((pool) => Number(readFileSync(`${run}/${pool}/haproxy.pid`, "utf8")));
   }
 
@@ -143,9 +141,9 @@ export class L7Balancer {
 
   async stop(): Promise<void> {
     await this.leave();
-    await endPrograms(`${this.folder}/run/l7`);
+    await endPrograms(`${this.directory}/run/l7`);
     for (const server of this.#servers) server.close();
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.directory, { recursive: true, force: true });
   }
 }
 

@@ -86,13 +86,13 @@ export class Deploys {
   async replace(app: string, most: number): Promise<number> {
     const all = (this.#instances.get(app) ?? []).slice(0, most);
     for (const old of all) {
-      const toldAt = performance.now();
+      const reportedAt = performance.now();
       const { id } = this.#begin(app);
       while (!this.#answered.has(id)) {
-        if (performance.now() - toldAt > HANG_MS) throw new Error(`${id} never answers: ${this.failures}`);
+        if (performance.now() - reportedAt > HANG_MS) throw new Error(`${id} never answers: ${this.failures}`);
         await Bun.sleep(1);
       }
-      this.delays.push((this.#answered.get(id) ?? 0) - toldAt);
+      this.delays.push((this.#answered.get(id) ?? 0) - reportedAt);
       await this.#end(app, old);
     }
     return all.length;

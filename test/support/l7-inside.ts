@@ -19,12 +19,12 @@ import { until } from "./wait.ts";
 // Runs DIRECTORY/cases.json against a real HAProxy in a private network namespace and writes DIRECTORY/results.json.
 
 const MARATHON_PORT = 8080;
-const [folder = ""] = process.argv.slice(2);
-const cases = JSON.parse(readFileSync(`${folder}/cases.json`, "utf8")) as readonly L7Case[];
+const [directory = ""] = process.argv.slice(2);
+const cases = JSON.parse(readFileSync(`${directory}/cases.json`, "utf8")) as readonly L7Case[];
 ip("link set lo up");
 const results: L7Result[] = [];
-for (const [index, each] of cases.entries()) results.push(await play(each, `${folder}/${index}`));
-writeFileSync(`${folder}/results.json`, JSON.stringify(results));
+for (const [index, each] of cases.entries()) results.push(await play(each, `${directory}/${index}`));
+writeFileSync(`${directory}/results.json`, JSON.stringify(results));
 process.exit(0);
 
 /** Remaps a task's ports to avoid conflicts with the load balancer, which shares its network namespace. */

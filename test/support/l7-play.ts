@@ -25,13 +25,13 @@ export async function insideNetwork(program: string, ...args: readonly string[])
 }
 
 /** Runs the cases sequentially, each with a new load balancer and HAProxy. */
-export async function play(cases: readonly L7Case[]): Promise<readonly L7Result[]> {
-  const folder = mkdtempSync(join(tmpdir(), "l7-"));
+export async function runL7Cases(cases: readonly L7Case[]): Promise<readonly L7Result[]> {
+  const directory = mkdtempSync(join(tmpdir(), "l7-"));
   try {
-    writeFileSync(`${folder}/cases.json`, JSON.stringify(cases));
-    await insideNetwork(INSIDE, folder);
-    return JSON.parse(readFileSync(`${folder}/results.json`, "utf8")) as readonly L7Result[];
+    writeFileSync(`${directory}/cases.json`, JSON.stringify(cases));
+    await insideNetwork(INSIDE, directory);
+    return JSON.parse(readFileSync(`${directory}/results.json`, "utf8")) as readonly L7Result[];
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }

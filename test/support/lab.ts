@@ -3,9 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
-import { HANG_MS, TEST_LIMIT_MS } from "./wait.ts";
-
-export { HANG_MS as SOON_MS, TEST_LIMIT_MS };
+import { HANG_MS } from "./wait.ts";
 
 /** The executable under test: `DCOS_NET_EXECUTABLE`, or the build output. */
 export const EXECUTABLE =

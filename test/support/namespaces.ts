@@ -16,16 +16,16 @@ export interface Machine<Inner extends Kernel = Kernel> extends Kernel {
 /** Creates empty namespaces in a directory through the kernel interface. `close` removes them all. */
 export class Namespaces<Inner extends Kernel = Kernel> {
   readonly #machine: Machine<Inner>;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #undo: (() => void)[] = [];
 
-  constructor(machine: Machine<Inner>, folder: string) {
+  constructor(machine: Machine<Inner>, directory: string) {
     this.#machine = machine;
-    this.#folder = folder;
+    this.#directory = directory;
   }
 
   open(name: string): Namespace<Inner> {
-    const path = `${this.#folder}/${name}`;
+    const path = `${this.#directory}/${name}`;
     this.#machine.createNetns(path);
     this.#undo.push(() => this.#machine.deleteNetns(path));
     const netns = this.#machine.openNetns(path);

@@ -13,7 +13,7 @@ import { Namespaces } from "./namespaces.ts";
 import { HANG_MS, REPLY_SECONDS } from "./wait.ts";
 
 /** A namespace in the test network, with connectivity probes. */
-export interface Place {
+export interface TestNamespace {
   readonly kernel: Kernel;
   /** Sends one ping and returns true on a reply. `bytes` is the IP packet size; fragmentation is disabled. */
   ping(target: string, bytes?: number, seconds?: number): boolean;
@@ -21,18 +21,18 @@ export interface Place {
    * Connects to a closed TCP port. Returns `refused` if the target was reached, `filtered` if a firewall rejected the
    * connection, or `nothing` on timeout.
    */
-  knock(target: string, port: number): "refused" | "filtered" | "nothing";
+  probeTcp(target: string, port: number): "refused" | "filtered" | "nothing";
 }
 
 /** A container namespace with one address for each address family of its overlay. */
-export interface Container extends Place {
+export interface Container extends TestNamespace {
   readonly addresses: readonly string[];
 }
 
 /** Hosts on one switch, each configured with the cluster's overlays on the real kernel. */
 export interface OverlayNetwork {
   /** Node numbers start at 1. */
-  node(number: number): Place;
+  node(number: number): TestNamespace;
   /** Creates a container on a node's overlay bridge, at the gateway address plus `index`. */
   container(node: number, overlay: string, index: number): Container;
   /** Runs one reconciliation pass on a node. */
@@ -40,14 +40,14 @@ export interface OverlayNetwork {
   close(): void;
 }
 
-interface Room extends Place {
+interface Room extends TestNamespace {
   readonly netns: Netns;
 }
 
 export function openOverlayNetwork(cluster: Cluster): OverlayNetwork {
-  const folder = mkdtempSync(join(tmpdir(), "overlay-network-"));
+  const directory = mkdtempSync(join(tmpdir(), "overlay-network-"));
   const machine = openLinux();
-  const namespaces = new Namespaces(machine, folder);
+  const namespaces = new Namespaces(machine, directory);
   const room = (name: string): Room => {
     const { kernel, netns } = namespaces.open(name);
     kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
@@ -56,7 +56,7 @@ export function openOverlayNetwork(cluster: Cluster): OverlayNetwork {
   const close = () => {
     namespaces.close();
     machine.close();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   };
   try {
     const nodes = buildNodes(cluster, room);
@@ -80,8 +80,13 @@ function buildNodes(cluster: Cluster, room: (name: string) => Room): NodeRoom[] 
     plug(fabric, name, place, "eth0", "switch");
     place.kernel.apply([{ do: "address.add", address: { dev: "eth0", address: { ip: address, length: 24 } } }]);
     const { kernel } = place;
-    const keeper = createOverlayReconciler({ kernel, files: linuxFiles, metrics: newOverlayMetrics(), cni: undefined });
-    const reconcile = () => keeper.reconcile(cluster, name);
+    const reconciler = createOverlayReconciler({
+      kernel,
+      files: linuxFiles,
+      metrics: newOverlayMetrics(),
+      cni: undefined,
+    });
+    const reconcile = () => reconciler.reconcile(cluster, name);
     return { ...place, desired: reconcile().desired, reconcile };
   });
 }
@@ -119,7 +124,7 @@ function attach(node: NodeRoom, place: Room, overlay: string, index: number): Co
   return { ...place, addresses: ips.map(formatIp) };
 }
 
-function placeOf(kernel: Kernel): Place {
+function placeOf(kernel: Kernel): TestNamespace {
   const run = (command: string[]) => kernel.enter(() => Bun.spawnSync(command, { timeout: HANG_MS }));
   return {
     kernel,
@@ -128,7 +133,7 @@ function placeOf(kernel: Kernel): Place {
       const size = bytes === undefined ? [] : ["-M", "do", "-s", String(bytes - header)];
       return run(["ping", "-c", "1", "-W", String(seconds), ...size, target]).success;
     },
-    knock(target, port) {
+    probeTcp(target, port) {
       // TCP reports an ICMP rejection only if the first retransmission, one second later, is also rejected.
       const { stderr } = run(["timeout", String(REPLY_SECONDS), "bash", "-c", `exec 3<>/dev/tcp/${target}/${port}`]);
       const said = stderr.toString();

@@ -38,21 +38,21 @@ interface Host {
 
 /** Declares the overlay reconciler tests. `open` must return an empty namespace. */
 export function overlaySuite(open: () => { readonly kernel: Kernel; close(): void }): void {
-  let folder = "";
+  let directory = "";
   let host: Host;
   let close = () => {};
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "overlay-"));
+    directory = mkdtempSync(join(tmpdir(), "overlay-"));
     const opened = open();
     close = opened.close;
     prepare(opened.kernel);
-    host = { ...newKeeper(opened.kernel, folder), kernel: opened.kernel, cniDir: join(folder, "net.d") };
+    host = { ...newReconciler(opened.kernel, directory), kernel: opened.kernel, cniDir: join(directory, "net.d") };
   });
 
   afterEach(() => {
     close();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   const reconcile = (cluster: Cluster) => host.keeper.reconcile(cluster, "n1");
@@ -81,7 +81,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
   it("changes nothing after a restart", () => {
     const cluster = testCluster(3);
     reconcile(cluster);
-    const { plan } = newKeeper(host.kernel, folder).keeper.reconcile(cluster, "n1");
+    const { plan } = newReconciler(host.kernel, directory).keeper.reconcile(cluster, "n1");
     // A new process has no saved listing of the isolation table, so it replaces the table once, atomically.
     expect({ ...plan, isolation: [] }).to.deep.equal({ ...plan, ...NOTHING });
   });
@@ -396,9 +396,9 @@ function prepare(kernel: Kernel): void {
   ]);
 }
 
-function newKeeper(kernel: Kernel, folder: string) {
+function newReconciler(kernel: Kernel, directory: string) {
   const metrics = newOverlayMetrics();
-  const cni = { dir: join(folder, "net.d"), dataDir: undefined };
+  const cni = { dir: join(directory, "net.d"), dataDir: undefined };
   return { metrics, keeper: createOverlayReconciler({ kernel, files: linuxFiles, metrics, cni }) };
 }
 

@@ -16,7 +16,7 @@ import { jsonLog } from "../../lib/log.ts";
 import { sampleState } from "./api-state.ts";
 import { REPORT } from "./dns-state.ts";
 import { statusFact, taskFact, vipFact } from "./facts.ts";
-import { observeState, ROWS } from "./features.ts";
+import { observeState, RULES } from "./features.ts";
 import { seededRandom } from "./random.ts";
 import { SEED } from "./seed.ts";
 import { MemoryDataplane } from "./vip-dataplane.ts";
@@ -126,7 +126,7 @@ export class PageCluster {
             return liveness === "alive" ? seen : { ...seen, lost: 20, silentMs: 40_000 };
           }),
     };
-    const journal = new FindingTracker(() => observeState(this.state), systemClock, ROWS);
+    const journal = new FindingTracker(() => observeState(this.state), systemClock, RULES);
   }
 
   stop(): Promise<void> {

@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { TestAuthority } from "./certificates.ts";
 import { freePort } from "./free-port.ts";
-import { until } from "./l7-balancer.ts";
+import { until } from "./wait.ts";
 
 /** A real ACME server on free ports that resolves hostnames to configured addresses. */
 export class Pebble {
-  readonly #folder = mkdtempSync(`${tmpdir()}/pebble-`);
+  readonly #directory = mkdtempSync(`${tmpdir()}/pebble-`);
   readonly #authority = new TestAuthority();
   readonly #programs: ReturnType<typeof spawn>[] = [];
   directory = "";
@@ -15,32 +15,32 @@ export class Pebble {
 
   /** The PEM file with the CA certificates for the server's TLS certificate. */
   get authorities(): string {
-    return `${this.#folder}/root.pem`;
+    return `${this.#directory}/root.pem`;
   }
 
   /** `httpPort` is the target port for HTTP-01 challenges. */
   async start(httpPort: number, addresses: readonly string[]): Promise<void> {
     const { certificate, key } = this.#authority.issue(["localhost"]);
     writeFileSync(this.authorities, this.#authority.root);
-    writeFileSync(`${this.#folder}/server.pem`, certificate + this.#authority.intermediate);
-    writeFileSync(`${this.#folder}/server.key`, key);
+    writeFileSync(`${this.#directory}/server.pem`, certificate + this.#authority.intermediate);
+    writeFileSync(`${this.#directory}/server.key`, key);
     const [port, management, dns, names, tls] = await Promise.all(Array.from({ length: 5 }, freePort));
     this.directory = `https://localhost:${port}/dir`;
     const settings = {
       listenAddress: `127.0.0.1:${port}`,
       managementListenAddress: `127.0.0.1:${management}`,
-      certificate: `${this.#folder}/server.pem`,
-      privateKey: `${this.#folder}/server.key`,
+      certificate: `${this.#directory}/server.pem`,
+      privateKey: `${this.#directory}/server.key`,
       httpPort,
       tlsPort: tls,
       ocspResponderURL: "",
       externalAccountBindingRequired: false,
     };
-    writeFileSync(`${this.#folder}/pebble.json`, JSON.stringify({ pebble: settings }));
+    writeFileSync(`${this.#directory}/pebble.json`, JSON.stringify({ pebble: settings }));
     const off = ["-http01", "", "-https01", "", "-tlsalpn01", "", "-defaultIPv4", "", "-defaultIPv6", ""];
     this.#run("pebble-challtestsrv", ["-dns01", `127.0.0.1:${dns}`, "-management", `127.0.0.1:${names}`, ...off], {});
     const env = { PEBBLE_VA_NOSLEEP: "1", PEBBLE_WFE_NONCEREJECT: "20", PEBBLE_AUTHZREUSE: "0" };
-    this.#run("pebble", ["-config", `${this.#folder}/pebble.json`, "-dnsserver", `127.0.0.1:${dns}`], env);
+    this.#run("pebble", ["-config", `${this.#directory}/pebble.json`, "-dnsserver", `127.0.0.1:${dns}`], env);
     this.#addHost = async (host) => {
       const body = JSON.stringify({ host, addresses });
       await fetch(`http://127.0.0.1:${names}/add-a`, { method: "POST", body });
@@ -65,7 +65,7 @@ export class Pebble {
   stop(): void {
     for (const program of this.#programs) program.kill("SIGKILL");
     this.#authority.remove();
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 
   #run(program: string, words: readonly string[], env: Readonly<Record<string, string>>): void {

@@ -1,4 +1,4 @@
-import { type Machine, PLUGIN_PATH, type Ran } from "./peer-machine.ts";
+import { type Machine, PLUGIN_PATH, type RunResult } from "./peer-machine.ts";
 
 /** A plugin call. Undefined environment variables are omitted. */
 export interface Call {
@@ -21,7 +21,7 @@ export function attachment(command: string, container: string, ifname = "eth0"):
 }
 
 /** Runs the plugin as a runtime does, with only PATH and the call's variables in its environment. */
-export function invoke(machine: Machine, { plugin, env, stdin }: Call): Promise<Ran> {
+export function invoke(machine: Machine, { plugin, env, stdin }: Call): Promise<RunResult> {
   const given = Object.entries(env).filter((entry): entry is [string, string] => entry[1] !== undefined);
   return machine.run([`${PLUGIN_PATH}/${plugin}`], {
     env: { PATH: "/usr/sbin:/usr/bin:/sbin:/bin", ...Object.fromEntries(given) },

@@ -5,7 +5,7 @@ import { cgroupName, removeCgroups, sweepCgroups } from "./peer-cgroups.ts";
 import { HANG_MS } from "./wait.ts";
 
 /** The result of a command. */
-export interface Ran {
+export interface RunResult {
   /** The exit code, or 128 plus the number of the terminating signal. */
   readonly code: number;
   readonly stdout: string;
@@ -82,7 +82,7 @@ export class Machine {
   }
 
   /** Runs a program in the machine and waits until it exits and its output closes. */
-  async run(argv: readonly string[], options: RunOptions = {}): Promise<Ran> {
+  async run(argv: readonly string[], options: RunOptions = {}): Promise<RunResult> {
     const child = Bun.spawn(this.#inside(argv), {
       stdin: new Blob([options.stdin ?? ""]),
       stdout: "pipe",

@@ -34,7 +34,7 @@ export interface Scenario {
 export type Observation = Flat;
 
 /** Runs a scenario on a new node with the given plugins and returns the state after each call. */
-export async function play({ before = "", steps }: Scenario, plugins: string): Promise<Observation[]> {
+export async function runScenario({ before = "", steps }: Scenario, plugins: string): Promise<Observation[]> {
   const machine = await Machine.start(plugins);
   try {
     await machine.script(`for c in ${CONTAINERS.join(" ")}; do ip netns add $c; done\n${before}`);

@@ -82,12 +82,12 @@ export async function stateOf(
       flat.set(`${name} ${key}`, value);
     }
   }
-  const folder = machine.path(data);
-  if (!existsSync(folder)) return flat;
-  for (const entry of readdirSync(folder, { recursive: true, withFileTypes: true })) {
+  const directory = machine.path(data);
+  if (!existsSync(directory)) return flat;
+  for (const entry of readdirSync(directory, { recursive: true, withFileTypes: true })) {
     if (!entry.isFile()) continue;
     const path = join(entry.parentPath, entry.name);
-    flat.set(`file ./${relative(folder, path)}`, JSON.stringify(readFileSync(path, "latin1")));
+    flat.set(`file ./${relative(directory, path)}`, JSON.stringify(readFileSync(path, "latin1")));
   }
   return flat;
 }

@@ -14,7 +14,7 @@ const BPF_PROG_DETACH = 9;
 const BPF_PROG_QUERY = 16;
 
 /** A temporary cgroup and BPF file system. Removing them also removes the attached programs and pinned objects. */
-export interface SocketPlace extends SocketPaths {
+export interface BpfSandbox extends SocketPaths {
   /** The data plane's pin directory. */
   readonly pins: string;
   close(): void;
@@ -23,12 +23,12 @@ export interface SocketPlace extends SocketPaths {
 let number = 0;
 
 /** Returns the reason this machine cannot provide the cgroup and BPF file system, or undefined if it can. */
-export function socketPlaceUnavailable(): string | undefined {
+export function bpfSandboxUnavailable(): string | undefined {
   if (process.getuid?.() !== 0) return "making control groups and BPF file systems needs root";
   return mounts().some(({ type }) => type === "cgroup2") ? undefined : "no cgroup2 is mounted";
 }
 
-export function openSocketPlace(): SocketPlace {
+export function openBpfSandbox(): BpfSandbox {
   removeLeftovers();
   const own = `${PREFIX}-${process.pid}-`;
   const cgroup = join(testCgroups(), `${own}${number++}`);
@@ -48,7 +48,7 @@ export function openSocketPlace(): SocketPlace {
   };
 }
 
-/** Returns the cgroup root. Check {@link socketPlaceUnavailable} first. */
+/** Returns the cgroup root. Check {@link bpfSandboxUnavailable} first. */
 export function testCgroups(): string {
   const found = mounts().find(({ type }) => type === "cgroup2");
   if (found === undefined) throw new Error("no cgroup2 is mounted");
@@ -71,10 +71,10 @@ function removeLeftovers(): void {
     }
   };
   for (const name of readdirSync(tmpdir()).filter(isDead)) {
-    const folder = join(tmpdir(), name);
+    const directory = join(tmpdir(), name);
     attempt(() => {
-      if (mounts().some(({ path }) => path === folder)) run("umount", folder);
-      rmSync(folder, { recursive: true });
+      if (mounts().some(({ path }) => path === directory)) run("umount", directory);
+      rmSync(directory, { recursive: true });
     });
   }
   for (const name of readdirSync(testCgroups()).filter(isDead)) attempt(() => rmdirSync(join(testCgroups(), name)));
@@ -107,12 +107,12 @@ export function withPlainProgram<T>(hook: CgroupHook, action: (program: number) 
 
 /** Returns the IDs of the programs attached directly to a cgroup (BPF_PROG_QUERY). */
 export function programsOf(cgroup: string, hook: CgroupHook): number[] {
-  const folder = openDirectory(cgroup);
+  const directory = openDirectory(cgroup);
   try {
     const ids = new Uint8Array(new ArrayBuffer(4 * 64));
     const attribute = new Uint8Array(new ArrayBuffer(64));
     const view = new DataView(attribute.buffer);
-    view.setUint32(0, folder, true);
+    view.setUint32(0, directory, true);
     view.setUint32(4, attachTypeOf(hook), true);
     view.setBigUint64(16, BigInt(addressOf(ids)), true);
     view.setUint32(24, 64, true);
@@ -120,15 +120,15 @@ export function programsOf(cgroup: string, hook: CgroupHook): number[] {
     const found = new DataView(ids.buffer);
     return Array.from({ length: view.getUint32(24, true) }, (_, index) => found.getUint32(4 * index, true));
   } finally {
-    closeDirectory(folder);
+    closeDirectory(directory);
   }
 }
 
 /** Attaches a program to a cgroup in legacy exclusive mode (BPF_PROG_ATTACH, flags 0) while `action` runs. */
 export function withExclusiveProgram<T>(cgroup: string, hook: CgroupHook, action: () => T): T {
-  const folder = openDirectory(cgroup);
+  const directory = openDirectory(cgroup);
   const attribute = (program: number): Uint8Array =>
-    new Uint8Array(Uint32Array.of(folder, program, attachTypeOf(hook), 0).buffer);
+    new Uint8Array(Uint32Array.of(directory, program, attachTypeOf(hook), 0).buffer);
   const attach = (program: number): number =>
     systemCall("attach a program", "bpf", BPF_PROG_ATTACH, attribute(program), 16);
   withPlainProgram(hook, attach);
@@ -136,6 +136,6 @@ export function withExclusiveProgram<T>(cgroup: string, hook: CgroupHook, action
     return action();
   } finally {
     systemCall("detach a program", "bpf", BPF_PROG_DETACH, attribute(0), 16);
-    closeDirectory(folder);
+    closeDirectory(directory);
   }
 }

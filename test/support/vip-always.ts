@@ -1,4 +1,4 @@
-import type { Peer, Where } from "./vip-peers.ts";
+import type { Peer, PeerTarget } from "./vip-peers.ts";
 
 /** A continuous stream of connections or datagrams. */
 export interface Load {
@@ -14,12 +14,12 @@ const INTERVAL_MS = 10;
 const LOST_MS = 2000;
 
 /** Opens a connection every 10 ms. */
-export function connectAlways(peer: Peer, where: Where): Load {
+export function connectAlways(peer: Peer, where: PeerTarget): Load {
   return always(async () => Object.keys(await peer.ask(where, 1))[0] ?? "");
 }
 
 /** Sends a datagram from the same port every 10 ms. */
-export async function sendAlways(peer: Peer, where: Where): Promise<Load> {
+export async function sendAlways(peer: Peer, where: PeerTarget): Promise<Load> {
   const sender = await peer.open("udp", where);
   const load = always(async () => (await sender.say("tick", LOST_MS)).split(" ")[0] ?? "");
   return {

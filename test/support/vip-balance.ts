@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { Scheduler } from "../../l4lb/service.ts";
-import type { VipWorld } from "./vip-behaviour.ts";
+import type { VipFixture } from "./vip-behaviour.ts";
 import { ADDRESS } from "./vip-network.ts";
 import { service } from "./vip-services.ts";
 
@@ -9,7 +9,7 @@ const VIP = { address: "11.0.0.1", port: 80 } as const;
 const NAME = "tcp 11.0.0.1:80";
 
 /** Declares the backend selection tests. */
-export function balanceCases(current: () => VipWorld): void {
+export function balanceCases(current: () => VipFixture): void {
   for (const scheduler of ["wlc", "rr"] as const) {
     it(`distributes connections by weight (${scheduler})`, async () => {
       const { peers, want } = current();
@@ -109,7 +109,7 @@ export function balanceCases(current: () => VipWorld): void {
 }
 
 async function keepsBackend(
-  { peers, want }: VipWorld,
+  { peers, want }: VipFixture,
   options: { readonly scheduler: Scheduler; readonly affinity?: number },
 ): Promise<void> {
   const all = [FIRST, SECOND, THIRD];

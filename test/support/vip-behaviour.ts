@@ -16,7 +16,7 @@ import { sorted } from "./vip-services.ts";
 import { stateCases } from "./vip-state.ts";
 
 /** A node with a data plane, plus test clients and servers. */
-export interface VipWorld {
+export interface VipFixture {
   readonly network: VipNetwork;
   readonly harness: VipHarness;
   readonly cgroup: string | undefined;
@@ -30,9 +30,9 @@ export interface VipWorld {
 /** Declares the tests that every data plane must pass. They use real sockets and namespaces. */
 export function vipBehaviour(harness: VipHarness): void {
   describe(`virtual IPs on ${harness.name}`, () => {
-    let world: VipWorld | undefined;
+    let world: VipFixture | undefined;
     let close = async (): Promise<void> => undefined;
-    const current = (): VipWorld => {
+    const current = (): VipFixture => {
       if (world === undefined) throw new Error("the network isn't up");
       return world;
     };
@@ -63,7 +63,7 @@ export function vipBehaviour(harness: VipHarness): void {
 }
 
 /** Creates the network, data plane and peers. Each step adds to `undo`, so a partial setup is also cleaned up. */
-async function openWorld(harness: VipHarness, undo: (() => void | Promise<void>)[]): Promise<VipWorld> {
+async function openWorld(harness: VipHarness, undo: (() => void | Promise<void>)[]): Promise<VipFixture> {
   const network = openVipNetwork();
   undo.push(network.close);
   const cgroup = harness.openCgroup?.();

@@ -2,18 +2,18 @@
 export const AT_A_TIME = 16;
 
 /** A listen address. */
-export interface Place {
+export interface ListenAddress {
   /** An IPv4 address. */
   readonly address: string;
   readonly port: number;
 }
 
 /** The JSON argument of vip-connects.ts. */
-export type ConnectsOrder =
+export type ConnectsOptions =
   /** Accept connections on these endpoints and close them immediately. */
-  | { readonly serve: readonly Place[] }
+  | { readonly serve: readonly ListenAddress[] }
   /** Open `count` connections to each endpoint at full speed, alternating between endpoints. */
-  | { readonly connect: Readonly<Record<string, Place>>; readonly count: number };
+  | { readonly connect: Readonly<Record<string, ListenAddress>>; readonly count: number };
 
 /** The results for one endpoint. */
 export interface Connects {

@@ -7,8 +7,8 @@ import { synRetransmits } from "./syn-retransmits.ts";
 import {
   AT_A_TIME,
   type Connects,
-  type ConnectsOrder,
-  type Place,
+  type ConnectsOptions,
+  type ListenAddress,
   type ServesReport,
 } from "./vip-connects-protocol.ts";
 import { HANG_MS } from "./wait.ts";
@@ -28,7 +28,7 @@ interface Tally {
   readonly connectMs: number[];
 }
 
-function socketAddress({ address, port }: Place): Uint8Array {
+function socketAddress({ address, port }: ListenAddress): Uint8Array {
   return new Uint8Array([
     AF_INET,
     0,
@@ -39,7 +39,7 @@ function socketAddress({ address, port }: Place): Uint8Array {
   ]);
 }
 
-async function listening(place: Place): Promise<void> {
+async function listening(place: ListenAddress): Promise<void> {
   const address = socketAddress(place);
   for (let tries = 0; tries < TRIES; tries++) {
     const socket = systemCall("open a socket", "socket", AF_INET, SOCK_STREAM, 0);
@@ -52,7 +52,7 @@ async function listening(place: Place): Promise<void> {
 }
 
 /** Opens `count` connections, waits for the server to close each, and adds the results to `tally`. */
-function connectAll(place: Place, count: number, tally: Tally): void {
+function connectAll(place: ListenAddress, count: number, tally: Tally): void {
   const address = socketAddress(place);
   const nothing = new Uint8Array(1);
   const begunAgain = synRetransmits();
@@ -81,7 +81,7 @@ function reportOf({ served, begunAgain, tookMs, connectMs }: Tally): Connects {
   return { served, begunAgain, rate: (served / tookMs) * 1000, longestMs: sorted[0] ?? 0, thousandthMs };
 }
 
-async function connect(places: Readonly<Record<string, Place>>, count: number): Promise<void> {
+async function connect(places: Readonly<Record<string, ListenAddress>>, count: number): Promise<void> {
   const all = Object.entries(places).map(([name, place]) => {
     return { name, place, tally: { served: 0, begunAgain: 0, tookMs: 0, connectMs: [] } satisfies Tally };
   });
@@ -93,7 +93,7 @@ async function connect(places: Readonly<Record<string, Place>>, count: number): 
 }
 
 /** Accepts connections until stdin closes. */
-async function serve(places: readonly Place[]): Promise<void> {
+async function serve(places: readonly ListenAddress[]): Promise<void> {
   const served: Record<string, number> = {};
   for (const { address, port } of places) {
     served[address] = 0;
@@ -112,6 +112,6 @@ async function serve(places: readonly Place[]): Promise<void> {
   process.exit();
 }
 
-const order = JSON.parse(process.argv[2] ?? "") as ConnectsOrder;
+const order = JSON.parse(process.argv[2] ?? "") as ConnectsOptions;
 if ("serve" in order) await serve(order.serve);
 else await connect(order.connect, order.count);

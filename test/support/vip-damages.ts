@@ -21,14 +21,14 @@ const SERVICES: readonly Service[] = [
  * Reconciles sample services, then deletes each kernel object from `list` in turn. Asserts that the next pass reports a
  * repair and that the original state is restored. Returns the deleted objects.
  */
-export function keeps(open: () => Dataplane, node: Kernel, list: () => readonly VipDamage[]): string[] {
+export function expectRepairs(open: () => Dataplane, node: Kernel, list: () => readonly VipDamage[]): string[] {
   const dataplane = open();
-  const keeper = new VipReconciler({ dataplane, metrics: newVipMetrics(), monotonic: () => 0 });
+  const reconciler = new VipReconciler({ dataplane, metrics: newVipMetrics(), monotonic: () => 0 });
   const wanted = new Map(SERVICES.map((each) => [serviceName(each), each]));
   const done: string[] = [];
   try {
-    keeper.reconcile(wanted, true);
-    keeper.reconcile(wanted, true);
+    reconciler.reconcile(wanted, true);
+    reconciler.reconcile(wanted, true);
     const whole = look(open, node, list);
     const all = new Set(list().map(({ what }) => what));
     for (const what of all) {
@@ -37,11 +37,11 @@ export function keeps(open: () => Dataplane, node: Kernel, list: () => readonly 
       expect(damage, what).to.not.equal(undefined);
       damage?.do(node);
       expect(dataplane.isQuiet?.() ?? false, `quiet, after ${what} was deleted`).to.equal(false);
-      const { repaired, refused } = keeper.reconcile(wanted, true);
+      const { repaired, refused } = reconciler.reconcile(wanted, true);
       expect(refused, what).to.deep.equal([]);
       expect(repaired, `named, after ${what} was deleted`).to.not.deep.equal([]);
       // A partially present object can take a second pass to repair.
-      keeper.reconcile(wanted, true);
+      reconciler.reconcile(wanted, true);
       expect(look(open, node, list), what).to.deep.equal(whole);
       done.push(what);
     }

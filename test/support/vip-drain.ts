@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { VipWorld } from "./vip-behaviour.ts";
+import type { VipFixture } from "./vip-behaviour.ts";
 import { ADDRESS, BACKEND_PORT } from "./vip-network.ts";
 import type { PeerConnection } from "./vip-peers.ts";
 import { service } from "./vip-services.ts";
@@ -11,7 +11,7 @@ import { service } from "./vip-services.ts";
 const UNUSED_PORT = 20_000;
 
 /** Declares the tests for connection handling during backend changes. */
-export function drainCases(current: () => VipWorld): void {
+export function drainCases(current: () => VipFixture): void {
   for (const family of [4, 6] as const) {
     const address = family === 4 ? "11.0.0.1" : "fd11::1";
     const host = family === 4 ? address : `[${address}]`;

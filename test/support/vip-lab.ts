@@ -9,13 +9,14 @@ import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";
 import { backendName, type Service, serviceName } from "../../l4lb/service.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { ClusterLab } from "./cluster-lab.ts";
-import { eventually, SOON_MS } from "./lab.ts";
-import type { SocketPlace } from "./socket-place.ts";
-import type { LoadOrder, LoadReport } from "./vip-load-protocol.ts";
-import type { LookupOrder, LookupReport } from "./vip-lookups-protocol.ts";
+import { eventually } from "./lab.ts";
+import type { BpfSandbox } from "./socket-place.ts";
+import type { LoadOptions, LoadReport } from "./vip-load-protocol.ts";
+import type { LookupOptions, LookupReport } from "./vip-lookups-protocol.ts";
 import { BACKEND_PORT } from "./vip-network.ts";
 import { type Peer, startPeer } from "./vip-peers.ts";
 import { type RunningProgram, startProgram } from "./vip-program.ts";
+import { HANG_MS } from "./wait.ts";
 
 const FRAMEWORK = "lab";
 /** The DNS suffix of named virtual IPs. */
@@ -24,7 +25,7 @@ export const VIP_SUFFIX = `${FRAMEWORK}.l4lb.thisdcos.directory`;
 const MIN_SERVED = 20;
 
 /** The task file entry for a container (see docs/task-files.md). */
-export interface SaidTask {
+export interface TaskDefinition {
   /** The VIP labels of port 8080, by protocol. */
   readonly vips: Readonly<Partial<Record<"tcp" | "udp", readonly string[]>>>;
   readonly state?: "running" | "killing";
@@ -105,7 +106,7 @@ export class VipLab {
   }
 
   /** Registers or updates the container's task. */
-  declare({ name, node, address }: VipContainer, { vips, ...said }: SaidTask): void {
+  declare({ name, node, address }: VipContainer, { vips, ...said }: TaskDefinition): void {
     const ports = Object.entries(vips).map(([protocol, labels]) => ({
       protocol,
       container: BACKEND_PORT,
@@ -147,7 +148,7 @@ export class VipLab {
   }
 
   /** Reads the services, backends and weights from a host's kernel. */
-  inKernel(host: number, place?: SocketPlace): Record<string, Record<string, number>> {
+  inKernel(host: number, place?: BpfSandbox): Record<string, Record<string, number>> {
     const plane =
       place === undefined ? openNftablesDataplane(this.kernel(host), systemClock) : openSocketDataplane(place);
     try {
@@ -162,19 +163,19 @@ export class VipLab {
     host: number,
     service: string,
     backends: Readonly<Record<string, number>> | undefined,
-    place?: SocketPlace,
+    place?: BpfSandbox,
   ): Promise<void> {
     const wanted =
       backends && Object.entries(backends).map(([address, weight]) => [`${address}:${BACKEND_PORT}`, weight]);
     await eventually(
-      SOON_MS,
+      HANG_MS,
       async () => this.inKernel(host, place)[service],
       (found) => Bun.deepEquals(found, wanted && Object.fromEntries(wanted)),
     );
   }
 
   /** Starts the load generator in the namespace of `kernel`, optionally in a cgroup. */
-  load(kernel: Kernel, order: LoadOrder, cgroup?: string): RunningProgram<LoadReport> {
+  load(kernel: Kernel, order: LoadOptions, cgroup?: string): RunningProgram<LoadReport> {
     return this.#begun(startProgram("vip-load.ts", kernel, order, cgroup));
   }
 
@@ -196,14 +197,14 @@ export class VipLab {
     const beforeAndAfter = async () => {
       const before = await this.countsOf(backend);
       const [tcp, udp] = await served();
-      await eventually(SOON_MS, served, (now) => Math.min(now[0] - tcp, now[1] - udp) >= MIN_SERVED);
+      await eventually(HANG_MS, served, (now) => Math.min(now[0] - tcp, now[1] - udp) >= MIN_SERVED);
       return [before, await this.countsOf(backend)];
     };
-    await eventually(SOON_MS, beforeAndAfter, ([before, after]) => Bun.deepEquals(before, after));
+    await eventually(HANG_MS, beforeAndAfter, ([before, after]) => Bun.deepEquals(before, after));
   }
 
   /** Starts vip-lookups.ts in the namespace of `kernel`. */
-  lookUps(kernel: Kernel, order: LookupOrder): RunningProgram<LookupReport> {
+  lookUps(kernel: Kernel, order: LookupOptions): RunningProgram<LookupReport> {
     return this.#begun(startProgram("vip-lookups.ts", kernel, order));
   }
 

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { compareBackends, type Scheduler, type Service } from "../../l4lb/service.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
-import type { VipWorld } from "./vip-behaviour.ts";
+import type { VipFixture } from "./vip-behaviour.ts";
 import type { VipHarness } from "./vip-harness.ts";
 import { ADDRESS } from "./vip-network.ts";
 import { service } from "./vip-services.ts";
@@ -17,7 +17,7 @@ const TABLE_LOCAL = 255;
 const ALL = Array.from({ length: BACKENDS.count }, (_, index) => `10.99.${index >> 8}.${index & 255}`);
 
 /** Declares the tests for a service with thousands of backends. */
-export function largeCases(current: () => VipWorld, { balances }: VipHarness): void {
+export function largeCases(current: () => VipFixture, { balances }: VipHarness): void {
   const schedulers = (["wlc", "mh"] as const).filter((each) => (balances?.[each] ?? BACKENDS.count) >= BACKENDS.count);
 
   describe("with 6,000 backends", () => {

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
 import { connectAlways, type Load, sendAlways } from "./vip-always.ts";
-import type { VipWorld } from "./vip-behaviour.ts";
+import type { VipFixture } from "./vip-behaviour.ts";
 import { ADDRESS, BACKEND_PORT } from "./vip-network.ts";
 import { service } from "./vip-services.ts";
 import { until } from "./wait.ts";
@@ -23,7 +23,7 @@ const both = (backends: Backends): Service[] => [service(TCP, backends), service
 const crowd = Array.from({ length: 300 }, (_, index) => service(`tcp 11.0.1.1:${index + 1}`, [SECOND]));
 
 /** Declares the tests that change the data plane under load. */
-export function loadCases(current: () => VipWorld): void {
+export function loadCases(current: () => VipFixture): void {
   it("keeps serving during backend changes, a takeover and a bulk update", async () => {
     const world = current();
     const { peers, want } = world;
@@ -71,7 +71,7 @@ async function waitForRequests(loads: readonly Load[]): Promise<void> {
   );
 }
 
-async function oneRound(world: VipWorld, loads: readonly Load[]): Promise<void> {
+async function oneRound(world: VipFixture, loads: readonly Load[]): Promise<void> {
   const { peers, want } = world;
   const old = await peers.client.open("tcp", { address: "11.0.0.1", port: 80 });
   const [own = ""] = old.greeting.split(" ");
@@ -96,7 +96,7 @@ async function oneRound(world: VipWorld, loads: readonly Load[]): Promise<void> 
 }
 
 /** Stops the servers of the first backend, which has been removed and no longer receives traffic. */
-async function endFirst({ far }: VipWorld["peers"], loads: readonly Load[]): Promise<void> {
+async function endFirst({ far }: VipFixture["peers"], loads: readonly Load[]): Promise<void> {
   for (const protocol of ["tcp", "udp"] as const) {
     const port = { protocol, address: FIRST, port: BACKEND_PORT };
     const before = await far.count(port);
@@ -107,7 +107,7 @@ async function endFirst({ far }: VipWorld["peers"], loads: readonly Load[]): Pro
 }
 
 /** Simulates an agent restart: opens a new data plane instance, reads its state and applies the differences. */
-function takeOver({ harness, network, cgroup }: VipWorld, wanted: readonly Service[]): void {
+function takeOver({ harness, network, cgroup }: VipFixture, wanted: readonly Service[]): void {
   const heir = harness.open(network.node, cgroup);
   try {
     heir.prepare();

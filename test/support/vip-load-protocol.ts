@@ -2,7 +2,7 @@
 export const MIN_LOAD = 100;
 
 /** The JSON argument of vip-load.ts. Times are in milliseconds. */
-export interface LoadOrder {
+export interface LoadOptions {
   /** A vip-peer.ts server that receives one new connection per `everyMs`. */
   readonly tcp: { readonly address: string; readonly port: number };
   /** The target of one datagram per `everyMs`, sent from a fixed source port. */

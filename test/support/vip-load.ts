@@ -4,9 +4,9 @@
  */
 import { createSocket } from "node:dgram";
 import { connect } from "node:net";
-import { type Connect, type LoadOrder, type LoadReport, MIN_LOAD, type Sent } from "./vip-load-protocol.ts";
+import { type Connect, type LoadOptions, type LoadReport, MIN_LOAD, type Sent } from "./vip-load-protocol.ts";
 
-const order = JSON.parse(process.argv[2] ?? "") as LoadOrder;
+const order = JSON.parse(process.argv[2] ?? "") as LoadOptions;
 const connects: Connect[] = [];
 const sent: { at: number; server: string | undefined; answeredAt?: number }[] = [];
 let open = 0;

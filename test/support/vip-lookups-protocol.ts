@@ -1,5 +1,5 @@
 /** The JSON argument of vip-lookups.ts. */
-export interface LookupOrder {
+export interface LookupOptions {
   /** DNS server. */
   readonly server: string;
   readonly name: string;

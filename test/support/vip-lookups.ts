@@ -5,7 +5,7 @@
 import { createSocket } from "node:dgram";
 import { connect } from "node:net";
 import * as packet from "dns-packet";
-import type { LookupOrder, LookupReport } from "./vip-lookups-protocol.ts";
+import type { LookupOptions, LookupReport } from "./vip-lookups-protocol.ts";
 import { REPLY_MS } from "./wait.ts";
 
 const DNS_PORT = 53;
@@ -16,7 +16,7 @@ const SILENCE_MS = 1000;
  */
 const CONCLUSIVE_MS = 150;
 
-const order = JSON.parse(process.argv[2] ?? "") as LookupOrder;
+const order = JSON.parse(process.argv[2] ?? "") as LookupOptions;
 const socket = createSocket("udp4");
 let hear: (answer: packet.Packet) => void = () => undefined;
 socket.on("message", (bytes) => hear(packet.decode(bytes)));

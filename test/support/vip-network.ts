@@ -47,13 +47,13 @@ export const BACKEND_PORT = 8080;
 
 /** Creates the network without external programs, so that it works wherever Bun runs as root. */
 export function openVipNetwork(): VipNetwork {
-  const folder = mkdtempSync(join(tmpdir(), "dcos-net-vip-"));
+  const directory = mkdtempSync(join(tmpdir(), "dcos-net-vip-"));
   const machine = openLinux();
-  const namespaces = new Namespaces(machine, folder);
+  const namespaces = new Namespaces(machine, directory);
   const close = (): void => {
     namespaces.close();
     machine.close();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   };
   const space = (name: string): { readonly kernel: Kernel; readonly netns: Netns } => {
     const { kernel, netns } = namespaces.open(name);
@@ -71,7 +71,7 @@ export function openVipNetwork(): VipNetwork {
     attach(far.kernel, behind, ["10.88.0.1", "fd88::1"]);
     const kernels = { node: node.kernel, client: client.kernel, job: job.kernel, far: far.kernel };
     retrySync(() => ready(Object.values(kernels)));
-    return { ...kernels, clientPath: `${folder}/client`, close };
+    return { ...kernels, clientPath: `${directory}/client`, close };
   } catch (error) {
     close();
     throw error;

@@ -1,5 +1,5 @@
 /** A request to vip-peer.ts, sent as one JSON line. IDs start at 1, and times are in milliseconds. */
-export type PeerQuestion = { readonly id: number } & (
+export type PeerCommand = { readonly id: number } & (
   | (ServedPort & { readonly do: "serve" | "end" | "count" })
   | (Target & {
       readonly do: "ask";
@@ -31,7 +31,7 @@ export interface Target {
  * For `ask`, `value` holds counts by server or failure (`refused`, `unreachable`, `closed`, `timeout`). For `count`, it
  * is the number of connections or datagrams received. Otherwise it is the received text.
  */
-export interface PeerAnswer {
+export interface PeerResult {
   readonly id: number;
   readonly value?: string | number | Record<string, number> | undefined;
   readonly error?: string;

@@ -5,7 +5,7 @@
 import { createSocket, type Socket as Datagrams } from "node:dgram";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { createInterface } from "node:readline";
-import type { PeerAnswer, PeerQuestion } from "./vip-peer-protocol.ts";
+import type { PeerCommand, PeerResult } from "./vip-peer-protocol.ts";
 import { REPLY_MS } from "./wait.ts";
 
 /** Persistent connections and sockets, by the ID of the request that opened them. */
@@ -81,7 +81,7 @@ function dial({ address, port, localPort }: { address: string; port: number; loc
 }
 
 /** Repeatedly connects and reads the greeting. The server closes first, so the client port is immediately reusable. */
-async function ask(question: Extract<PeerQuestion, { do: "ask" }>): Promise<Record<string, number>> {
+async function ask(question: Extract<PeerCommand, { do: "ask" }>): Promise<Record<string, number>> {
   const answers: Record<string, number> = {};
   for (let done = 0; done < question.times; done++) {
     let talk = dial(question);
@@ -179,7 +179,7 @@ function plain(address: string | undefined): string {
   return (address ?? "").replace(/^::ffff:/, "");
 }
 
-async function answer(question: PeerQuestion): Promise<PeerAnswer["value"]> {
+async function answer(question: PeerCommand): Promise<PeerResult["value"]> {
   switch (question.do) {
     case "serve": {
       const serve = question.protocol === "tcp" ? serveTcp : serveUdp;
@@ -214,13 +214,13 @@ function serviceKey({ protocol, address, port }: { protocol: string; address: st
   return `${protocol} ${address} ${port}`;
 }
 
-function reply(answered: PeerAnswer): void {
+function reply(answered: PeerResult): void {
   process.stdout.write(`${JSON.stringify(answered)}\n`);
 }
 
 const input = createInterface(process.stdin);
 input.on("line", (line) => {
-  const question = JSON.parse(line) as PeerQuestion;
+  const question = JSON.parse(line) as PeerCommand;
   answer(question).then(
     (value) => reply({ id: question.id, value }),
     (error: Error) => reply({ id: question.id, error: error.message }),

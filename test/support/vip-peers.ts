@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { inCgroup } from "./in-cgroup.ts";
-import type { PeerAnswer, PeerQuestion, ServedPort, Target } from "./vip-peer-protocol.ts";
+import type { PeerCommand, PeerResult, ServedPort, Target } from "./vip-peer-protocol.ts";
 import { REPLY_MS } from "./wait.ts";
 
 const PROGRAM = join(import.meta.dir, "vip-peer.ts");
@@ -10,7 +10,7 @@ const PROGRAM = join(import.meta.dir, "vip-peer.ts");
 type Unnumbered<T> = T extends unknown ? Omit<T, "id"> : never;
 
 /** A connection target with an optional timeout. */
-export type Where = Omit<Target, "timeoutMs"> & { readonly timeoutMs?: number };
+export type PeerTarget = Omit<Target, "timeoutMs"> & { readonly timeoutMs?: number };
 
 /** A connection, or a UDP socket, that stays open. */
 export interface PeerConnection {
@@ -29,12 +29,12 @@ export interface Peer {
   /** Returns the number of connections or datagrams that a server has received. */
   count(port: ServedPort): Promise<number>;
   /** Opens TCP connections sequentially and returns the reply count per server. */
-  ask(where: Where, times: number): Promise<Record<string, number>>;
+  ask(where: PeerTarget, times: number): Promise<Record<string, number>>;
   /** Opens one connection and returns the full greeting. */
-  greeting(where: Where): Promise<string>;
-  open(protocol: "tcp" | "udp", where: Where): Promise<PeerConnection>;
+  greeting(where: PeerTarget): Promise<string>;
+  open(protocol: "tcp" | "udp", where: PeerTarget): Promise<PeerConnection>;
   /** Sends one datagram from a new socket and returns the result. */
-  askUdp(where: Where): Promise<string>;
+  askUdp(where: PeerTarget): Promise<string>;
   stop(): Promise<void>;
   /** Sends SIGKILL to the process. */
   kill(): Promise<void>;
@@ -45,7 +45,7 @@ export async function startPeer(kernel: Kernel, cgroup?: string): Promise<Peer> 
   const program = [process.execPath, PROGRAM];
   const command = cgroup === undefined ? program : inCgroup(cgroup, program);
   const child = kernel.enter(() => Bun.spawn(command, { stdin: "pipe", stdout: "pipe", stderr: "inherit" }));
-  const waiting = new Map<number, { resolve: (value: PeerAnswer["value"]) => void; reject: (error: Error) => void }>();
+  const waiting = new Map<number, { resolve: (value: PeerResult["value"]) => void; reject: (error: Error) => void }>();
   let number = 0;
   const heard = (async () => {
     for await (const { id, value, error } of answersOf(child.stdout)) {
@@ -57,9 +57,9 @@ export async function startPeer(kernel: Kernel, cgroup?: string): Promise<Peer> 
     for (const { reject } of waiting.values()) reject(new Error("the peer has ended"));
   })();
   const ready = new Promise((resolve, reject) => waiting.set(0, { resolve, reject }));
-  const put = (question: Unnumbered<PeerQuestion>): { id: number; answer: Promise<PeerAnswer["value"]> } => {
+  const put = (question: Unnumbered<PeerCommand>): { id: number; answer: Promise<PeerResult["value"]> } => {
     const id = ++number;
-    const answer = new Promise<PeerAnswer["value"]>((resolve, reject) => waiting.set(id, { resolve, reject }));
+    const answer = new Promise<PeerResult["value"]>((resolve, reject) => waiting.set(id, { resolve, reject }));
     child.stdin.write(`${JSON.stringify({ ...question, id })}\n`);
     child.stdin.flush();
     return { id, answer };
@@ -80,12 +80,12 @@ export async function startPeer(kernel: Kernel, cgroup?: string): Promise<Peer> 
   return peerOf(put, { stop, kill });
 }
 
-type Put = (question: Unnumbered<PeerQuestion>) => { id: number; answer: Promise<PeerAnswer["value"]> };
+type Put = (question: Unnumbered<PeerCommand>) => { id: number; answer: Promise<PeerResult["value"]> };
 
 function peerOf(put: Put, ends: Pick<Peer, "stop" | "kill">): Peer {
-  const asked = async (where: Where, times: number, whole: boolean) =>
+  const asked = async (where: PeerTarget, times: number, whole: boolean) =>
     (await put({ do: "ask", timeoutMs: REPLY_MS, ...where, times, whole }).answer) as Record<string, number>;
-  const open = async (protocol: "tcp" | "udp", where: Where): Promise<PeerConnection> => {
+  const open = async (protocol: "tcp" | "udp", where: PeerTarget): Promise<PeerConnection> => {
     const { id, answer } = put({ do: "open", protocol, timeoutMs: REPLY_MS, ...where });
     return {
       greeting: String(await answer),
@@ -111,12 +111,12 @@ function peerOf(put: Put, ends: Pick<Peer, "stop" | "kill">): Peer {
   };
 }
 
-async function* answersOf(output: ReadableStream<Uint8Array>): AsyncGenerator<PeerAnswer> {
+async function* answersOf(output: ReadableStream<Uint8Array>): AsyncGenerator<PeerResult> {
   const text = new TextDecoder();
   let rest = "";
   for await (const part of output) {
     const lines = (rest + text.decode(part, { stream: true })).split("\n");
     rest = lines.pop() ?? "";
-    for (const line of lines) yield JSON.parse(line) as PeerAnswer;
+    for (const line of lines) yield JSON.parse(line) as PeerResult;
   }
 }

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import type { Family } from "../../lib/address.ts";
 import { skipBecause } from "./needs-root.ts";
-import type { VipWorld } from "./vip-behaviour.ts";
+import type { VipFixture } from "./vip-behaviour.ts";
 import { ADDRESS, BACKEND_PORT, setBridgedFirewall } from "./vip-network.ts";
 import type { Peer } from "./vip-peers.ts";
 import { service } from "./vip-services.ts";
@@ -10,7 +10,7 @@ const VIP = { 4: "11.0.0.1", 6: "fd11::1" } as const;
 const NAME = { 4: "11.0.0.1", 6: "[fd11::1]" } as const;
 
 /** Declares the virtual IP reachability tests. */
-export function reachCases(current: () => VipWorld): void {
+export function reachCases(current: () => VipFixture): void {
   for (const family of [4, 6] as const) {
     const address = VIP[family];
     const { far } = ADDRESS[family];
@@ -125,7 +125,7 @@ export function reachCases(current: () => VipWorld): void {
 }
 
 /** Asserts that both containers and the node reach each other and themselves over TCP and UDP. */
-async function allReachAll({ peers, want }: VipWorld, family: Family): Promise<void> {
+async function allReachAll({ peers, want }: VipFixture, family: Family): Promise<void> {
   const { client, job, node } = ADDRESS[family];
   const ports = new Map([client, job, node].map((target, index) => [81 + index, target]));
   const names = (port: number) => (["tcp", "udp"] as const).map((protocol) => `${protocol} ${NAME[family]}:${port}`);
@@ -144,7 +144,7 @@ async function allReachAll({ peers, want }: VipWorld, family: Family): Promise<v
  * remaining service is routed normally. The router's ICMP errors are rate limited (icmp_ratelimit), so the client may
  * have to retransmit after a second.
  */
-async function refused(peers: VipWorld["peers"], address: string, port = 80): Promise<void> {
+async function refused(peers: VipFixture["peers"], address: string, port = 80): Promise<void> {
   const outcome = async (peer: Peer) => Object.keys(await peer.ask({ address, port }, 1))[0];
   for (const peer of [peers.node, peers.client]) {
     expect(await outcome(peer), `${address} ${port}`).to.be.oneOf(["refused", "unreachable", "closed"]);

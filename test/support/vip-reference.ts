@@ -152,8 +152,8 @@ function known(task: RawTask, { agents, frameworks }: RawState): Known | undefin
 function latest({ statuses = [] }: RawTask): RawStatus | undefined {
   const sorted = [...statuses].sort((a, b) => a.timestamp - b.timestamp);
   const last = sorted.at(-1);
-  const told = sorted.findLast(({ container_status }) => (container_status?.network_infos ?? []).length > 0);
-  return last && { ...last, ...(told?.container_status && { container_status: told.container_status }) };
+  const reported = sorted.findLast(({ container_status }) => (container_status?.network_infos ?? []).length > 0);
+  return last && { ...last, ...(reported?.container_status && { container_status: reported.container_status }) };
 }
 
 function isHealthy(task: RawTask): boolean {
@@ -163,8 +163,8 @@ function isHealthy(task: RawTask): boolean {
 function mappedPorts(task: RawTask): Port[] {
   const { container } = task;
   const described = container?.network_infos?.find((info) => info.port_mappings !== undefined)?.port_mappings;
-  const told = latest(task)?.container_status?.network_infos?.flatMap((info) => info.port_mappings ?? []);
-  const mappings = container?.type === "DOCKER" ? container.docker?.port_mappings : (described ?? told);
+  const reported = latest(task)?.container_status?.network_infos?.flatMap((info) => info.port_mappings ?? []);
+  const mappings = container?.type === "DOCKER" ? container.docker?.port_mappings : (described ?? reported);
   return (mappings ?? []).map(({ protocol = "tcp", container_port: port, host_port }) => {
     return { protocol: protocol.toLowerCase(), port, host_port, vips: [] };
   });

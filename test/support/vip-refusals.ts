@@ -32,7 +32,7 @@ const round: fc.Arbitrary<Round> = fc.record({
 const MAX_PASSES = 2;
 
 /** Statistics on the cases that the property test covered. */
-export interface Went {
+export interface FailureStats {
   failures: number;
   refusals: number;
   failedPasses: number;
@@ -42,12 +42,12 @@ export interface Went {
  * Asserts that the reconciler counts and survives any sequence of rejected calls and lost responses. Within two passes
  * of the last failure, a new data plane instance must read the desired state. `open` returns an empty kernel.
  */
-export function keepsThrough(
+export function expectConvergence(
   open: () => { readonly kernel: Kernel; close(): void },
   planeOf: (kernel: Kernel) => Dataplane,
   numRuns: number,
-): Went {
-  const went: Went = { failures: 0, refusals: 0, failedPasses: 0 };
+): FailureStats {
+  const went: FailureStats = { failures: 0, refusals: 0, failedPasses: 0 };
   fc.assert(
     fc.property(fc.array(round, { minLength: 1, maxLength: 5 }), (rounds) => {
       const { kernel, close } = open();
@@ -62,7 +62,12 @@ export function keepsThrough(
   return went;
 }
 
-function tryOut(kernel: Kernel, planeOf: (kernel: Kernel) => Dataplane, rounds: readonly Round[], went: Went): void {
+function tryOut(
+  kernel: Kernel,
+  planeOf: (kernel: Kernel) => Dataplane,
+  rounds: readonly Round[],
+  went: FailureStats,
+): void {
   const queue: (Failure | undefined)[] = [];
   const decide = () => {
     const next = queue.shift();
@@ -71,20 +76,22 @@ function tryOut(kernel: Kernel, planeOf: (kernel: Kernel) => Dataplane, rounds: 
   };
   const metrics = newVipMetrics();
   const dataplane = planeOf(failingKernel(kernel, decide));
-  const keeper = new VipReconciler({ dataplane, metrics, monotonic: () => 0 });
+  const reconciler = new VipReconciler({ dataplane, metrics, monotonic: () => 0 });
   const seen = { refusals: 0, failedPasses: 0 };
   let before = new Map<string, Service>();
   for (const { wanted, isNews, failures } of rounds) {
     queue.splice(0, queue.length, ...failures);
     const after = byName(wanted);
     try {
-      const news = isNews && keeper.isTakenOver;
-      const refused = news ? keeper.change(changes(before, after), true) : keeper.reconcile(after, true).refused;
+      const news = isNews && reconciler.isTakenOver;
+      const refused = news
+        ? reconciler.change(changes(before, after), true)
+        : reconciler.reconcile(after, true).refused;
       seen.refusals += refused.length;
       if (!news && refused.length > 0) seen.failedPasses += 1;
       for (const { service, error } of refused) {
         expect(error, service).to.be.instanceOf(NetError);
-        expect(keeper.refusals().get(service), service).to.equal(error);
+        expect(reconciler.refusals().get(service), service).to.equal(error);
       }
     } catch (error) {
       expect(error).to.be.instanceOf(NetError);
@@ -94,11 +101,12 @@ function tryOut(kernel: Kernel, planeOf: (kernel: Kernel) => Dataplane, rounds: 
   }
   expect({ refusals: metrics.refusals, failedPasses: metrics.failedPasses }).to.deep.equal(seen);
   queue.splice(0);
-  for (let pass = 1; keeper.reconcile(before, true).refused.length > 0; pass++) expect(pass).to.be.below(MAX_PASSES);
+  for (let pass = 1; reconciler.reconcile(before, true).refused.length > 0; pass++)
+    expect(pass).to.be.below(MAX_PASSES);
   const other = planeOf(kernel);
   expect(other.prepare().made).to.deep.equal([]);
   expect(sorted(other.read())).to.deep.equal(sorted([...before.values()]));
-  expect([keeper.refusals().size, metrics.pending]).to.deep.equal([0, 0]);
+  expect([reconciler.refusals().size, metrics.pending]).to.deep.equal([0, 0]);
   other.close();
   dataplane.close();
   went.refusals += seen.refusals;

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
-import type { VipWorld } from "./vip-behaviour.ts";
+import type { VipFixture } from "./vip-behaviour.ts";
 import { AT_A_TIME, type ConnectsReport, type ServesReport } from "./vip-connects-protocol.ts";
 import type { VipHarness } from "./vip-harness.ts";
 import { ADDRESS } from "./vip-network.ts";
@@ -19,7 +19,7 @@ const CLIENT_PORTS = "40000\t40149";
 const CONNECTIONS = 20_000;
 
 /** Declares the tests for rapid source port reuse. */
-export function reuseCases(current: () => VipWorld, harness: VipHarness): void {
+export function reuseCases(current: () => VipFixture, harness: VipHarness): void {
   const { name, connections = CONNECTIONS, countsReused = true } = harness;
   it("serves back-to-back connections without SYN retransmissions", async () => {
     const { network, plane, cgroup, want } = current();

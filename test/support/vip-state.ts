@@ -4,14 +4,14 @@ import type { Change, Dataplane } from "../../l4lb/dataplane.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import { parseIp } from "../../lib/address.ts";
 import { snapshot } from "../kernel/fixture.ts";
-import type { VipWorld } from "./vip-behaviour.ts";
+import type { VipFixture } from "./vip-behaviour.ts";
 import { ADDRESS } from "./vip-network.ts";
 import { service, services, sorted } from "./vip-services.ts";
 
 const THREE = [service("tcp 11.0.0.1:80", ADDRESS[4].far), service("tcp [fd11::1]:80", ADDRESS[6].far)];
 
 /** Declares the kernel state tests. */
-export function stateCases(current: () => VipWorld): void {
+export function stateCases(current: () => VipFixture): void {
   it("reads back the applied state from any instance and plans no further changes", () => {
     const { plane, want, harness, network, cgroup } = current();
     fc.assert(

@@ -1,5 +1,5 @@
 import { mustBeRepeatable, UNREPEATABLE } from "./repeatable.ts";
-import { type Import, importsOf, resolve, roomOf, type SourceFile, withoutComments } from "./source.ts";
+import { type Import, importsOf, resolve, type SourceFile, topDirectory, withoutComments } from "./source.ts";
 
 /** A repository rule. `check` returns one message per violation. */
 export interface Rule {
@@ -53,7 +53,7 @@ const PAGE_TYPES = "api/ui/shape.ts";
 /** The built web UI, which the executable embeds. */
 const BUILT_PAGE = /^dist\/ui\//;
 /** The application directories. Only these have unrestricted access to the environment, clocks and processes. */
-const PROGRAM = new Set(["agent", "bin", "host", "lab", "migrate"]);
+const APPLICATION_DIRECTORIES = new Set(["agent", "bin", "host", "lab", "migrate"]);
 
 /** Feature files that may call into kernel/. Other feature files may import only its types. */
 const KERNEL_USERS = new Set([
@@ -65,19 +65,19 @@ const KERNEL_USERS = new Set([
   "dns/fast/workers.ts",
   "l4lb/probe.ts",
 ]);
-const KERNEL_USING_FOLDERS = ["l4lb/dataplanes/"];
+const KERNEL_USING_DIRECTORIES = ["l4lb/dataplanes/"];
 const KERNEL_TYPES = new Set(["kernel/kernel.ts", "kernel/nft/nftables.ts", "kernel/conntrack.ts", "kernel/ipvs.ts"]);
 
 /** Features may import the fact types, which define the data that nodes exchange. */
 const FACT_TYPES = new Set(["facts/fact.ts"]);
 /** Shared helpers that interpret facts. Features may import their values as well as their types. */
-const FACT_MEANING = new Set(["facts/task.ts", "facts/reach.ts", "facts/drained.ts"]);
+const FACT_HELPERS = new Set(["facts/task.ts", "facts/reach.ts", "facts/drained.ts"]);
 
 /**
  * Allowed Node.js and npm imports outside the application directories, mostly for sockets, cryptography and third-party
  * services. None is loaded at plugin startup; kernel/file.ts loads its module lazily.
  */
-const FOREIGN: Readonly<Record<string, readonly string[]>> = {
+const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "api/client.ts": ["node:http"],
   "cluster/join/agreement.ts": ["node:crypto"],
   "cluster/mesos-sources.ts": ["node:dns/promises"],
@@ -141,11 +141,11 @@ const ENTRIES: Readonly<Record<string, string>> = {
 
 /** The plugin startup path consists of this entry point and every file in the directories below. */
 const START_UP_ENTRY = "bin/dcos-net.ts";
-const START_UP_ROOMS = new Set(["cni", "firewall", "ipam", "kernel"]);
+const STARTUP_DIRECTORIES = new Set(["cni", "firewall", "ipam", "kernel"]);
 
 const RECORDED = "test/golden/released/";
-const LINES_MAX = 600;
-const COLUMNS_MAX = 120;
+const MAX_LINES = 600;
+const MAX_COLUMNS = 120;
 
 // The character classes keep these patterns from matching this file.
 const LEFTOVERS = /\b(TO[D]O|FIX[M]E|X[X]X|HAC[K])\b/;
@@ -154,11 +154,11 @@ const REGISTRIES = /registry\.npm[j]s\.org|deb\.debia[n]\.org/;
 const ONLY = /\b(?:describe|it|context)\.onl[y]\(/;
 
 const isTypeScript = ({ path }: SourceFile): boolean => /\.tsx?$/.test(path);
-const isShipped = (file: SourceFile): boolean => isTypeScript(file) && SHIPPED.has(roomOf(file.path));
+const isShipped = (file: SourceFile): boolean => isTypeScript(file) && SHIPPED.has(topDirectory(file.path));
 
 /** All rules, in reporting order. */
 export const RULES: readonly Rule[] = [
-  { name: "directories import only their allowed dependencies", check: importsBetweenRooms },
+  { name: "directories import only their allowed dependencies", check: importsBetweenDirectories },
   {
     name: "Node.js and npm imports outside application directories are allowlisted",
     check: foreignImports,
@@ -201,23 +201,23 @@ export const RULES: readonly Rule[] = [
   ),
   { name: "no developer-specific paths", check: inLines(MACHINE_PATHS) },
   { name: "no package registry hostnames", check: inLines(REGISTRIES) },
-  { name: `no file over ${LINES_MAX} lines`, check: longFiles },
-  { name: `no line of TypeScript over ${COLUMNS_MAX} columns`, check: longLines },
+  { name: `no file over ${MAX_LINES} lines`, check: longFiles },
+  { name: `no line of TypeScript over ${MAX_COLUMNS} columns`, check: longLines },
   { name: "files end in one newline", check: fileEnds },
   { name: "unit tests mirror a source file", check: unitTestsMirror },
   { name: "relative Markdown links point to existing files or directories", check: brokenLinks },
   { name: "systemd units clear the variables that load code into Bun", check: unitsClearVariables },
 ];
 
-function importsBetweenRooms(files: readonly SourceFile[]): string[] {
+function importsBetweenDirectories(files: readonly SourceFile[]): string[] {
   return everyImport(files.filter(isShipped), (file, { target, typeOnly, specifier }) => {
     if (target === undefined) return undefined;
-    const from = roomOf(file.path);
-    const to = roomOf(target);
+    const from = topDirectory(file.path);
+    const to = topDirectory(target);
     if (mayImport(from, to)) return undefined;
     if (file.path === "lib/version.ts" && target === "package.json") return undefined;
     const of = { path: file.path, from, to, target, typeOnly };
-    if (mayUseKernel(of) || mayKnowFacts(of) || isOfPage(of)) return undefined;
+    if (mayUseKernel(of) || mayImportFacts(of) || isWebUiImport(of)) return undefined;
     return `${file.path} imports ${specifier}: ${from} may not import ${to === "" ? "the root" : to}`;
   });
 }
@@ -236,12 +236,12 @@ function mayUseKernel({ path, from, to, target, typeOnly }: Crossing): boolean {
   return ["overlay", "dns", "l4lb"].includes(from) && KERNEL_TYPES.has(target) && typeOnly;
 }
 
-function mayKnowFacts({ from, to, target, typeOnly }: Crossing): boolean {
-  if (["dns", "l4lb", "l7lb"].includes(from) && to === "facts") return typeOnly || FACT_MEANING.has(target);
+function mayImportFacts({ from, to, target, typeOnly }: Crossing): boolean {
+  if (["dns", "l4lb", "l7lb"].includes(from) && to === "facts") return typeOnly || FACT_HELPERS.has(target);
   return from === "overlay" && FACT_TYPES.has(target) && typeOnly;
 }
 
-function isOfPage({ from, target, typeOnly }: Crossing): boolean {
+function isWebUiImport({ from, target, typeOnly }: Crossing): boolean {
   return (from === "web" && target === PAGE_TYPES && typeOnly) || (from === "api" && BUILT_PAGE.test(target));
 }
 
@@ -250,17 +250,22 @@ function mayImport(from: string, to: string): boolean {
 }
 
 function usesKernel(path: string): boolean {
-  return KERNEL_USERS.has(path) || KERNEL_USING_FOLDERS.some((folder) => path.startsWith(folder));
+  return KERNEL_USERS.has(path) || KERNEL_USING_DIRECTORIES.some((prefix) => path.startsWith(prefix));
 }
 
 function foreignImports(files: readonly SourceFile[]): string[] {
   return everyImport(files.filter(isShipped), (file, { target, typeOnly, specifier }) => {
-    if (target !== undefined || typeOnly || PROGRAM.has(roomOf(file.path)) || specifier.startsWith("bun:"))
+    if (
+      target !== undefined ||
+      typeOnly ||
+      APPLICATION_DIRECTORIES.has(topDirectory(file.path)) ||
+      specifier.startsWith("bun:")
+    )
       return undefined;
     // Any boundary may validate its input; startUpImports keeps the library out of the plugins.
     if (specifier === "valibot") return undefined;
-    if (FOREIGN[file.path]?.includes(specifier)) return undefined;
-    if (roomOf(file.path) === "web" && /^preact(?:\/hooks)?$/.test(specifier)) return undefined;
+    if (EXTERNAL_IMPORTS[file.path]?.includes(specifier)) return undefined;
+    if (topDirectory(file.path) === "web" && /^preact(?:\/hooks)?$/.test(specifier)) return undefined;
     return `${file.path} imports ${specifier}`;
   });
 }
@@ -268,7 +273,9 @@ function foreignImports(files: readonly SourceFile[]): string[] {
 /** Follows only static imports, because `import()` loads a module on demand. */
 function startUpImports(files: readonly SourceFile[]): string[] {
   const shipped = new Map(files.filter(isShipped).map((file) => [file.path, file]));
-  const roots = [...shipped.keys()].filter((path) => path === START_UP_ENTRY || START_UP_ROOMS.has(roomOf(path)));
+  const roots = [...shipped.keys()].filter(
+    (path) => path === START_UP_ENTRY || STARTUP_DIRECTORIES.has(topDirectory(path)),
+  );
   const broken: string[] = [];
   const seen = new Set<string>(roots);
   for (const path of seen) {
@@ -294,18 +301,18 @@ function ffiImports(files: readonly SourceFile[]): string[] {
  * imports never count.
  */
 function circularImports(files: readonly SourceFile[]): string[] {
-  const targets = new Map(files.filter(isTypeScript).map((file) => [file.path, circleTargetsOf(file)]));
+  const targets = new Map(files.filter(isTypeScript).map((file) => [file.path, cycleTargetsOf(file)]));
   const finished = new Set<string>();
-  const circles: string[] = [];
+  const cycles: string[] = [];
   const visit = (path: string, trail: readonly string[]): void => {
     const start = trail.indexOf(path);
-    if (start >= 0) circles.push([...trail.slice(start), path].join(" → "));
+    if (start >= 0) cycles.push([...trail.slice(start), path].join(" → "));
     if (start >= 0 || finished.has(path)) return;
     for (const target of targets.get(path) ?? []) visit(target, [...trail, path]);
     finished.add(path);
   };
   for (const path of targets.keys()) visit(path, []);
-  return circles;
+  return cycles;
 }
 
 function unboundedReaders(files: readonly SourceFile[]): string[] {
@@ -330,9 +337,9 @@ function unusedFiles(files: readonly SourceFile[]): string[] {
 }
 
 function longFiles(files: readonly SourceFile[]): string[] {
-  return files.filter(isWritten).flatMap(({ path, text }) => {
+  return files.filter(hasLengthLimit).flatMap(({ path, text }) => {
     const lines = text.split("\n").length - 1;
-    return lines > LINES_MAX ? [`${path} has ${lines} lines`] : [];
+    return lines > MAX_LINES ? [`${path} has ${lines} lines`] : [];
   });
 }
 
@@ -342,7 +349,7 @@ function longLines(files: readonly SourceFile[]): string[] {
   return files
     .filter(isTypeScript)
     .flatMap(({ path, text }) =>
-      text.split("\n").flatMap((line, index) => (columns(line) > COLUMNS_MAX ? [`${path}:${index + 1}`] : [])),
+      text.split("\n").flatMap((line, index) => (columns(line) > MAX_COLUMNS ? [`${path}:${index + 1}`] : [])),
     );
 }
 
@@ -379,7 +386,7 @@ function unitsClearVariables(files: readonly SourceFile[]): string[] {
 
 /** Checks relative links only. */
 function brokenLinks(files: readonly SourceFile[]): string[] {
-  const present = new Set(files.flatMap(({ path }) => [path, ...foldersOf(path)]));
+  const present = new Set(files.flatMap(({ path }) => [path, ...parentDirectories(path)]));
   return files
     .filter(({ path }) => path.endsWith(".md"))
     .flatMap(({ path, text }) =>
@@ -390,13 +397,13 @@ function brokenLinks(files: readonly SourceFile[]): string[] {
     );
 }
 
-function foldersOf(path: string): string[] {
+function parentDirectories(path: string): string[] {
   const parts = path.split("/").slice(0, -1);
   return parts.map((_, index) => parts.slice(0, index + 1).join("/"));
 }
 
 /** Returns false for data and documentation files, which have no length limit. */
-function isWritten({ path }: SourceFile): boolean {
+function hasLengthLimit({ path }: SourceFile): boolean {
   return !/\.(?:json|md|txt)$|^LICENSE$/.test(path);
 }
 
@@ -411,7 +418,7 @@ function targetsOf(file: SourceFile): string[] {
   return importsOf(file).flatMap(({ target }) => target ?? []);
 }
 
-function circleTargetsOf(file: SourceFile): string[] {
+function cycleTargetsOf(file: SourceFile): string[] {
   const counts = ({ typeOnly, dynamic }: Import): boolean => !dynamic && (!typeOnly || isShipped(file));
   return importsOf(file).flatMap((found) => (counts(found) ? (found.target ?? []) : []));
 }
@@ -420,7 +427,10 @@ function circleTargetsOf(file: SourceFile): string[] {
 function inShipped(pattern: RegExp, except: readonly string[]): Rule["check"] {
   return (files) =>
     files
-      .filter((file) => isShipped(file) && !PROGRAM.has(roomOf(file.path)) && !except.includes(file.path))
+      .filter(
+        (file) =>
+          isShipped(file) && !APPLICATION_DIRECTORIES.has(topDirectory(file.path)) && !except.includes(file.path),
+      )
       .flatMap((file) => matchOf(file, pattern, withoutComments(file.text)));
 }
 

@@ -21,13 +21,13 @@ const NODES = [1, 2].map((number) => ({ name: `n${number}`, address: `10.0.0.${n
 const OVERLAYS = [{ name: "dcos", subnet: "9.0.0.0/8", prefix: 24 }];
 
 describe("the agent", () => {
-  let folder: string;
+  let directory: string;
   let kernel: FakeKernel;
   let clock: FakeClock;
   let agent: Agent;
 
   beforeEach(async () => {
-    folder = mkdtempSync(join(tmpdir(), "dcos-net-agent-"));
+    directory = mkdtempSync(join(tmpdir(), "dcos-net-agent-"));
     writeNodes(NODES);
     kernel = openFake();
     kernel.apply([
@@ -41,11 +41,11 @@ describe("the agent", () => {
   });
   afterEach(async () => {
     await agent.stop("restart");
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
   function start(): Promise<Agent> {
-    const config = { ...configIn(folder), node: "n1" };
+    const config = { ...configIn(directory), node: "n1" };
     const retries = new Retries(clock, QUIET);
     const environment = {
       config,
@@ -61,10 +61,10 @@ describe("the agent", () => {
   }
 
   const writeNodes = (nodes: readonly object[]) =>
-    writeFileSync(join(folder, "nodes.json"), JSON.stringify({ overlays: OVERLAYS, nodes }));
+    writeFileSync(join(directory, "nodes.json"), JSON.stringify({ overlays: OVERLAYS, nodes }));
 
   function status(): AgentStatus {
-    const found = readStatus(linuxFiles, join(folder, "run"));
+    const found = readStatus(linuxFiles, join(directory, "run"));
     if (found === undefined) throw new Error("the agent has written no status");
     return found;
   }
@@ -109,7 +109,7 @@ describe("the agent", () => {
     writeNodes([...NODES, { name: "n3", address: "10.0.0.3" }]);
     await clock.advance(5000);
     expect(status().counts.peers).to.equal(2);
-    writeFileSync(join(folder, "nodes.json"), "{");
+    writeFileSync(join(directory, "nodes.json"), "{");
     await clock.advance(5000);
     expect(status().clusterProblem).to.include("nodes.json");
     expect(status().counts.peers).to.equal(2);
@@ -121,9 +121,9 @@ describe("the agent", () => {
 
   it("leaves nothing behind if the nodes file is invalid at startup", async () => {
     await agent.stop("restart");
-    writeFileSync(join(folder, "nodes.json"), "{");
+    writeFileSync(join(directory, "nodes.json"), "{");
     expect(await start().catch(String)).to.include("nodes.json");
-    expect(existsSync(join(folder, "run", "agent.pid"))).to.equal(false);
+    expect(existsSync(join(directory, "run", "agent.pid"))).to.equal(false);
     writeNodes(NODES);
     agent = await start();
   });
@@ -135,7 +135,7 @@ describe("the agent", () => {
   });
 });
 
-function configIn(folder: string) {
+function configIn(directory: string) {
   const keys = {
     nodes_file: "nodes.json",
     state_dir: "state",
@@ -144,6 +144,8 @@ function configIn(folder: string) {
     data_dir: "leases",
     lab_dir: "labs",
   };
-  const text = JSON.stringify(Object.fromEntries(Object.entries(keys).map(([key, name]) => [key, join(folder, name)])));
+  const text = JSON.stringify(
+    Object.fromEntries(Object.entries(keys).map(([key, name]) => [key, join(directory, name)])),
+  );
   return readConfig({ text, file: "config.json", env: {} }).config;
 }

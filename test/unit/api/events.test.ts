@@ -93,9 +93,9 @@ describe("event streams", () => {
       sample.learn(taskFact("m1", sampleTask({ id: `app.${index}` })));
       await clock.advance(1000);
     }
-    const told = await next(reader);
-    expect(told).to.have.lengthOf(1);
-    expect(told[0]?.body).to.include({ total: 20 });
+    const reported = await next(reader);
+    expect(reported).to.have.lengthOf(1);
+    expect(reported[0]?.body).to.include({ total: 20 });
   });
 
   it("compute one response for all clients that watch the same path", async () => {

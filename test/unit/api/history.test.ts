@@ -22,7 +22,7 @@ describe("the change history", () => {
     view.subscribe((delta, snapshot) => history.recordDelta(delta, snapshot));
   });
 
-  const told = (until?: number) =>
+  const reported = (until?: number) =>
     history
       .view(until, 100, () => true)
       .entries.map(({ object, text, where }) => [object, text, where].join(" ").trim());
@@ -34,7 +34,7 @@ describe("the change history", () => {
     view.apply([{ type: "put", fact: taskFact("n1", { ...task, health: "healthy" }, 3) }]);
     view.apply([{ type: "remove", owner: "n1", name: "task/F-0000/app.1" }]);
     const changes = ["ended", "healthy again", "unhealthy", "started"];
-    expect(told()).to.deep.equal(changes.map((change) => `app ${change} n1.example`));
+    expect(reported()).to.deep.equal(changes.map((change) => `app ${change} n1.example`));
   });
 
   it("distinguishes ended tasks from unreachable ones", () => {
@@ -42,7 +42,7 @@ describe("the change history", () => {
     view.apply([{ type: "put", fact: taskFact("n2", task) }]);
     view.apply([{ type: "owner", owner: "n2", liveness: "unreachable" }]);
     view.apply([{ type: "owner", owner: "n2", liveness: "alive" }]);
-    expect(told()).to.deep.equal([
+    expect(reported()).to.deep.equal([
       "app reachable again n2.example",
       "n2.example reachable again",
       "app unreachable n2.example",
@@ -64,14 +64,14 @@ describe("the change history", () => {
     history.recordFindings([finding]);
     history.recordFindings([finding]);
     history.recordFindings([]);
-    expect(told()).to.deep.equal(["/var resolved: it is full", "/var it is full", "n2.example drained"]);
+    expect(reported()).to.deep.equal(["/var resolved: it is full", "/var it is full", "n2.example drained"]);
   });
 
   it("returns the changes up to a given time", () => {
     view.apply([{ type: "put", fact: taskFact("n1", sampleTask()) }]);
     now += 5 * MINUTE;
     view.apply([{ type: "owner", owner: "n2", liveness: "unreachable" }]);
-    expect(told(START)).to.deep.equal(["app started n1.example"]);
+    expect(reported(START)).to.deep.equal(["app started n1.example"]);
     const { minutes } = history.view(undefined, 10, () => true);
     expect(minutes.map(({ changes, bad }) => [changes, bad])).to.deep.equal([
       [1, 0],

@@ -7,30 +7,30 @@ import { encodeLease } from "../../../ipam/lease.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 
 describe("ContainerCounter", () => {
-  let folder: string;
+  let directory: string;
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "dcos-net-containers-"));
-    for (const network of ["dcos", "dcos.docker", "dcos.docker6"]) mkdirSync(join(folder, network));
+    directory = mkdtempSync(join(tmpdir(), "dcos-net-containers-"));
+    for (const network of ["dcos", "dcos.docker", "dcos.docker6"]) mkdirSync(join(directory, network));
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   const lease = (address: string, id: string, network = "dcos") =>
-    writeFileSync(join(folder, network, address), encodeLease({ id, ifname: "eth0" }));
+    writeFileSync(join(directory, network, address), encodeLease({ id, ifname: "eth0" }));
 
   it("counts a container with several addresses once, and tracks additions and removals", () => {
-    const counter = new ContainerCounter(linuxFiles, folder);
+    const counter = new ContainerCounter(linuxFiles, directory);
     expect(counter.count("dcos")).to.equal(0);
     lease("9.0.0.2", "a");
     lease("fd01:b::2", "a");
     lease("9.0.0.3", "b");
     expect(counter.count("dcos")).to.equal(2);
-    rmSync(join(folder, "dcos", "9.0.0.3"));
+    rmSync(join(directory, "dcos", "9.0.0.3"));
     expect(counter.count("dcos")).to.equal(1);
   });
 
   it("counts single-stack and dual-stack Docker containers", () => {
-    const counter = new ContainerCounter(linuxFiles, folder);
+    const counter = new ContainerCounter(linuxFiles, directory);
     lease("9.0.0.2", "a");
     lease("9.0.0.130", "docker-1", "dcos.docker");
     lease("9.0.0.131", "docker-2", "dcos.docker");
@@ -39,6 +39,6 @@ describe("ContainerCounter", () => {
   });
 
   it("returns 0 for an unused overlay", () => {
-    expect(new ContainerCounter(linuxFiles, folder).count("other")).to.equal(0);
+    expect(new ContainerCounter(linuxFiles, directory).count("other")).to.equal(0);
   });
 });

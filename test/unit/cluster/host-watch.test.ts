@@ -19,7 +19,7 @@ describe("HostWatch", () => {
     for (const text of ["10.0.0.1/24", ...more]) address("add", text);
     const wish = { advertise: "", toward: [] as string[] };
     const route: { source: string | undefined } = { source: undefined };
-    const told: HostFacts[] = [];
+    const reported: HostFacts[] = [];
     const addresses = await ownAddresses(kernel, wish);
     const watch = new HostWatch({
       kernel,
@@ -27,10 +27,10 @@ describe("HostWatch", () => {
       facts: { name, addresses },
       lookup: async () => route.source,
       criteria: () => wish,
-      onChange: (facts) => void told.push(facts),
+      onChange: (facts) => void reported.push(facts),
     });
-    const last = () => told.map((facts) => `${facts.name} ${formatIp(facts.addresses.address)}`).at(-1);
-    return { address, watch, last, files, wish, kernel, route, told };
+    const last = () => reported.map((facts) => `${facts.name} ${formatIp(facts.addresses.address)}`).at(-1);
+    return { address, watch, last, files, wish, kernel, route, told: reported };
   }
 
   it("reports an address change, and a problem while the host has no address", async () => {
@@ -75,7 +75,7 @@ describe("HostWatch", () => {
 
   for (const dev of ["docker0", "eth1"]) {
     it(`does not adopt the address of ${dev}, which has no route to a peer, during carrier loss`, async () => {
-      const { address, watch, told, kernel, poll } = await startJoined();
+      const { address, watch, told: reported, kernel, poll } = await startJoined();
       kernel.apply([{ do: "link.add", link: { kind: "bridge", name: "docker0", up: true } }]);
       address("add", "172.17.0.1/16", dev);
       address("delete", "10.0.0.1/24");
@@ -85,7 +85,7 @@ describe("HostWatch", () => {
       }
       address("add", "10.0.0.1/24");
       await poll("10.0.0.1");
-      expect([told, watch.problem]).to.deep.equal([[], undefined]);
+      expect([reported, watch.problem]).to.deep.equal([[], undefined]);
     });
   }
 
@@ -105,19 +105,19 @@ describe("HostWatch", () => {
   }
 
   it("keeps a confirmed address if only the route changes", async () => {
-    const { address, told, poll } = await startJoined();
+    const { address, told: reported, poll } = await startJoined();
     address("add", "10.1.0.1/24", "eth1");
     await poll("10.1.0.1");
-    expect(told).to.deep.equal([]);
+    expect(reported).to.deep.equal([]);
   });
 
   it("restores an IPv6 address that returns after the IPv4 address", async () => {
-    const { address, told, poll } = await startJoined(["fd00::1/64"]);
+    const { address, told: reported, poll } = await startJoined(["fd00::1/64"]);
     for (const action of ["delete", "add"] as const) {
       address(action, "fd00::1/64");
       await poll("10.0.0.1");
     }
-    expect(told.map(({ addresses: { address6 } }) => address6 && formatIp(address6))).to.deep.equal([
+    expect(reported.map(({ addresses: { address6 } }) => address6 && formatIp(address6))).to.deep.equal([
       undefined,
       "fd00::1",
     ]);

@@ -11,9 +11,10 @@ import { startTransport, type Transport } from "../../../gossip/transport.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { freePort } from "../../support/free-port.ts";
-import { eventually, SOON_MS } from "../../support/lab.ts";
+import { eventually } from "../../support/lab.ts";
 import { seededRandom } from "../../support/random.ts";
 import { SEED } from "../../support/seed.ts";
+import { HANG_MS } from "../../support/wait.ts";
 import { quiet } from "../overlay/leader/fixture.ts";
 
 const random = seededRandom(SEED);
@@ -21,22 +22,22 @@ const random = seededRandom(SEED);
 const keys = { primary: deriveClusterKey(Buffer.from("a secret of sixteen"), undefined), others: [] };
 
 describe("the node ID", () => {
-  let folder: string;
+  let directory: string;
   let running: Transport[];
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "dcos-net-id-"));
+    directory = mkdtempSync(join(tmpdir(), "dcos-net-id-"));
     running = [];
   });
   afterEach(() => {
     for (const transport of running) transport.stop(false);
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
   const id = (name: string, changes: Partial<IdentityOptions> = {}) =>
     resolveNodeId({
       files: linuxFiles,
-      stateDir: folder,
+      stateDir: directory,
       name,
       endpoint: "10.0.0.1:1",
       listen: "127.0.0.1:1",
@@ -54,15 +55,15 @@ describe("the node ID", () => {
     const address = `127.0.0.1:${await freePort()}`;
     const node = new GossipNode({ name, address, seeds, clock: systemClock, random, emit: () => {} });
     running.push(await startTransport({ node, listen: address, keys, clock: systemClock, log: quiet, randomBytes }));
-    if (seeds.length > 0) await eventually(SOON_MS, async () => node.hasCaughtUp, Boolean);
+    if (seeds.length > 0) await eventually(HANG_MS, async () => node.hasCaughtUp, Boolean);
     return address;
   }
 
   it("starts with the sanitized hostname and survives a hostname change", async () => {
-    expect(savedId(linuxFiles, folder)).to.equal(undefined);
+    expect(savedId(linuxFiles, directory)).to.equal(undefined);
     expect(await id("-web 01.example")).to.equal("web-01.example-abababababab");
-    expect(readFileSync(join(folder, "node-id"), "utf8")).to.equal("web-01.example-abababababab\n");
-    expect(savedId(linuxFiles, folder)).to.equal("web-01.example-abababababab");
+    expect(readFileSync(join(directory, "node-id"), "utf8")).to.equal("web-01.example-abababababab\n");
+    expect(savedId(linuxFiles, directory)).to.equal("web-01.example-abababababab");
     expect(await id("other")).to.equal("web-01.example-abababababab");
   });
 
@@ -85,8 +86,8 @@ describe("the node ID", () => {
     for (const where of [{ state }, { seeds: [seed] }]) {
       const own = await id("copy", { endpoint: here, listen: here, ...where });
       expect(own).to.equal("copy-abababababab");
-      expect(savedId(linuxFiles, folder)).to.equal(own);
-      await linuxFiles.write(join(folder, "node-id"), `${copied}\n`);
+      expect(savedId(linuxFiles, directory)).to.equal(own);
+      await linuxFiles.write(join(directory, "node-id"), `${copied}\n`);
     }
   });
 

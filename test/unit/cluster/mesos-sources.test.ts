@@ -43,10 +43,10 @@ describe("Mesos task sources", () => {
   });
 
   it("follow redirects to the leading master, send the token and claim authority", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "dcos-net-mesos-"));
-    writeFileSync(join(folder, "token"), "token=abc\n");
+    const directory = mkdtempSync(join(tmpdir(), "dcos-net-mesos-"));
+    writeFileSync(join(directory, "token"), "token=abc\n");
     const master = new FakeMaster({ authorization: "token=abc" });
-    const settings = { mesos_master: `${master.url}, ${master.url}`, mesos_token_file: join(folder, "token") };
+    const settings = { mesos_master: `${master.url}, ${master.url}`, mesos_token_file: join(directory, "token") };
     const source = mesosMasterSource(optionsOf(settings));
     const sink = new Collector();
     try {
@@ -57,7 +57,7 @@ describe("Mesos task sources", () => {
     } finally {
       await source?.stop();
       await master.stop();
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 

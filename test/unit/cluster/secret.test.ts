@@ -8,15 +8,15 @@ import { linuxFiles } from "../../../kernel/file.ts";
 const SECRET = "sixteen bytes or more of it";
 
 describe("the cluster secret", () => {
-  let folder: string;
+  let directory: string;
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "dcos-net-secret-"));
+    directory = mkdtempSync(join(tmpdir(), "dcos-net-secret-"));
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   function write(name: string, content: string, mode = 0o600): string {
-    const path = join(folder, name);
+    const path = join(directory, name);
     writeFileSync(path, content);
     chmodSync(path, mode);
     return path;
@@ -32,7 +32,7 @@ describe("the cluster secret", () => {
   it("can be paired with a second secret, whose file may be missing", () => {
     const secret = write("a", SECRET);
     expect(keys(secret, write("b", `another ${SECRET}`)).others).to.have.length(1);
-    expect(keys(secret, join(folder, "none")).others).to.have.length(0);
+    expect(keys(secret, join(directory, "none")).others).to.have.length(0);
   });
 
   for (const mode of [0o640, 0o604, 0o644, 0o620]) {
@@ -48,6 +48,6 @@ describe("the cluster secret", () => {
   });
 
   it("is reported with a command to create it if the file is missing", () => {
-    expect(() => keys(join(folder, "none"))).to.throw("head -c 32 /dev/urandom");
+    expect(() => keys(join(directory, "none"))).to.throw("head -c 32 /dev/urandom");
   });
 });

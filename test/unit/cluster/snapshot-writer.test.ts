@@ -14,15 +14,15 @@ import { logOf } from "../../support/saved-log.ts";
 const MIN_GAP_MS = 250;
 
 describe("the snapshot writer", () => {
-  let folder: string;
+  let directory: string;
   let clock: FakeClock;
-  let keeper: SnapshotWriter;
+  let reconciler: SnapshotWriter;
   let retries: Retries;
   let problems: string[];
   let saves: number;
   let logs: readonly SavedLog[];
   let saveMs: number;
-  const path = () => join(folder, "state", "facts.snapshot");
+  const path = () => join(directory, "state", "facts.snapshot");
   const log = {
     debug: () => {},
     info: () => {},
@@ -31,9 +31,9 @@ describe("the snapshot writer", () => {
   };
 
   beforeEach(async () => {
-    folder = mkdtempSync(join(tmpdir(), "dcos-net-snapshot-"));
+    directory = mkdtempSync(join(tmpdir(), "dcos-net-snapshot-"));
     [clock, problems, saves, saveMs] = [fakeClock(), [], 0, 0];
-    linuxFiles.makeDirectory(join(folder, "state"));
+    linuxFiles.makeDirectory(join(directory, "state"));
     logs = [];
     const state = () => {
       clock.spend(saveMs);
@@ -42,19 +42,19 @@ describe("the snapshot writer", () => {
     // A real flush takes wall-clock time, which the fake clock cannot advance.
     const files = { ...linuxFiles, flush: async () => {} };
     retries = new Retries(clock, log);
-    keeper = new SnapshotWriter({ path: path(), state, files, clock, random: () => 0.5, log, retries });
+    reconciler = new SnapshotWriter({ path: path(), state, files, clock, random: () => 0.5, log, retries });
     await clock.advance(0);
   });
   afterEach(async () => {
-    await keeper.stop();
-    rmSync(folder, { recursive: true });
+    await reconciler.stop();
+    rmSync(directory, { recursive: true });
   });
 
   const saved = () => loadPreviousState(linuxFiles, path(), log)?.savedAt;
 
   it("saves shortly after a change and coalesces changes", async () => {
     const before = saves;
-    for (let change = 0; change < 100; change++) keeper.scheduleSave();
+    for (let change = 0; change < 100; change++) reconciler.scheduleSave();
     await clock.advance(1000);
     expect(saves).to.equal(before + 1);
     expect(saved()).to.equal(saves);
@@ -69,7 +69,7 @@ describe("the snapshot writer", () => {
   it("yields to the event loop during a large save", async () => {
     logs = [logOf("a", 10), logOf("b", 5000)];
     const before = saves;
-    keeper.scheduleSave();
+    reconciler.scheduleSave();
     let turns = 0;
     inEachTurn(() => ++turns < 1000 && saved() !== before + 1);
     await clock.advance(MIN_GAP_MS);
@@ -79,26 +79,26 @@ describe("the snapshot writer", () => {
 
   it("aborts a running save on stop and writes a final snapshot instead", async () => {
     logs = [logOf("a", 5000)];
-    keeper.scheduleSave();
+    reconciler.scheduleSave();
     let turns = 0;
     let stopped: Promise<void> | undefined;
     inEachTurn(() => {
-      if (++turns === 13) stopped = keeper.stop();
+      if (++turns === 13) stopped = reconciler.stop();
       return stopped === undefined;
     });
     await clock.advance(MIN_GAP_MS);
     expect(turns).to.equal(13);
     await stopped;
     expect(saved()).to.equal(saves);
-    expect(readdirSync(join(folder, "state"))).to.deep.equal(["facts.snapshot"]);
+    expect(readdirSync(join(directory, "state"))).to.deep.equal(["facts.snapshot"]);
   });
 
   it("saves within seconds of a change even if the previous save took a second", async () => {
     saveMs = 1000;
-    keeper.scheduleSave();
+    reconciler.scheduleSave();
     await clock.advance(2000);
     const before = saves;
-    keeper.scheduleSave();
+    reconciler.scheduleSave();
     await clock.advance(8000);
     expect(saves).to.equal(before + 1);
     expect(saved()).to.equal(saves);
@@ -106,16 +106,16 @@ describe("the snapshot writer", () => {
 
   it("writes a final snapshot on stop", async () => {
     const before = saves;
-    await keeper.stop();
+    await reconciler.stop();
     expect(saved()).to.equal(before + 1);
   });
 
   it("reports and retries a failed save", async () => {
-    rmSync(join(folder, "state"), { recursive: true });
-    keeper.scheduleSave();
+    rmSync(join(directory, "state"), { recursive: true });
+    reconciler.scheduleSave();
     await clock.advance(1000);
     expect(retries.list().map(({ what }) => what)).to.deep.equal(["save the cluster snapshot"]);
-    linuxFiles.makeDirectory(join(folder, "state"));
+    linuxFiles.makeDirectory(join(directory, "state"));
     await clock.advance(10_000);
     expect([saved(), retries.list()]).to.deep.equal([saves, []]);
   });

@@ -16,21 +16,21 @@ import { quiet } from "../overlay/leader/fixture.ts";
 const NEVER = new AbortController().signal;
 
 describe("a master's allocation store", () => {
-  let folder: string;
+  let directory: string;
   let view: FactView;
   let clock: FakeClock;
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "dcos-net-store-"));
+    directory = mkdtempSync(join(tmpdir(), "dcos-net-store-"));
     view = new FactView();
     clock = fakeClock();
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   const open = (store: string): LeaderStore =>
     openStore({
       store,
-      path: join(folder, "overlay.store"),
+      path: join(directory, "overlay.store"),
       self: "m1",
       files: linuxFiles,
       clock,
@@ -106,7 +106,7 @@ describe("a master's allocation store", () => {
     tell(assignmentFact("m0", "a1", 7));
     await clock.advance(5000);
     await first.lost;
-    await retry(() => expect(existsSync(join(folder, "overlay.store.unused"))).to.equal(true));
+    await retry(() => expect(existsSync(join(directory, "overlay.store.unused"))).to.equal(true));
     const second = await store.lead(NEVER);
     expect(second.stored.records.map(({ id }) => id)).to.deep.equal(["a1"]);
     await second.resign();

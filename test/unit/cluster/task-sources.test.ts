@@ -26,7 +26,7 @@ class Observer implements Source {
   readonly #observer: "node" | "master";
   readonly #agent: string;
   #sink: SourceSink | undefined;
-  #told: Truth | undefined;
+  #reported: Truth | undefined;
   #since: number | undefined;
   #moment = 0;
 
@@ -37,7 +37,7 @@ class Observer implements Source {
 
   authority(): SourceAuthority {
     if (this.#observer === "master") return { masterSince: this.#since };
-    return { agents: this.#told === undefined ? [] : [this.#agent] };
+    return { agents: this.#reported === undefined ? [] : [this.#agent] };
   }
 
   start(sink: SourceSink): void {
@@ -58,8 +58,8 @@ class Observer implements Source {
   take(truth: Truth, moment: number, ends: Iterable<Required<TaskEnd>>): void {
     const seen = [...truth.values()].filter(({ agent }) => this.sees(agent.id));
     const tasks = keyed(seen.map((task) => ({ ...task, observer: this.#observer })));
-    const before = this.#told;
-    this.#told = tasks;
+    const before = this.#reported;
+    this.#reported = tasks;
     if (this.#observer === "master") this.#since ??= moment / 1000;
     if (before === undefined) this.#sink?.replace([...tasks.values()]);
     else {

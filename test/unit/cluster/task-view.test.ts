@@ -5,7 +5,8 @@ import { taskView } from "../../../cluster/task-view.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { jsonLog } from "../../../lib/log.ts";
-import { eventually, SOON_MS } from "../../support/lab.ts";
+import { eventually } from "../../support/lab.ts";
+import { HANG_MS } from "../../support/wait.ts";
 
 describe("a standalone task view", () => {
   const log = jsonLog(
@@ -22,9 +23,9 @@ describe("a standalone task view", () => {
     const { view, stop } = taskView({ ...options, directory });
     const names = async () => [...view.snapshot().tasks.values()].map(({ body }) => body.name).sort();
     try {
-      await eventually(SOON_MS, names, (found) => found.join() === "shop");
+      await eventually(HANG_MS, names, (found) => found.join() === "shop");
       writeFileSync(join(directory, "b.json"), '{"tasks": [{"name": "till"}]}');
-      await eventually(SOON_MS, names, (found) => found.join() === "shop,till");
+      await eventually(HANG_MS, names, (found) => found.join() === "shop,till");
     } finally {
       await stop();
       rmSync(directory, { recursive: true });

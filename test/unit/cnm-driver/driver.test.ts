@@ -5,7 +5,7 @@ import {
   createNetworkCall,
   ENDPOINT,
   JOIN,
-  lifeOf,
+  lifecycleCalls,
   NETWORK,
   PORTS,
   PROGRAM,
@@ -17,7 +17,7 @@ import { DockerPlugin, OVERLAYS } from "../../support/docker-plugin.ts";
 const GENERIC = "com.docker.network.generic";
 /** The node of {@link OVERLAYS}. */
 const PLACE = { v4: "9.0.1", v6: "fd01:b::1:8000:0" };
-const LIFE = lifeOf(PLACE, 28);
+const LIFE = lifecycleCalls(PLACE, 28);
 const CREATE_NETWORK = createNetworkCall(PLACE, 28);
 const CREATE_ENDPOINT = createEndpointCall(PLACE);
 const [V4] = poolData(PLACE);
@@ -49,7 +49,7 @@ describe("the Docker drivers on their socket", () => {
 
   for (const release of RECORDED) {
     it(`replay a recorded Docker ${release} lifecycle exactly and leave no resources behind`, async () => {
-      for (const [method, body, reply] of lifeOf(PLACE, release)) {
+      for (const [method, body, reply] of lifecycleCalls(PLACE, release)) {
         expect({ method, ...(await plugin.call(method, body)) }).to.deep.equal({ method, status: 200, body: reply });
       }
       expectNothing();

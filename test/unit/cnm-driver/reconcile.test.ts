@@ -60,14 +60,14 @@ const KNOWN: EngineNetwork = {
 describe("the reconciliation with the Docker engine", () => {
   let plugin: DockerPlugin;
   let engine: ScriptedEngine;
-  let told: string[];
+  let reported: string[];
   let reconciler: Reconciler;
 
   beforeEach(async () => {
     plugin = await DockerPlugin.open();
     engine = new ScriptedEngine();
-    told = [];
-    const note = (event: string) => void told.push(event);
+    reported = [];
+    const note = (event: string) => void reported.push(event);
     reconciler = new Reconciler(engine, plugin.driver, { debug: note, info: note, warn: note, error: note });
   });
   afterEach(() => plugin.close());
@@ -86,7 +86,7 @@ describe("the reconciliation with the Docker engine", () => {
     engine.isAway = true;
     await pass();
     await pass();
-    expect(told).to.deep.equal(["waiting for the Docker engine"]);
+    expect(reported).to.deep.equal(["waiting for the Docker engine"]);
     engine.isAway = false;
     await pass();
     expect(engine.created.map(({ name }) => name)).to.deep.equal(["dcos"]);
@@ -104,7 +104,7 @@ describe("the reconciliation with the Docker engine", () => {
     await pass();
     await pass();
     expect(engine.reconnected, "after the new network").to.deep.equal(["dcos", "dcos"]);
-    expect(told).to.include("containers put back on a Docker network");
+    expect(reported).to.include("containers put back on a Docker network");
   });
 
   it("restores a missing network record", async () => {
@@ -144,10 +144,10 @@ describe("the reconciliation with the Docker engine", () => {
     expect(engine.released, "one that comes or goes").to.deep.equal([]);
     engine.present = [{ ...KNOWN, idle: [gone, stopped] }];
     await pass();
-    told.length = 0;
+    reported.length = 0;
     await pass();
     expect(engine.released).to.deep.equal(["gone"]);
-    expect(told).to.deep.equal(["Docker endpoint without container removed", "Docker networks"]);
+    expect(reported).to.deep.equal(["Docker endpoint without container removed", "Docker networks"]);
   });
 
   it("removes endpoints and networks unknown to Docker after a grace period", async () => {

@@ -18,20 +18,20 @@ const RECORD: EndpointRecord = {
 };
 
 describe("the records of Docker networks and endpoints", () => {
-  let folder: string;
+  let directory: string;
   let problems: string[];
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "docker-store-"));
+    directory = mkdtempSync(join(tmpdir(), "docker-store-"));
     problems = [];
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   const open = () => {
     const note = (_event: string, fields: object = {}) => void problems.push(JSON.stringify(fields));
-    return new DockerStore(linuxFiles, folder, { debug: note, info: note, warn: note, error: note });
+    return new DockerStore(linuxFiles, directory, { debug: note, info: note, warn: note, error: note });
   };
-  const file = () => join(folder, `endpoint-${RECORD.id}.json`);
+  const file = () => join(directory, `endpoint-${RECORD.id}.json`);
 
   it("persist across restarts until removed", () => {
     open().putEndpoint(RECORD);
@@ -45,9 +45,9 @@ describe("the records of Docker networks and endpoints", () => {
   it("leave no temporary file after an interrupted write", () => {
     open().putEndpoint(RECORD);
     writeFileSync(`${file()}.4711.tmp`, "{");
-    writeFileSync(join(folder, "notes.tmp"), "an operator's own");
+    writeFileSync(join(directory, "notes.tmp"), "an operator's own");
     expect(open().endpoint(RECORD.id)).to.deep.equal(RECORD);
-    expect(readdirSync(folder).sort()).to.deep.equal([`endpoint-${RECORD.id}.json`, "notes.tmp"]);
+    expect(readdirSync(directory).sort()).to.deep.equal([`endpoint-${RECORD.id}.json`, "notes.tmp"]);
   });
 
   it("are quarantined if corrupted", () => {
@@ -69,6 +69,6 @@ describe("the records of Docker networks and endpoints", () => {
     writeFileSync(file(), JSON.stringify({ version: 2, sha256: "", content: RECORD }));
     expect(open().endpoints()).to.deep.equal([]);
     expect(problems.join()).to.include("version 2 is not 1");
-    expect(readdirSync(folder)).to.deep.equal([`endpoint-${RECORD.id}.json.damaged`]);
+    expect(readdirSync(directory)).to.deep.equal([`endpoint-${RECORD.id}.json.damaged`]);
   });
 });

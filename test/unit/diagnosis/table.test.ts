@@ -2,23 +2,23 @@ import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { diagnose } from "../../../diagnosis/diagnose.ts";
 import { findingsPage } from "../../../scripts/findings-page.ts";
-import { EXAMPLES, SEEN_AT, WELL } from "../../support/diagnosis-examples.ts";
-import { ROWS } from "../../support/features.ts";
+import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../../support/diagnosis-examples.ts";
+import { RULES } from "../../support/features.ts";
 
 describe("the diagnosis rule set", () => {
   it("finds nothing on a healthy node or without observations", () => {
-    expect(diagnose(WELL, () => SEEN_AT, ROWS)).to.deep.equal([]);
-    expect(diagnose({}, () => SEEN_AT, ROWS)).to.deep.equal([]);
+    expect(diagnose(HEALTHY_NODE, () => SEEN_AT, RULES)).to.deep.equal([]);
+    expect(diagnose({}, () => SEEN_AT, RULES)).to.deep.equal([]);
   });
 
   it("has an example for each rule", () => {
-    expect(Object.keys(EXAMPLES)).to.have.members(ROWS.map(({ kind }) => kind));
+    expect(Object.keys(EXAMPLES)).to.have.members(RULES.map(({ kind }) => kind));
   });
 
   for (const [kind, examples] of Object.entries(EXAMPLES)) {
     it(`reports only ${kind}, with a cause, a fix and, if failing, an impact`, () => {
       for (const seen of examples) {
-        const findings = diagnose({ ...WELL, ...seen }, () => SEEN_AT, ROWS);
+        const findings = diagnose({ ...HEALTHY_NODE, ...seen }, () => SEEN_AT, RULES);
         expect(findings.map((finding) => finding.kind)).to.deep.equal([kind]);
         const [finding] = findings;
         for (const text of [finding?.object, finding?.cause, finding?.remedy]) {

@@ -3,12 +3,12 @@ import { DnsReconciler } from "../../../dns/apply.ts";
 import { NOTRACK_TABLE } from "../../../dns/notrack.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
-import { dnsKeeperSuite } from "../../support/dns-keeper-suite.ts";
+import { dnsReconcilerSuite } from "../../support/dns-keeper-suite.ts";
 
 const ADDRESSES = ["198.51.100.1", "fd01:d::c633:6401"].map(parseIp);
 
 describe("DNS reconciliation on the fake kernel", () => {
-  dnsKeeperSuite(() => ({ kernel: openFake(), close: () => {} }));
+  dnsReconcilerSuite(() => ({ kernel: openFake(), close: () => {} }));
 });
 
 describe("DNS reconciliation with kernel limitations and failures", () => {
@@ -20,24 +20,24 @@ describe("DNS reconciliation with kernel limitations and failures", () => {
   ] as const) {
     it(`creates a ${kind} link if the kernel ${dummy ? "has" : "lacks"} dummy devices`, () => {
       const kernel = openFake({ dummy });
-      const keeper = new DnsReconciler({ kernel, ...parts });
-      keeper.pass();
-      expect([keeper.kind, kernel.link("spartan")?.kind]).to.deep.equal([kind, kind]);
+      const reconciler = new DnsReconciler({ kernel, ...parts });
+      reconciler.pass();
+      expect([reconciler.kind, kernel.link("spartan")?.kind]).to.deep.equal([kind, kind]);
     });
   }
 
   for (const point of ["link.add", "address.add", "nftables"] as const) {
     it(`completes the other steps if ${point} fails, then throws and retries in the next pass`, () => {
       const kernel = openFake();
-      const keeper = new DnsReconciler({ kernel, ...parts });
+      const reconciler = new DnsReconciler({ kernel, ...parts });
       kernel.failNext("EPERM", point);
-      expect(() => keeper.pass()).to.throw("EPERM");
+      expect(() => reconciler.pass()).to.throw("EPERM");
       const isLater = point !== "nftables";
       expect(kernel.nftables.table("inet", NOTRACK_TABLE) !== undefined).to.equal(isLater);
-      keeper.pass();
+      reconciler.pass();
       expect(kernel.addresses("spartan").filter(({ scope }) => scope === "global")).to.have.length(2);
       expect(kernel.nftables.table("inet", NOTRACK_TABLE)).to.include("notrack");
-      expect(keeper.pass()).to.deep.equal([]);
+      expect(reconciler.pass()).to.deep.equal([]);
     });
   }
 });

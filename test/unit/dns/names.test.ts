@@ -11,7 +11,7 @@ import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
 const NODE_ZONE = "node.dcos.thisdcos.directory";
 
 /** A fixture that applies node, task, virtual IP and range updates to one node's zones. */
-class Told {
+class Reported {
   readonly view = new FactView();
   readonly names: Names;
   #version = 0;
@@ -75,72 +75,70 @@ const containerName = (number: number) => `app-${number}.marathon.containerip.dc
 
 describe("reverse lookups", () => {
   it("are answered only within the overlay and virtual IP ranges", () => {
-    const told = new Told();
-    told.task(1, "10.128.3.4");
-    told.vip(1, "10.64.0.9");
-    expect([told.nameOf("10.128.3.4"), told.nameOf("10.64.0.9")]).to.deep.equal([undefined, undefined]);
-    told.ranges(["10.128.0.0/9", "10.64.0.0/24"]);
-    expect(told.nameOf("10.128.3.4")).to.deep.equal([containerName(1)]);
-    expect(told.nameOf("10.64.0.9")).to.deep.equal(["v1.marathon.l4lb.thisdcos.directory."]);
-    expect([told.nameOf("10.255.0.1"), told.nameOf("10.64.1.0"), told.nameOf("10.127.0.1")]).to.deep.equal([
+    const reported = new Reported();
+    reported.task(1, "10.128.3.4");
+    reported.vip(1, "10.64.0.9");
+    expect([reported.nameOf("10.128.3.4"), reported.nameOf("10.64.0.9")]).to.deep.equal([undefined, undefined]);
+    reported.ranges(["10.128.0.0/9", "10.64.0.0/24"]);
+    expect(reported.nameOf("10.128.3.4")).to.deep.equal([containerName(1)]);
+    expect(reported.nameOf("10.64.0.9")).to.deep.equal(["v1.marathon.l4lb.thisdcos.directory."]);
+    expect([reported.nameOf("10.255.0.1"), reported.nameOf("10.64.1.0"), reported.nameOf("10.127.0.1")]).to.deep.equal([
       [],
       undefined,
       undefined,
     ]);
-    told.ranges([]);
-    expect([told.nameOf("10.128.3.4"), told.nameOf("10.64.0.9")]).to.deep.equal([undefined, undefined]);
+    reported.ranges([]);
+    expect([reported.nameOf("10.128.3.4"), reported.nameOf("10.64.0.9")]).to.deep.equal([undefined, undefined]);
   });
 
   it("return forward-confirmed node names for IPv4 and IPv6", () => {
-    const told = new Told();
-    told.node("n1", ["172.16.5.1", "fd00::51"]);
+    const reported = new Reported();
+    reported.node("n1", ["172.16.5.1", "fd00::51"]);
     for (const address of ["172.16.5.1", "fd00::51"]) {
-      expect(told.nameOf(address)).to.deep.equal([`n1-example.${NODE_ZONE}.`]);
+      expect(reported.nameOf(address)).to.deep.equal([`n1-example.${NODE_ZONE}.`]);
     }
-    const addresses = told.names.zones.get(`n1-example.${NODE_ZONE}`)?.sets.map(({ type }) => type);
+    const addresses = reported.names.zones.get(`n1-example.${NODE_ZONE}`)?.sets.map(({ type }) => type);
     expect(addresses).to.deep.equal([TYPE.A, TYPE.AAAA]);
-    told.node("n1", ["172.16.5.2"]);
-    expect([told.nameOf("172.16.5.1"), told.nameOf("fd00::51")]).to.deep.equal([undefined, undefined]);
-    expect(told.nameOf("172.16.5.2")).to.deep.equal([`n1-example.${NODE_ZONE}.`]);
+    reported.node("n1", ["172.16.5.2"]);
+    expect([reported.nameOf("172.16.5.1"), reported.nameOf("fd00::51")]).to.deep.equal([undefined, undefined]);
+    expect(reported.nameOf("172.16.5.2")).to.deep.equal([`n1-example.${NODE_ZONE}.`]);
   });
 
   it("are forwarded for a node's neighbors and for nodes in a forward zone", () => {
-    const told = new Told([], ["16.172.in-addr.arpa", ""]);
-    told.node("n1", ["172.16.5.1"]);
-    told.node("n2", ["172.17.5.1"]);
-    expect([told.nameOf("172.16.5.1"), told.nameOf("172.17.5.2"), told.nameOf("172.17.5.0")]).to.deep.equal([
-      undefined,
-      undefined,
-      undefined,
-    ]);
-    expect(told.nameOf("172.17.5.1")).to.deep.equal([`n2-example.${NODE_ZONE}.`]);
+    const reported = new Reported([], ["16.172.in-addr.arpa", ""]);
+    reported.node("n1", ["172.16.5.1"]);
+    reported.node("n2", ["172.17.5.1"]);
+    expect([reported.nameOf("172.16.5.1"), reported.nameOf("172.17.5.2"), reported.nameOf("172.17.5.0")]).to.deep.equal(
+      [undefined, undefined, undefined],
+    );
+    expect(reported.nameOf("172.17.5.1")).to.deep.equal([`n2-example.${NODE_ZONE}.`]);
   });
 
   it("use the range's zone for a node inside a range", () => {
-    const told = new Told(["172.16.0.0/16"]);
-    told.node("n1", ["172.16.5.1"]);
-    expect(told.nameOf("172.16.5.1")).to.deep.equal([`n1-example.${NODE_ZONE}.`]);
-    expect(told.nameOf("172.16.5.2")).to.deep.equal([]);
+    const reported = new Reported(["172.16.0.0/16"]);
+    reported.node("n1", ["172.16.5.1"]);
+    expect(reported.nameOf("172.16.5.1")).to.deep.equal([`n1-example.${NODE_ZONE}.`]);
+    expect(reported.nameOf("172.16.5.2")).to.deep.equal([]);
   });
 
   it("depend only on the final state, not on earlier updates", () => {
     const address = fc.constantFrom("10.1.2.3", "10.1.2.4", "10.9.0.1", "fd00::1", "fd00::1:1", "192.168.0.1");
     const number = fc.integer({ min: 0, max: 2 });
     const range = fc.constantFrom("10.0.0.0/8", "10.1.0.0/16", "10.1.2.0/23", "10.1.2.3/32", "fd00::/64", "fd00::/126");
-    const told = (key: string, say: (names: Told) => void) => ({ key, say });
+    const reported = (key: string, say: (names: Reported) => void) => ({ key, say });
     const list = fc.uniqueArray(address, { minLength: 1, maxLength: 2 });
     const step = fc.oneof(
-      fc.uniqueArray(range, { maxLength: 3 }).map((ranges) => told("ranges", (names) => names.ranges(ranges))),
-      fc.tuple(number, list).map(([n, own]) => told(`node ${n}`, (names) => names.node(`n${n}`, own))),
-      number.map((n) => told(`node ${n}`, (names) => names.gone(`n${n}`))),
-      fc.tuple(number, address).map(([n, one]) => told(`task ${n}`, (names) => names.task(n, one))),
+      fc.uniqueArray(range, { maxLength: 3 }).map((ranges) => reported("ranges", (names) => names.ranges(ranges))),
+      fc.tuple(number, list).map(([n, own]) => reported(`node ${n}`, (names) => names.node(`n${n}`, own))),
+      number.map((n) => reported(`node ${n}`, (names) => names.gone(`n${n}`))),
+      fc.tuple(number, address).map(([n, one]) => reported(`task ${n}`, (names) => names.task(n, one))),
       fc
         .tuple(number, fc.option(address, { nil: undefined }))
-        .map(([n, one]) => told(`vip ${n}`, (names) => names.vip(n, one))),
+        .map(([n, one]) => reported(`vip ${n}`, (names) => names.vip(n, one))),
     );
     fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
-        const [long, fresh] = [new Told(), new Told()];
+        const [long, fresh] = [new Reported(), new Reported()];
         for (const { say } of steps) say(long);
         for (const { say } of new Map(steps.map((each) => [each.key, each])).values()) say(fresh);
         expect(long.zones()).to.deep.equal(fresh.zones());

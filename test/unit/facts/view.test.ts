@@ -9,10 +9,10 @@ import {
   assignmentFact,
   drainFact,
   nodeFact,
-  noting,
   sampleTask,
   statusFact,
   taskFact,
+  trackReads,
   vipFact,
 } from "../../support/facts.ts";
 
@@ -375,7 +375,7 @@ describe("FactView with random updates", () => {
 
   it("reads no other task when one of 10,000 changes", () => {
     const reads = new Set<string>();
-    const watched = noting(reads);
+    const watched = trackReads(reads);
     const tasks = Array.from({ length: 10_000 }, (_, index) => sampleTask({ id: `task.${index}` }));
     const view = viewOf(...tasks.map((task) => put(watched(taskFact("node-a", task)))));
     const deltas: ViewDelta[] = [];

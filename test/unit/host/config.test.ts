@@ -115,17 +115,13 @@ describe("the configuration", () => {
   });
 
   it("warns about a duplicate key and uses the last value", () => {
-    const {
-      config,
-      problems,
-      warnings: oddities,
-    } = inspectConfig({
+    const { config, problems, warnings } = inspectConfig({
       text: '{"dns_port": 1,\n"dns_port": 2}',
       file: FILE,
       env: {},
     });
     expect([config.dns_port, problems]).to.deep.equal([2, []]);
-    expect(oddities.join()).to.match(/line 2, column 1: "dns_port" is already defined on line 1/);
+    expect(warnings.join()).to.match(/line 2, column 1: "dns_port" is already defined on line 1/);
   });
 
   it("ignores unrelated environment variables", () => {

@@ -121,12 +121,12 @@ describe("AddressBook", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 50 }), fc.integer(), (steps, seed) => {
         const book = new AddressBook(POOL);
-        const told = new Map<string, string | undefined>();
+        const reported = new Map<string, string | undefined>();
         const last = new Map<string, Step>();
         for (const each of steps) {
           take(book, each);
           last.set("owner" in each ? `${each.owner} ${each.name}` : each.name, each);
-          for (const name of book.settle()) told.set(name, text(book, name));
+          for (const name of book.settle()) reported.set(name, text(book, name));
         }
         const anew = new AddressBook(POOL);
         const shuffled = fc.shuffledSubarray([...last.values()], { minLength: last.size });
@@ -134,7 +134,7 @@ describe("AddressBook", () => {
         anew.settle();
         for (const name of NAMES) {
           expect(text(book, name)).to.equal(text(anew, name));
-          expect(told.get(name)).to.equal(text(book, name));
+          expect(reported.get(name)).to.equal(text(book, name));
         }
         const addresses = NAMES.flatMap((name) => book.assignment(name)?.address.value ?? []);
         expect(new Set(addresses).size).to.equal(addresses.length);

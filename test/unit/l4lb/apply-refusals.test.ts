@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { openIpvsDataplane } from "../../../l4lb/dataplanes/ipvs.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
-import { keepsThrough } from "../../support/vip-refusals.ts";
+import { expectConvergence } from "../../support/vip-refusals.ts";
 
 describe("VipReconciler with kernel failures", () => {
   it("converges on fake IPVS and counts every rejection and failed pass", () => {
@@ -10,7 +10,7 @@ describe("VipReconciler with kernel failures", () => {
       kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
       return { kernel, close: () => kernel.close() };
     };
-    const went = keepsThrough(
+    const went = expectConvergence(
       open,
       (kernel) => openIpvsDataplane(kernel, { release: "6.1.0-30-amd64", random: () => 0 }),
       200,

@@ -71,9 +71,9 @@ describe("ordered linear probing", () => {
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const trial = new Trial();
         for (const each of steps) trial.run(each);
-        const { probing, names, taken, told } = trial;
+        const { probing, names, taken, told: reported } = trial;
         const wanted = [...expected(names, taken)].sort();
-        expect([...told].sort()).to.deep.equal(wanted);
+        expect([...reported].sort()).to.deep.equal(wanted);
         expect([...names].flatMap((each) => probing.addressOf(each) ?? [])).to.have.length(wanted.length);
       }),
       { numRuns: 2000 },

@@ -7,7 +7,7 @@ import type { VipPools } from "../../../l4lb/address.ts";
 import { backendName, type Service, serviceName } from "../../../l4lb/service.ts";
 import { type VipChanges, VipTable } from "../../../l4lb/table.ts";
 import { parseIp } from "../../../lib/address.ts";
-import { drainFact, nodeFact, noting, sampleTask, taskFact, vipFact } from "../../support/facts.ts";
+import { drainFact, nodeFact, sampleTask, taskFact, trackReads, vipFact } from "../../support/facts.ts";
 
 const POOLS: VipPools = {
   4: { min: parseIp("11.0.0.0"), max: parseIp("11.0.0.254") },
@@ -266,7 +266,7 @@ const anyChange: fc.Arbitrary<FactChange> = fc.oneof(
 describe("VipTable at scale", () => {
   it("reads no other task when one of 10,000 changes", () => {
     const reads = new Set<string>();
-    const watched = noting(reads);
+    const watched = trackReads(reads);
     const one = (number: number, said: Partial<Task> = {}): Fact =>
       watched(
         task("n2", number % 250, { id: `t${number}`, ports: [port({ vips: [`11.0.0.1:${number + 1}`] })], ...said }),
@@ -293,20 +293,20 @@ describe("VipTable consistency", () => {
     fc.assert(
       fc.property(fc.array(fc.array(anyChange, { maxLength: 4 }), { maxLength: 25 }), (batches) => {
         const bench = new Bench();
-        const told = new Map<string, Service>();
+        const reported = new Map<string, Service>();
         for (const batch of batches) {
           bench.say(...batch);
           for (const [name, { before, after }] of bench.last?.services ?? []) {
-            expect(told.get(name)).to.deep.equal(before);
-            if (after === undefined) told.delete(name);
-            else told.set(name, after);
+            expect(reported.get(name)).to.deep.equal(before);
+            if (after === undefined) reported.delete(name);
+            else reported.set(name, after);
           }
         }
         const rebuilt = tableOf(() => bench.now);
         rebuilt.begin(bench.view.snapshot());
         const wanted = [...rebuilt.rows].map(({ service }) => textOf(service)).sort();
         expect(bench.services()).to.deep.equal(wanted);
-        expect([...told.values()].map(textOf).sort()).to.deep.equal(wanted);
+        expect([...reported.values()].map(textOf).sort()).to.deep.equal(wanted);
         expect(bench.problems().sort()).to.deep.equal([...rebuilt.problems()].sort());
       }),
       { numRuns: 500 },

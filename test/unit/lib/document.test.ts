@@ -14,7 +14,7 @@ function utf16(text: string, order: "le" | "be", mark: boolean): Uint8Array {
 }
 const utf8 = (text: string) => new TextEncoder().encode(text);
 
-function mistakeIn(content: Uint8Array | string, syntax: "json" | "yaml" = "json"): DocumentError {
+function errorIn(content: Uint8Array | string, syntax: "json" | "yaml" = "json"): DocumentError {
   try {
     readDocument(content, syntax);
   } catch (error) {
@@ -53,7 +53,7 @@ describe("document parser", () => {
       '/x.json, line 5, column 3: "d" is already defined on line 4; the last value is used',
     ]);
     expect(repeatedKeys(FILE, "/x.json")).to.deep.equal([]);
-    expect(mistakeIn("a: 1\na: 2\n", "yaml").place).to.deep.equal({ line: 2, column: 1 });
+    expect(errorIn("a: 1\na: 2\n", "yaml").place).to.deep.equal({ line: 2, column: 1 });
   });
 
   it("detects YAML by file extension, ignoring case", () => {
@@ -97,25 +97,25 @@ describe("document parser", () => {
   ];
   for (const [title, content, line, column, said] of MISTAKES) {
     it(`rejects ${title} with the position and cause`, () => {
-      const mistake = mistakeIn(content);
-      expect(mistake.said).to.match(said);
-      expect(mistake.place).to.deep.equal({ line, column });
+      const error = errorIn(content);
+      expect(error.said).to.match(said);
+      expect(error.place).to.deep.equal({ line, column });
     });
   }
 
   it("reports JSON syntax errors for JSON content in a YAML file", () => {
-    expect(mistakeIn('{ "a": 1, // one\n "b": 2 }', "yaml").message).to.match(
+    expect(errorIn('{ "a": 1, // one\n "b": 2 }', "yaml").message).to.match(
       /^line 1, column 11: JSON does not allow comments/,
     );
   });
 
   it("rejects ambiguous tabs and multiple documents in YAML", () => {
-    expect(mistakeIn("a:\n  - b: 1\n\t  c: 2\n", "yaml").message).to.match(/^line 3, .*tab/);
-    expect(mistakeIn("a: 1\n---\nb: 2\n", "yaml").message).to.match(/second document/);
+    expect(errorIn("a:\n  - b: 1\n\t  c: 2\n", "yaml").message).to.match(/^line 3, .*tab/);
+    expect(errorIn("a: 1\n---\nb: 2\n", "yaml").message).to.match(/second document/);
   });
 
   it("reports an invisible character that breaks YAML but preserves one inside a string", () => {
-    expect(mistakeIn("a:\u00a01\nb: 2\n", "yaml").message).to.match(/^line 1, column 3: .*U\+00A0/);
+    expect(errorIn("a:\u00a01\nb: 2\n", "yaml").message).to.match(/^line 1, column 3: .*U\+00A0/);
     expect(readDocument("a: b\u00a0c\n", "yaml").value).to.deep.equal({ a: "b\u00a0c" });
   });
 
@@ -124,10 +124,13 @@ describe("document parser", () => {
       ['{"a": 1,\n "b": [1, {\n "c": 2}]}', "json"],
       ["a: 1\nb: [1, {\n c: 2}]", "yaml"],
     ] as const) {
-      const { positionOf: placeOf } = readDocument(text, syntax);
-      expect([placeOf("b").line, placeOf("b[1].c").line, placeOf("b[1].d").line, placeOf("x").line]).to.deep.equal([
-        2, 3, 2, 1,
-      ]);
+      const { positionOf } = readDocument(text, syntax);
+      expect([
+        positionOf("b").line,
+        positionOf("b[1].c").line,
+        positionOf("b[1].d").line,
+        positionOf("x").line,
+      ]).to.deep.equal([2, 3, 2, 1]);
     }
   });
 
@@ -142,7 +145,7 @@ describe("document parser", () => {
           try {
             wanted = JSON.parse(text);
           } catch {
-            const { line, column } = mistakeIn(text).place;
+            const { line, column } = errorIn(text).place;
             expect(line).to.be.within(1, text.split("\n").length);
             expect(column).to.be.greaterThan(0);
             continue;

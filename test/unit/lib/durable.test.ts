@@ -9,27 +9,27 @@ import { rejectionOf } from "../overlay/leader/fixture.ts";
 // test/sim/power.test.ts covers power failures.
 
 describe("replaceDurably", () => {
-  let folder: string;
+  let directory: string;
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "dcos-net-durable-"));
+    directory = mkdtempSync(join(tmpdir(), "dcos-net-durable-"));
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   it("sets the content and mode, creates parent directories and leaves no temporary file", async () => {
-    const path = join(folder, "deep/er/state");
+    const path = join(directory, "deep/er/state");
     await replaceDurably(linuxFiles, path, "old", 0o644);
     writeFileSync(`${path}.part`, "left by a process that was killed");
     await replaceDurably(linuxFiles, path, "new", 0o640);
     expect(readFileSync(path, "utf8")).to.equal("new");
     expect(statSync(path).mode & 0o777).to.equal(0o640);
-    expect(readdirSync(join(folder, "deep/er"))).to.deep.equal(["state"]);
+    expect(readdirSync(join(directory, "deep/er"))).to.deep.equal(["state"]);
   });
 
   it("leaves the target unchanged on failure", async () => {
-    mkdirSync(join(folder, "state/sub"), { recursive: true });
-    const refusal = await rejectionOf(replaceDurably(linuxFiles, join(folder, "state"), "new"));
+    mkdirSync(join(directory, "state/sub"), { recursive: true });
+    const refusal = await rejectionOf(replaceDurably(linuxFiles, join(directory, "state"), "new"));
     expect(refusal.errno).to.equal("EISDIR");
-    expect(readdirSync(folder)).to.deep.equal(["state"]);
+    expect(readdirSync(directory)).to.deep.equal(["state"]);
   });
 });
 

@@ -9,31 +9,31 @@ import { differences } from "../../../migrate/live-state.ts";
 const BEFORE = { links: [], vips: ["web:80"], state: { agents: [] } };
 
 describe("the migration journal", () => {
-  let folder = "";
+  let directory = "";
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "journal-"));
+    directory = mkdtempSync(join(tmpdir(), "journal-"));
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   it("persists completed steps and the original state", async () => {
-    expect(Journal.open(linuxFiles, folder)).to.equal(undefined);
-    await (await Journal.begin(linuxFiles, folder, BEFORE)).recordStep("settings", true);
-    const journal = Journal.open(linuxFiles, folder);
+    expect(Journal.open(linuxFiles, directory)).to.equal(undefined);
+    await (await Journal.begin(linuxFiles, directory, BEFORE)).recordStep("settings", true);
+    const journal = Journal.open(linuxFiles, directory);
     expect(journal?.isDone("settings")).to.equal(true);
     expect(journal?.isDone("agent")).to.equal(false);
     expect(journal?.before).to.deep.include(BEFORE);
     expect(statSync(journal?.path ?? "").mode & 0o777).to.equal(0o600);
     journal?.remove();
-    expect(Journal.open(linuxFiles, folder)).to.equal(undefined);
+    expect(Journal.open(linuxFiles, directory)).to.equal(undefined);
   });
 
   it("restores original contents after repeated replacements and removes new files", async () => {
-    const [old, fresh] = [join(folder, "old.json"), join(folder, "new/fresh.json")];
+    const [old, fresh] = [join(directory, "old.json"), join(directory, "new/fresh.json")];
     writeFileSync(old, "first");
-    const journal = await Journal.begin(linuxFiles, folder, BEFORE);
+    const journal = await Journal.begin(linuxFiles, directory, BEFORE);
     for (const text of ["second", "third"]) for (const path of [old, fresh]) await journal.replace(path, text, 0o600);
     expect(readFileSync(fresh, "utf8")).to.equal("third");
-    Journal.open(linuxFiles, folder)?.restore();
+    Journal.open(linuxFiles, directory)?.restore();
     expect(readFileSync(old, "utf8")).to.equal("first");
     expect(existsSync(fresh)).to.equal(false);
   });
@@ -47,10 +47,10 @@ describe("the migration journal", () => {
   };
 
   it("preserves every stored byte on a rewrite, with or without the overlay state", async () => {
-    const path = join(folder, "migration.json");
+    const path = join(directory, "migration.json");
     for (const content of [stored, { ...stored, state: { agents: [{ ip: "10.0.0.1" }] }, future: true }]) {
       writeFileSync(path, JSON.stringify(content));
-      await Journal.open(linuxFiles, folder)?.recordStep("settings", true);
+      await Journal.open(linuxFiles, directory)?.recordStep("settings", true);
       expect(readFileSync(path, "utf8")).to.equal(`${JSON.stringify(content, null, 2)}\n`);
     }
   });
@@ -61,14 +61,14 @@ describe("the migration journal", () => {
       [JSON.stringify({ ...stored, saved: ["hunter2"] }), "saved: expected an object, got an array"],
       [JSON.stringify({ ...stored, done: "hunter2" }), "done: expected an array, got a string"],
     ] as const) {
-      writeFileSync(join(folder, "migration.json"), text);
-      expect(() => Journal.open(linuxFiles, folder)).to.throw(`migration.json: ${problem}; repair`);
+      writeFileSync(join(directory, "migration.json"), text);
+      expect(() => Journal.open(linuxFiles, directory)).to.throw(`migration.json: ${problem}; repair`);
     }
   });
 
   it("rejects a journal from another release", () => {
-    writeFileSync(join(folder, "migration.json"), '{"version": 9}');
-    expect(() => Journal.open(linuxFiles, folder)).to.throw("another release");
+    writeFileSync(join(directory, "migration.json"), '{"version": 9}');
+    expect(() => Journal.open(linuxFiles, directory)).to.throw("another release");
   });
 });
 

@@ -15,20 +15,25 @@ describe("overlay reconciler on the fake kernel", () => {
 });
 
 describe("overlay reconciler with kernel errors", () => {
-  let folder = "";
+  let directory = "";
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "overlay-refusals-"));
+    directory = mkdtempSync(join(tmpdir(), "overlay-refusals-"));
   });
 
-  afterEach(() => rmSync(folder, { recursive: true, force: true }));
+  afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
   function setUp() {
     const kernel = openFake();
     const metrics = newOverlayMetrics();
-    const dir = join(folder, "net.d");
-    const keeper = createOverlayReconciler({ kernel, files: linuxFiles, metrics, cni: { dir, dataDir: undefined } });
-    return { kernel, metrics, keeper, dir };
+    const dir = join(directory, "net.d");
+    const reconciler = createOverlayReconciler({
+      kernel,
+      files: linuxFiles,
+      metrics,
+      cni: { dir, dataDir: undefined },
+    });
+    return { kernel, metrics, keeper: reconciler, dir };
   }
 
   const points = [
@@ -44,14 +49,14 @@ describe("overlay reconciler with kernel errors", () => {
   ] as const;
   for (const point of points) {
     it(`applies the other steps, throws, and retries a failed ${point} in the next pass`, () => {
-      const { kernel, metrics, keeper } = setUp();
+      const { kernel, metrics, keeper: reconciler } = setUp();
       const cluster = testCluster(3);
-      if (point === "address.replace") keeper.reconcile(cluster, "n1");
+      if (point === "address.replace") reconciler.reconcile(cluster, "n1");
       if (point === "address.replace") kernel.apply([{ do: "link.set", dev: "vtep1024", set: { up: false } }]);
       kernel.failNext("ENOBUFS", point);
       let refusal: unknown;
       try {
-        keeper.reconcile(cluster, "n1");
+        reconciler.reconcile(cluster, "n1");
       } catch (error) {
         refusal = error;
       }
@@ -59,45 +64,45 @@ describe("overlay reconciler with kernel errors", () => {
       expect(metrics.failedPasses).to.equal(1);
       expect(metrics.refusals).to.be.at.least(1);
       expect(kernel.link("vtep1024") !== undefined || point === "link.add").to.equal(true);
-      keeper.reconcile(cluster, "n1");
-      expect(isEmpty(keeper.reconcile(cluster, "n1").plan)).to.equal(true);
+      reconciler.reconcile(cluster, "n1");
+      expect(isEmpty(reconciler.reconcile(cluster, "n1").plan)).to.equal(true);
     });
   }
 
   it("writes no CNI configuration until the local overlay is ready", () => {
-    const { kernel, keeper, dir } = setUp();
+    const { kernel, keeper: reconciler, dir } = setUp();
     kernel.failNext("ENOBUFS", "address.add");
-    expect(() => keeper.reconcile(testCluster(3), "n1")).to.throw(NetError, "ENOBUFS");
+    expect(() => reconciler.reconcile(testCluster(3), "n1")).to.throw(NetError, "ENOBUFS");
     expect(existsSync(dir)).to.equal(false);
-    keeper.reconcile(testCluster(3), "n1");
+    reconciler.reconcile(testCluster(3), "n1");
     expect(existsSync(join(dir, "dcos.conf"))).to.equal(true);
   });
 
   it("writes the CNI configuration if only a peer step fails", () => {
-    const { kernel, keeper, dir } = setUp();
+    const { kernel, keeper: reconciler, dir } = setUp();
     kernel.failNext("ENOBUFS", "route.replace");
-    expect(() => keeper.reconcile(testCluster(3), "n1")).to.throw(NetError, "ENOBUFS");
+    expect(() => reconciler.reconcile(testCluster(3), "n1")).to.throw(NetError, "ENOBUFS");
     expect(existsSync(join(dir, "dcos.conf"))).to.equal(true);
   });
 
   it("defers removals while the cluster view is incomplete", () => {
-    const { keeper, dir } = setUp();
-    keeper.reconcile(testCluster(3), "n1");
+    const { keeper: reconciler, dir } = setUp();
+    reconciler.reconcile(testCluster(3), "n1");
     const part = { ...testCluster(2), overlays: [] };
-    const kept = keeper.reconcile(part, "n1", false);
+    const kept = reconciler.reconcile(part, "n1", false);
     expect(isEmpty(kept.plan)).to.equal(true);
     expect(kept.filesRemoved).to.deep.equal([]);
     expect(existsSync(join(dir, "dcos.conf"))).to.equal(true);
-    const whole = keeper.reconcile(part, "n1");
+    const whole = reconciler.reconcile(part, "n1");
     expect(whole.plan.links.map((operation) => operation.do)).to.include("link.delete");
     expect(existsSync(join(dir, "dcos.conf"))).to.equal(false);
   });
 
   it("treats removal of a missing object as success", () => {
-    const { kernel, metrics, keeper } = setUp();
-    keeper.reconcile(testCluster(3), "n1");
+    const { kernel, metrics, keeper: reconciler } = setUp();
+    reconciler.reconcile(testCluster(3), "n1");
     kernel.failNext("ESRCH", "route.delete");
-    keeper.reconcile(testCluster(2), "n1");
+    reconciler.reconcile(testCluster(2), "n1");
     expect(metrics.refusals).to.equal(0);
   });
 });

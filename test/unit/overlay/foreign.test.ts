@@ -24,13 +24,13 @@ const tunnel = (mac: string, address: string, port = 64_000): Operation[] => [
 ];
 
 describe("a network managed by another program", () => {
-  let folder = "";
+  let directory = "";
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "overlay-foreign-"));
+    directory = mkdtempSync(join(tmpdir(), "overlay-foreign-"));
   });
 
-  afterEach(() => rmSync(folder, { recursive: true, force: true }));
+  afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
   /** Reconciles n1 in a two-node cluster. Its subnet is 9.0.0.0/24 and its endpoint is 44.128.0.1. */
   function pass(present: readonly Operation[], leases: readonly string[] = [], dataDir?: string) {
@@ -40,12 +40,12 @@ describe("a network managed by another program", () => {
       ...linuxFiles,
       list: (path) => (path === `${DCOS_LEASES}/dcos` ? [...leases] : linuxFiles.list(path)),
     };
-    const dir = join(folder, "net.d");
-    const keeper = createOverlayReconciler({ kernel, files, metrics: newOverlayMetrics(), cni: { dir, dataDir } });
+    const dir = join(directory, "net.d");
+    const reconciler = createOverlayReconciler({ kernel, files, metrics: newOverlayMetrics(), cni: { dir, dataDir } });
     const before = textOf(snapshot(kernel));
     let refusal: unknown;
     try {
-      keeper.reconcile(testCluster(2), "n1");
+      reconciler.reconcile(testCluster(2), "n1");
     } catch (error) {
       refusal = error;
     }

@@ -29,9 +29,9 @@ describe("API access settings", () => {
     expect([...names]).to.deep.equal(["dcos.example.com", "net.example.com"]);
     expect([...users]).to.deep.equal([1000, 1001]);
     expect(remoteChanges).to.equal(false);
-    const told = logged.map((line) => JSON.parse(line));
-    expect(told.map(({ user, name }) => user ?? name)).to.deep.equal(["nobody-here", "https://other.example.com"]);
-    for (const { level, remedy } of told)
+    const reported = logged.map((line) => JSON.parse(line));
+    expect(reported.map(({ user, name }) => user ?? name)).to.deep.equal(["nobody-here", "https://other.example.com"]);
+    for (const { level, remedy } of reported)
       expect({ level, remedy }).to.deep.include({ level: "warn" }).and.have.property("remedy").that.is.a("string");
   });
 });

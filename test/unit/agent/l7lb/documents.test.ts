@@ -13,9 +13,9 @@ const SILENT: Log = { debug() {}, info() {}, warn() {}, error() {} };
 
 describe("a pool definition with a reserved name", () => {
   it("is reported and neither replaces nor stops the built-in pool", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "pools-"));
+    const directory = mkdtempSync(join(tmpdir(), "pools-"));
     // The label pool's files.
-    mkdirSync(`${folder}/run/l7/external`, { recursive: true });
+    mkdirSync(`${directory}/run/l7/external`, { recursive: true });
     const defaults = Object.fromEntries(Object.entries(SCHEMA).map(([key, { fallback }]) => [key, fallback])) as Config;
     const source = sourceOf(localFacts("node", SILENT), []);
     const write = (document: string | undefined) => source.pools.write("external", document);
@@ -27,7 +27,7 @@ describe("a pool definition with a reserved name", () => {
       certificateStore: {} as CertificateStore,
       taken: ["external"],
       onChange() {},
-      config: { ...defaults, run_dir: `${folder}/run`, state_dir: `${folder}/state` },
+      config: { ...defaults, run_dir: `${directory}/run`, state_dir: `${directory}/state` },
     });
     try {
       await Bun.sleep(0);
@@ -38,8 +38,8 @@ describe("a pool definition with a reserved name", () => {
       expect([...pools.reports()]).to.deep.equal([]);
     } finally {
       await pools.stop();
-      expect(readdirSync(`${folder}/run/l7`)).to.deep.equal(["external"]);
-      rmSync(folder, { recursive: true });
+      expect(readdirSync(`${directory}/run/l7`)).to.deep.equal(["external"]);
+      rmSync(directory, { recursive: true });
     }
   });
 });

@@ -5,17 +5,17 @@ import { expect } from "chai";
 import { gatherCertificates } from "../../../../agent/l7lb/marathon-lb.ts";
 
 describe("marathon-lb certificates", () => {
-  let folder: string;
+  let directory: string;
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "marathon-lb-"));
+    directory = mkdtempSync(join(tmpdir(), "marathon-lb-"));
   });
-  afterEach(() => rmSync(folder, { recursive: true, force: true }));
+  afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
   it("keep the file names that labels use and have escaped newlines expanded", () => {
-    const into = join(folder, "into");
+    const into = join(directory, "into");
     const texts = new Map([["cert.pem", "one\\ntwo\n"]]);
-    const file = join(folder, "site.pem");
+    const file = join(directory, "site.pem");
     writeFileSync(file, "old");
     expect(gatherCertificates(into, { texts, paths: [file, "/etc/ssl/cert.pem"] })).to.equal(true);
     expect(readdirSync(into).sort()).to.deep.equal(["1-cert.pem", "cert.pem", "site.pem"]);
@@ -25,7 +25,7 @@ describe("marathon-lb certificates", () => {
   });
 
   it("are removed when they are no longer configured", () => {
-    const into = join(folder, "into");
+    const into = join(directory, "into");
     gatherCertificates(into, { texts: new Map([["cert.pem", "one"]]), paths: [] });
     expect(gatherCertificates(into, { texts: new Map(), paths: [] })).to.equal(false);
     expect(readdirSync(into)).to.deep.equal([]);

@@ -6,20 +6,20 @@ import { encodeSnapshot } from "../../../../gossip/snapshot.ts";
 import { runCommand } from "../../../support/command-line.ts";
 
 describe("dcos-net overlay backup and restore", () => {
-  let folder: string;
-  const run = (...args: string[]) => runCommand(["overlay", ...args], { DCOS_NET_STATE_DIR: join(folder, "state") });
+  let directory: string;
+  const run = (...args: string[]) => runCommand(["overlay", ...args], { DCOS_NET_STATE_DIR: join(directory, "state") });
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "dcos-net-overlay-"));
-    mkdirSync(join(folder, "state"));
+    directory = mkdtempSync(join(tmpdir(), "dcos-net-overlay-"));
+    mkdirSync(join(directory, "state"));
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   it("report missing input without changing anything", async () => {
-    const backup = join(folder, "backup.json");
+    const backup = join(directory, "backup.json");
     expect((await run("backup", backup)).notes).to.match(/cannot read the cluster state .*the agent has not saved/);
     const nobody = encodeSnapshot({ savedAt: 1, generation: 1, members: [], logs: [] });
-    writeFileSync(join(folder, "state/facts.snapshot"), nobody);
+    writeFileSync(join(directory, "state/facts.snapshot"), nobody);
     expect((await run("backup", backup)).notes).to.match(/the snapshot has no assignments/);
     expect((await run("restore", backup)).notes).to.match(
       /the file does not exist; create a backup on any node with: dcos-net/,

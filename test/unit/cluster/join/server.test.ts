@@ -44,7 +44,7 @@ describe("the join server", () => {
   let welcome: (question: JoinRequest) => JoinResponse;
 
   /** Starts a member, optionally without a join server to simulate an older release. */
-  const start = async (hasDoor: boolean): Promise<void> => {
+  const start = async (hasJoinServer: boolean): Promise<void> => {
     endpoint = `127.0.0.1:${await freePort()}`;
     const options = {
       name: "a",
@@ -60,7 +60,7 @@ describe("the join server", () => {
       () => new Date(0),
       (line) => void logged.push(line),
     );
-    const door = new JoinServer({
+    const joinServer = new JoinServer({
       tokens,
       clock: systemClock,
       randomBytes,
@@ -75,7 +75,7 @@ describe("the join server", () => {
       clock: systemClock,
       log,
       randomBytes,
-      visit: hasDoor ? (from, wire) => door.accept(from, wire) : undefined,
+      visit: hasJoinServer ? (from, wire) => joinServer.accept(from, wire) : undefined,
     });
   };
 

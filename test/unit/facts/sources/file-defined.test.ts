@@ -29,15 +29,15 @@ describe("DefinedTasks", () => {
       fc.property(fc.array(change, { maxLength: 12 }), (changes) => {
         const defined = new DefinedTasks();
         const files = new Map<string, readonly Task[]>();
-        const told = new Map<string, Task>();
+        const reported = new Map<string, Task>();
         const settle = (): void => {
           const { put, removed } = defined.settle();
           for (const each of put) {
-            expect(told.get(keyOfTask(each))).to.not.deep.equal(each);
-            told.set(keyOfTask(each), each);
+            expect(reported.get(keyOfTask(each))).to.not.deep.equal(each);
+            reported.set(keyOfTask(each), each);
           }
-          for (const ref of removed) expect(told.delete(taskKey(ref))).to.equal(true);
-          expect(Object.fromEntries(told)).to.deep.equal(Object.fromEntries(expected(files)));
+          for (const ref of removed) expect(reported.delete(taskKey(ref))).to.equal(true);
+          expect(Object.fromEntries(reported)).to.deep.equal(Object.fromEntries(expected(files)));
         };
         for (const { file, tasks, settles } of changes) {
           const made = tasks.map(([id, name]) => task(id, name));

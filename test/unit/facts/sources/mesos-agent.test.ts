@@ -144,7 +144,7 @@ describe("MesosAgentSource", () => {
 describeWithFixtures("MesosAgentSource on captured answers", () => {
   for (const name of ["10-web-running", "12-pod-running", "71-clean-single-task-running"]) {
     it(`reports the tasks that ran at ${name}`, async () => {
-      const folder = `mesos-live/snapshots/${name}`;
+      const directory = `mesos-live/snapshots/${name}`;
       const clock = fakeClock();
       const sink = new Collector();
       const server = Bun.serve({
@@ -152,7 +152,7 @@ describeWithFixtures("MesosAgentSource on captured answers", () => {
         port: 0,
         fetch: async (request) => {
           const { type } = (await request.json()) as { type: string };
-          return new Response(fixtureText(`${folder}/agent-v1-${type}.json`));
+          return new Response(fixtureText(`${directory}/agent-v1-${type}.json`));
         },
       });
       const base = server.url.origin;
@@ -165,7 +165,7 @@ describeWithFixtures("MesosAgentSource on captured answers", () => {
       }, "the set");
       await source.stop();
       await server.stop(true);
-      const state = JSON.parse(fixtureText(`${folder}/agent-v1-GET_STATE.json`));
+      const state = JSON.parse(fixtureText(`${directory}/agent-v1-GET_STATE.json`));
       const launched = state.get_state.get_tasks.launched_tasks as { task_id: { value: string } }[];
       expect(sink.ids()).to.deep.equal(launched.map((task) => task.task_id.value).sort());
       expect([...sink.tasks.values()].every((task) => task.state === "running")).to.equal(true);

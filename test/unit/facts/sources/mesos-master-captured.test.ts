@@ -166,10 +166,10 @@ describeWithFixtures("mesos-master on captured operator streams", () => {
     await settled();
     const before = sink.task("web.t1");
     expect(before).to.include({ state: "running" });
-    const told = sink.deltas.length;
+    const reported = sink.deltas.length;
     await clock.advance(MAX_FIRST_WAIT_MS);
     for (let turn = 0; turn < 500; turn++) await settled();
-    const since = sink.deltas.slice(told);
+    const since = sink.deltas.slice(reported);
     const states = since.flatMap(({ put }) => put.filter(({ id }) => id === "web.t1").map(({ state }) => state));
     expect(states).to.deep.equal(["preparing", "running"]);
     expect(since.flatMap(({ removed }) => removed).filter(({ taskId }) => taskId === "web.t1")).to.have.length(1);

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
-import { PAGE, pageWith, type Results } from "../../../runner/bench-page.ts";
+import { PAGE, type Results, updateTables } from "../../../runner/bench-page.ts";
 
 const sample = (median: number) => ({ runs: 3, median, mad: 0.0123, smallest: median });
 const PAGE_TEXT = [
@@ -24,7 +24,7 @@ describe("the performance page", () => {
   };
 
   it("updates measured tables with ratios and results, and preserves the others", () => {
-    expect(pageWith(PAGE_TEXT, (name) => results[name]).split("\n")).to.deep.equal([
+    expect(updateTables(PAGE_TEXT, (name) => results[name]).split("\n")).to.deep.equal([
       "# Page",
       "<!-- measured by: one two -->",
       "| Measurement | dcos-net | Baseline | Ratio | Budget | Result |",
@@ -40,7 +40,7 @@ describe("the performance page", () => {
   });
 
   it("leaves a table unchanged if only some of its benchmarks ran", () => {
-    expect(pageWith(PAGE_TEXT, (name) => (name === "one" ? results["one"] : undefined))).to.equal(PAGE_TEXT);
+    expect(updateTables(PAGE_TEXT, (name) => (name === "one" ? results["one"] : undefined))).to.equal(PAGE_TEXT);
   });
 
   it("refers only to existing benchmarks", () => {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { beyond, type Package } from "../../../runner/package-closure.ts";
+import { findUnlistedPackages, type Package } from "../../../runner/package-closure.ts";
 
 function installed(name: string, more: Partial<Package> = {}): Package {
   return { name, always: false, provides: "", depends: "", ...more };
@@ -16,7 +16,7 @@ describe("unlisted packages", () => {
       installed("runc"),
       installed("serf"),
     ];
-    expect(beyond(packages, ["podman"])).to.deep.equal(["serf"]);
+    expect(findUnlistedPackages(packages, ["podman"])).to.deep.equal(["serf"]);
   });
 
   it("exclude providers of a required virtual package", () => {
@@ -25,6 +25,6 @@ describe("unlisted packages", () => {
       installed("openjdk", { provides: "java8-runtime (= 8.0), java5-runtime" }),
       installed("ant"),
     ];
-    expect(beyond(packages, ["zookeeper"])).to.deep.equal(["ant"]);
+    expect(findUnlistedPackages(packages, ["zookeeper"])).to.deep.equal(["ant"]);
   });
 });
