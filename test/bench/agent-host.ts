@@ -4,7 +4,7 @@ import { deriveClusterKey } from "../../gossip/key.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { EXECUTABLE } from "../support/lab.ts";
 import { SimulatedCluster, TASKS_PER_APP, TASKS_PER_NODE, VTEP_SUBNET } from "./agent-cluster.ts";
-import { startReferenceStack } from "./agent-rivals.ts";
+import { startReferenceStack } from "./agent-reference.ts";
 import { cpuTimeMs } from "./dns-tools.ts";
 import { hostSpec, runTool, serve } from "./host.ts";
 import { ADDRESS, agentStatus, DIRECTORY, memoryOf, SECRET, startLoneAgent, timeToKernel } from "./lone-agent.ts";

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { EXECUTABLE } from "../support/lab.ts";
 import type { Reply, Request, Spec } from "./agent-host.ts";
-import { checkPrograms } from "./dns-beside.ts";
+import { checkPrograms } from "./dns-compare.ts";
 import { buildGoProgram, COREDNS, FLANNELD } from "./go-programs.ts";
 import { Host } from "./host.ts";
 import { type Benchmark, type Measurement, type Sample, summarize } from "./measurement.ts";

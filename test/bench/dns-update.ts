@@ -1,6 +1,6 @@
-import { checkPrograms, withServers } from "./dns-beside.ts";
+import { checkPrograms, withServers } from "./dns-compare.ts";
+import { latencyQuantile, measureLatencies } from "./dns-latency.ts";
 import { startDnsServer, writeQueries } from "./dns-tools.ts";
-import { latencyQuantile, measureLatencies } from "./dns-waits.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 
 const NAMES = 1_000_000;

@@ -1,4 +1,4 @@
-import { checkPrograms, compareServers, withServers } from "./dns-beside.ts";
+import { checkPrograms, compareServers, withServers } from "./dns-compare.ts";
 import { startKnot } from "./dns-programs.ts";
 import { startDnsServer, writeQueries } from "./dns-tools.ts";
 import type { Benchmark, Measurement } from "./measurement.ts";

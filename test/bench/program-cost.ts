@@ -4,7 +4,7 @@ import { type CgroupHook, closeProgram } from "../../kernel/bpf/program.ts";
 import { bpf, bpfAttribute } from "../../kernel/bpf/syscall.ts";
 import { closeDirectory, openDirectory } from "../../kernel/directory.ts";
 import { systemCall, trySystemCall } from "../../kernel/ffi.ts";
-import { withPlainProgram } from "../support/socket-place.ts";
+import { withPlainProgram } from "../support/bpf-sandbox.ts";
 
 /** From enum bpf_cmd in linux/bpf.h. Run time is the only supported statistic. */
 const BPF_ENABLE_STATS = 32;

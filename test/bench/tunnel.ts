@@ -2,7 +2,7 @@ import { ClusterLab } from "../support/cluster-lab.ts";
 import { eventually } from "../support/lab.ts";
 import { imageScript } from "../support/peer-image.ts";
 import { HANG_MS } from "../support/wait.ts";
-import { checkPrograms } from "./dns-beside.ts";
+import { checkPrograms } from "./dns-compare.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { measureAlternately } from "./paired.ts";
 

@@ -1,10 +1,10 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
+import { type BpfSandbox, bpfSandboxUnavailable, openBpfSandbox } from "../support/bpf-sandbox.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { skipBecause } from "../support/needs-root.ts";
-import { type BpfSandbox, bpfSandboxUnavailable, openBpfSandbox } from "../support/socket-place.ts";
 import { type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { type Death, expectServed } from "../support/vip-load-judge.ts";
 import type { PeerConnection } from "../support/vip-peers.ts";

@@ -1,7 +1,7 @@
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { type DockerEngine, describeDockers } from "../support/docker-engines.ts";
-import { ENDPOINT, lifecycleCalls, NETWORK, RECORDED, SANDBOX } from "../support/docker-life.ts";
+import { ENDPOINT, lifecycleCalls, NETWORK, RECORDED, SANDBOX } from "../support/docker-lifecycle.ts";
 import { DockerNode, IMAGE, lines, PLUGIN_SOCKET } from "../support/docker-node.ts";
 
 const RECORDER = fileURLToPath(new URL("../support/docker-recorder.ts", import.meta.url));

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { type LifecycleCall, lifecycleCalls, RECORDED, type Release } from "../support/docker-life.ts";
+import { type LifecycleCall, lifecycleCalls, RECORDED, type Release } from "../support/docker-lifecycle.ts";
 import { DockerNode, lines } from "../support/docker-node.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { seededRandom } from "../support/random.ts";

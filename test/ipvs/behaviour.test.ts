@@ -1,9 +1,9 @@
 import { release } from "node:os";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
 import { MAX_BACKENDS_BY_SCHEDULER } from "../../l4lb/dataplanes/ipvs-service.ts";
-import { withSyncConntrack } from "../support/forgets-at-once.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
+import { withSyncConntrack } from "../support/sync-conntrack.ts";
 import { masqueradeByIptables, runIn as run } from "../support/uml-masquerade.ts";
 import { vipBehaviour } from "../support/vip-behaviour.ts";
 

@@ -10,7 +10,6 @@ import { closeDirectory, openDirectory } from "../../kernel/directory.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { cgroupRoot, mountBpfFilesystem, mounts } from "../../kernel/mounts.ts";
 import { NetError } from "../../lib/error.ts";
-import { skipBecause } from "../support/needs-root.ts";
 import {
   type BpfSandbox,
   bpfSandboxUnavailable,
@@ -18,7 +17,8 @@ import {
   programsOf,
   testCgroups,
   withPlainProgram,
-} from "../support/socket-place.ts";
+} from "../support/bpf-sandbox.ts";
+import { skipBecause } from "../support/needs-root.ts";
 
 const HASH: MapSpec = { name: "test_hash", type: "hash", keyBytes: 4, valueBytes: 8, capacity: 20_000 };
 

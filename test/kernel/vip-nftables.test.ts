@@ -2,7 +2,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { withSyncConntrack } from "../support/forgets-at-once.ts";
+import { withSyncConntrack } from "../support/sync-conntrack.ts";
 import { vipBehaviour } from "../support/vip-behaviour.ts";
 import type { VipDamage } from "../support/vip-harness.ts";
 

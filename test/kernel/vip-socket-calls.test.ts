@@ -17,9 +17,6 @@ import type { SocketMaps } from "../../l4lb/dataplanes/socket-resources.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
 import { parseIp } from "../../lib/address.ts";
-import { becomes } from "../support/lab.ts";
-import { skipBecause } from "../support/needs-root.ts";
-import { SEED } from "../support/seed.ts";
 import {
   type BpfSandbox,
   bpfSandboxUnavailable,
@@ -27,7 +24,10 @@ import {
   programsOf,
   testCgroups,
   withExclusiveProgram,
-} from "../support/socket-place.ts";
+} from "../support/bpf-sandbox.ts";
+import { becomes } from "../support/lab.ts";
+import { skipBecause } from "../support/needs-root.ts";
+import { SEED } from "../support/seed.ts";
 import { service, sorted } from "../support/vip-services.ts";
 import { HANG_MS, REPLY_MS } from "../support/wait.ts";
 

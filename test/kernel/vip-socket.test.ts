@@ -11,7 +11,7 @@ import {
   openBpfSandbox,
   programsOf,
   withPlainProgram,
-} from "../support/socket-place.ts";
+} from "../support/bpf-sandbox.ts";
 import { vipBehaviour } from "../support/vip-behaviour.ts";
 import type { VipDamage } from "../support/vip-harness.ts";
 

@@ -3,11 +3,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import type { CleanupStep } from "../../host/cleanup/resource.ts";
+import { type BpfSandbox, openBpfSandbox } from "../support/bpf-sandbox.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { eventually, type Finished, sweepLabs } from "../support/lab.ts";
 import { imageScript } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { type BpfSandbox, openBpfSandbox } from "../support/socket-place.ts";
 import { HANG_MS } from "../support/wait.ts";
 
 const IMAGE = "busybox:test";

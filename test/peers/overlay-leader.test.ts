@@ -15,7 +15,7 @@ import type { Term } from "../../overlay/leader/store.ts";
 import { defaultAllocationRequest, type NodeRequest } from "../../overlay/leader/types.ts";
 import { zooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
-import { InterruptibleProxy } from "../support/cable.ts";
+import { InterruptibleProxy } from "../support/interruptible-proxy.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";

@@ -11,7 +11,7 @@ import {
   PROGRAM,
   poolData,
   RECORDED,
-} from "../../support/docker-life.ts";
+} from "../../support/docker-lifecycle.ts";
 import { DockerPlugin, OVERLAYS } from "../../support/docker-plugin.ts";
 
 const GENERIC = "com.docker.network.generic";

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import type { Engine, EngineNetwork, IdleEndpoint, NetworkSpec } from "../../../cnm-driver/engine.ts";
 import { Reconciler } from "../../../cnm-driver/reconcile.ts";
 import { NetError } from "../../../lib/error.ts";
-import { ENDPOINT, NETWORK } from "../../support/docker-life.ts";
+import { ENDPOINT, NETWORK } from "../../support/docker-lifecycle.ts";
 import { DockerPlugin, OVERLAYS } from "../../support/docker-plugin.ts";
 
 const [DCOS] = OVERLAYS;
