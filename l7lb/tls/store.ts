@@ -111,7 +111,8 @@ export class CertificateStore {
     files.makeDirectory(directory, 0o700);
     const now = clock.now();
     const found = findIdentities(contents, this.#caches);
-    for (const memory of Object.values(this.#caches)) memory.turn();
+    this.#caches.certificates.evictUnused();
+    this.#caches.keys.evictUnused();
     const former = this.#previousVersions(found);
     await this.#validator.validate([...found.identities, ...former].map(({ pem }) => pem));
     const isGood = ({ pem }: Identity): boolean => this.#validator.errorFor(pem) === undefined;
