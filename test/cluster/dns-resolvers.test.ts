@@ -236,7 +236,7 @@ describeLab("third-party resolvers in a container", function () {
     expect(await resolving(program, "web", ZONE)).to.include(v4);
   });
 
-  it("get all 5,000 instances of a name over TCP, and a rotating subset over UDP", async () => {
+  it("get as many of 5,000 instances as fit in a TCP response, and a rotating subset over UDP", async () => {
     const tasks = Array.from({ length: INSTANCES }, (_, index) => ({
       name: "many",
       mode: "container",
