@@ -28,7 +28,7 @@ import type { Zone } from "./zone.ts";
 
 /**
  * Size of the workers' shared table, enough for 500,000 names. The main thread answers for names that do not fit. Only
- * used pages consume memory, but the garbage collector counts the full size and would run less often if it were larger.
+ * used pages consume memory. However, the garbage collector counts the full size, so a larger table delays collection.
  */
 export const TABLE_BYTES = 1 << 26;
 
@@ -41,7 +41,7 @@ const DNS_PORT = 53;
 export const MESOS_DNS_PORT = 61_053;
 /** The Mesos-DNS forward zone, and the maximum number of masters used as its upstreams. */
 const MESOS_DNS = { zone: "mesos", port: MESOS_DNS_PORT, most: 8 } as const;
-/** TTL cap for Mesos-DNS responses, in seconds. Its default of one minute is too long after a leader change. */
+/** TTL cap for Mesos-DNS responses, in seconds. The Mesos-DNS default of 60 s is too long after a leader change. */
 const MAX_MESOS_TTL = 5;
 
 /** The configuration that the standby responder needs in addition to the records. */
@@ -140,7 +140,7 @@ export class AgentDns {
     });
   }
 
-  /** Includes the Mesos-DNS endpoints only after its records have loaded. */
+  /** The listen endpoints. The Mesos-DNS endpoints are included only after the Mesos-DNS records have loaded. */
   get #listen(): readonly Endpoint[] {
     return [...this.#settings.listen, ...(this.#hasMesosNames ? this.#mesosListen : [])];
   }

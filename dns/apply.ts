@@ -19,7 +19,10 @@ export interface DnsReconcilerOptions {
 /** Reconciles the DNS server's link, addresses and notrack rules with the kernel. */
 export class DnsReconciler {
   readonly #options: DnsReconcilerOptions;
-  /** The table as read back after the last write. Rules are normalized, so drift is detected against this listing. */
+  /**
+   * The table as read back after the last write. nftables normalizes rules, so drift detection compares with this
+   * listing instead of the commands that were sent.
+   */
   #listing: string | undefined;
   readonly #list: () => string | undefined;
   #kind: DeviceKind | undefined;
@@ -161,7 +164,7 @@ export class DnsReconciler {
     try {
       return this.#list();
     } catch {
-      // Without nftables the table cannot exist. If it is required, the attempt to create it reports the error.
+      // Without nftables, the table cannot exist. If the table is needed, `#syncRules` reports the error.
       return undefined;
     }
   }

@@ -21,8 +21,8 @@ export class ServerCookies {
   }
 
   /**
-   * Builds the response option, including its header, for the client's cookie `given`. `source` is the client address
-   * (4 or 16 bytes), and `now` is Unix time in seconds.
+   * Builds the response's cookie option, including the option header. `source` is the client address (4 or 16 bytes),
+   * and `now` is Unix time in seconds.
    */
   option(given: Uint8Array, source: Uint8Array, now: number): Uint8Array {
     const client = given.subarray(0, CLIENT_BYTES);

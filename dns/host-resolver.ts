@@ -29,8 +29,8 @@ export class HostResolver {
   }
 
   /**
-   * Writes the addresses that are being served to resolv.conf, unless there are none yet. Returns true if the file
-   * changed. Throws a NetError `io`.
+   * Writes the server's bound addresses to resolv.conf. Does nothing if no address is bound yet. Returns true if the
+   * file changed. Throws a NetError `io`.
    */
   keep(answers: (ip: Ip) => boolean): boolean {
     const { file, isKept, servers, search } = this.#options;

@@ -30,7 +30,7 @@ export function mesosLabel(text: string, mode: LabelMode): string {
   );
 }
 
-/** Framework names keep their dots. */
+/** Converts each dot-separated part of a framework name to a label, keeping the dots. */
 export function mesosFragment(text: string, mode: LabelMode): string {
   return labelledParts(text, (part) => mesosLabel(part, mode));
 }

@@ -89,7 +89,7 @@ export function nameBytes(name: Name): Uint8Array | undefined {
 }
 
 /**
- * Like {@link nameBytes}, but writes to a buffer of at least 255 bytes. Returns the length, or 0 if the name is
+ * Like {@link encodeName}, but writes to a buffer of at least 255 bytes. Returns the length, or 0 if the name is
  * invalid. Allocates only for names with escapes.
  */
 export function writeName(name: Name, to: Uint8Array): number {

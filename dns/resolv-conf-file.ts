@@ -57,7 +57,10 @@ export class ResolvConfFile {
     return isOwnResolvConf(this.text() ?? "");
   }
 
-  /** True if the file is ours, or was deleted while it was. A deletion must not discard the saved upstream servers. */
+  /**
+   * Returns true if dcos-net wrote the file, or if the file is missing but its backup exists. Deleting resolv.conf must
+   * not discard the saved upstream servers.
+   */
   isManaged(): boolean {
     return this.#isDeleted() || this.isOwn();
   }

@@ -26,8 +26,8 @@ export class ReverseNames {
   }
 
   /**
-   * Sets the served ranges. `putAgain` must republish the affected records. It is called before zones are removed and
-   * again after zones are added.
+   * Sets the served ranges. The `republish` callback must store the affected records again. It runs before zones are
+   * removed and again after zones are added.
    */
   claim(ranges: readonly Prefix[], putAgain: (change: ZoneChange) => void): void {
     if (Bun.deepEquals(ranges, this.#ranges)) return;

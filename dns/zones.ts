@@ -13,7 +13,7 @@ import { apexRecords, type Zone } from "./zone.ts";
  * round in which it changed.
  */
 const NODE = { records: 0, inhabited: 1, touched: 2, words: 3 } as const;
-/** Decoded records are cached for names with at least this many, because each query reads them all. */
+/** If a name has at least this many records, they are cached in decoded form, because each query reads them all. */
 const MANY_RECORDS = 32;
 const MAX_DECODED = 20_000;
 
@@ -213,7 +213,10 @@ export class Zones implements ZoneLookup {
     for (const { data } of this) for (const { records } of data.sets) yield* records;
   }
 
-  /** Adds or references a record. A shared record keeps its first TTL. Returns {@link NULL} outside all zones. */
+  /**
+   * Adds a record, or increments the reference count of an identical record, which keeps its TTL. Returns {@link NULL}
+   * if the record is outside all zones.
+   */
   #add(given: DnsRecord): number {
     const records = this.#records;
     const record = records.store(given);

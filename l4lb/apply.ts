@@ -63,7 +63,7 @@ export class VipReconciler {
   }
 
   /**
-   * Applies table changes. Pass `removing: false` while the table may be incomplete, to keep existing services and
+   * Applies table changes. While the table may be incomplete, set `allowRemoval` to false to keep existing services and
    * backends. The next pass retries rejected changes.
    */
   change(services: Iterable<readonly [string, ServiceChange]>, removing: boolean): readonly RejectedService[] {

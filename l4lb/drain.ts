@@ -1,4 +1,4 @@
-/** Why a task is draining: its framework is stopping it, it is unhealthy, or an operator drained it. */
+/** The reason for a drain: the framework is stopping the task, the task is unhealthy, or an operator drained it. */
 export type DrainCause = "killing" | "unhealthy" | "drained";
 
 export interface Drain {

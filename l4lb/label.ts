@@ -29,7 +29,7 @@ const MAX_NAME = 253 - `.${VIP_ZONE}`.length;
  * Parses a VIP label, `<name or address>:<port>`, splitting at the last colon. Brackets around IPv6 addresses are
  * optional. Any other host is a name, which is combined with the framework name for DNS. Within a framework, `/app:80`
  * and `app:80` have the same DNS name and are therefore one virtual IP.
- * DC/OS (dcos_l4lb_mesos_poller:key/3) treats those two as separate virtual IPs, and brackets as part of a name.
+ * DC/OS (dcos_l4lb_mesos_poller:key/3) treats them as two virtual IPs. It also treats brackets as part of a name.
  */
 export function readVipLabel(value: string, framework: string): Omit<Vip, "protocol"> | LabelError {
   const colon = value.lastIndexOf(":");

@@ -22,9 +22,12 @@ export interface ClaimView {
   readonly standing: NameAssignment | undefined;
 }
 
-/** A returning node is marked alive before its updates arrive. Wait, so that its stale claims do not move a name. */
+/**
+ * Delay before a losing claim is replaced. A returning node is marked alive before its updates arrive, and its stale
+ * claims must not change a name's address in the meantime.
+ */
 const GIVE_UP_MS = 5000;
-/** A deployment may stop a name's last task before it starts the next. */
+/** Delay before an unused claim is withdrawn. A deployment may stop a name's last task before it starts the next. */
 const KEEP_MS = 60_000;
 
 interface HeldClaim {

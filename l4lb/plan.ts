@@ -17,8 +17,8 @@ export function planServices(have: Iterable<Service>, want: Iterable<Service>): 
 }
 
 /**
- * Merges existing backends into the desired service. Used while the table may be incomplete, when a missing backend may
- * just be unknown so far.
+ * Merges existing backends into the desired service. During the initial sync, a backend may be missing from the table
+ * only because its task fact has not arrived yet.
  */
 export function mergeWithExisting(have: Service | undefined, want: Service | undefined): Service | undefined {
   if (have === undefined || want === undefined) return want ?? have;

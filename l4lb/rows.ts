@@ -9,8 +9,8 @@ export interface ServiceChange {
 }
 
 /**
- * Indexes rows by service. If several rows have the same address, protocol and port, a named virtual IP wins over a
- * literal one, whose address was chosen without knowing of the name. Other ties are broken alphabetically.
+ * Indexes rows by service. If several rows have the same address, protocol and port, a named virtual IP wins over one
+ * with a literal address, because literal addresses bypass allocation. Other ties are broken alphabetically.
  */
 export class Rows {
   /** Rows by service name, with the winner first. */
@@ -33,7 +33,7 @@ export class Rows {
     return this.#rows.size;
   }
 
-  /** A virtual IP has one row per family, so drop the previous row first. */
+  /** Adds a row. The caller must first drop the virtual IP's previous row for the same address family. */
   put(row: VipRow): void {
     this.#change(row, (rows) => (rows.length === 0 ? [row] : [...rows, row].sort(byPrecedence)));
   }

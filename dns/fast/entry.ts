@@ -86,7 +86,10 @@ export class EntryMaker {
     return soa === undefined ? undefined : { key, keyBytes, a, aaaa, soa, otherTypes };
   }
 
-  /** Names of equal length in a zone share an encoded SOA, unless it has compression pointers below the apex. */
+  /**
+   * Returns the offset of the encoded SOA record. Names of equal length in a zone share one record, unless its
+   * compression pointers refer to labels below the zone apex.
+   */
   #soaOf(name: Name, keyBytes: number, zone: Zone): number | undefined {
     const child = childOf(name, zone.name);
     const { mname, rname } = zone.soa;

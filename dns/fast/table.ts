@@ -42,7 +42,7 @@ export class SharedTable implements AnswerTable {
   readonly #words: Int32Array;
   readonly #bytes: Uint8Array;
   readonly #entries = new EntryMaker((soa) => this.#shareSoa(soa));
-  /** SOA record offsets by content. They differ mostly in one pointer, so there are few and they are never freed. */
+  /** SOA record offsets by content. Each zone has only a few distinct encodings, so the records are never freed. */
   readonly #soas = new Map<string, number>();
   /** Free blocks by size class. */
   readonly #free: number[][] = Array.from({ length: SIZE_CLASSES }, () => []);

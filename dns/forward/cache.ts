@@ -6,7 +6,7 @@ const MAX_STALE = 86_400;
 /** Estimated overhead per entry for objects, keys and the shared table slot. */
 const ENTRY_BYTES = 700;
 const RECORD_BYTES = 64;
-/** An entry with at least `uses` hits is prefetched after `share` of its lifetime. */
+/** An entry is prefetched if it has at least `uses` hits when the fraction `share` of its lifetime has passed. */
 const PREFETCH = { share: 0.9, uses: 3, leastSeconds: 5 } as const;
 
 /** A mirror of fresh responses from which the workers answer. */

@@ -316,7 +316,10 @@ export class Forwarder implements Forwarding {
     });
   }
 
-  /** Detects idle upstreams that have failed or started to hijack NXDOMAIN. Failed ones have their own schedule. */
+  /**
+   * Detects idle upstreams that have failed or started to hijack NXDOMAIN. Upstreams that are already down are probed
+   * separately, with backoff.
+   */
   #probeHealthy(): void {
     for (const upstream of this.#upstreams.values()) if (!upstream.isDown) this.#probes.probeNow(upstream);
   }

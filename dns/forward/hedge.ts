@@ -11,8 +11,8 @@ export interface Candidate<T> {
 }
 
 /**
- * Schedules hedged requests. The best upstream is queried immediately, and the next when the previous one fails or is
- * slower than usual. If none responds, all are retried. Callers pass the monotonic time.
+ * Schedules hedged requests. The best upstream is queried immediately. If an upstream fails or is slower than usual,
+ * the next upstream is queried too. If no upstream responds, the queries are resent. Callers pass the monotonic time.
  */
 export class Hedge<T> {
   readonly #candidates: readonly Candidate<T>[];

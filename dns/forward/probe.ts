@@ -11,8 +11,10 @@ const PROBE_ZONE: Name = "loop.dcos-net.test";
 const GOOD: ReadonlySet<number> = new Set([RCODE.NOERROR, RCODE.NXDOMAIN]);
 /** Probe timeout. */
 const PROBE_MS = 2000;
-/** A first measurement above this is repeated once. The first probe is sent while the agent starts, so its response
- *  can wait for a busy event loop, and the upstream would be reported as slow until enough queries correct that. */
+/**
+ * If an upstream's first probe is slower than this limit, the probe is repeated once. The event loop is busy while the
+ * agent starts, which can make a fast upstream appear slow.
+ */
 const MAX_TRUSTED_FIRST_LATENCY_MS = 200;
 
 export interface ProbeOptions {
@@ -75,9 +77,9 @@ export class Probes {
       message: (bytes) => {
         const judged = validateResponse(bytes, sent, true);
         if (judged.verdict === "not-ours") return;
-        // A looping upstream counts as recovered only when it resolves the probe.
         if (judged.verdict === "answer")
           upstream.recordHijacking(judged.answer.rcode === RCODE.NOERROR && judged.answer.answers > 0);
+        // A looping upstream counts as recovered only when it resolves the probe.
         const resolves = judged.verdict === "answer" && GOOD.has(judged.answer.rcode);
         if (probe.looped || (upstream.isLooping && !resolves)) again();
         else {

@@ -118,13 +118,13 @@ export function readMesosDnsConfig(content: Uint8Array | string, file: string, s
       const { value, positionOf } = given.get(key.toLowerCase()) ?? {};
       const accepted = value === undefined || value === null ? fallback : accept(key, value, fallback);
       if (accepted === undefined)
-        problems.push(`${positionOf?.()}: ${key} can't be ${JSON.stringify(value).slice(0, 100)}`);
+        problems.push(`${positionOf?.()}: ${key} has the invalid value ${JSON.stringify(value).slice(0, 100)}`);
       return [key, accepted ?? fallback];
     }),
   ) as unknown as MesosDnsConfig;
   if (problems.length === 0) problems.push(...validateConfig(config));
   if (problems.length > 0) {
-    const remedy = "see the Mesos-DNS configuration reference";
+    const remedy = "correct these settings; the Mesos-DNS documentation lists the valid values";
     throw new NetError("invalid", { tried: `use ${file}`, said: problems.join("; "), remedy });
   }
   return {

@@ -5,8 +5,8 @@ import type { IpSource } from "./config.ts";
 import type { HostPort, MesosState, StateTask } from "./state.ts";
 
 /**
- * Selects a task's addresses. `first` uses the first source that has any, as Mesos-DNS has since 2020. `together` uses
- * the first IPv4 and first IPv6 address across all sources, as the older version in DC/OS does.
+ * Selects a task's addresses. `first` uses the first source that has an address, as Mesos-DNS has done since 2020.
+ * `together` uses the first IPv4 and first IPv6 address across all sources, as the older version in DC/OS does.
  */
 export type SourceRule = "first" | "together";
 

@@ -23,7 +23,7 @@ export class Words {
     page[at & (PAGE_WORDS - 1)] = value;
   }
 
-  /** Returns the sum. */
+  /** Increments the word at offset `at` and returns its new value. */
   add(at: number, more: number): number {
     const sum = this.get(at) + more;
     this.set(at, sum);

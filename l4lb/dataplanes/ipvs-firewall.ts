@@ -83,7 +83,7 @@ const TABLE_COMMANDS: readonly string[] = [
 
 /** The nftables rules that support IPVS in one namespace. */
 export interface IpvsFirewall {
-  /** The reason that nftables is unavailable, if it is. */
+  /** The error message if nftables is unavailable. */
   readonly lacking: string | undefined;
   /** Reconciles the table and its addresses. Returns descriptions of the created objects. */
   prepare(addresses: readonly Ip[]): string[];
@@ -97,7 +97,10 @@ export function ipvsFirewall(kernel: Kernel): IpvsFirewall {
   return new Firewall(kernel);
 }
 
-/** For container namespaces, which forward nothing and whose routes already select a reachable source address. */
+/**
+ * A no-op firewall for container namespaces. They forward no traffic, and their routes already select a source address
+ * that backends can reach.
+ */
 export const NO_FIREWALL: IpvsFirewall = {
   lacking: undefined,
   prepare: () => [],

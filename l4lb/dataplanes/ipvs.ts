@@ -31,7 +31,7 @@ export interface IpvsOptions {
    * would otherwise be the same on every node and for every service.
    */
   readonly random: () => number;
-  /** Where the `dcos-l4lb` CNI plugin registers containers that need their own copy of the virtual IPs. */
+  /** The directory in which the `dcos-l4lb` CNI plugin registers containers that need a copy of the virtual IPs. */
   readonly namespaces?: { readonly files: Pick<Files, "list" | "read">; readonly directory: string };
 }
 
@@ -139,7 +139,7 @@ class IpvsDataplane implements Dataplane {
     return this.#own ?? new Set();
   }
 
-  /** Reads the managed services: all marked ones, plus any known ones whose mark another program has cleared. */
+  /** Reads the services that have the ownership mark, plus managed services whose mark another program cleared. */
   #ownServices(): Found[] {
     const found = this.kernel.ipvs.services().flatMap((state) => {
       const key = serviceKey(state);

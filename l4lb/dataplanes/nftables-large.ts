@@ -10,8 +10,8 @@ import {
 } from "./nftables-elements.ts";
 import { isLarge, rearrangeSlots, slotCounts } from "./nftables-slots.ts";
 
-// Large services select backends from partly filled, power-of-two maps (see `largeRules` in nftables-table.ts). Their
-// slot order depends on the history of changes.
+// Large services select backends from partly filled, power-of-two maps (see `buildLargeRules` in nftables-table.ts).
+// Their slot order depends on the history of changes.
 
 /**
  * Assigns slots. A large service keeps as many previous slots as possible; a small service's slots are deterministic.

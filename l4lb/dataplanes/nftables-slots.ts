@@ -41,7 +41,10 @@ export function slotsOf({ scheduler, backends }: Service): Slots | undefined {
   return { by: "random", backends: counts.flatMap((count, index) => new Array<number>(count).fill(index)) };
 }
 
-/** Backends of a large service keep their slots across updates, so an update writes only the changed slots. */
+/**
+ * Returns true for a `wlc` or `rr` service with many active backends. These backends keep their slots across updates,
+ * so an update writes only the changed slots.
+ */
 export function isLarge({ scheduler, backends }: Service): boolean {
   if (scheduler === "sh" || scheduler === "mh" || backends.length < LARGE_FROM) return false;
   return backends.reduce((count, { weight }) => count + Number(weight > 0), 0) >= LARGE_FROM;
@@ -49,7 +52,7 @@ export function isLarge({ scheduler, backends }: Service): boolean {
 
 /**
  * Updates the slots of a large service. New backends reuse freed slots, and the last slots move into any remaining
- * gaps. `more` holds the change in slot count for each backend.
+ * gaps. `deltas` holds the change in slot count for each backend.
  */
 export function rearrangeSlots(present: readonly string[], more: ReadonlyMap<string, number>): string[] {
   const going = new Map([...more].filter(([, count]) => count < 0));
@@ -104,7 +107,7 @@ function apportion(weights: readonly number[], size: number): number[] {
   return counts;
 }
 
-/** Returns true if every share of at least one slot is within `SHARE_ERROR`. */
+/** Returns true if each slot count is within `SHARE_ERROR` of its exact share. Ignores shares below one slot. */
 function isClose(weights: readonly number[], counts: readonly number[]): boolean {
   const total = sum(weights);
   const size = sum(counts);

@@ -21,7 +21,7 @@ import { isLarge } from "./nftables-slots.ts";
 import { L4LB_TABLE, parseMapName } from "./nftables-table.ts";
 import { readVipRoutes } from "./vip-device.ts";
 
-/** Cached kernel state, indexed by service key (`ownerKey`) and address key (`addressKey`). */
+/** Cached kernel state, indexed by service key (`encodeServiceKey`) and address key (`addressKey`). */
 export class NftablesState {
   /** Services whose elements are complete and consistent. */
   readonly whole = new Map<string, Service>();

@@ -19,8 +19,8 @@ export interface ServiceTransition {
 type ActiveTargets = ReadonlySet<string>;
 
 /**
- * Deletes affinity entries for backends that no longer accept connections. This reads the entries of all services with
- * the same timeout, so it runs only if a change affects such a backend.
+ * Deletes affinity entries for backends that no longer accept connections. An affinity map holds the entries of all
+ * services with the same timeout, so it is read only if a change may have made an entry stale.
  */
 export function deleteStaleAffinities(kernel: Kernel, changes: readonly ServiceTransition[]): void {
   const maps = new Map<string, Map<string, ActiveTargets>>();

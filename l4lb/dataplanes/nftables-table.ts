@@ -63,8 +63,8 @@ function serviceFields(family: Family): string {
 
 /**
  * Builds the chains for the given maps. Unrelated traffic costs one destination lookup. NAT chains see only a
- * connection's first packet, which for a virtual IP costs one lookup per map size in use, regardless of the number of
- * services.
+ * connection's first packet. A connection to a virtual IP costs one lookup per map size in use, regardless of the
+ * number of services.
  */
 function chains(specs: readonly MapSpec[]): Chain[] {
   const toVip = FAMILIES.map((family) => dispatchRule(family, `${FAMILY_KEYWORD[family]} daddr`, "choose"));
@@ -189,10 +189,7 @@ export interface TableRepair {
   readonly transactions: readonly (readonly string[])[];
 }
 
-/**
- * Plans the commands that repair the table and add the maps in `more`. Leaves correct objects and all elements
- * unchanged.
- */
+/** Plans the commands that repair the table and add `requiredMaps`. Correct objects and set elements are preserved. */
 export function planTableRepair(
   outline: NftOutline | undefined,
   more: readonly MapSpec[],

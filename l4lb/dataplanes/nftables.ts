@@ -36,8 +36,8 @@ import { deleteFlows } from "./vip-flows.ts";
 /** Maximum elements per transaction: about 2 MB of messages, which the kernel accepts in one batch. */
 const TRANSACTION_ELEMENTS = 30_000;
 /**
- * How long an address remains after its last service is removed, so that late clients are rejected instead of timing
- * out.
+ * Grace period before an address without services is removed. During this period, clients are rejected immediately
+ * instead of timing out.
  */
 const LINGER_MS = 60_000;
 /**
@@ -47,7 +47,8 @@ const LINGER_MS = 60_000;
 const MAX_REJECTIONS = 64;
 
 /**
- * Created up front to detect an unsupported libnftables (before 1.0.2) while another data plane can still be selected.
+ * A minimal map that is created during setup. If libnftables is too old (before 1.0.2), setup fails early enough for
+ * the agent to select another data plane.
  */
 const MINIMUM: MapSpec = { kind: "random", family: 4, number: 1 };
 
@@ -405,7 +406,7 @@ function keyOf(change: Change): ServiceKey {
   return { protocol, ip, port };
 }
 
-/** Computes the element changes for a service that is currently damaged (`pieces`), intact or absent. */
+/** Computes a service's element changes. `damagedElements` is set if the service is inconsistent in the kernel. */
 function planElements(
   pieces: readonly SetElement[] | undefined,
   before: ServiceEntry | undefined,

@@ -6,7 +6,11 @@ export type NewSlot = Omit<Slot, "total">;
 
 const FULL = 0xffff_ffff;
 
-/** Returns true if the scheduler selects at random, so slot order is irrelevant. */
+/**
+ * Returns true if this data plane implements the scheduler as weighted random selection, for which slot order is
+ * irrelevant. The eBPF programs keep neither the per-backend count of open connections that `wlc` needs nor the shared
+ * cursor that `rr` needs. On average, random selection still distributes new connections by weight.
+ */
 export function isRandom(scheduler: Scheduler): boolean {
   return scheduler === "wlc" || scheduler === "rr";
 }
@@ -17,8 +21,10 @@ export function evenSlot(backend: Backend, number: number): NewSlot {
 }
 
 /**
- * Builds the slots, active backends first and otherwise in input order. Uses Vose's variant of Walker's alias method:
- * two random numbers and at most two lookups select a backend by weight, accurate to one part in 2^32.
+ * Builds the alias table for weighted selection, with one slot per backend. Active backends come before backends with
+ * weight 0, and each group keeps its input order.
+ * Uses Vose's variant of Walker's alias method, which selects a backend with at most two lookups. See {@link Slot} for
+ * the selection procedure.
  */
 export function slotsOf(backends: readonly Backend[]): NewSlot[] {
   const chosen = backends.filter(({ weight }) => weight > 0);
@@ -50,9 +56,11 @@ export function slotsOf(backends: readonly Backend[]): NewSlot[] {
 }
 
 /**
- * Builds the `mh` table, whose entries are indexes of active backends (Maglev: Eisenbud et al., NSDI 2016, section
- * 3.4). Backends take turns, in proportion to their weights, claiming entries in their own order of preference. Adding
- * or removing a backend moves few other entries. Without backends, every entry is `NONE`.
+ * Builds the Maglev table for the `mh` scheduler (Eisenbud et al., NSDI 2016, section 3.4). Each entry is the index of
+ * an active backend. If there are no backends, every entry is `EMPTY_ENTRY`.
+ * Each backend derives a permutation of the entries from a hash of its address and port. The backends take turns
+ * filling the next empty entry in their permutation, and a higher weight gets more turns. Adding or removing a backend
+ * therefore changes few entries of other backends.
  */
 export function maglevTable(backends: readonly Backend[]): Uint16Array<ArrayBuffer> {
   const table = new Uint16Array(MH_ENTRIES).fill(NONE);

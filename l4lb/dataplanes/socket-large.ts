@@ -6,7 +6,7 @@ import { atOffset, endpointOf, MapWrites, numberOf, pairOf, slotOf } from "./soc
 import { totalOf } from "./socket-read.ts";
 import type { SocketMaps } from "./socket-resources.ts";
 
-/** With fewer backends, a full rewrite takes only about a millisecond. */
+/** Minimum backend count for in-place updates. Rewriting a smaller service takes only about a millisecond. */
 const LARGE_FROM = 200;
 /** Maximum backend additions plus removals in an in-place update. A weight change counts as both. */
 const MAX_PATCH = 64;

@@ -86,9 +86,10 @@ export const CONNECTION_VALUE = { pair: 0, netns: PAIR_BYTES, bytes: PAIR_BYTES 
 export const CELL_VALUE = { cookie: 0, connection: 8, bytes: 8 + CONNECTION_VALUE.bytes } as const;
 
 /**
- * Cells are indexed by the low bits of the socket cookie and grouped into parts, each an array element that can be read
- * in one step. Cookies are sequential, so consecutive sockets use adjacent, cached memory. `held` has a 64-bit count
- * per cell that includes overflow into `crowded`. The socket that raises the count from zero owns the cell.
+ * Cells are indexed by the low bits of the socket cookie. They are grouped into parts, and each part is one BPF array
+ * element that can be read in one step. Cookies are sequential, so consecutive sockets use adjacent, cached memory.
+ * For each cell, `held` has a 64-bit count of the sockets that map to the cell, including sockets stored in the
+ * overflow map `crowded`. The socket that raises the count from zero owns the cell.
  */
 export const PART_BITS = 10;
 const PART_CELLS = 2 ** PART_BITS;

@@ -183,7 +183,7 @@ function choose(writer: ProgramWriter): void {
   writer.label("chosen");
 }
 
-/** Builds the OWNED key from the service and the cookie at the given stack offset. */
+/** Builds CLIENT_KEY from the service and the cookie at the given stack offset. */
 function ownedBy(writer: ProgramWriter, cookie: number): void {
   writer.copy("r10", OWNED, "r10", PAIR, ENDPOINT_BYTES).zeros(OWNED + ENDPOINT_BYTES, 4);
   writer.load(8, "r1", "r10", cookie).store(8, "r10", OWNED + OWNED_KEY.cookie, "r1");
@@ -198,7 +198,7 @@ function rememberAffinity(writer: ProgramWriter): void {
   writer.update("affinities", OWNED, REMEMBERED).label("no affinity");
 }
 
-/** Copies an endpoint into REMEMBERED with a zero timestamp. */
+/** Copies an endpoint into SAVED_ENDPOINT with a zero timestamp. */
 function remembered(writer: ProgramWriter, endpoint: number): void {
   writer.copy("r10", REMEMBERED, "r10", endpoint, ENDPOINT_BYTES).zeros(REMEMBERED + ENDPOINT_BYTES, 12);
 }

@@ -9,7 +9,7 @@ import { MAPS, type MapName } from "./socket-layout.ts";
 import { socketProgram } from "./socket-program.ts";
 import type { MapDescriptors } from "./socket-program-writer.ts";
 
-/** Where the programs are attached and pinned. */
+/** The paths at which the programs are attached and pinned. */
 export interface SocketPaths {
   /** A cgroup v2 directory. The programs apply to sockets created in this cgroup and its descendants. */
   readonly cgroup: string;
@@ -19,7 +19,7 @@ export interface SocketPaths {
   readonly folder: string;
 }
 
-/** Returns the root cgroup, mounting cgroup v2 if the host has not. */
+/** Returns the root cgroup. Mounts cgroup v2 if it is not mounted yet. */
 export function nodeCgroup(): string {
   return cgroupRoot(OWN_CGROUPS);
 }

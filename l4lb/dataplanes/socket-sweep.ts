@@ -13,8 +13,8 @@ export interface SweepResult {
 }
 
 /**
- * Deletes entries left by interrupted updates and recounts the services per address. Services that were incomplete in
- * the previous sweep (`brokenBefore`) and still are get deleted.
+ * Deletes entries left by interrupted updates and recounts the services per address. A service is deleted if two
+ * consecutive sweeps find it incomplete. `brokenBefore` lists the incomplete services from the previous sweep.
  */
 export function sweep(maps: SocketMaps, brokenBefore: ReadonlySet<string>): SweepResult {
   const services = new MapDump(maps.services);

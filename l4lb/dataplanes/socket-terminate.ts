@@ -15,9 +15,9 @@ interface OrphanedSocket extends Connection {
 /** Terminates connections to removed backends. */
 export class ConnectionTerminator {
   /**
-   * Sockets that were terminated, or were not found twice (disconnected or inaccessible), each with its service and
-   * backend pair. Their map entries stay until the socket closes, because deleting one from user space could race with
-   * its reuse.
+   * The service and backend pair of each handled socket, by cookie. A socket counts as handled if it was terminated or
+   * if two searches missed it (it is disconnected or inaccessible). Its BPF map entry stays until the socket closes,
+   * because a deletion from user space could race with reuse of the entry.
    */
   #settled = new Map<bigint, string>();
   #missed: ReadonlySet<bigint> = new Set();
@@ -28,7 +28,7 @@ export class ConnectionTerminator {
   }
 
   /**
-   * Terminates orphaned connections of the services whose hex key passes `concerns`. Throws kernel errors. Without
+   * Terminates orphaned connections of the services whose hex key passes `isAffected`. Throws kernel errors. Without
    * CONFIG_INET_DIAG_DESTROY, connections stay open.
    */
   end(maps: SocketMaps, concerns: (service: string) => boolean): void {

@@ -5,8 +5,8 @@ import { backendName, type Service, type ServiceKey } from "../service.ts";
 const PROTOCOL = { tcp: 6, udp: 17 } as const;
 
 /**
- * Use one filtered query per service up to this count. Each query scans the kernel's table in a few milliseconds; an
- * unfiltered dump costs the agent about that much per thousand flows.
+ * Maximum number of services for which conntrack is queried individually. Above this limit, one unfiltered dump is
+ * used. A filtered query takes a few milliseconds, whereas a dump takes a few milliseconds per thousand flows.
  */
 const MAX_FILTERED_QUERIES = 4;
 

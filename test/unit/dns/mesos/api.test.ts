@@ -77,7 +77,7 @@ describe("Mesos-DNS configuration parsing", () => {
     ["{}", "neither Zk nor Masters"],
     ['{"masters":["a:0"]}', "a:0 is not"],
     ['{"masters":["10.0.0.1:1","10.0.0.1:1"]}', "Masters contains a duplicate"],
-    ['{"masters":["a:1"],"refreshSeconds":0}', "RefreshSeconds can't be 0"],
+    ['{"masters":["a:1"],"refreshSeconds":0}', "RefreshSeconds has the invalid value 0"],
     ['{"masters":["a:1"],"IPSources":["x"]}', "IPSources contains the unknown source x"],
     ['{"masters":["a:1"],"domain":"a..b"}', "Domain a..b is invalid"],
     ["[]", "not a JSON object"],

@@ -38,7 +38,9 @@ describe("a Mesos-DNS configuration file", () => {
 
   it("is rejected with the location of each error, regardless of key case", () => {
     const said = refused('{\n "MASTERS": ["10.0.0.5:5050"],\n "Port": "53",\n "ttl": -1\n}');
-    expect(said).to.include('line 3, column 2: Port can\'t be "53"').and.include("line 4, column 2: TTL can't be -1");
+    expect(said)
+      .to.include('line 3, column 2: Port has the invalid value "53"')
+      .and.include("line 4, column 2: TTL has the invalid value -1");
     expect(refused('{\n "masters": ["10.0.0.5:5050"], // ours\n}')).to.include(
       "line 2, column 32: JSON does not allow comments",
     );
