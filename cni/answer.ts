@@ -88,7 +88,7 @@ function rejectOwnNetns(call: Omit<Call, "netns">, netns: Netns | undefined, hos
   );
 }
 
-/** Only ADD prints on success. */
+/** Runs the plugin's handler for the verb and returns the text for stdout. Only ADD produces output. */
 function dispatch(plugin: Plugin, call: Call, host: Host): string {
   switch (call.verb) {
     case "ADD":

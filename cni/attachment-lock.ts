@@ -25,7 +25,7 @@ export function isAttachmentIdle(files: Files, number: number): boolean {
   }
 }
 
-/** The directory is missing only on the first call after a boot. */
+/** Creates the lock directory on demand, because it is missing only on the first call after a boot. */
 function lockNumber(files: Files, number: number, waitMs: number): FileLock {
   try {
     return files.lockByte(LOCK, number, waitMs);

@@ -72,7 +72,7 @@ function checkAddressing(container: Kernel, call: Call, result: Result): void {
   const tables = new Set(result.routes.map(({ table }) => table));
   const routes = [...tables].flatMap((table) => container.routes(table === undefined ? {} : { table }));
   for (const route of result.routes) {
-    // The reference accepts any gateway for a default route, because another plugin of the chain may have moved it.
+    // The reference plugin accepts any gateway for a default route, because a chained plugin may have changed it.
     const found = routes.some(
       (present) =>
         equalPrefix(present.dst, route.dst) &&

@@ -6,7 +6,8 @@ import type { BridgeConfig } from "./bridge-config.ts";
 
 /**
  * Creates the bridge if necessary, brings it up and applies the configured MTU. Rejects an existing link that is not a
- * bridge or lacks required VLAN filtering. Enabling filtering would affect the bridge's other ports.
+ * bridge. Also rejects a bridge that lacks required VLAN filtering, because enabling the filter would affect the
+ * bridge's other ports.
  */
 export function ensureBridge(host: Kernel, config: BridgeConfig): Link {
   const wantsVlans = config.vlan !== 0 || config.vlanTrunk.length > 0;
@@ -67,8 +68,8 @@ export function prepareGatewayLink(host: Kernel, name: string): void {
   if (host.sysctl(`net/ipv6/conf/${name}/accept_ra`) !== undefined) {
     // Prevent containers from installing a default route on the host through router advertisements.
     host.setSysctl(`net/ipv6/conf/${name}/accept_ra`, "0");
-    // The bridge's link-local address cannot be a duplicate. Detection would make the host ignore neighbor
-    // solicitations for a second after the first port is added.
+    // Disable duplicate address detection, which would make the host ignore neighbor solicitations for a second after
+    // the first port is added. The bridge's link-local address cannot be a duplicate.
     host.setSysctl(`net/ipv6/conf/${name}/accept_dad`, "0");
   }
 }

@@ -17,7 +17,10 @@ const NAME_TRIES = 10;
 /** IFALIASZ is 256 with the terminating zero. */
 const ALIAS_BYTES = 255;
 
-/** Returns the alias that identifies a host-side veth's container to `ip link`, GC, and DEL without a namespace. */
+/**
+ * Returns the alias that identifies a host-side veth's container in `ip link` output. GC uses the alias to find the
+ * veth, and so does DEL if the container's namespace is gone.
+ */
 export function aliasOf({ network, containerId, ifname }: NetworkAttachment): string {
   return `${networkAlias(network)}${containerId} ${ifname}`.slice(0, ALIAS_BYTES);
 }
@@ -98,8 +101,8 @@ function rejectDuplicateInterface(container: Kernel, netns: Netns, ifname: strin
 }
 
 /**
- * Sets the host-side veth's alias, attaches it to the bridge, applies the port settings and brings it up. If the bridge
- * has no active ports, pins its MAC address first so that it does not adopt the new port's address.
+ * Sets the host-side veth's alias, attaches the veth to the bridge, applies the port settings and brings the veth up. A
+ * bridge without active ports has its MAC address pinned first, so that it does not adopt the new port's address.
  */
 export function joinBridge(
   host: Kernel,
@@ -163,9 +166,9 @@ export function configure(container: Kernel, dev: string, result: Result, config
 }
 
 /**
- * Makes the kernel announce the interface's addresses by setting its current MAC address again. Call this only after
- * the bridge port is forwarding, or neighbors miss the announcement and keep sending to the previous holder for many
- * seconds. A packet socket would also work, but closing one blocks for at least 10 ms.
+ * Triggers gratuitous ARP and unsolicited neighbor advertisements by setting the interface's current MAC address again.
+ * Call this only after the bridge port is forwarding. Otherwise neighbors miss these packets and keep using a stale MAC
+ * address for many seconds. A packet socket would also work, but closing it blocks for at least 10 ms.
  */
 export function announce(container: Kernel, dev: string, mac: string): void {
   container.apply([{ do: "link.set", dev, set: { mac } }]);

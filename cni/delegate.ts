@@ -76,9 +76,9 @@ export function findPlugin(files: Files, type: string, path: readonly string[]):
 }
 
 /**
- * Runs a plugin and returns its stdout. The plugin must not inherit our output streams: Mesos waits for every holder to
- * close them, and a plugin may leave children running. A separate process group lets us kill those children if the
- * plugin exceeds a limit.
+ * Runs a plugin and returns its stdout. The plugin must not inherit our output streams: Mesos waits until every process
+ * has closed them, and a plugin may leave children running. A separate process group lets us kill those children if the
+ * plugin exceeds the time or output limit.
  */
 function run(program: string, verb: Verb, call: Call, host: Host, options: DelegateOptions): string {
   const { stdin = call.stdin, timeLimitMs = TIME_LIMIT_MS } = options;

@@ -11,8 +11,8 @@ export interface MapperDelegate {
 }
 
 /**
- * Keys that a delegate inherits from the outer configuration unless it overrides them. The Mesos port mapper passes
- * only `args`. The other keys serve verbs that it does not implement.
+ * Keys that a delegate inherits from the outer configuration unless it overrides them. The original Mesos port mapper
+ * passes only `args`. The other keys are needed for CNI features that the original does not implement.
  */
 const INHERITED_KEYS = [
   "args",

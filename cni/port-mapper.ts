@@ -25,10 +25,11 @@ const MAPPER_ERROR = { config: 101, delegate: 102, firewall: 103 } as const;
 type MapperOptions = Pick<HostPortsRequest, "mappings" | "excludeDevices">;
 
 /**
- * Replaces the Mesos port mapper: connects the container through a delegate, then forwards host ports to it.
- * `chain` names the original plugin's iptables chain, which only DEL uses, to remove old rules. Host ports are
- * unreachable from all `excludeDevices` (the original honors only the last), but a container can always reach its own
- * ports. `inProcess` looks up built-in delegates, which must not map host ports themselves.
+ * Replaces the Mesos port mapper: connects the container through a delegate, then forwards host ports to the container.
+ * `chain` names the original plugin's iptables chain. Only DEL uses it, to remove that plugin's rules.
+ * Host ports are unreachable from every interface in `excludeDevices`, whereas the original honors only the last entry.
+ * A container can always reach its own ports.
+ * `inProcess` looks up built-in delegates, which must not map host ports themselves.
  */
 export function portMapperPlugin(inProcess: (type: string) => Plugin | undefined): Plugin {
   const readInner = (call: Call) => withErrorCode(MAPPER_ERROR.config, () => readDelegate(call, inProcess));

@@ -93,8 +93,8 @@ function containerAddresses({ ips, interfaces }: Result, ifname: string): readon
 }
 
 /**
- * `backend` and `markMasqBit` are validated but have no effect. Both backends behave identically, and an address lookup
- * selects the packets to masquerade instead of a mark.
+ * `backend` and `markMasqBit` are validated but have no effect. This plugin always uses nftables, and it selects the
+ * packets to masquerade by address instead of by packet mark.
  */
 function readSettings(config: ConfigObject): Settings {
   optional(config, "backend", asKeyword(["iptables", "nftables"]));

@@ -62,7 +62,7 @@ export function removePair(kernel: Kernel, endpoint: string): void {
 
 /**
  * Derives a MAC address from the container's first IP address, so that neighbor caches stay valid when the address is
- * reused. Docker versions before 28 do not announce addresses.
+ * reused. Docker versions before 28 do not send gratuitous ARP.
  */
 export function macFor(addresses: readonly Prefix[]): Mac {
   const low = Number((addresses[0]?.ip.value ?? 0n) & 0xffff_ffffn);

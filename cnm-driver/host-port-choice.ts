@@ -20,10 +20,11 @@ export interface HostPortContext {
 }
 
 /**
- * Selects a host port for each request. A fixed port that a host process listens on throws `conflict`, because
- * publishing it would divert that process's clients. The firewall detects conflicts with other containers.
- * Other requests get the first free port in their range, or in the ephemeral range by default. Throws `exhausted` if
- * none is free. `binding` is the default host address.
+ * Selects a host port for each request. `binding` is the default host address.
+ * A request for a specific port gets that port. Throws `conflict` if a host process already listens there, because
+ * publishing the port would divert that process's clients. The firewall code detects conflicts with other containers.
+ * A request for a port range gets the first free port in that range, and a request without a port gets the first free
+ * ephemeral port. Throws `exhausted` if no port is free.
  */
 export function chooseHostPorts(
   context: HostPortContext,

@@ -158,8 +158,8 @@ export class IpamDriver {
   }
 
   /**
-   * Detects Docker's retry loop. Docker requests another pool while an automatically selected one overlaps a host
-   * route, as it does for an overlay's second network. No alternative pool exists.
+   * Detects Docker's retry loop. If an automatically selected pool overlaps a host route, Docker keeps requesting
+   * another pool. This happens for the second network on an overlay, and the driver has no other pool to offer.
    */
   #isRefused(name: PoolName): boolean {
     const id = formatPoolId(name);

@@ -88,7 +88,7 @@ export class NetworkDriver {
       if (known === undefined) this.destroyEndpoint(record);
       throw error;
     }
-    // Return only fields that Docker left unset. It rejects any others, even with identical values.
+    // Return only fields that Docker left unset. Docker rejects a response that repeats a field, even unchanged.
     return request.mac === undefined ? { Interface: { MacAddress: record.mac } } : {};
   }
 

@@ -42,8 +42,8 @@ export function overlayNamed(overlays: readonly DockerOverlay[], name: string): 
 }
 
 /**
- * Returns the network's overlay, or throws `not-found`. For a host-local network, synthesizes one from its subnets, so
- * that traffic to real overlays is masqueraded.
+ * Returns the network's overlay, or throws `not-found`. For a host-local network, builds a synthetic overlay from the
+ * network's subnets, so that traffic to real overlays is masqueraded.
  */
 export function resolveOverlay(overlays: readonly DockerOverlay[], network: NetworkRecord): DockerOverlay {
   if (network.isLocal !== true) return overlayNamed(overlays, network.overlay);
@@ -56,7 +56,7 @@ export function resolveOverlay(overlays: readonly DockerOverlay[], network: Netw
   return { name, bridge, cniBridge: bridge, mtu, pools, inside: pools.map(({ pool }) => pool) };
 }
 
-/** `9.0.1.128/25 and fd01::1:8000:0:0/81`. */
+/** Formats an overlay's pools for messages: `9.0.1.128/25 and fd01::1:8000:0:0/81`. */
 export function describePools({ pools }: DockerOverlay): string {
   return pools.map(({ pool }) => formatPrefix(pool)).join(" and ");
 }

@@ -84,7 +84,7 @@ export class Repairer {
     if (plugged || guarded) log.warn("Docker endpoint repaired", { endpoint: endpoint.id.slice(0, 12), bridge });
   }
 
-  /** Returns true when something was missing. */
+  /** Restores or updates the endpoint's firewall entries. Returns true if an entry was missing. */
   #protect(network: NetworkRecord, endpoint: EndpointRecord, inside: readonly Prefix[], changed: boolean): boolean {
     const { kernel, files } = this.#parts;
     const spec = { network, endpoint, inside };

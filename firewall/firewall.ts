@@ -84,7 +84,7 @@ function missing({ table, owner }: FirewallEntry, what: string): NetError {
   return new NetError("not-found", {
     tried: `find the firewall entries of ${describeHolder(ownerComment(owner))}`,
     said: `table ${tableRef(table)} lacks ${what}`,
-    remedy: "restart the container to restore the entries that another program changed",
+    remedy: "restart the container to recreate its firewall entries",
   });
 }
 
@@ -123,7 +123,10 @@ function replacementCommands(kernel: Kernel, entry: FirewallEntry): readonly str
   return [...cleared.commands, ...additionCommands(wanted, cleared.left)];
 }
 
-/** A container on two networks requests its host ports on both. Keep forwarding them to the first network. */
+/**
+ * Omits the elements whose keys are already in `kept`. A container on two networks requests its host ports on both, and
+ * the ports must remain forwarded to the first network.
+ */
 function without(entry: FirewallEntry, kept: readonly HeldElement[]): FirewallEntry {
   const isKept = ({ key }: FirewallElement) => kept.some((held) => endsWith(held.key, key) || endsWith(key, held.key));
   const elements = entry.elements.filter((element) => !isKept(element));

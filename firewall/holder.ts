@@ -7,9 +7,9 @@ import { ownerComment } from "./owner.ts";
 const MAX_ALIAS = 255;
 
 /**
- * Returns a predicate for holders that disappeared without DEL, for example after the runtime crashed or lost its
- * state. A holder is gone if no link alias identifies it and no unidentified link from another plugin could belong to
- * it. If in doubt, the holder counts as running.
+ * Returns a predicate for containers that disappeared without DEL, for example after the runtime crashed or lost its
+ * state. A container counts as running if a link alias names it, or if a link created by another plugin could belong to
+ * it. In all other cases, the container is gone.
  */
 export function goneHolders(kernel: Kernel, held: readonly HeldElement[]): (comment: string | undefined) => boolean {
   let living: { readonly named: ReadonlySet<string>; readonly unnamed: (ip: Ip) => boolean } | undefined;

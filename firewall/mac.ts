@@ -13,7 +13,7 @@ function macOf(first: number, seed: string): Mac {
 
 /**
  * Derives a host-side veth's MAC address from its name. This identifies the link even if the process was killed before
- * setting the alias. The high prefix `fe` avoids adoption by a bridge, which defaults to its lowest port address.
+ * setting the alias. By default, a bridge adopts the lowest MAC address of its ports, so the first byte is high (`fe`).
  */
 export function hostMac(linkName: string): Mac {
   return macOf(0xfe, linkName);

@@ -169,7 +169,7 @@ function addressUnion(ip: Ip): Uint8Array {
   return union;
 }
 
-/** Decodes a reply to {@link ipvsServiceDump}. */
+/** Decodes a reply to {@link encodeIpvsServiceDump}. */
 export function decodeIpvsService({ payload }: Message): IpvsServiceState {
   const service = readAttributes(requireAttribute(readAttributes(payload, GENL_HEADER_LENGTH), IPVS_CMD_ATTR_SERVICE));
   const flags = readU32(requireAttribute(service, IPVS_SVC_ATTR_FLAGS));
@@ -195,8 +195,8 @@ function decodeKey(service: Attributes): IpvsServiceKey {
 }
 
 /**
- * Decodes a reply to {@link ipvsDestinationDump}. Kernels before 3.18 omit the destination's address family, so it
- * defaults to the service's `family`.
+ * Decodes a reply to {@link encodeIpvsDestinationDump}. Kernels before 3.18 omit the destination's address family, so
+ * it defaults to the service's `family`.
  */
 export function decodeIpvsDestination({ payload }: Message, family: 4 | 6): IpvsDestinationState {
   const destination = readAttributes(requireAttribute(readAttributes(payload, GENL_HEADER_LENGTH), IPVS_CMD_ATTR_DEST));

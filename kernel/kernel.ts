@@ -96,8 +96,8 @@ export interface LinkChanges {
   readonly promiscuous?: boolean;
   readonly netns?: Netns;
   /**
-   * The arp_notify sysctl. Announces the link's IPv4 addresses (RFC 5227 section 2.3) whenever it comes up or its MAC
-   * address is set, even to the same value.
+   * The arp_notify sysctl. Sends gratuitous ARP (RFC 5227 section 2.3) whenever the link comes up or its MAC address is
+   * set, even to the same value.
    */
   readonly arpNotify?: boolean;
 }

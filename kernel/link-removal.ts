@@ -8,9 +8,9 @@ const RTMGRP_LINK = 1;
 const AF_UNSPEC = 0;
 
 /**
- * Deletes a link and returns as soon as the kernel announces its removal, which frees its name and addresses. The
- * system call takes ten times longer because it then waits in `rcu_barrier`, so it runs on another thread. This helps
- * only long-running processes, because a process cannot exit before that thread returns.
+ * Deletes a link and returns as soon as the RTM_DELLINK notification arrives, at which point the link's name and
+ * addresses are free. The system call runs on another thread, because it then waits in `rcu_barrier` and takes ten
+ * times longer. This helps only long-running processes, because a process cannot exit before that thread returns.
  */
 export function deleteLinkPromptly(kernel: Kernel, dev: string): void {
   const index = kernel.link(dev)?.index;

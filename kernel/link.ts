@@ -51,7 +51,7 @@ const IFINFOMSG_LENGTH = 16;
 const ALIAS_BYTES_MAX = 255;
 const utf8 = new TextEncoder();
 
-/** A namespace handle backed by a file descriptor. The fake kernel's handles have none. */
+/** A namespace handle backed by a file descriptor. The fake kernel's handles have no descriptor. */
 export interface OpenNetns extends Netns {
   readonly descriptor: number;
 }
@@ -63,7 +63,7 @@ function ifinfo(writer: MessageWriter, index: number, flags = 0, change = 0): Me
 
 /**
  * Encodes `ip link add`, which fails with EEXIST if the link exists. The kernel ignores an alias at creation, so the
- * alias is only validated here and must be applied with {@link linkSet}.
+ * alias is only validated here and must be applied with {@link encodeLinkSet}.
  */
 export function linkAdd(spec: LinkSpec): Uint8Array {
   if (spec.alias !== undefined) aliasBytes(spec.alias);

@@ -74,7 +74,7 @@ function identity(descriptor: number, path: string): string {
   return `${view.getUint32(136, true)}:${view.getUint32(140, true)}:${view.getBigUint64(32, true)}`;
 }
 
-/** The thread's current namespace, cached because every switch needs it in order to return. */
+/** The thread's current namespace. It is cached because every namespace switch must restore it afterwards. */
 let current: OpenNetns | undefined;
 
 /**

@@ -15,8 +15,8 @@ const AF_INET = 2;
 const AF_INET6 = 10;
 const PROTOCOL = { tcp: 6, udp: 17 } as const;
 /**
- * All TCP states except LISTEN (10) and TIME_WAIT (6), whose socket is already closed (net/tcp_states.h). Connected UDP
- * sockets are ESTABLISHED (1).
+ * All TCP states (net/tcp_states.h) except LISTEN (10) and TIME_WAIT (6). A socket in TIME_WAIT is already closed.
+ * Connected UDP sockets are ESTABLISHED (1).
  */
 const STATES = 0xfff & ~(1 << 10) & ~(1 << 6);
 /** LISTEN for TCP. Unconnected UDP sockets are in state CLOSE. */
@@ -33,7 +33,7 @@ const COOKIE_AT = 40;
 /** Offsets in struct inet_diag_msg. */
 const USER_AT = 64;
 const INODE_AT = 68;
-/** A larger filter does not fit in one message, so the dump is then unfiltered. */
+/** Maximum destinations in a filter, which must fit in one message. With more destinations, the dump is unfiltered. */
 const DESTINATIONS_MAX = 128;
 
 /** A peer that sockets are connected to. */

@@ -61,7 +61,7 @@ export function vlanDump(): Uint8Array {
     .finish();
 }
 
-/** Decodes one port from a {@link vlanDump} reply, expanding VLAN ranges. */
+/** Decodes one port from a {@link encodeVlanDump} reply, expanding VLAN ranges. */
 export function decodeVlans({ payload }: Message): { readonly index: number; readonly vlans: VlanEntry[] } {
   const vlans: VlanEntry[] = [];
   const spec = readAttributes(payload, IFINFOMSG_LENGTH).get(IFLA_AF_SPEC);

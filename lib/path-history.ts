@@ -1,7 +1,9 @@
 import type { Files } from "./files.ts";
 
-/** Records the paths at which a setting has made the agent create resources. After the setting changes, the record is
- *  the only way to find and remove them. */
+/**
+ * Records the values of a path setting. After the setting changes, the agent uses this history to find and remove the
+ * resources that it created at earlier paths.
+ */
 export class PathHistory {
   readonly #files: Files;
   readonly #record: string;

@@ -9,8 +9,8 @@ export interface SocketFile<Server> {
 }
 
 /**
- * Starts a server on a root-only socket at `path`. Replaces an existing socket file atomically, so that clients always
- * find one. Throws `io` on failure.
+ * Starts a server on a root-only socket at `path`. Replaces an existing socket file atomically, so that the path never
+ * disappears. Throws `io` on failure.
  */
 export function listenAt<Server extends { stop(closeActive: boolean): unknown }>(
   path: string,

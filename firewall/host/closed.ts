@@ -1,7 +1,7 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import { type DefaultDenyChain, readDefaultDenyChains } from "../../kernel/nft/default-deny.ts";
 
-/** The firewalld, ufw and iptables chains that the agent opens automatically. */
+/** The firewalld, ufw and iptables chains to which the agent adds accept rules automatically. */
 const OPENED: readonly { readonly table: string; readonly chain: RegExp }[] = [
   { table: "firewalld", chain: /./ },
   { table: "filter", chain: /^(?:INPUT|FORWARD)$/ },
@@ -10,8 +10,8 @@ const OPENED: readonly { readonly table: string; readonly chain: RegExp }[] = [
 const TUNNEL = "vtep";
 
 /**
- * Returns the chains that drop container traffic until the operator changes them. With `isAgentOpening`, excludes
- * chains that the agent opens automatically.
+ * Returns the chains that drop container traffic until the operator changes them. With `isAgentOpening`, excludes the
+ * chains to which the agent adds accept rules automatically.
  */
 export function closedChains(kernel: Kernel, isAgentOpening: boolean): DefaultDenyChain[] {
   return readDefaultDenyChains((action) => kernel.enter(action)).filter(({ family, table, chain }) => {

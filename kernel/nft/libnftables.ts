@@ -100,7 +100,11 @@ function openContext(enter: <T>(action: () => T) => T): Writer {
   const library = libNftables();
   const context = enter(() => library.newContext());
   if (context === undefined) {
-    throw new NetError("kernel", { tried: "open nftables", said: "no netlink socket", remedy: "run as root" });
+    throw new NetError("kernel", {
+      tried: "open nftables",
+      said: "libnftables could not open a netlink socket",
+      remedy: "run as root",
+    });
   }
   return { library, context };
 }

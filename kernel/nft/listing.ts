@@ -19,7 +19,11 @@ export class NftListing {
     const library = libNftables();
     const context = library.newContext();
     if (context !== undefined) return new NftListing(library, context);
-    throw new NetError("kernel", { tried: "open nftables", said: "no netlink socket", remedy: "run as root" });
+    throw new NetError("kernel", {
+      tried: "open nftables",
+      said: "libnftables could not open a netlink socket",
+      remedy: "run as root",
+    });
   }
 
   /** Returns the listed objects, such as `{ "rule": … }` (libnftables-json(5)), or an empty array if none exist. */
