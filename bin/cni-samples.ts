@@ -27,8 +27,8 @@ export function sampleConfig(consumer: Consumer, name: string, subnets: readonly
       routes: subnets.map(({ ip }) => ({ dst: ip.family === 4 ? "0.0.0.0/0" : "::/0" })),
     },
   };
-  // Mesos passes host ports without a capability and supports only a single plugin. It can parse the result only if the
-  // configuration has no version.
+  // Mesos supports only a single plugin and passes host ports without the `portMappings` capability. Mesos can parse
+  // the plugin's result only if the configuration omits `cniVersion`.
   if (consumer === "mesos") return { path: `<network_cni_config_dir>/${name}.conf`, text: pretty({ name, ...plugin }) };
   const list = { ...listHead(name), plugins: [{ ...plugin, capabilities: CAPABILITIES }] };
   return { path: `/etc/cni/net.d/${consumer === "podman" ? "87" : "10"}-${name}.conflist`, text: pretty(list) };

@@ -38,7 +38,7 @@ function listUsedSubnets(
   return [...configured, ...routed, ...others.map((subnet) => [subnet, "another Podman network"] as const)];
 }
 
-/** The bridge of a sample network. */
+/** Returns the bridge name for a sample network. */
 export function bridgeOf(name: string): string {
   return `cni-${name}`.slice(0, 15);
 }

@@ -44,6 +44,13 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "pool endpoints": ["dcos-net pool endpoints web", "dcos-net pool endpoints web --json"],
   "l7 marathon-lb": ["dcos-net l7 marathon-lb sse --marathon http://marathon.mesos:8080 --group external"],
   "l7 ls": ["dcos-net l7 ls", "dcos-net l7 ls --json | jq '.[].problems'"],
+  trace: [
+    "dcos-net trace web.shop                            # trace a virtual IP or task by name",
+    "dcos-net trace 9.0.1.7                             # show an address's owner and test the path",
+    "dcos-net trace --from web https://example.org      # test a container's outbound access",
+    "dcos-net trace vip web.marathon:80",
+    "dcos-net trace l7 https://shop.example/cart",
+  ],
   "trace l7": [
     "dcos-net trace l7 https://shop.example/cart",
     "dcos-net trace l7 shop.example:8080 --json | jq .broken",

@@ -26,7 +26,9 @@ export function overlayView(kernel: Kernel, cluster: Cluster, node: string): Ove
   return { cluster, self: input.self, desired, plan };
 }
 
-/** Assumes that an existing table is correct, because only the agent that wrote it can detect drift. */
+/**
+ * Assumes that an existing isolation table is correct, because only the agent that wrote the table can detect drift.
+ */
 function isolationState(kernel: Kernel, desired: DesiredState): "absent" | "fits" {
   if (desired.isolation.length === 0) return "absent";
   return kernel.nftables.table("inet", ISOLATION_TABLE) === undefined ? "absent" : "fits";

@@ -45,6 +45,6 @@ function describeWrongBind({ ip }: ListenerObservation, port: number): string {
   if (value === 0n) return `the container listens on port ${port} for IPv${family} only`;
   const isLoopback = family === 6 ? value === 1n : value >> 24n === 127n;
   return isLoopback
-    ? `the container listens on port ${port} of ${ip} only, which is unreachable from outside the container`
+    ? `the container listens on port ${port} of ${ip} only; loopback addresses are unreachable from outside the container`
     : `the container listens on port ${port} of ${ip} only, not on the requested address`;
 }

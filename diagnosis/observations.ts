@@ -68,7 +68,10 @@ export interface ClusterObservation {
   readonly hasAssignment: boolean;
   /** The error or pending condition reported by the cluster source. */
   readonly problem?: string;
-  /** The reason this master cannot lead, or leads with a configuration that differs from its file. */
+  /**
+   * Explains why this master cannot become the leader, or why the active overlay configuration differs from the
+   * master's file.
+   */
   readonly leadership?: string;
   /** True if another node uses this node's ID. */
   readonly hasDouble: boolean;

@@ -15,7 +15,10 @@ export interface RuleMatch extends Pick<Finding, "object" | "cause" | "remedy" |
 export interface DiagnosisRule<Seen = Observations> {
   readonly kind: string;
   readonly severity: Severity;
-  /** Kinds to suppress because this problem causes them. A finding with a scope suppresses only that scope. */
+  /**
+   * The finding kinds that this problem causes, which are therefore suppressed. A match that has a scope suppresses
+   * only findings with the same scope.
+   */
   readonly hides?: readonly string[];
   find(seen: Seen): Iterable<RuleMatch>;
 }

@@ -27,7 +27,7 @@ export function guardOutput(): void {
     }
     lost ??= error;
   });
-  // There is nowhere left to report it.
+  // Ignore write errors on standard error, because they cannot be reported anywhere.
   process.stderr.on("error", () => {});
 }
 

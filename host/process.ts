@@ -49,7 +49,7 @@ export function processesIn(namespaces: ReadonlySet<string>): ProcessId[] {
   });
 }
 
-/** Only a sample is inspected, because a JVM can have hundreds of threads. */
+/** Limits the number of threads inspected per process, because a JVM can have hundreds. */
 const MAX_SAMPLED_THREADS = 7;
 
 /**
@@ -67,7 +67,7 @@ export function majorityNetnsOf(pid: number): string | undefined {
   }
 }
 
-/** Yields one process for each network namespace that has any. */
+/** Yields one process from each network namespace that contains processes. */
 export function* listActiveNetns(): Generator<{ identity: string; pid: number; path: string }> {
   const seen = new Set<string>();
   for (const name of readdirSync("/proc")) {

@@ -43,7 +43,7 @@ export interface RunOptions {
   readonly vips: readonly string[];
   /** Task labels for the layer 7 load balancer. */
   readonly labels: Readonly<Record<string, string>>;
-  /** Keep the terminal instead of writing to the container's log. */
+  /** If true, the command uses the terminal instead of the container's log file. */
   readonly attach: boolean;
 }
 
@@ -156,8 +156,8 @@ export function findProgram(command: readonly string[], layout: LabLayout): stri
 }
 
 /**
- * Stops a container, even a partially created one, and releases its resources. Like a Mesos framework, first drains a
- * container that has virtual IPs.
+ * Stops a container, even a partially created one, and releases its resources. A container that has virtual IPs is
+ * drained first, as it would be under Mesos.
  */
 export async function stopContainer(context: LabContext, lab: Lab, name: string): Promise<void> {
   await locked(context, lab.layout, async () => {
@@ -190,7 +190,7 @@ async function remove({ kernel, files }: LabContext, layout: LabLayout, record: 
   rmSync(paths.dir, { recursive: true, force: true });
 }
 
-/** Every container of a lab, by host and name. */
+/** Lists a lab's containers, ordered by host and then by name. */
 export function containersOf(files: Files, lab: Lab): ContainerRecord[] {
   return lab.nodes.flatMap((node) => {
     if (!existsSync(node.containers)) return [];

@@ -19,9 +19,10 @@ const RESOLVER = SCHEMA.dns_addresses.fallback.split(",")[0] ?? "";
 const PROGRAMS = { dockerd: "docker.io", docker: "docker.io", containerd: "containerd", runc: "runc" } as const;
 
 /**
- * Runs as PID 1 in new mount and PID namespaces until dockerd exits. `$1` is the host's Docker directory and `$2` its
- * DNS server. An empty /run and a missing /etc/docker isolate dockerd from the machine's Docker and containerd. /sys
- * shows the lab host's links, because Docker 28 reads bridge state there. Writes to /etc and /opt are discarded.
+ * A script that runs as PID 1 in new mount and PID namespaces until dockerd exits. `$1` is the lab host's Docker
+ * directory and `$2` is its DNS server.
+ * The script hides /run and /etc/docker to isolate dockerd from the machine's own Docker and containerd. It mounts the
+ * lab host's links under /sys, where Docker 28 reads bridge state. Writes to /etc and /opt are discarded.
  */
 const HOST = `
 set -e

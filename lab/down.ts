@@ -24,7 +24,7 @@ export async function labDown(context: LabContext, name: string): Promise<LabCle
   if (!present.includes(name)) {
     const said = present.length === 0 ? "no lab is up" : `existing labs: ${present.join(", ")}`;
     const remedy = present.length === 0 ? "no cleanup is needed" : "select a lab with --lab";
-    throw new NetError("not-found", { tried: `take down lab ${name}`, said, remedy });
+    throw new NetError("not-found", { tried: `remove lab ${name}`, said, remedy });
   }
   return locked(context, layout, async () => {
     const namespaces = mountsBelow(layout.dir);
@@ -45,7 +45,7 @@ async function endAll(namespaces: readonly string[], name: string): Promise<numb
   if (await terminateProcesses(() => processesIn(identities), GRACE_MS)) return found;
   const left = processesIn(identities).map(({ pid }) => pid);
   throw new NetError("busy", {
-    tried: `take down lab ${name}`,
+    tried: `remove lab ${name}`,
     said: `these processes did not exit: ${left.join(", ")}`,
     remedy: "kill the processes, then try again",
   });
@@ -60,7 +60,10 @@ function removeIfEmpty({ files }: LabContext, directory: string): void {
   }
 }
 
-/** Mount points below a directory: field 5 of /proc/self/mountinfo, where white space is written in octal (proc(5)). */
+/**
+ * Lists the mount points below a directory. They are field 5 of /proc/self/mountinfo, which escapes whitespace in octal
+ * (proc(5)).
+ */
 function mountsBelow(dir: string): string[] {
   const lines = readFileSync("/proc/self/mountinfo", "utf8").split("\n");
   const paths = lines.map((line) => line.split(" ")[4] ?? "");

@@ -15,7 +15,10 @@ const TEXT_SHOWN = 2000;
 const RETRY_MS = 50;
 const RESOLVE_MS = 2000;
 
-/** Replaces the URL's hostname with its first address from DNS server `server`, preferring IPv4. Throws `not-found`. */
+/**
+ * Resolves the URL's hostname with the DNS server `server`, preferring IPv4. Returns a URL that contains the first
+ * address. Throws `not-found`.
+ */
 export async function resolveUrl(server: string, url: URL): Promise<URL> {
   if (tryParseIp(url.hostname.replace(/^\[|\]$/g, "")) !== undefined) return url;
   const resolver = new Resolver({ timeout: RESOLVE_MS, tries: 4 });

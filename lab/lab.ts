@@ -10,7 +10,7 @@ import type { LabNode } from "./topology.ts";
 
 /** Dependencies shared by all lab operations. */
 export interface LabContext {
-  /** Directory of all labs. */
+  /** The parent directory of all labs. */
   readonly root: string;
   readonly kernel: Kernel;
   readonly files: Files;
@@ -84,7 +84,7 @@ export function nodeOf(lab: Lab, name: string): NodeLayout {
   });
 }
 
-/** Runs `action` with the kernel of the namespace at `path`. Throws a NetError `not-found` when it is gone. */
+/** Runs `action` in the network namespace at `path`. Throws a NetError `not-found` if the namespace does not exist. */
 export async function inNamespace<T>(
   kernel: Kernel,
   path: string,

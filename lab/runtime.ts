@@ -106,14 +106,14 @@ async function call(host: PluginHost, verb: string, attachment: Attachment, conf
   const [output, errors] = await Promise.all([readStart(child.stdout), readStart(child.stderr), child.exited]);
   if (child.exitCode === 0) return output;
   throw new NetError("unavailable", {
-    tried: `${verb} container ${containerId} with plugin ${config.type}`,
+    tried: `run CNI ${verb} with plugin ${config.type} for container ${containerId}`,
     said:
       refusalOf(output) ??
       (errors.trim() || `the plugin exited with ${child.signalCode ?? `status ${child.exitCode}`}`),
   });
 }
 
-/** The message of a plugin's error document (CNI spec 1.0.0, "Error"). */
+/** Extracts the message from a plugin's error response (CNI spec 1.0.0, "Error"). */
 function refusalOf(output: string): string | undefined {
   try {
     const { code, msg, details } = JSON.parse(output) as { code?: number; msg?: string; details?: string };

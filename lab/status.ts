@@ -156,7 +156,7 @@ function membersText(cluster: ClusterSummary | undefined): string {
   return `${alive} alive${gone}${leader === undefined ? "" : leader.leads ? ", leader" : ", master"}`;
 }
 
-/** `8080:80/tcp`, with the host address before it when there is one. */
+/** Formats a port mapping as `8080:80/tcp`, prefixed with the host address if one is set. */
 export function formatPort({ hostIP, hostPort, containerPort, protocol }: PortMapping): string {
   const host = hostIP === undefined ? "" : hostIP.includes(":") ? `[${hostIP}]:` : `${hostIP}:`;
   return `${host}${hostPort}:${containerPort}/${protocol}`;

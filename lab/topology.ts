@@ -42,8 +42,10 @@ export const UNDERLAY_PREFIX = { 4: 24, 6: 64 } as const;
 export const UNDERLAYS = ["both", "ipv4", "ipv6"] as const;
 export type Underlay = (typeof UNDERLAYS)[number];
 
-/** The hosts `n1` … `n<count>` with their underlay addresses 10.77.0.x/24 and fd77::x/64. Throws a NetError
- *  `invalid`. */
+/**
+ * Returns the hosts `n1` to `n<count>`, with underlay addresses 10.77.0.x/24 and fd77::x/64. Throws a NetError
+ * `invalid` if `count` is out of range.
+ */
 export function labNodes(count: number, underlay: Underlay): LabNode[] {
   if (!Number.isInteger(count) || count < 1 || count > Math.min(MAX_NODES, LAST_NODE_ADDRESS)) {
     throw new NetError("invalid", {
@@ -125,7 +127,7 @@ export interface LabCluster {
   readonly zooKeeper: boolean;
 }
 
-/** Checks that this many of the hosts can be masters. Throws a NetError `invalid`. */
+/** Throws a NetError `invalid` if there are more masters than hosts, or several masters without ZooKeeper. */
 export function checkMasters(hosts: number, { masters, zooKeeper }: LabCluster): void {
   const tried = `make ${masters} of ${hosts} hosts masters`;
   if (masters > hosts)

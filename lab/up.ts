@@ -36,7 +36,7 @@ export interface LabUpOptions extends Impairments {
   readonly nodes: number;
   readonly overlays: readonly LabOverlay[];
   readonly ipv4Only: boolean;
-  /** The underlay's address families. Overlays may use others. */
+  /** The underlay's address families, which may differ from the overlays' families. */
   readonly underlay: Underlay;
   /** The last host is behind a router that masquerades. */
   readonly nat: boolean;
@@ -129,7 +129,9 @@ function planCluster(layout: LabLayout, nodes: readonly LabNode[], options: LabU
   };
 }
 
-/** Masters of a lab run containers, too, so that every host can be used. */
+/**
+ * Returns a host's gossip and overlay settings. Lab masters also get subnets, so that every host can run containers.
+ */
 function memberSettings(
   layout: LabLayout,
   nodes: readonly LabNode[],

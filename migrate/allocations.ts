@@ -12,7 +12,10 @@ import { parseZooKeeperUrl } from "../overlay/leader/zookeeper-url.ts";
 
 /** ZooKeeper removes an election candidate after this session timeout. */
 const SESSION_MS = 6000;
-/** A leader that remains this long is a live master, not the stale session of a killed migration. */
+/**
+ * How long to wait for another leader to disappear. The stale session of a killed migration expires sooner, so a leader
+ * that remains is a live master.
+ */
 const LEADER_WAIT_MS = 2 * SESSION_MS;
 const LIMIT_MS = 30_000;
 

@@ -15,7 +15,7 @@ const RESOLV_CONF = "/etc/resolv.conf";
 /** Maximum pause as a fraction of the resolver timeout, so that a final retry still succeeds. */
 const SHARE = 0.8;
 const POLL_INTERVAL_MS = 50;
-/** Waiting for this many virtual IPs is enough to assume that the rest are ready. */
+/** The maximum number of virtual IPs to wait for. Once these are in DNS, the rest are assumed to be ready. */
 const MAX_VIPS = 1000;
 
 type ApiConfig = Pick<Config, "api_address" | "api_port">;
@@ -110,7 +110,7 @@ export function resolverTimeoutMs(resolvConf: string): number {
   return 1000 * option("attempts", 2) * round.reduce((sum, each) => sum + each, 0);
 }
 
-/** Safe to call if queries are not blocked. */
+/** Unblocks DNS queries. Does nothing if they are not blocked. */
 function resumeDns(kernel: Kernel): void {
   kernel.nftables.run(removal());
 }
@@ -121,7 +121,7 @@ function isServed(ip: Ip, port: number): boolean {
   return socketRows(lines).some((row) => row.port === port && equalIp(row.ip, ip));
 }
 
-/** `delete` alone fails if the table does not exist. */
+/** Adds the table before deleting it, because `delete` fails if the table does not exist. */
 function removal(): string[] {
   return [`add table ${TABLE}`, `delete table ${TABLE}`];
 }

@@ -77,7 +77,7 @@ export function differences(before: readonly LinkState[], after: readonly LinkSt
   });
 }
 
-/** Chains are named after the bridges. */
+/** Counts the Mesos port mapper's rules. The port mapper names its chains after the bridges. */
 function countHostPorts(kernel: Kernel, bridges: readonly string[]): number {
   const chains = [HOST_BRIDGE_CHAIN, ...bridges.map((name) => name.toUpperCase())];
   const rules = chains.flatMap((chain) => kernel.nftables.rules("ip", "nat", chain));

@@ -5,7 +5,7 @@ import { isObject } from "../lib/object.ts";
 import type { DcosNode } from "./dcos-node.ts";
 
 const LIMIT_MS = 10_000;
-/** In characters. The state of 65,536 nodes takes about half of this. */
+/** The maximum response size in characters. The state of 65,536 nodes is about half this size. */
 const MAX_BODY = 128 * 1024 * 1024;
 
 /**

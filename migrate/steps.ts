@@ -20,11 +20,11 @@ import type { MigrationHost, Survey } from "./survey.ts";
 
 export const AGENT_UNIT = "dcos-net-agent.service";
 export const DCOS_UNIT = "dcos-net.service";
-/** Kills the DC/OS daemon if DNS queries fail. */
+/** The DC/OS unit that kills the DC/OS daemon if DNS queries fail. */
 export const WATCHDOG = "dcos-net-watchdog.service";
 export const RESOLV_CONF_UNITS = ["dcos-gen-resolvconf.timer", "dcos-gen-resolvconf.service"] as const;
 
-/** Includes the 15 s that a master waits for missing peers before it becomes the leader. */
+/** How long to wait for the agent to become ready. This includes the 15 s that a master waits for missing peers. */
 const READY_MS = 90_000;
 const POLL_INTERVAL_MS = 50;
 
@@ -112,7 +112,10 @@ function placePlugins({ place }: StepContext): void {
   installPlugins(place.files, executable(), place.plugins, OWN_PLUGINS);
 }
 
-/** Keeps the plugins while attached containers still need them for DEL. They are compatible with the DC/OS plugins. */
+/**
+ * Uninstalls the plugins, unless attached containers still need them for DEL. Leaving the plugins in place is safe,
+ * because they are compatible with the DC/OS plugins.
+ */
 function removePlugins({ place }: StepContext): void {
   if (listContainerLinks(place).length === 0 && isInstalled(place.plugins)) uninstallPlugins(place.plugins);
 }
@@ -162,7 +165,7 @@ function disown(kernel: Kernel, before: readonly LinkState[]): void {
   kernel.apply(operations);
 }
 
-/** Keeps IPVS services, which the DC/OS daemon adopts. */
+/** Removes the agent's virtual IPs, except for IPVS services, which the DC/OS daemon adopts. */
 async function removeVips({ place: { kernel, files }, found: { config } }: StepContext): Promise<void> {
   const vips = vipResources({ config, kernel, files }).filter(({ dataplane }) => dataplane !== "ipvs");
   for (const { remove } of vips) await remove();

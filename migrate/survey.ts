@@ -40,7 +40,10 @@ export interface Survey {
   readonly living: LiveState;
   /** Docker bridge networks that are named after an overlay. */
   readonly dockerNetworks: readonly string[];
-  /** On agent nodes, whether a running migrated master has this node's allocation. A string is a lookup error. */
+  /**
+   * True if a migrated master is running and has this node's allocation, or if the check is unnecessary. If the check
+   * failed, this is the error message.
+   */
   readonly awaited: boolean | string;
   readonly settings: GivenSettings;
   readonly config: Config;
@@ -48,7 +51,7 @@ export interface Survey {
   readonly journal: Journal | undefined;
 }
 
-/** Reads host and cluster state. Unless `isNew` is set, reuses the overlay state saved in the journal. */
+/** Reads host and cluster state. Unless `refreshState` is set, reuses the overlay state saved in the journal. */
 export async function survey(place: MigrationHost, isNew: boolean): Promise<Survey> {
   const { files, kernel, env, configFile } = place;
   const node = readDcosNode(files);

@@ -8,7 +8,10 @@ import { DEB_SCRIPTS } from "./steps.ts";
 import { commitTime, DEBIAN, DOC, gzip, stage } from "./tree.ts";
 
 const ARCHITECTURES = { x64: "amd64", arm64: "arm64" } as const;
-/** Debian requires an address. The default is a placeholder in a reserved domain; distributors set these variables. */
+/**
+ * Debian requires the maintainer's email address. The default is a placeholder in a reserved domain. Distributors
+ * override it by setting DEBFULLNAME and DEBEMAIL.
+ */
 const { DEBFULLNAME = "dcos-net developers", DEBEMAIL = "dcos-net@example.org" } = process.env;
 const MAINTAINER = `${DEBFULLNAME} <${DEBEMAIL}>`;
 
@@ -38,20 +41,21 @@ Description: ${manifest.description}
 ${DESCRIPTION.replace(/^/gm, " ")}
 `;
   writeFileSync(join(tree, "DEBIAN/control"), control);
-  // Any change to this conffile, even to a comment, makes dpkg prompt on hosts that have an edited or adopted copy.
+  // Avoid changing packaging/dcos-net.logrotate, even its comments. If the packaged file changes, dpkg prompts during
+  // the upgrade on every host whose copy differs from the previously packaged one.
   writeFileSync(join(tree, "DEBIAN/conffiles"), "/etc/logrotate.d/dcos-net\n");
   for (const [name, text] of Object.entries(DEB_SCRIPTS)) {
     writeFileSync(join(tree, "DEBIAN", name), text);
     chmodSync(join(tree, "DEBIAN", name), 0o755);
   }
-  // gzip is supported by every distribution release that can run the executable.
+  // Compress with gzip, because dpkg can unpack it on every supported distribution.
   const compression = compress ? "-Zgzip" : "-Znone";
   const time = `SOURCE_DATE_EPOCH=${commitTime()}`;
   run(["env", time, "dpkg-deb", "--root-owner-group", compression, "--build", tree, file], work);
   return file;
 }
 
-/** See deb-changelog(5). */
+/** Generates the Debian changelog in deb-changelog(5) format. */
 function formatChangelog(version: string): string {
   const date = new Date(commitTime() * 1000).toUTCString().replace("GMT", "+0000");
   return `dcos-net (${version}) unstable; urgency=medium

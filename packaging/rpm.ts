@@ -41,9 +41,9 @@ ${Object.entries(RPM_SCRIPTS).map(section).join("\n")}`;
   const macros = {
     _topdir: join(work, "rpmbuild"),
     _rpmdir: join(work, "made"),
-    // gzip is supported by every distribution release that can run the executable.
+    // Compress with gzip, because rpm can unpack it on every supported distribution.
     _binary_payload: compress ? "w6.gzdio" : "w0.gzdio",
-    // strip damages the program embedded in the executable.
+    // Disable post-processing, because strip(1) damages the program embedded in the executable.
     __os_install_post: "%{nil}",
     debug_package: "%{nil}",
     _build_id_links: "none",

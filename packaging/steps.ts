@@ -12,7 +12,7 @@ esac`,
   postrm: 'case "$1" in remove) after_removal ;; purge) purge_unit; after_purge ;; esac',
 });
 
-/** Scriptlets. rpm passes the number of versions that will be installed afterwards as the first argument. */
+/** RPM scriptlets. The first argument is the number of package versions that remain installed after the transaction. */
 export const RPM_SCRIPTS = buildScripts("rpm-steps.sh", {
   pre: '[ "$1" -gt 1 ] || before_first_install',
   post: "after_install",

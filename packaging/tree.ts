@@ -20,7 +20,7 @@ import { manPages } from "./man-pages.ts";
 const ROOT = join(import.meta.dir, "..");
 const RELAY = "lib/dcos-net/cni-relay";
 export const DOC = "usr/share/doc/dcos-net";
-/** Omits loopback, which would conflict with the package of the reference plugins. */
+/** The plugins to package. `loopback` is omitted, because the distribution's CNI plugin package owns that file. */
 const PLUGINS = OWN_PLUGINS.filter((name) => name !== "loopback");
 
 /** Paths that differ between distributions. */

@@ -11,7 +11,7 @@ const HEAD = `# Findings reference
 
 This page lists every kind of problem that the agent detects, with example messages. Findings appear in
 \`dcos-net status\`, \`dcos-net trace\`, \`GET /v1/findings\` and \`/health\`.
-In that output, suggested commands are ready to run.
+The examples use sample names and addresses. On a real node, the suggested commands contain the actual values.
 `;
 
 const PARTS: readonly (readonly [severity: Severity, title: string])[] = [

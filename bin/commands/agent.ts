@@ -21,12 +21,12 @@ export function addAgent(program: Command, app: App): void {
   program
     .command("agent")
     .description("run the node daemon, which manages the tunnel, bridges, routes and CNI configuration")
-    .addOption(new Option("--role <role>", "node role (setting role)").choices(ROLES))
-    .option("--join <addresses>", "comma-separated addresses of existing nodes (setting join)")
-    .option("--secret-file <file>", "cluster secret file (setting cluster_secret_file)")
-    .option("--nodes <file>", "nodes file of a static cluster (setting nodes_file)")
-    .option("--node <name>", "name of this node (setting node)")
-    .option("--run-dir <dir>", "directory for the status and lock files (setting run_dir)")
+    .addOption(new Option("--role <role>", "node role (overrides the role setting)").choices(ROLES))
+    .option("--join <addresses>", "comma-separated addresses of existing nodes (overrides the join setting)")
+    .option("--secret-file <file>", "cluster secret file (overrides the cluster_secret_file setting)")
+    .option("--nodes <file>", "nodes file of a static cluster (overrides the nodes_file setting)")
+    .option("--node <name>", "name of this node (overrides the node setting)")
+    .option("--run-dir <dir>", "directory for the status and lock files (overrides the run_dir setting)")
     .addHelpText(
       "after",
       `

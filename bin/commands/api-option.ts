@@ -14,7 +14,11 @@ export interface ApiOptions {
 
 export function withApi(command: Command): Command {
   return command
-    .option("--api <address>", "agent API address (settings api_address, api_port)", checked(parseApiAddress))
+    .option(
+      "--api <address>",
+      "agent API address (overrides the api_address and api_port settings)",
+      checked(parseApiAddress),
+    )
     .option("--json", "print JSON");
 }
 

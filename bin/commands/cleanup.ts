@@ -37,8 +37,11 @@ export function addCleanup(program: Command, app: App): void {
 Stop the agent first: systemctl disable --now dcos-net-agent
 
 This command removes links, rules, routes, addresses, nftables tables, virtual IPs in all data planes,
-Docker networks, CNI configurations and plugins, and restores resolv.conf. It keeps logs, leases,
-settings in /etc/dcos-net, bridges of other CNI networks, labs and sysctls (ip_forward).
+Docker networks, CNI configurations and plugins. It also restores resolv.conf.
+
+The command does not remove logs, leases, labs, the settings in /etc/dcos-net, or bridges that belong
+to other CNI networks. It does not reset sysctls such as ip_forward.
+
 If a resource cannot be removed, fix the reported cause and run the command again.`,
     )
     .action((options: Options) => cleanup(app, options));

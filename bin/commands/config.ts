@@ -61,7 +61,7 @@ function explanation(key: Key) {
   return { key, doc, type, unit, fallback, variable: variableOf(key) };
 }
 
-/** Returns the unit suffix. Ports and counts have none. */
+/** Returns the unit suffix, or an empty string for ports and counts. */
 function unitText(unit: string | undefined): string {
   return unit === undefined || unit === "port" || unit === "number" ? "" : ` ${unit}`;
 }
@@ -85,7 +85,7 @@ const LARGER_UNITS: Readonly<Record<string, readonly (readonly [size: number, na
   ],
 };
 
-/** Converts to the largest unit that gives an integer. Returns undefined if no larger unit does. */
+/** Converts a value to the largest unit that divides it evenly. Returns undefined if there is no such unit. */
 function toLargerUnit(value: number, unit = ""): string | undefined {
   const larger = LARGER_UNITS[unit]?.find(([size]) => value >= size && value % size === 0);
   return larger && `${value / larger[0]} ${larger[1]}`;

@@ -15,7 +15,9 @@ import { daemonLog, waitForShutdownSignal } from "./daemon.ts";
 /** How long to serve without an agent. After that, the records are too stale. */
 const LINGER_MS = 30_000;
 const POLL_INTERVAL_MS = 5;
-/** How long to wait for all addresses to bind before continuing with the bound ones. */
+/**
+ * How long to wait for all listen addresses to be bound. After that, the responder starts with the addresses it has.
+ */
 const BIND_MS = 1000;
 
 /** `dns linger` is the standby responder, which answers DNS queries while the agent restarts. */

@@ -21,16 +21,20 @@ interface Options {
 export function addDnsHost(dns: Command, app: App): void {
   dns
     .command("resolvconf")
-    .description("point resolv.conf at this node's DNS server, or restore it; previews the change by default")
+    .description("preview, apply or undo the change that points resolv.conf at this node's DNS server")
     .option("--apply", "back up the file and write the new one")
     .option("--restore", "restore the original file")
-    .option("--file <file>", `path to resolv.conf (setting dns_resolv_conf, or ${DEFAULT_RESOLV_CONF})`)
+    .option(
+      "--file <file>",
+      `path to resolv.conf (default: the dns_resolv_conf setting, or else ${DEFAULT_RESOLV_CONF})`,
+    )
     .option("--json", "print JSON")
     .addHelpText(
       "after",
       `
-If dns_resolv_conf is set, the agent manages the file automatically. A symbolic link to another
-program's file under /run is replaced, and --restore recreates it. Other symbolic links are kept.`,
+If dns_resolv_conf is set, the agent manages the file automatically. If resolv.conf is a symbolic
+link into /run, --apply replaces the link with a regular file, and --restore recreates the link.
+If the link points to a file elsewhere, --apply keeps the link and rewrites that file.`,
     )
     .action((options: Options, self: Command) => {
       if (options.apply === true && options.restore === true) self.error("error: specify either --apply or --restore");

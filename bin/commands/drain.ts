@@ -27,10 +27,10 @@ node where you requested it.`,
   const command = (name: string, argument: string) =>
     withApi(drain.command(`${name} <${argument}>`)).option("--off", "cancel the drain");
   command("node", "node")
-    .description("drain all tasks on a node, specified by ID or name")
+    .description("drain all tasks on the node that has this ID or name")
     .action((node: string, options: Options) => drainNode(app, node, options));
   command("task", "task")
-    .description("drain one task, specified by ID")
+    .description("drain the task that has this ID")
     .action((task: string, options: Options) => drainTask(app, task, options));
   withApi(drain.command("ls"))
     .description("list active drains with their age and requesting node")

@@ -28,7 +28,7 @@ interface Options {
 export function addIpam(program: Command, app: App): void {
   const ipam = program.command("ipam").description("inspect and clean up this node's address leases");
   withLeases(withRanges(ipam.command("show")))
-    .description("show each network's used, free and orphaned addresses and its top holders")
+    .description("show each network's used, free and orphaned addresses, and the containers that hold the most")
     .action((given: Options) => showUsage(app, given));
   withLeases(withRanges(ipam.command("check")))
     .description("check for invalid leases; exits 1 if any are found")
@@ -43,19 +43,21 @@ export function addIpam(program: Command, app: App): void {
       `
 The --valid file is a JSON list in the CNI format cni.dev/valid-attachments:
   [{"containerID": "…", "ifname": "eth0"}]
-Without --valid, all leases that may belong to a container from the current boot are kept.`,
+Without --valid, the command releases only empty lease files and leases from earlier boots.`,
     )
     .action((given: GcOptions) => collect(app, given));
 }
 
 function withLeases(command: Command): Command {
-  return command.option("--data-dir <dir>", "lease directory (setting data_dir)").option("--json", "print JSON");
+  return command
+    .option("--data-dir <dir>", "lease directory (overrides the data_dir setting)")
+    .option("--json", "print JSON");
 }
 
 function withRanges(command: Command): Command {
   return command
     .option("--network <name>", "filter by network")
-    .option("--cni-dir <dir>", "CNI configuration directory (setting cni_dir)");
+    .option("--cni-dir <dir>", "CNI configuration directory (overrides the cni_dir setting)");
 }
 
 /** A lease directory and the address ranges configured for its networks. */
@@ -66,7 +68,7 @@ interface LeaseDirectory {
   readonly problems: readonly string[];
 }
 
-function positionOf(app: App, options: Options): LeaseDirectory {
+function resolveLeaseDirectory(app: App, options: Options): LeaseDirectory {
   const { config } = app.settings();
   const dataDir = options.dataDir ?? config.data_dir;
   const { networks: all, problems } = configuredNetworks(app.files, options.cniDir ?? config.cni_dir);
@@ -78,7 +80,10 @@ function storeOf({ files }: App, dataDir: string, network: string): LeaseStore {
   return openStore(files, { dataDir, network, bootId: bootId(), lockWaitMs: LOCK_WAIT_MS });
 }
 
-/** Returns all networks that have leases or a configuration, or just `only`. Throws if `only` is unknown. */
+/**
+ * Returns all networks that have leases or a configuration. If `only` is set, returns just that network, or throws if
+ * it is unknown.
+ */
 function selectNetworks(app: App, { dataDir, ranges }: LeaseDirectory, only: string | undefined): string[] {
   const all = [...new Set([...networks(app.files, dataDir), ...ranges.keys()])].sort();
   if (only === undefined) return all;
@@ -105,7 +110,7 @@ function inspectEach<T>(app: App, names: readonly string[], inspect: (name: stri
 }
 
 function showUsage(app: App, options: Options): void {
-  const directory = positionOf(app, options);
+  const directory = resolveLeaseDirectory(app, options);
   for (const problem of directory.problems) app.out.note(`skipped: ${problem}`);
   const usages = inspectEach(app, selectNetworks(app, directory, options.network), (name) =>
     usage(storeOf(app, directory.dataDir, name), directory.ranges.get(name)),
@@ -145,7 +150,7 @@ interface Finding {
 }
 
 function check(app: App, options: Options): void {
-  const directory = positionOf(app, options);
+  const directory = resolveLeaseDirectory(app, options);
   const names = selectNetworks(app, directory, options.network);
   const inspected = inspectEach(app, names, (name) => checkLeases(app, directory, name));
   const findings = inspected.flat();

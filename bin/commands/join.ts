@@ -39,7 +39,7 @@ export function addJoin(program: Command, app: App): void {
     .option("--token <token>", "join token from `init` or `token create` (default: prompt, or read standard input)")
     .option(
       "--advertise-addr <address>",
-      "address that other hosts connect to (default: the source address used to reach the node)",
+      "address that other hosts connect to (default: this host's source address for reaching the cluster)",
     )
     .option("--dry-run", "show the files without writing them")
     .option("--json", "print JSON")

@@ -16,7 +16,7 @@ interface FetchOptions {
   readonly timeout: number;
   readonly wait: number;
   readonly resolver?: string;
-  /** The content of the file. */
+  /** The content of the `--cacert` file. */
   readonly cacert?: string;
   readonly json?: boolean;
 }
@@ -39,7 +39,7 @@ export function addTrafficCommands(lab: Command, app: App): void {
   lab
     .command("fetch")
     .description("request a URL and print status, size, time and rate; exits 1 unless all responses are 2xx")
-    .argument("<url>", "http://HOST[:PORT]/PATH; enclose an IPv6 address in brackets", asUrl)
+    .argument("<url>", "HTTP or HTTPS URL; enclose an IPv6 address in brackets", asUrl)
     .option("--count <number>", "number of requests", integerInRange(1, 1_000_000), 1)
     .option("--timeout <seconds>", "timeout per request", integerInRange(1, 3600), 10)
     .option("--wait <seconds>", "how long to retry refused connections", integerInRange(0, 3600), 0)

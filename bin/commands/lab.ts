@@ -82,7 +82,7 @@ function addUp(lab: Command, app: App): void {
     .addOption(new Option("--nat", "put the last host behind an IPv4 NAT router").conflicts(["underlay", "docker"]))
     .option(
       "--mtu <bytes>",
-      "silently drop larger packets between hosts; their links still report MTU 1500",
+      "path MTU between hosts; larger packets are silently dropped, although the hosts' links report MTU 1500",
       integerInRange(1280, 1500),
     )
     .option("--delay <ms>", "one-way delay between hosts; requires sch_netem", integerInRange(1, 1000))
@@ -142,7 +142,7 @@ function addRun(lab: Command, app: App): void {
     .option("--overlay <name>", "overlay to attach the container to", DEFAULT_OVERLAY)
     .option(
       "--publish <port>",
-      "host port as [ADDRESS:]HOST:CONTAINER[/PROTOCOL]; repeatable",
+      "publish a container port as [ADDRESS:]HOST_PORT:CONTAINER_PORT[/PROTOCOL]; repeatable",
       repeatable(parsePublish),
     )
     .option(

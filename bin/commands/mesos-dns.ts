@@ -33,7 +33,7 @@ export function addMesosDns(program: Command, app: App): void {
     .command("mesos-dns")
     .description("run a Mesos-DNS replacement with the same configuration file, records and HTTP API")
     .addOption(
-      new Option("--ip-source-rule <rule>", "use the first IP source with addresses, or combine sources as DC/OS does")
+      new Option("--ip-source-rule <rule>", "how to select a task's addresses from IPSources")
         .choices(["first", "together"])
         .default("first"),
     )
@@ -41,6 +41,8 @@ export function addMesosDns(program: Command, app: App): void {
       "after",
       `
 This command requires --config, which must point to a Mesos-DNS configuration file.
+The rule "first" uses the first entry of IPSources that has an address. The rule "together" uses
+the first IPv4 address and the first IPv6 address across all entries, as DC/OS does.
 The server logs JSON lines to standard output and stops on SIGTERM or SIGINT.`,
     )
     .action((options: Options) => run(app, options));

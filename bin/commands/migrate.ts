@@ -20,10 +20,12 @@ const DCOS_PLUGINS = "/opt/mesosphere/active/cni";
 export function addMigrate(program: Command, app: App): void {
   const migrate = program
     .command("migrate")
-    .description("migrate a running DC/OS 1.11 to 2.2 host, or roll back the migration")
+    .description("migrate a running DC/OS host to dcos-net, or roll back the migration")
     .addHelpText(
       "after",
       `
+DC/OS versions 1.11 through 2.2 are supported.
+
 Migrate one host at a time, masters first. The node, its containers and virtual IPs keep their
 addresses, and connections stay open. Migrated and unmigrated hosts can reach each other.
 If a command is interrupted, run it again to resume.`,
@@ -108,7 +110,10 @@ async function report(
   else if (done.length === 0) out.line("all steps are already complete");
 }
 
-/** DC/OS supports older systems than dcos-net does. Migrating such a host would break its DNS and virtual IPs. */
+/**
+ * Lists the features that this host lacks. DC/OS supports older systems than dcos-net does, and migrating such a system
+ * would break its DNS and virtual IPs.
+ */
 function listMissingFeatures(results: readonly CheckResult[], alsoNeeded: string): { what: string; remedy: string }[] {
   return results
     .filter(({ works, required, name }) => !works && (required || name === alsoNeeded))

@@ -21,7 +21,7 @@ export function addNode(program: Command, app: App): void {
     .addHelpText(
       "after",
       `
-Run this command on the leader. On any other master, the error identifies the leader. You cannot
+Run this command on the leader. On any other master, it fails and identifies the leader. You cannot
 remove a node that may still be alive, because its containers would keep using released addresses.
 A node is removed automatically three days after it was last seen, but its subnets stay reserved.`,
     )

@@ -23,7 +23,7 @@ import { checked } from "../checked.ts";
 import { type OverlayView, overlayView, peerViews } from "../overlay-view.ts";
 import { queryAgentPages } from "./api-option.ts";
 
-/** Bounds the wait if ZooKeeper is unavailable. */
+/** Limits how long `overlay restore` waits for an unavailable ZooKeeper. */
 const RESTORE_LIMIT_MS = 30_000;
 
 interface Options {
@@ -39,7 +39,7 @@ export function addOverlay(program: Command, app: App): void {
     .description("inspect overlay networks, and back up or restore their allocations");
   const options = (command: Command) =>
     command
-      .option("--nodes <file>", "nodes file of a static cluster (setting nodes_file)")
+      .option("--nodes <file>", "nodes file of a static cluster (overrides the nodes_file setting)")
       .option("--node <name>", "name of this node in the cluster")
       .option("--json", "print JSON");
   options(overlay.command("show"))

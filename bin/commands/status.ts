@@ -20,12 +20,13 @@ export function addStatus(program: Command, app: App): void {
   program
     .command("status")
     .description("show this node's health, problems and suggested fixes; exits 1 if clients are affected")
-    .option("--run-dir <dir>", "directory of the agent's status file (setting run_dir)")
+    .option("--run-dir <dir>", "directory of the agent's status file (overrides the run_dir setting)")
     .option("--json", "print JSON")
     .action(({ runDir, json = false }: { runDir?: string; json?: boolean }) => {
       const directory = runDir === undefined ? app.settings().config.run_dir : resolve(runDir);
       const agent = readStatus(app.files, directory);
-      // Check these from outside: an agent that cannot write files cannot report that in its status file.
+      // Check disk space and file descriptors here, because an agent that has run out of either cannot write its status
+      // file.
       const open = agent && descriptors(agent.process.pid);
       const host = { folders: findUnwritableDirectories([directory]), ...(open && { descriptors: open }) };
       const { isReady: _, ...health } = healthOf(agent, directory, Date.now(), { host });

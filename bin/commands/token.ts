@@ -26,7 +26,7 @@ export function addToken(program: Command, app: App): void {
     .action((options: { ttl: number; uses?: number; json?: boolean }) => create(app, options));
   token
     .command("ls")
-    .description("list this node's valid tokens, and invalid ones from the last week")
+    .description("list this node's tokens, including recently expired, revoked and used ones")
     .option("--json", "print JSON")
     .action(({ json = false }: { json?: boolean }) => list(app, json));
   token

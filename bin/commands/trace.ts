@@ -22,14 +22,6 @@ export function addTrace(program: Command, app: App): void {
     .description("trace the path to a task, virtual IP, node, address or URL; exits 1 if a hop fails")
     .argument("[what]", "destination with an optional port, such as web.shop or 9.0.1.7:80")
     .option("--from <container>", FROM)
-    .addHelpText(
-      "after",
-      `
-Examples:
-  dcos-net trace web.shop                            trace a virtual IP or task by name
-  dcos-net trace 9.0.1.7                             show an address's owner and test the path
-  dcos-net trace --from web https://example.org      test a container's outbound access`,
-    )
     .action(async (what: string | undefined, options: Options) => {
       if (what === undefined) trace.help({ error: true });
       else

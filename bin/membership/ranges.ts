@@ -29,7 +29,7 @@ export interface ChosenRanges {
   readonly reasons: readonly string[];
 }
 
-/** Ignores the default route and the two /1 routes that VPNs use to override it. */
+/** Routes with a shorter prefix are ignored: the default route, and the two /1 routes with which VPNs override it. */
 const MIN_LENGTH = 2;
 /**
  * Private and shared address space (RFC 1918, RFC 6598) in search order. 172.16.0.0/12 is last because Docker allocates

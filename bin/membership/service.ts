@@ -25,7 +25,10 @@ export interface Service {
   readonly isRunning: () => boolean;
 }
 
-/** Enables and starts the agent's systemd unit. Without the unit, starts a detached process that lasts until reboot. */
+/**
+ * Enables and starts the agent's systemd unit. If the unit is unavailable or the configuration file is not the default
+ * one, starts a detached process instead, which does not survive a reboot.
+ */
 export async function startService(configFile: string): Promise<Service> {
   if (configFile === DEFAULT_CONFIG_FILE && (await hasUnit())) {
     await systemctl("enable", UNIT);
@@ -55,7 +58,7 @@ export async function startService(configFile: string): Promise<Service> {
   }
 }
 
-/** Returns instructions for starting the agent at boot, or undefined if systemd already does so. */
+/** Returns instructions for starting the agent at boot, or undefined if systemd manages the agent. */
 export function bootInstructions(service: Service): string | undefined {
   if (service.kind === "unit") return undefined;
   return "no systemd unit starts the agent at boot: configure your init system to run `dcos-net agent`";

@@ -81,7 +81,10 @@ function membershipPath({ state_dir }: Pick<Config, "state_dir">): string {
   return `${state_dir}/membership.json`;
 }
 
-/** Writes the membership record, then the files. The settings come last, because they allow an agent to start. */
+/**
+ * Writes the membership record, then the planned files. The settings file comes last, because an agent can start as
+ * soon as that file is written.
+ */
 export async function writeAll(
   files: Files,
   config: Config,

@@ -113,7 +113,10 @@ function uniqueLocal(others: readonly Prefix[]): Prefix {
   return others.some((other) => overlaps(other, subnet)) ? uniqueLocal(others) : subnet;
 }
 
-/** Registers the bridge with firewalld. A local network works without an agent, so the plugin must do this itself. */
+/**
+ * Registers the bridge with firewalld. The plugin cannot leave this to the agent, because local networks must work
+ * without an agent.
+ */
 async function trustBridge({ files, kernel }: App, config: Config, bridge: string): Promise<void> {
   if (config.host_firewall === "off" || !hasFirewalld(kernel)) return;
   const bus = await openDBus();

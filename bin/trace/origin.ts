@@ -31,7 +31,10 @@ export function openOrigin({ kernel }: App, from: string | undefined): TraceOrig
   };
 }
 
-/** Returns the first name server in the container's resolv.conf, if it has its own mount namespace. */
+/**
+ * Returns the first name server in the container's resolv.conf, or undefined if the container shares the host's mount
+ * namespace.
+ */
 function resolverOf(container: string): string | undefined {
   const [, pid] = /^(?:\/proc\/)?(\d+)(?:\/ns\/net)?$/.exec(container) ?? [];
   if (pid === undefined) return undefined;

@@ -67,7 +67,10 @@ function reasonFromFindings({ nodes, findings }: TraceContext, address: string):
   return found && { cause: `${found.object}: ${found.cause}`, remedy: found.remedy };
 }
 
-/** A finding about a single container includes the container's address. */
+/**
+ * Extracts IPv4 addresses from a finding's object. A finding about a single container includes that container's
+ * address.
+ */
 function addressesIn(text: string): string[] {
   return text.match(/(?<![\w.:])(?:\d+\.){3}\d+(?![\w./])/g) ?? [];
 }

@@ -13,7 +13,7 @@ import { explainFailure, type TraceContext } from "./reasons.ts";
 
 /** The connection timeout per backend. */
 const PROBE_MS = 2000;
-/** The limit applies per service. */
+/** The maximum number of backends to probe per service. */
 const MAX_PROBED_BACKENDS = 50;
 /** The maximum number of backends that receive an HTTP request. */
 const MAX_HTTP_PROBES = 4;

@@ -5,7 +5,7 @@ import type { Flow, NftObject } from "./ruleset.ts";
 /** Whether a packet matches a condition, or undefined if only the kernel can evaluate the condition. */
 export type MatchResult = boolean | undefined;
 
-/** Headers that an IPv4 packet has only if they are its transport protocol. */
+/** Headers that are absent from an IPv4 packet unless the packet uses that protocol. */
 const EXCLUSIVE_HEADERS = new Set([
   "tcp",
   "udp",
@@ -39,7 +39,10 @@ export function negated(truth: MatchResult): MatchResult {
   return truth === undefined ? undefined : !truth;
 }
 
-/** nft adds an implicit protocol check before reading a header, so for other packets even a negated match fails. */
+/**
+ * Returns true if the expression reads a header that the packet lacks. nft checks the protocol before it reads a
+ * header, so even a negated match fails for such a packet.
+ */
 function needsOtherProtocol(expression: unknown, flow: Flow): boolean {
   if (!isObject(expression)) return false;
   const { payload } = expression;
@@ -122,7 +125,10 @@ function isBetween(value: string, [min, max]: readonly unknown[]): MatchResult {
   return numbers.some(Number.isNaN) ? undefined : at >= from && at <= to;
 }
 
-/** nft prints protocols as numbers in ranges, and everywhere if the host has no /etc/protocols. */
+/**
+ * Converts a value or protocol name to a number. nft prints protocols as numbers inside ranges. If the host has no
+ * /etc/protocols, nft prints all protocols as numbers.
+ */
 function numberOf(value: unknown): number {
   if (value === "tcp") return 6;
   return value === "udp" ? 17 : Number(value);

@@ -60,7 +60,7 @@ class FineClock {
   now(): number {
     const monotonic = this.#clock.monotonic();
     const distance = this.#clock.now() - monotonic;
-    // A larger difference means that the wall clock was stepped.
+    // If the offset changes by more than 2 ms, the wall clock was stepped.
     if (Math.abs(distance - this.#offset) > 2) this.#offset = distance;
     this.#offset = Math.max(this.#offset, distance);
     return monotonic + this.#offset;

@@ -41,7 +41,7 @@ export const HOST_RULES: readonly DiagnosisRule[] = [
       yield {
         object: "agent",
         cause: `${open} of ${limit} file descriptors are in use`,
-        remedy: `raise the limit: \`prlimit --pid ${pid} --nofile=${suggestLimit(limit, most)}\``,
+        remedy: `raise the ${most > limit ? "soft limit" : "soft and hard limits"}: \`prlimit --pid ${pid} --nofile=${suggestLimit(limit, most)}\``,
         impact: "DNS forwarding and cluster updates may fail at any time",
       };
     },
@@ -54,7 +54,7 @@ export const HOST_RULES: readonly DiagnosisRule[] = [
         yield {
           object: "agent",
           cause: `cannot ${what}: ${problem}`,
-          remedy: "fix the cause; the agent retries at least once a minute",
+          remedy: "resolve the reported error; the agent retries the operation at least once a minute",
           since,
         };
       }

@@ -1,6 +1,6 @@
 import type { DiagnosisRule } from "../rule.ts";
 
-const NO_OVERLAY = "local containers cannot start on the overlay or cannot reach other nodes";
+const NO_OVERLAY = "containers on this node may fail to attach to the overlay or to reach other nodes";
 const SEE_LOG = "check the agent log: `journalctl -u dcos-net-agent -n 50`";
 /** Number of repairs to one resource within a few minutes that indicates persistent interference. */
 const MIN_REPEATED_REPAIRS = 3;
@@ -114,7 +114,7 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
         const key = sysctl?.replaceAll("/", ".");
         yield {
           object: key ?? object,
-          cause: `another program changed this ${key === undefined ? "resource" : "sysctl"} ${times} times in the last few minutes; the agent restored it each time`,
+          cause: `${key === undefined ? "another program undid this repair" : "another program changed this sysctl"} ${times} times in the last few minutes; the agent ${key === undefined ? "reapplied it" : "restored the value"} each time`,
           remedy:
             key === undefined
               ? "check for a firewall script, network manager or configuration management tool that makes the change"
@@ -132,7 +132,8 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
       yield {
         object: "overlay leadership",
         cause: cluster.leadership,
-        remedy: "compare the settings of all masters: `dcos-net config show`",
+        remedy:
+          "check that the allocation store is available and that all masters have the same overlay settings: `dcos-net config show`",
       };
     },
   },

@@ -20,7 +20,7 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
       if (others < 2 || missing.length < others || missing.some(({ answersPings }) => answersPings)) return;
       yield {
         object: "this node",
-        cause: `all ${others} other nodes are unreachable`,
+        cause: `${others === 2 ? "both" : `all ${others}`} other nodes are unreachable`,
         remedy:
           "check this host's network with `ip -br address` and `ip route`, and run `dcos-net status` on another node",
         impact: "local containers cannot reach other nodes",
@@ -139,7 +139,10 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
   },
 ];
 
-/** Adds a firewall rule that could not be fully evaluated as a possible cause. */
+/**
+ * Extends a finding with a possible cause: a firewall rule that may drop tunnel traffic but could not be fully
+ * evaluated.
+ */
 function withSuspect(found: Pick<RuleMatch, "cause" | "remedy">, droppers: readonly BlockingRule[]) {
   const suspect = droppers.find(({ isCertain, traffic }) => !isCertain && traffic === "tunnel");
   if (suspect === undefined) return found;
@@ -171,7 +174,7 @@ function diagnoseUnreachable({ name, address, answersPings, port, gossipPort, no
   }
   const what = port === "connected" ? "UDP" : "TCP and UDP";
   return {
-    cause: `the host is up, but ${what} port ${gossipPort} is blocked${lost}`,
+    cause: `the host is up, but ${what} traffic to port ${gossipPort} is blocked${lost}`,
     remedy: `run \`dcos-net status\` on ${name} to check for a blocking rule; if none is reported, allow the port in the firewalls between the nodes`,
   };
 }
@@ -189,12 +192,12 @@ function detourCause({ name, link, route, rule }: MisroutedSubnet): string {
 function detourRemedy({ range, rule, route, table }: MisroutedSubnet): string {
   if (rule !== undefined) {
     const priority = Math.max(1, rule.priority - 1);
-    return `give overlay routes priority: \`ip rule add priority ${priority} to ${range} lookup main\`; then exclude ${range} in the program that added the conflicting rule (usually a VPN)`;
+    return `give overlay routes priority: \`ip rule add priority ${priority} to ${range} lookup main\`; then find the program that added rule ${rule.priority} (usually a VPN client) and configure it not to route ${range}`;
   }
   if (route === undefined) {
     return "find and delete the route that rejects the packets: `ip route show table all | grep -E '^(blackhole|unreachable|prohibit)'`";
   }
-  return `delete the route: \`ip route del ${route}${table === undefined || table === 254 ? "" : ` table ${table}`}\`; then exclude ${range} in the program that added it`;
+  return `delete the route: \`ip route del ${route}${table === undefined || table === 254 ? "" : ` table ${table}`}\`; then find the program that added the route and configure it not to route ${range}`;
 }
 
 function clockFinding({ name, node, clockMs = 0 }: PathObservation, isOurs: boolean) {

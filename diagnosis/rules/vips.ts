@@ -71,19 +71,27 @@ function diagnoseIdleVip({ tasks, unhealthy, drained, lost }: IdleVip): {
   readonly cause: string;
   readonly remedy: string;
 } {
-  const all = tasks === 1 ? "the only task is" : `all ${tasks} tasks are`;
+  const all = tasks === 1 ? "the only task is" : tasks === 2 ? "both tasks are" : `all ${tasks} tasks are`;
   if (unhealthy === tasks) {
     return {
       cause: `${all} unhealthy`,
-      remedy: "locate the task with `dcos-net task ls` and fix its failing health check",
+      remedy: "find the unhealthy tasks with `dcos-net task ls`, then fix the cause of their failing health checks",
     };
   }
   if (drained === tasks)
-    return { cause: `${all} drained by an operator`, remedy: "find the drain and cancel it: `dcos-net drain ls`" };
-  if (lost === tasks) return { cause: `${all} on unreachable nodes`, remedy: "identify the nodes: `dcos-net node ls`" };
+    return {
+      cause: `${all} drained by an operator`,
+      remedy:
+        "list the drains with `dcos-net drain ls`, then cancel each one by repeating its drain command with --off",
+    };
+  if (lost === tasks)
+    return {
+      cause: `${all} on unreachable nodes`,
+      remedy: "find the unreachable nodes with `dcos-net node ls`, then bring them back online",
+    };
   const parts = [`${unhealthy} unhealthy`, `${drained} drained`, `${lost} on unreachable nodes`];
   return {
-    cause: `none of the ${tasks} tasks is available: ${parts.filter((part) => !part.startsWith("0")).join(", ")}`,
-    remedy: "check the backends: `dcos-net vip ls`",
+    cause: `no task is available (${tasks} in total): ${parts.filter((part) => !part.startsWith("0")).join(", ")}`,
+    remedy: "check the backends with `dcos-net vip ls`, then restore at least one task or cancel its drain",
   };
 }

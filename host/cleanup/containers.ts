@@ -29,8 +29,8 @@ export function containerResources(host: Host): ManagedResource[] {
 }
 
 /**
- * The plugins installed by `cni install`. The runtime needs them to detach containers. Without them, it cannot stop a
- * container or release its link, address and host ports.
+ * Returns the plugins that `cni install` installed. The runtime needs the plugins to stop a container and to release
+ * its link, address and host ports.
  */
 export function pluginResources(host: Host, dir: string): ManagedResource[] {
   if (!isInstalled(dir)) return [];

@@ -45,7 +45,7 @@ const NO = ["no", "off", "false"];
 
 /**
  * A case-insensitive enumeration. If a choice appears in {@link YES} or {@link NO}, its synonyms and the matching JSON
- * Boolean are accepted too. If several choices enable a feature, "yes" selects the default.
+ * Boolean are accepted too. For a setting such as `l4lb`, which has "off" but no "on", "yes" selects the default.
  */
 export const choice = <const T extends string>(words: readonly T[], fallback: T, doc: string): Setting<T> => {
   const meaning = (all: readonly string[]): T | undefined => words.find((word) => all.includes(word));

@@ -117,7 +117,9 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { overlay: { ...OVERLAY, refusals: [{ overlay: "dcos", said: "the address pool is exhausted" }] } },
     { overlay: { ...OVERLAY, refusals: [{ said: "vtep_subnet is exhausted" }] } },
   ],
-  "overlay-limited": [{ overlay: { ...OVERLAY, warnings: ["IPv6 is left out: this kernel has none"] } }],
+  "overlay-limited": [
+    { overlay: { ...OVERLAY, warnings: ["IPv6 is disabled for overlay dcos6: this kernel runs without IPv6"] } },
+  ],
   "changed-by-others": [
     {
       overlay: {
@@ -127,11 +129,11 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     { overlay: { ...OVERLAY, repairs: [{ object: "add link vtep1024", times: 4 }] } },
   ],
-  leadership: [{ cluster: { ...CLUSTER, leadership: "the store is not responding" } }],
+  leadership: [{ cluster: { ...CLUSTER, leadership: "the allocation store is not responding" } }],
   "node-copied": [{ cluster: { ...CLUSTER, hasDouble: true } }],
   dropped: [
     { droppers: [DROPPER], paths: [{ ...PATH, silentMs: 9000 }] },
-    { droppers: [{ ...DROPPER, traffic: "gossip", port: 62_501, text: "policy drop", program: "firewalld" }] },
+    { droppers: [{ ...DROPPER, traffic: "gossip", port: 62_501, text: "th dport 62501 drop", program: "firewalld" }] },
     {
       droppers: [
         {
