@@ -42,8 +42,8 @@ export async function startAgent(
 /** Runs the agent until it receives SIGTERM, SIGINT or SIGUSR1. */
 export async function runAgent(environment: AgentEnvironment): Promise<void> {
   const started = Promise.withResolvers<Agent>();
-  // Without a handler, a reload during start-up would kill the process. The stop signals keep that default until
-  // start-up completes, because start-up can wait a long time for the network.
+  // Without a handler, SIGHUP would kill the process during startup. The handlers for the stop signals are installed
+  // only after startup, so that those signals can still kill an agent that is waiting for the network.
   process.on("SIGHUP", () => void started.promise.then((agent) => agent.reload()));
   const agent = await startAgent(environment);
   started.resolve(agent);

@@ -47,7 +47,7 @@ export class Lifecycle {
       await this.stop("failed");
       throw error;
     }
-    // Last, so that settings that the agent rejects do not disable anything.
+    // Disable features last, so that nothing is removed if an invalid setting makes startup fail.
     for (const feature of features) if (!enabled.includes(feature)) this.#disable(feature);
   }
 

@@ -10,7 +10,8 @@ const MAX_BODY = 1 << 20;
 /**
  * Parses a JSON request body. Throws an HttpError: 415 unless the headers declare uncompressed UTF-8 JSON, 413 if the
  * body is too large, or 400 if it is malformed.
- * Requiring JSON blocks cross-site requests: browsers need CORS approval to send it, which this API never grants.
+ * Requiring the JSON content type blocks cross-site requests. Browsers send that type to another origin only after a
+ * CORS preflight, and this API approves no preflight.
  */
 export async function readJson(request: Request, tried: string): Promise<unknown> {
   checkHeaders(request.headers, tried);

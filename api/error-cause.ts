@@ -1,7 +1,9 @@
 import { NetError } from "../lib/error.ts";
 
-/** Protocol values of `error.said`. Released agents send no other indication of these causes and released clients
- *  match on the text, so it must never change. */
+/**
+ * These values of `error.said` are part of the protocol and must never change. Released clients match on the text,
+ * because released agents identify these errors in no other way.
+ */
 export const ERROR_CAUSES = {
   "unknown-path": "there is no such path",
   "l4lb-unavailable": "the setting l4lb is off",

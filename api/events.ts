@@ -11,7 +11,9 @@ const MAX_WATCHED = 4;
 /** Includes the query string. */
 const MAX_WATCHED_PATH_LENGTH = 2000;
 const POLL_INTERVAL_MS = 100;
-/** Bounds on the refresh interval. The maximum exists because some responses change even if no fact does. */
+/**
+ * Bounds on the refresh interval. The maximum is needed because some responses change while all facts stay the same.
+ */
 const MIN_GAP_MS = 400;
 const MAX_GAP_MS = 2000;
 /** Ratio of idle time to work after each refresh. Limits all streams together to 10% of one CPU. */

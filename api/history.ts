@@ -4,8 +4,8 @@ import type { NodeView, Snapshot, ViewDelta } from "../facts/view.ts";
 import type { Condition, HistoryEntry, HistoryMinute, HistoryView } from "./ui/shape.ts";
 
 /**
- * Retention limits. Each minute stores up to `KEPT_PER_MINUTE` routine changes and as many notable ones. Further
- * changes are only counted, which bounds memory in a busy cluster.
+ * Retention limits. For each minute, the history stores up to `KEPT_PER_MINUTE` routine changes and the same number of
+ * notable changes. Further changes are only counted, which bounds memory in a busy cluster.
  */
 const MINUTES = 60;
 const MINUTE_MS = 60_000;
@@ -73,7 +73,9 @@ export class History {
     this.#findings = now;
   }
 
-  /** Returns up to `limit` matching entries, newest first, through the end of the minute that contains `until`. */
+  /**
+   * Returns up to `limit` matching entries, newest first. Omits entries later than the minute that contains `until`.
+   */
   view(until: number | undefined, limit: number, matches: (entry: HistoryEntry) => boolean): HistoryView {
     this.#prune();
     const minutes = this.#minutes.map(({ at, changes, bad }): HistoryMinute => ({ at, changes, bad }));

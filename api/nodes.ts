@@ -85,7 +85,7 @@ export function leaderOf(state: ApiState): Leader | undefined {
   return { id: fact.owner, name: fact.body.name, address: fact.body.addresses[0] ?? "" };
 }
 
-/** Returns false only if the node has left, is unreachable or is unknown to gossip. */
+/** Returns true if the node's gossip status is `alive` or `remembered`. */
 export function mayBeAlive(state: ApiState, id: string): boolean {
   for (const member of state.members()) {
     if (member.id === id) return member.status === "alive" || member.status === "remembered";

@@ -42,8 +42,8 @@ const WHOLE_URL = directive`'^https?://[^/]+(/.*)?$'`;
 const HERE = directive`'https://%[var(txn.authority)]\\1'`;
 
 /**
- * Admin Router's redirects are absolute URLs with the requested hostname but its own scheme and port. Rewrite them so
- * that browsers stay on the load balancer.
+ * Admin Router redirects to absolute URLs that combine the requested hostname with Admin Router's own scheme and port.
+ * Rewrite these URLs so that browsers stay on the load balancer.
  */
 const LOCATIONS: readonly Directive[] = [
   directive`http-request set-var(txn.authority) req.hdr(host)`,
@@ -52,7 +52,7 @@ const LOCATIONS: readonly Directive[] = [
   directive`http-response replace-header Location ${WHOLE_URL} ${HERE} if { var(txn.target),strcmp(txn.name) eq 0 }`,
 ];
 
-/** Builds the pool that serves the masters with the operator's certificate. */
+/** Builds the pool that terminates TLS with the operator's certificate and proxies requests to the masters. */
 export function adminRouterPool(options: AdminRouterOptions, masters: readonly Master[]): Pool {
   const { address, port, httpPort, tls } = options;
   const common = { address, mode: "http", by: "fallback", fallback: ADMIN_ROUTER } as const;

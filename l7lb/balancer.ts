@@ -115,7 +115,7 @@ export class Balancer {
     return this.#failure;
   }
 
-  /** Unix time of the last change notification in milliseconds. Undefined before the first. */
+  /** Unix time of the last change notification in milliseconds, or undefined if none has arrived. */
   get newestAt(): number | undefined {
     return this.#newestAt;
   }
@@ -430,7 +430,7 @@ export class Balancer {
     this.#isSaved = true;
   }
 
-  /** Writes the current servers to the file, so that HAProxy can restart correctly without the agent. */
+  /** Writes the current servers to haproxy.cfg, so that HAProxy can restart correctly without the agent. */
   #save(): void {
     if (this.#running === undefined || this.#running.sections.length === 0) return;
     const { files, environment } = this.#options;

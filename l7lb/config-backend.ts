@@ -97,7 +97,10 @@ function httpLines(http: HttpOptions, name: string): Directive[] {
   return lines;
 }
 
-/** `/shop` → `/`: `/shop/cart` becomes `/cart`, `/shop` becomes `/`, and `/shopping` stays. */
+/**
+ * Replaces a path prefix. For example, with `from` = `/shop` and `to` = `/`, `/shop/cart` becomes `/cart` and `/shop`
+ * becomes `/`. `/shopping` is unchanged.
+ */
 function rewriteLine({ from, to }: { readonly from: string; readonly to: string }): Directive {
   const [old, target] = [from.replace(/\/+$/, ""), to.replace(/\/+$/, "")];
   const [pattern, result] = from.endsWith("/")

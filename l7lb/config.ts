@@ -108,7 +108,7 @@ function defaultsLines({ errorPages = [] }: HaproxyEnvironment): Directive[] {
     // If a server has just stopped, retry on another one immediately.
     directive`  retries 3`,
     directive`  option redispatch 1`,
-    // A draining worker closes a connection only after announcing it in a response, so no request in flight is lost.
+    // A draining worker closes a connection only after sending `Connection: close`, so no request in flight is lost.
     directive`  option idle-close-on-response`,
     ...errorPages.map(
       ({ status, file }) =>

@@ -1,7 +1,7 @@
 import type { Directive } from "./directive.ts";
 
-// The desired state of a layer 7 load balancer. This model is independent of HAProxy's syntax and of its source:
-// labels, a pool definition or a built-in pool.
+// The desired state of a layer 7 load balancer. The model is independent of HAProxy's syntax. Task labels, pool
+// definitions and built-in pools all use this model.
 
 export type Mode = "http" | "tcp";
 
@@ -65,7 +65,7 @@ export interface Route {
   /** A path prefix, such as `/` or `/cart`. The longest match wins. */
   readonly path: string;
   readonly ignoreCase: boolean;
-  /** A route overrides any lower-weight routes that its prefix covers. */
+  /** If this route's path is a prefix of a lower-weight route's path, this route wins despite the shorter match. */
   readonly weight: number;
   readonly backend: string;
 }

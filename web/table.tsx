@@ -12,7 +12,7 @@ export interface Column<Row> {
   /** `fact` and `command` override the row's defaults in the explanation. */
   readonly fact?: (row: Row) => FactSource | undefined;
   readonly command?: (row: Row) => string;
-  /** Makes the cell a link. Its explanation is then available only through the row. */
+  /** Makes the cell a link. The cell's explanation is then available only from the row's details button. */
   readonly link?: (row: Row) => string;
   /** `number` aligns right, `code` is for addresses and similar values, and `extra` hides on narrow screens. */
   readonly kind?: "number" | "code" | "extra" | "extra number" | "extra code";

@@ -52,8 +52,9 @@ function readUids(files: Pick<Files, "read">): ReadonlyMap<string, number> {
 }
 
 /**
- * Identifies the user who owns the client socket. If the socket is not found, the client is remote only if its address
- * is. Otherwise a local client could pose as a remote one by closing its connection early.
+ * Identifies the user who owns the client socket. If the socket is not found, the client counts as remote only if its
+ * address does not belong to this host. Otherwise a local client could pose as a remote one by closing its connection
+ * early.
  */
 function ownerOf({ address, port }: Peer, apiPort: number, kernel: Pick<Kernel, "addresses">): Owner {
   const ip = unmapped(parseIp(address));

@@ -24,8 +24,8 @@ interface Exchange {
 }
 
 /**
- * Runs the child process that serves CNI relay calls. It prints one line, either `ready` or an error, and runs until
- * the agent exits and thereby closes its standard input.
+ * Runs the child process that serves CNI relay calls. The process prints one line: `ready` or an error. It runs until
+ * its standard input closes, which happens when the agent exits.
  */
 export async function main(): Promise<void> {
   Bun.unsafe.setJITPolicy(1);
@@ -48,8 +48,8 @@ function createHandler(host: SharedHost): Bun.SocketHandler<Exchange> {
   const own = readNamespaces(process.pid);
   let connections = 0;
   /**
-   * Accepts only root relays in the server's namespaces. A relay that was killed while waiting is rejected too, because
-   * the runtime may already have completed DEL.
+   * Accepts a relay only if it runs as root and shares the server's namespaces. A relay that was killed while waiting
+   * is rejected, because the runtime may already have completed DEL for the container.
    */
   const isTrustedPeer = (socket: Bun.Socket<Exchange>) => {
     const { pid, uid } = peerCredentials((socket as unknown as { readonly fd: number }).fd);

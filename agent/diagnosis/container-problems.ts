@@ -18,7 +18,7 @@ import type { Observed } from "./observe.ts";
 /** Grace period for a new task to start listening. */
 const LISTEN_GRACE_MS = 10_000;
 
-/** Finds backends without a listener and duplicate addresses among this node's overlay containers. */
+/** Checks this node's overlay containers for duplicate addresses and for backends on which no process listens. */
 export async function findContainerProblems(
   kernel: Kernel,
   { overlays }: Cluster,

@@ -56,7 +56,10 @@ export function findDetours(
   });
 }
 
-/** Builds a test packet from the first local container address to the first one on each other node. */
+/**
+ * Builds a test packet for each overlay and peer. The packet goes from the first container address in this node's
+ * subnet to the first container address in the peer's subnet.
+ */
 function overlayPaths(kernel: Kernel, { overlays, nodes }: Cluster, self: string): OverlayPath[] {
   const own = nodes.find(({ name }) => name === self);
   return overlays.flatMap((overlay): OverlayPath[] => {

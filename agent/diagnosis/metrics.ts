@@ -7,7 +7,10 @@ const STATES = ["good", "lossy", "narrow", "silent"] as const;
 /** Loss ratio at which a path counts as lossy. */
 const LOSSY = 0.05;
 
-/** Finding and tunnel metrics. A per-peer label would make the cluster's series count quadratic, so none is used. */
+/**
+ * Metrics for findings and tunnel paths. They have no per-peer label, because the number of series would then grow
+ * quadratically with the cluster size.
+ */
 export const DIAGNOSIS_METRICS: readonly Metric[] = [
   labelled(
     "gauge",

@@ -1,7 +1,7 @@
 import type { PathObservation } from "../../diagnosis/observations.ts";
 
 /**
- * Tracks the probed path MTU, in bytes, of nodes for which it is below the link MTU. The previous value is kept while a
+ * Tracks each peer's probed path MTU, in bytes, if that MTU is below the link MTU. The previous value is kept while a
  * measurement is unavailable.
  */
 export class PathMtuTracker {

@@ -45,7 +45,7 @@ const MIN_DETOUR_POLLS = 3;
 const MAX_PROBED_HOSTS = 8;
 /** Size of underlay pings, which test only reachability. */
 const PING_BYTES = 576;
-/** Finding kinds that affect other nodes and are therefore published to them. */
+/** These finding kinds affect other nodes, so the agent publishes them to the cluster. */
 const PUBLISHED_KINDS: ReadonlySet<string> = new Set([
   "dropped",
   "disk",
@@ -77,7 +77,7 @@ export class RunningDiagnosis {
   readonly #problems = new Set<string>();
   #holders = new Map<string, BoundProcess | undefined>();
   #seen: Observations = {};
-  /** Endpoints whose owning process the next host check looks up. */
+  /** Endpoints that the agent could not bind. The next host check looks up the process that holds each endpoint. */
   readonly #contested = new Set<string>();
   readonly #journal: FindingTracker;
   readonly #stop: () => void;
@@ -120,7 +120,7 @@ export class RunningDiagnosis {
     return classifyPaths(this.#tunnel.report(), this.#throughTunnel);
   }
 
-  /** Returns the path MTU, in bytes, of nodes for which it is below the link MTU. */
+  /** Returns the path MTUs that are below the link MTU, in bytes, keyed by node. */
   narrow(): ReadonlyMap<string, number> {
     return this.#narrow.most;
   }
@@ -176,7 +176,7 @@ export class RunningDiagnosis {
     source.publishProblems(problemsToPublish(this.findings()));
   }
 
-  /** Keeps only persistent detours, which gives reconciliation time to restore a deleted route. */
+  /** Ignores a detour until it has lasted several polls, so that reconciliation can first restore a deleted route. */
   #persistentDetours(detours: readonly MisroutedSubnet[]): MisroutedSubnet[] {
     this.#detours = new Map(detours.map(({ node }) => [node, (this.#detours.get(node) ?? 0) + 1]));
     return detours.filter(({ node }) => (this.#detours.get(node) ?? 0) >= MIN_DETOUR_POLLS);

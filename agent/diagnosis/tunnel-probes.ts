@@ -64,14 +64,17 @@ export class ConnectionProbes {
     this.#port = port;
   }
 
-  /** Returns the latest result, if any: `connected`, `no answer` or an errno name. Refreshes it in the background. */
+  /**
+   * Returns the latest probe result, if any: `connected`, `no answer` or an errno name. If the result is missing or
+   * stale, starts a new probe in the background.
+   */
   resultOf(address: string): string | undefined {
     const known = this.#results.get(address);
     if (known === undefined || systemClock.monotonic() - known.at > RESULT_TTL_MS) void this.#try(address);
     return known?.result;
   }
 
-  /** Discards the results for all other addresses. */
+  /** Discards the result for every address that is not in `addresses`. */
   keep(addresses: ReadonlySet<string>): void {
     for (const address of this.#results.keys()) if (!addresses.has(address)) this.#results.delete(address);
   }

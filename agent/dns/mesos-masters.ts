@@ -9,8 +9,9 @@ import type { Files } from "../../lib/files.ts";
 /** Discovers the masters for a Mesos-DNS configuration. */
 export interface MesosMasters {
   /**
-   * Starts discovery if needed and returns the masters in query and numbering order. With ZooKeeper, the leader is
-   * first. Throws a NetError `unavailable` if no master is known.
+   * Starts discovery if needed and returns the masters. Their order determines which master is queried first and how
+   * their DNS names are numbered. With ZooKeeper, the leader is first. Throws a NetError `unavailable` if no master is
+   * known.
    */
   list(): Promise<readonly HostPort[]>;
   /** Registers the single listener for changes to the master list. */
@@ -19,8 +20,9 @@ export interface MesosMasters {
 }
 
 /**
- * Discovers masters as Mesos-DNS does. `Zk` is a `zk://` URL, a master's `<host>:<port>`, or a `file://` URL of a file
- * containing either. `Masters` applies if `Zk` is empty or has not yielded a leader yet. Throws a NetError `invalid`.
+ * Discovers masters as Mesos-DNS does. `Zk` is a `zk://` URL or a master's `<host>:<port>`. It can also be the
+ * `file://` URL of a file that contains such a value. `Masters` applies if `Zk` is empty or has not yielded a leader
+ * yet. Throws a NetError if `Zk` is invalid or its file does not exist.
  */
 export function mesosMasters(config: MesosDnsConfig, files: Files): MesosMasters {
   const listed = (config.Masters ?? []).flatMap((master) => parseHostPort(master) ?? []);

@@ -3,7 +3,10 @@ import type { UpstreamStatus } from "../../dns/forward/upstream.ts";
 import type { Name } from "../../dns/name.ts";
 import type { DnsReport } from "../../dns/report.ts";
 
-/** DNS metrics have no samples if DNS is disabled. Those with a DC/OS equivalent use its name after `dcos_net_dns_`. */
+/**
+ * These metrics have no samples if DNS is disabled. If DC/OS has an equivalent metric, the name is `dcos_net_dns_`
+ * followed by the DC/OS name.
+ */
 export const DNS_METRICS: readonly Metric[] = [
   gauge(
     "dcos_net_dns_listening",

@@ -116,7 +116,7 @@ export class RunningDns implements RunningFeature {
     if (!this.#hasEnded) stopStandby(files, config.run_dir);
   }
 
-  /** On a restart, starts a standby that serves until the next agent does. */
+  /** On a restart, starts a standby responder that answers queries until the next agent takes over. */
   async stop(reason: StopReason): Promise<void> {
     const { config, files, log } = this.#parts;
     const { run_dir: runDir } = config;

@@ -17,7 +17,7 @@ export const dockerFeature: Feature<DockerService> = {
     const { log } = context;
     if (!isOwner(context)) return;
     const { dockerResources } = await import("./resources.ts");
-    // The agent recreates its own networks when the driver is enabled again, but cannot recreate a user's.
+    // Keep user-created networks. If the driver is enabled again, the agent can recreate only its own networks.
     await removeUnused(await dockerResources(context, log, { keepUserNetworks: true }), log);
     releaseOwnership(context);
   },

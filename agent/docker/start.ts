@@ -39,8 +39,8 @@ export interface DockerService extends RunningFeature {
 
 /**
  * Opens the plugin socket and starts reconciling Docker's networks. The socket opens before the cluster is known,
- * because Docker may call it during startup while holding locks. Calls that need the overlays wait a few seconds for
- * the first update.
+ * because a starting Docker engine may call the plugin while holding locks. If a call needs the overlays, it waits a
+ * few seconds for them to be applied.
  */
 export async function startDocker(parts: DockerParts): Promise<DockerService> {
   const { config, kernel, files, log, bootId, clock = systemClock } = parts;

@@ -21,8 +21,10 @@ export function removeDataplane(environment: Environment, kind: DataplaneKind): 
   removeObjects(environment.config, environment.kernel, kind);
 }
 
-/** Detaches the programs pinned in recorded directories other than `current`. They run before newer programs, so they
- *  would keep sending connections to outdated backends. */
+/**
+ * Detaches the eBPF programs that are pinned in any recorded directory except `current`. Old programs run before newer
+ * ones, so they would keep sending connections to outdated backends.
+ */
 export function releaseBpfDirs(environment: Environment, current: string | undefined): void {
   const { config, kernel } = environment;
   bpfDirHistory(environment).release(current, (path) =>

@@ -32,7 +32,7 @@ export interface AdminRouterParts {
   readonly canStart: () => boolean;
 }
 
-/** Runs the `admin-router` pool, which serves the masters with the operator's certificate. */
+/** Runs the `admin-router` pool, which terminates TLS with the operator's certificate and proxies to the masters. */
 export class RunningAdminRouter {
   readonly #parts: AdminRouterParts;
   readonly #waiting: Cancel;

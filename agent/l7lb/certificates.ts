@@ -124,7 +124,7 @@ export class RunningCertificates {
     await this.#loop.stop();
   }
 
-  /** Polls for changes that watches miss: symlink targets and newly created directories. */
+  /** Polls for changes that inotify misses, such as a modified symlink target or a newly created directory. */
   #poll(): void {
     const startedAt = systemClock.monotonic();
     const { signature } = this.#scan();

@@ -53,7 +53,7 @@ export function startMarathonLb({ config: settings, files, log, options }: Marat
     l7_strict: options.strictMode ? "on" : "off",
     ...(!options.sharedPorts && { l7_http_port: 0, l7_https_port: 0 }),
     ...(areGiven && { l7_certificates: certificates }),
-    // Both need a cluster.
+    // ACME and the Admin Router pool both need a cluster.
     l7_acme: "",
     l7_admin_router: "off",
     // Marathon's health check must be able to reach this port.

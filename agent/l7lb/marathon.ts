@@ -16,8 +16,8 @@ export interface MarathonParts {
 }
 
 /**
- * Starts watching Marathon's applications with the Mesos credentials. Returns undefined if `l7_marathon` is empty.
- * Throws a NetError `invalid` if a URL is invalid.
+ * Starts watching Marathon's applications. Requests use the Mesos credentials. Returns undefined if `l7_marathon` is
+ * empty. Throws a NetError `invalid` if a URL is invalid.
  */
 export function startMarathonClient({ config, files, log, onChange, onApps }: MarathonParts): Marathon | undefined {
   const urls = config.l7_marathon.split(/[\s,]+/).filter((url) => url !== "");

@@ -18,7 +18,10 @@ export interface BalancerResource extends ManagedResource {
   readonly pool: string;
 }
 
-/** Lists each pool's HAProxy, including any that is not running yet but that systemd would start from its file. */
+/**
+ * Lists each pool's HAProxy. A stopped HAProxy is included if its configuration file exists, because systemd could
+ * start it again.
+ */
 export function balancerResources({ config }: Pick<Host, "config">): BalancerResource[] {
   const state = `${config.state_dir}/l7`;
   const configured = subdirectories(state).filter((pool) => existsSync(`${state}/${pool}/haproxy.cfg`));

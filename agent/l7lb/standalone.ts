@@ -7,7 +7,7 @@ import type { FileLock } from "../../lib/files.ts";
 
 type Directories = Pick<Host, "config" | "files">;
 
-/** Long enough for an agent that is testing the lock. */
+/** An agent holds the lock briefly while testing it, so wait this long before giving up. */
 const LOCK_WAIT_MS = 2000;
 
 /** Throws a NetError `busy` if another standalone load balancer serves the pool. */

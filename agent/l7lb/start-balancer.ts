@@ -48,7 +48,7 @@ export function startBalancer({
       log.error("error page not used", { pool: name, problem }),
     ),
   };
-  // The unit has fixed paths.
+  // The systemd unit hard-codes the default paths, so it is usable only if these settings have their defaults.
   const hasUnit = (["run_dir", "state_dir", "l7_haproxy"] as const).every(
     (key) => config[key] === SCHEMA[key].fallback,
   );

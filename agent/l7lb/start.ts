@@ -190,7 +190,7 @@ export class RunningL7 implements L7State {
     this.#updateAcmeHostnames();
   }
 
-  /** Does nothing before the initial sync, when several nodes could order the same certificate. */
+  /** Does nothing until the initial sync completes. With partial views, two nodes could order the same certificate. */
   #updateAcmeHostnames(): void {
     if (!this.#hasStarted) return;
     if (this.#balancer === undefined) this.#acme?.setHostnames([]);

@@ -3,8 +3,10 @@ import type { Files } from "../../lib/files.ts";
 import { PathHistory } from "../../lib/path-history.ts";
 import { cniFileChanges } from "../../overlay/cni-files.ts";
 
-/** Removes the agent's files from previous values of `cni_dir`. They no longer get updates, so a runtime that still
- *  read them could allocate addresses from an outdated subnet. */
+/**
+ * Removes the agent's CNI configuration files from directories that `cni_dir` previously named. Those files are no
+ * longer updated, so a runtime that still reads them could allocate addresses from an outdated subnet.
+ */
 export function releasePreviousCniDirs(config: Config, files: Files): void {
   const history = openHistory(config, files);
   history.add(config.cni_dir);

@@ -4,9 +4,7 @@ import type { Route, RouteRequest, RouteResponse } from "../route.ts";
 import type { ApiState } from "../state.ts";
 import { viewBody } from "./views.ts";
 
-/**
- * The Content Security Policy allows only same-origin files. It blocks inline code, framing and DOM script injection.
- */
+/** The Content Security Policy. Allows only same-origin files, and blocks inline code, framing and DOM injection. */
 const POLICY = [
   "default-src 'none'",
   "script-src 'self'",

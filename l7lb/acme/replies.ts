@@ -12,7 +12,7 @@ const explanation = v.fallback(v.string(), "");
 const problem = v.fallback(v.optional(v.object({ detail: explanation, type: explanation })), undefined);
 export type Problem = v.InferOutput<typeof problem>;
 
-/** The body of an error response, unless that is a proxy's error page. */
+/** The body of an ACME error response. Parsing fails for a non-JSON body, such as a proxy's error page. */
 export const errorReply = v.pipe(v.string(), v.parseJson(), problem);
 
 export const directoryReply = v.object({ newNonce: text, newAccount: text, newOrder: text });

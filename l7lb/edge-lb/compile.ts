@@ -106,7 +106,7 @@ function tlsOf({ certificates = [] }: FrontendDocument, { tls, certificate }: Co
       const name = path.slice(path.lastIndexOf("/") + 1);
       const found = certificate(name) ?? certificate(`${name}.pem`);
       if (found !== undefined) return found;
-      const problem = `certificate ${name} not found; add it to the l7_certificates directory with the extension .pem`;
+      const problem = `certificate ${name} not found; save it as a .pem file in the l7_certificates directory`;
       throw new ShapeError(`certificates[${index}]`, problem);
     });
   return files.length === 0 ? tls : { certificates: files };
@@ -184,5 +184,5 @@ function httpOf({ host, path: { fromPath, toPath } = {}, request = {}, response 
 
 function rejectRawConfig(at: string, lines: readonly string[]): void {
   if (lines.length === 0) return;
-  throw new ShapeError(at, "raw HAProxy configuration is not supported; use the other fields instead");
+  throw new ShapeError(at, "raw HAProxy configuration is not supported; remove this field from the pool definition");
 }

@@ -104,7 +104,7 @@ function serverFor(fact: TaskFact, port: TaskPort, { type }: EndpointDocument, i
   return ip === undefined || number === undefined ? undefined : { ip, port: number, task: body.id };
 }
 
-/** Edge-LB accepts any HAProxy server option in `miscStr`. Only `weight`, the usual one, is supported. */
+/** Edge-LB accepts any HAProxy server option in `miscStr`. dcos-net supports only the most common option, `weight`. */
 function weightOf(text = ""): number {
   const [, digits] = /^\s*weight\s+(\d{1,3})\s*$/.exec(text) ?? [];
   if (text.trim() === "") return 1;

@@ -35,12 +35,12 @@ export interface DefinedCheck {
 }
 
 const UUID = "[0-9a-f]{8}-[0-9a-f]{4}-([0-9a-f])[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}";
-/** `shop_web.instance-<uuid>._app.1`, before Marathon 1.5 `shop_web.<uuid>`. */
+/** Matches Marathon task IDs: `shop_web.instance-<uuid>._app.1`, or `shop_web.<uuid>` before Marathon 1.5. */
 const MARATHON_TASK = new RegExp(`^(.+?)\\.(?:instance-|marathon-)?(${UUID})(?:\\..*)?$`);
 
 /**
- * A Marathon task ID contains the application ID with slashes replaced by underscores, which application IDs cannot
- * contain. Tasks from other frameworks are grouped by name.
+ * A Marathon task ID contains the application ID with slashes replaced by underscores. The replacement is reversible
+ * because application IDs cannot contain underscores. Tasks from other frameworks are grouped by name.
  */
 export function applicationOf({ id, name, framework }: Task): Application {
   const path = MARATHON_TASK.exec(id)?.[1];
@@ -59,7 +59,10 @@ export function startOf({ id, at = 0 }: Task): number {
   return Number((BigInt(`0x${high.slice(1)}${middle}${low}`) - 0x01b21dd213814000n) / 10n);
 }
 
-/** Returns a task's ports in definition order, which label indexes refer to. A port with two protocols counts once. */
+/**
+ * Returns a task's ports in definition order. The index in a label such as `HAPROXY_0_PORT` refers to this order. A
+ * port with two protocols counts once.
+ */
 export function portsOf(task: Task): (TaskPort | undefined)[] {
   const published = task.discovery?.ports ?? [];
   if (published.length === 0) return [...task.ports];

@@ -30,7 +30,10 @@ export interface Assembled {
   readonly conflicts: readonly Conflict[];
 }
 
-/** Combines services into one pool. If two request the same port, the first gets it. Both keep their hostnames. */
+/**
+ * Combines services into one pool. If two applications request the same service port, the first application gets the
+ * port. Both remain reachable by hostname.
+ */
 export function assemble(services: readonly Service[], shared: SharedPorts): Assembled {
   const conflicts: Conflict[] = [];
   const backends = new Map<string, Backend>();

@@ -94,7 +94,7 @@ export class Marathon {
     return this.#problem;
   }
 
-  /** Unix time of the last successful read in milliseconds. Undefined before the first. */
+  /** Unix time of the last successful read in milliseconds, or undefined if no read has succeeded. */
   get readAt(): number | undefined {
     return this.#readAt;
   }

@@ -10,8 +10,9 @@ import { unreadTemplates, withTemplates } from "./templates.ts";
 const COOKIE = "mesosphere_server_id";
 const HSTS_SECONDS = 15_768_000;
 /**
- * New servers wait for their first health check only if the check interval is at most this long. A longer interval
- * could keep healthy servers idle for a minute. If a server is not listening yet, HAProxy retries on another.
+ * New servers wait for their first health check only if the check interval is at most this long. With a longer
+ * interval, waiting could keep a healthy server idle for a minute, so the server gets traffic immediately. If it is not
+ * listening yet, HAProxy retries the request on another server.
  */
 const MAX_INITIAL_CHECK_WAIT_S = 5;
 /** The default server weight. */

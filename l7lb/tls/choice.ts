@@ -3,7 +3,7 @@ import type { FileProblem, Identity } from "./identities.ts";
 const DAY_MS = 86_400_000;
 /** Larger than any expiry time, so that priority outweighs expiry in `rank`. */
 const CENTURIES_MS = 1e15;
-/** Warn this long before expiry. Renewal starts in the last third of the lifetime, so by then it has failed. */
+/** Warn this long before expiry. Renewal starts earlier, so a certificate this close to expiry has failed to renew. */
 const WARN_MS = 14 * DAY_MS;
 const WARN_SHARE = 1 / 6;
 

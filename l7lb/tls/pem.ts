@@ -1,6 +1,6 @@
 /** One object of a PEM file (RFC 7468). */
 export interface PemBlock {
-  /** `CERTIFICATE`, `EC PRIVATE KEY`. */
+  /** The block type, such as `CERTIFICATE` or `EC PRIVATE KEY`. */
   readonly label: string;
   /** The block's text, with a trailing newline and no blank lines. */
   readonly text: string;

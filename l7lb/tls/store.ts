@@ -212,8 +212,8 @@ export class CertificateStore {
   }
 
   /**
-   * Maps a file to a unique path that needs no quoting. Always ends in `.pem`, because HAProxy treats other extensions
-   * as parts of a certificate.
+   * Maps a source file to a unique store path that needs no quoting. The path always ends in `.pem`, because HAProxy
+   * treats a file with an extension such as `.key` as one part of another certificate.
    */
   #pathFor(file: string): string {
     const plain = file.replace(/[^\w.-]/gu, (sign) => (sign === "/" ? ":" : `:${sign.codePointAt(0)?.toString(16)}:`));

@@ -12,7 +12,7 @@ export interface Certificate {
   readonly until: number;
   /** True for a CA certificate. */
   readonly isAuthority: boolean;
-  /** `ec`, `rsa`. */
+  /** The key algorithm, such as `ec` or `rsa`. */
   readonly algorithm: string;
   /** A hash of the public key. */
   readonly key: string;
