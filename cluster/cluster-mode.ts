@@ -187,7 +187,7 @@ export class ClusterMode implements ClusterSource {
       criteria: () => addressCriteria(config, this.#peerEndpoints()),
       onChange: (facts) => this.#onHost(facts),
     });
-    // Nothing below may throw, because it starts background work that only `stop` cancels.
+    // The code below must not throw, because it starts background work that only `stop` cancels.
     this.#snapshots = new SnapshotWriter({
       path: snapshotPath(config.state_dir),
       state: () => member.gossip.state(),
@@ -283,8 +283,8 @@ export class ClusterMode implements ClusterSource {
   }
 
   /**
-   * Releases the allocations before removing the nodes. In the reverse order, a store failure would leave allocations
-   * for unknown nodes.
+   * Releases the allocations before removing the nodes. If the nodes were removed first, a store failure would leave
+   * allocations for unknown nodes.
    */
   async forget(ids: readonly string[]): Promise<void> {
     const leader = this.#leadership?.leader();

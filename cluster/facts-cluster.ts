@@ -8,10 +8,10 @@ import { dcosNodeAddress } from "../overlay/leader/dcos-id.ts";
 import { assignmentOfBody, networkOfBody } from "../overlay/leader/fact-body.ts";
 
 /**
- * Builds the cluster from the view, or returns undefined if node `self` has no assignment. The overlay configuration
- * comes from that assignment; all assignments of an epoch include it. `overlayMtu` is in bytes.
+ * Builds the cluster from the view, or returns undefined if node `self` has no assignment. Every assignment includes
+ * the overlay configuration, which is read from the assignment of `self`. `overlayMtu` is in bytes.
  * Unreachable nodes are included until they are forgotten. A node without a node fact, for example just after a
- * restart, keeps its address from `former`. A node that still runs the DC/OS daemon uses its DC/OS address.
+ * restart, keeps its address from `previous`. A node that still runs the DC/OS daemon uses its DC/OS address.
  */
 export function clusterFromFacts(
   view: Snapshot,
@@ -48,8 +48,8 @@ export function claimedEpoch({ nodes }: Snapshot): number {
 }
 
 /**
- * Returns false between a new leader's first assignment and its completeness claim. In that interval, a live node may
- * have no assignment, because the previous leader has already withdrawn it.
+ * Returns false while a new leader has published some assignments but has not yet declared the set complete. In that
+ * interval, a live node may have no assignment, because the previous leader has already withdrawn the old assignment.
  */
 export function hasCompleteAssignments(view: Snapshot): boolean {
   const claimed = claimedEpoch(view);

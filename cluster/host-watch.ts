@@ -31,8 +31,10 @@ export interface HostWatchOptions {
   readonly onChange: (facts: HostFacts) => void;
 }
 
-/** Follows changes of the host's name and addresses. The node keeps its preferred address for as long as the host has
- *  it. While that address is missing, the node follows the route to its peers; if it returns, the node moves back. */
+/**
+ * Tracks changes to the host's name and addresses. The node uses its preferred address whenever the host has that
+ * address. Otherwise, the node uses the source address of the route to its peers.
+ */
 export class HostWatch {
   readonly #options: HostWatchOptions;
   /** The hostname, if the node uses it as its name. */

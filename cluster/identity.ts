@@ -20,11 +20,11 @@ export interface IdentityOptions extends Omit<TransportOptions, "node"> {
 }
 
 /**
- * Returns the node ID from the state directory, creating it if necessary. A new ID starts with the hostname to make it
- * recognizable: `web01-3f9a2b7c44d1`.
- * A cloned machine inherits the original's ID. If this node's address differs from the previous run, it searches for a
- * running node with the same ID, and generates a new ID if it finds one. Rejects with the errors of {@link nodeId} and
- * {@link startTransport}.
+ * Returns the node ID from the state directory, generating an ID if none is stored. A new ID starts with the hostname
+ * so that operators can recognize it: `web01-3f9a2b7c44d1`.
+ * A cloned machine inherits the original's ID. If this node's address has changed since the previous run, the node
+ * therefore searches for a running node with the same ID. If a duplicate exists, this node generates a new ID. Rejects
+ * with the errors of {@link loadOrCreateNodeId} and {@link startTransport}.
  */
 export async function resolveNodeId(options: IdentityOptions): Promise<string> {
   const { files, stateDir, log } = options;

@@ -115,7 +115,8 @@ export class Leadership {
   }
 
   /**
-   * Publishes assignments that are already stored. The claim is written last, so receiving it implies having them all.
+   * Publishes assignments that are already stored. The completeness claim is written last, so a node that receives the
+   * claim already has all assignments.
    */
   #publish({ assignments, withdrawn, network }: Publication): void {
     const { member, claim } = this.#options;

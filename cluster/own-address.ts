@@ -35,9 +35,9 @@ export interface AddressCriteria {
 }
 
 /**
- * Selects the advertised address: the configured one, else the source address of the route to a peer, else the host's
- * only address. An IPv4 address is paired with the first global IPv6 address on the same link. Throws a NetError
- * `invalid` if no address qualifies or the host lacks the configured one.
+ * Selects the advertised address. In order of preference, this is the configured address, the source address of the
+ * route to a peer, or the host's only address. An IPv4 address is paired with the first global IPv6 address on the same
+ * link. Throws a NetError `invalid` if no address qualifies or the host lacks the configured address.
  */
 export async function ownAddresses(
   kernel: Kernel,
@@ -56,9 +56,10 @@ export async function ownAddresses(
 }
 
 /**
- * Detects the node's address. IPv6 is selected only if all peers use it and no IPv4 address is suitable, so that a host
- * that briefly lacks IPv4 stays on its peers' tunnel. Without a route, a bridge qualifies only if no other link has an
- * address and the bridge has an uplink port: other hosts cannot reach a bridge such as docker0.
+ * Detects the node's address. IPv6 is selected only if all peers use IPv6 and no IPv4 address is suitable. This
+ * prevents a brief loss of IPv4 from moving the tunnel to an address family that the peers do not use.
+ * Other hosts cannot reach a bridge such as docker0. If no route determines the address, a bridge therefore qualifies
+ * only if it has an uplink port and no other link has an address.
  */
 async function detectAddress(
   kernel: Kernel,
@@ -100,7 +101,7 @@ function withAddress(present: readonly LinkAddress[], text: string): LinkAddress
   return ip && present.find(({ address }) => equalIp(address.ip, ip));
 }
 
-/** Returns the source address of the first route to one of `toward` that starts from an address in `present`. */
+/** Looks up the route to each destination in `toward`. Returns the first source address that is in `present`. */
 export async function firstSource(
   toward: readonly string[],
   present: readonly LinkAddress[],

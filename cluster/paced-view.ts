@@ -9,8 +9,8 @@ const MAX_PAUSE_MS = 250;
 const MAX_STAGED = 500;
 
 /**
- * Applies updates to the view immediately while subscribers are fast, and in batches otherwise. Without batching, a
- * node that joins a 1,000-node cluster would rebuild a service with a backend on each node 1,000 times.
+ * Applies updates to the view immediately while subscribers are fast, and in batches otherwise. If a service has a
+ * backend on each of 1,000 nodes, a joining node would rebuild that service 1,000 times without batching.
  */
 export class PacedView {
   readonly #view: FactView;

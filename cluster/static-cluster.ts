@@ -76,7 +76,7 @@ export class StaticCluster implements ClusterSource {
     const addresses = addressesOf(this.#file.own());
     this.self = { id: name, name, role: "agent", addresses, startedAt: clock.now() };
     files.makeDirectory(stateDir, 0o700);
-    // A separate file preserves the gossip snapshot in case the node switches back.
+    // A separate file preserves the gossip snapshot in case the node switches back to gossip.
     const saved = `${stateDir}/own-facts.snapshot`;
     const former = loadPreviousState(files, saved, log);
     this.facts = new LocalFacts({ id: name, former, clock, log, onChange: () => this.#snapshots?.scheduleSave() });
@@ -101,7 +101,7 @@ export class StaticCluster implements ClusterSource {
       log,
       claim: (authority) => this.#ownFacts.claimTasks(authority),
     });
-    // Nothing below may throw, because it starts background work that only `stop` cancels.
+    // The code below must not throw, because it starts background work that only `stop` cancels.
     this.#snapshots = new SnapshotWriter({
       path: saved,
       state: () => this.facts.state(),

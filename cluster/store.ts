@@ -30,7 +30,7 @@ export interface StoreOptions extends PlainStoreOptions {
   readonly log: Log;
 }
 
-/** Interval at which a master that started a new cluster checks for an existing one. */
+/** Interval at which a master that started a new cluster checks for an existing cluster. */
 const FIRST_POLL_MS = 1000;
 
 /**
@@ -99,7 +99,7 @@ export function storePath(stateDir: string): string {
 
 function emptyStore({ assignments }: Snapshot): NetError {
   return new NetError("conflict", {
-    tried: "lead the overlay",
+    tried: "become the overlay leader",
     said: `the store is empty, but ${assignments.size} nodes have assignments from an earlier store`,
     remedy:
       "set overlay_store to the previous store; if that store is lost, stop the agent and run " +
@@ -109,7 +109,7 @@ function emptyStore({ assignments }: Snapshot): NetError {
 
 /**
  * Throws if another master exists, because two file stores would allocate the same addresses. An unreachable master is
- * ignored if this store supersedes its epoch, or if it had this node's address (a reinstalled host).
+ * ignored in two cases: this store has a later epoch, or that master had this node's address (a reinstalled host).
  */
 function refuseSecondFile({ self, files, path, view }: StoreOptions): void {
   const { nodes } = view();
@@ -123,7 +123,7 @@ function refuseSecondFile({ self, files, path, view }: StoreOptions): void {
   if (others.length === 0) return;
   const alive = others.filter(([, { liveness }]) => liveness === "alive");
   throw new NetError("conflict", {
-    tried: "lead the overlay with a file store",
+    tried: "become the overlay leader using a file store",
     said: `the cluster has other masters: ${others
       .map(([id]) => id)
       .slice(0, 10)

@@ -108,9 +108,9 @@ export class TaskSources {
   }
 
   /**
-   * Runs after each source update; `isWhole` marks a full task list. Once every source has delivered one, withdraws the
-   * tasks left over from the previous run. The scan repeats because peers can reintroduce such tasks. The authority
-   * claim stays unchanged while an update is being published.
+   * Runs after each source update. `isFullList` is true if the update was a full task list. Once every source has
+   * delivered a full list, withdraws the tasks left over from the previous run. The scan repeats because peers can
+   * reintroduce such tasks. The authority claim stays unchanged while an update is being published.
    */
   #onUpdate(isWhole: boolean): void {
     this.#hasWhole ||= isWhole;
@@ -170,7 +170,7 @@ interface RunningSourceOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly onProblem: () => void;
-  /** Called after an update is published. `isWhole` is true for a full task list. */
+  /** Called after an update is published. `isFullList` is true for a full task list. */
   readonly onUpdate: (isWhole: boolean) => void;
 }
 
@@ -273,7 +273,7 @@ class RunningSource implements SourceSink {
     for (const agent of agents) this.#parts.ends.endMissing(agent, moment, (key) => this.#sink.has(key));
   }
 
-  /** Records task ends for Mesos sources only. No other node reports tasks that the Mesos master cannot see. */
+  /** Records ended tasks for Mesos sources only. Tasks from other sources are never reported by a second node. */
   #ended(ends: TaskDelta["removed"]): void {
     const authority = this.source.authority?.();
     if (authority !== undefined) this.#parts.ends.ended(ends, authority.agents === undefined ? "master" : "node");

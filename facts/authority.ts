@@ -21,7 +21,7 @@ export class AuthorityIndex {
   #master: MasterAuthority | undefined;
   #epoch = 0;
 
-  /** Undefined when no node claims one. */
+  /** The node with the latest complete Mesos master snapshot, or undefined if no node has a snapshot. */
   get master(): MasterAuthority | undefined {
     return this.#master;
   }

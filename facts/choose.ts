@@ -8,9 +8,9 @@ export interface TaskFact extends FactHead {
 }
 
 /**
- * Selects the latest backed report of a task, from any owner. Returns undefined if that report marks the task as ended.
- * - A report from the task's own node is backed while that node is alive.
- * - A Mesos master's report is backed unless the task's node is unreachable, so it survives the loss of the masters.
+ * Selects the latest valid report of a task, from any owner. Returns undefined if that report marks the task as ended.
+ * - A report from the task's own node is valid while that node is alive.
+ * - A Mesos master's report is valid unless the task's node is unreachable, so it survives the loss of the masters.
  * A master's report that predates the latest complete master snapshot is valid only if its owner holds that snapshot.
  */
 export function chooseTask(candidates: Iterable<TaskFact>, context: ChoiceContext): TaskFact | undefined {

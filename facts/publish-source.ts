@@ -13,7 +13,7 @@ export interface PublishingSink extends SourceSink {
 
 /**
  * Creates a sink that publishes one source's tasks. The shared publisher merges the reports of all sources. When a
- * rejected task is fixed or removed, `onOver` is called with a remaining problem, if any.
+ * rejected task is fixed or removed, `onResolved` is called with a remaining problem, if any.
  */
 export function publishingSink(
   publisher: Publisher,

@@ -15,7 +15,7 @@ export interface TaskEndsOptions {
   readonly clock: Clock;
 }
 
-/** Tasks that the cluster shows but one source lacks: the timestamp of the shown state, by task key. */
+/** Tasks that are in the view but missing from one source. Maps each task key to the timestamp of its state. */
 export type Suspects = ReadonlyMap<string, number>;
 
 interface End {
@@ -72,8 +72,9 @@ export class TaskEnds {
   }
 
   /**
-   * Ends tasks missing from the local agent's complete list at `moment`. Revives a task that appears later: executors
-   * may round timestamps to seconds, so a task that had not started can look as if it had ended.
+   * Marks tasks as ended if they are missing from the local Mesos agent's complete list at `moment`. If such a task
+   * appears later, it is restored. Executors may round timestamps to seconds, so a task that had not started can look
+   * as if it had ended.
    */
   endMissing(agent: string, moment: number, has: (key: string) => boolean): void {
     for (const key of this.#options.view.reportedByMasters(agent)) {
@@ -87,8 +88,11 @@ export class TaskEnds {
     this.#options.publisher.flush();
   }
 
-  /** Ends tasks that a source lacks in two consecutive audits although it sees every task of their agent (`knows`). One
-   *  audit is not enough, because an update may be in transit. `before` is the same source's previous result. */
+  /**
+   * Marks tasks as ended if they are missing from a source in two consecutive audits. One audit is not enough, because
+   * an update may be in transit. Checks only Mesos agents for which the source sees every task (`knows`). `before` is
+   * the same source's previous result.
+   */
   audit(before: Suspects, knows: (agent: string) => boolean, has: (key: string) => boolean): Suspects {
     const suspects = new Map<string, number>();
     for (const [key, fact] of this.#options.view.snapshot().tasks) {
@@ -124,7 +128,7 @@ export class TaskEnds {
     });
   }
 
-  /** Publishes the end marker if an older report still shows the task as alive. Otherwise withdraws it. */
+  /** Publishes the end marker if an older report still shows the task as alive. Otherwise withdraws the marker. */
   #updateMarker(key: string): void {
     const end = this.#ended.get(key);
     const living = end && [...this.#liveReports(key)].find(({ at }) => at <= end.at)?.task;

@@ -34,7 +34,7 @@ export function integerInRange(value: unknown, min: number, max: number): number
   return typeof number === "number" && Number.isInteger(number) && number >= min && number <= max ? number : undefined;
 }
 
-/** The pairs of Mesos `Labels` (`{"labels": [{"key": "…", "value": "…"}]}`) in order; a label without value has "". */
+/** Converts Mesos `Labels` to key-value pairs, in order. A missing value becomes an empty string. */
 export function labelsOf(value: unknown): readonly (readonly [key: string, value: string])[] {
   return listOf(memberOf(value, "labels")).flatMap((label) => {
     const key = stringOrUndefined(memberOf(label, "key"));

@@ -37,7 +37,7 @@ export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: 
   };
 }
 
-/** When the task's newest state began, as `Task.at`. */
+/** Returns the time at which the task's latest state began, as Unix time in microseconds. */
 export function statusTimestamp({ status }: MesosTask): number {
   return Math.round(status.timestamp * 1e6);
 }

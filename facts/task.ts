@@ -96,7 +96,7 @@ export function taskPort(
 /** An unmerged port from discovery information, used for SRV records. */
 export interface DiscoveryPort {
   readonly protocol: Protocol;
-  /** 1 … 65535; at the node's addresses when `scope` is `host`, otherwise at the container's. */
+  /** A port from 1 to 65535. It applies to the node's addresses if `scope` is `host`, or else to the container's. */
   readonly number: number;
   readonly scope: "host" | "container";
   readonly name?: string;
@@ -166,7 +166,7 @@ export function refOf(task: Task): TaskRef {
   return { frameworkId: task.framework.id, taskId: task.id };
 }
 
-/** The identity of a task as one string, the key of its fact: both ids percent-encoded (RFC 3986), joined by `/`. */
+/** Returns the key of a task's fact: the framework ID and task ID, percent-encoded (RFC 3986) and joined by `/`. */
 export function taskKey({ frameworkId, taskId }: TaskRef): string {
   return `${encodeURIComponent(frameworkId)}/${encodeURIComponent(taskId)}`;
 }

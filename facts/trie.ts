@@ -184,7 +184,7 @@ function bitOf(hash: number, shift: number): number {
   return 1 << ((hash >>> shift) & MASK);
 }
 
-/** How many children come before the one of `bit`. */
+/** Returns the index in `children` of the child that `bit` selects. */
 function positionOf(bitmap: number, bit: number): number {
   let rest = bitmap & (bit - 1);
   let count = 0;

@@ -63,7 +63,7 @@ export class FactView {
   readonly #owned = new IndexedKeys<Fact>();
   readonly #liveness = new Map<string, Liveness>();
   readonly #authorities = new AuthorityIndex();
-  /** Keys of the tasks that masters reported, by their agent's id and its addresses. */
+  /** Keys of the tasks that Mesos masters reported, indexed by Mesos agent ID and by agent address. */
   readonly #fromMasters = new IndexedKeys();
   /** Two-way index of lost tasks and agent IDs, including tasks that an authoritative node no longer lists. */
   readonly #agentOfLost = new Map<string, string>();
@@ -93,7 +93,7 @@ export class FactView {
       this.#byKind.set(definition.kind, table);
       this.#tables.push({ name: definition.table, table });
     }
-    // This comes last because settling the tasks fills it.
+    // The lost task table comes last, because it is filled while the task table is evaluated.
     this.#tables.push({ name: "lostTasks", table: this.#lostTasks });
     const empty = this.#tables.map(({ name, table }) => [name, table.shown]);
     this.#snapshot = { generation: 0, ...Object.fromEntries(empty) };

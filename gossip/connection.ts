@@ -6,7 +6,7 @@ export interface Wire {
   end(): void;
 }
 
-/** Send buffer limit in bytes. The connection is closed if a slow receiver causes it to be exceeded. */
+/** Send buffer limit in bytes. If a slow receiver lets the buffer grow beyond this limit, the connection is closed. */
 const MAX_WAITING = 8 * 1024 * 1024;
 
 /** An encrypted TCP connection between two nodes, with a send buffer. */

@@ -193,7 +193,7 @@ export class Membership {
   #learnOld(record: MemberRecord, known: MemberRecord, source: RecordSource, by: string, absentSeconds: number): void {
     const { members, now, notify } = this.#options;
     if (record.fingerprint !== known.fingerprint) {
-      // The sender's own record is outdated. Send it the current one to refute.
+      // The sender's own record is outdated. Reply with the current record, so that the sender can refute it.
       if (source === "self" && !isPresent(known)) notify(record.address, known);
       return;
     }
@@ -204,8 +204,8 @@ export class Membership {
   }
 
   /**
-   * Verifies a death report for a member that is alive locally. After a partition, each side reports the other as dead,
-   * so the report is forwarded to the member for refutation instead of being accepted.
+   * Verifies a death report for a member that this node considers alive. After a partition, each side reports the other
+   * as dead, so the report is forwarded to the member for refutation instead of being accepted.
    */
   #challenge(record: MemberRecord, known: MemberRecord): void {
     this.#options.notify(known.address, record);

@@ -276,7 +276,7 @@ export class GossipNode {
       const { generation, version } = this.#replica.shown(owner);
       return { owner, generation, version, entries: this.#replica.facts(owner) };
     });
-    // Include this node, so that the next run can detect an address change, unless it lost a name conflict.
+    // Include this node, so that the next run can detect an address change. Omit this node if it lost a name conflict.
     const isKept = (record: MemberRecord) =>
       isPresent(record) && !(this.#isDisplaced && record.name === this.self.name);
     const present = [...this.#members.all()].filter(isKept);

@@ -24,8 +24,8 @@ const DELTA_OVERHEAD = 300;
 
 const INDEX_FROM = 24;
 /**
- * Compact the log once more than one entry in this many is obsolete. A restarting node rewrites all its facts, so
- * compacting on every write would take quadratic time.
+ * The log is compacted once more than 1/ENTRIES_PER_OBSOLETE of its entries are obsolete. A restarting node rewrites
+ * all its facts, so compacting on every write would take quadratic time.
  */
 const KEPT_PER_GAP = 8;
 

@@ -40,7 +40,7 @@ interface PendingRequest {
 const DATAGRAM_NAMES = 96;
 /** A response that needs more datagrams than this is sent over a stream. */
 const ANSWER_DATAGRAMS = 4;
-/** Maximum positions per request: in total and, below, over UDP. */
+/** Maximum log positions per request. Requests over UDP have the lower limit MAX_DATAGRAM_POSITIONS. */
 const MAX_WANTS = 512;
 const DATAGRAM_WANTS = 64;
 /** Minimum wait before repeating a request. */
@@ -246,8 +246,8 @@ export class Reconciler {
   }
 
   /**
-   * Builds deltas of up to `total` bytes. If the per-delta limit `each` is finite, the response cannot be partial:
-   * returns undefined if either limit is exceeded.
+   * Builds deltas of up to `maxTotalBytes`. If `maxDeltaBytes` is finite, a partial response is not allowed, and the
+   * result is undefined if either limit is exceeded.
    */
   #buildResponse(
     wants: readonly Position[],

@@ -97,9 +97,7 @@ export class Rumors {
   }
 }
 
-/**
- * Returns the number of transmissions per node with which a rumor reaches about 99.99% of members at 1% packet loss.
- */
+/** Returns how many times each node must send a rumor to reach about 99.99% of members at 1% packet loss. */
 export function timesToSend(members: number): number {
   return Math.ceil(1.2 * Math.log(members + 1)) + 1;
 }

@@ -16,7 +16,7 @@ export interface GossipSettings {
   readonly confirmations: number;
   /** Average number of nodes that immediately probe a newly suspected member. */
   readonly opinions: number;
-  /** Minimum interval between rumor rounds, which batches updates. Doubles after each round without a new rumor. */
+  /** Minimum interval between rumor rounds, used to batch updates. The interval doubles while no new rumor arrives. */
   readonly gossipDelayMs: number;
   /** Maximum interval between rounds while rumors are queued. */
   readonly gossipIntervalMs: number;

@@ -20,7 +20,7 @@ export interface OverlayOptions {
   readonly metrics: OverlayMetrics;
   /** The CNI configuration and lease directories. If undefined, no files are written. */
   readonly cni: { readonly dir: string; readonly dataDir: string | undefined } | undefined;
-  /** Returns the current reduced path MTUs. See {@link TableInput.narrow}. */
+  /** Returns the current reduced path MTUs. See {@link DesiredStateInput.narrow}. */
   readonly narrow?: () => ReadonlyMap<string, number>;
 }
 
@@ -29,7 +29,7 @@ export interface OverlayReport {
   readonly desired: DesiredState;
   /** The applied steps. Empty if the kernel was in sync. */
   readonly plan: Plan;
-  /** Paths. */
+  /** Paths of the CNI configuration files that were written or removed. */
   readonly filesWritten: readonly string[];
   readonly filesRemoved: readonly string[];
   /** Messages about conflicting resources that were left unchanged. */
@@ -150,7 +150,10 @@ class Reconciler implements OverlayReconciler {
     return cni === undefined ? [] : foreignLeases(files, cni.dataDir, desired);
   }
 
-  /** Loads libnftables only if the table is wanted. An unwanted one can reappear when a saved ruleset is restored. */
+  /**
+   * Compares the isolation table with the desired state. Loads libnftables only if an overlay is isolated. Otherwise
+   * checks only whether the table exists, because restoring a saved ruleset can recreate it.
+   */
   #isolationState(desired: DesiredState): KernelState["isolation"] {
     const wanted = desired.isolation.join("\n");
     if (wanted === "") return hasTable(this.#options.kernel, ISOLATION_TABLE) ? "differs" : "absent";
@@ -223,7 +226,7 @@ class Reconciler implements OverlayReconciler {
   }
 }
 
-/** `isWanted` is true if any overlay is isolated. */
+/** Drops all deletions from a plan. `hasIsolation` is true if any overlay is isolated. */
 function withoutRemovals(plan: Plan, isWanted: boolean): Plan {
   const kept = (operations: readonly Operation[]) =>
     operations.filter((operation) => !operation.do.endsWith(".delete"));
@@ -254,8 +257,10 @@ function operate(kernel: Kernel, operations: readonly Operation[]): FailedStep[]
   });
 }
 
-/** Between reading and acting, something else (a link's own removal, the CNI plugin, the operator) may have removed
- *  the same object. ENXIO means that an MTU below 1280 has removed IPv6 from the link. */
+/**
+ * Errors that mean an object is already gone. After the kernel state was read, the CNI plugin or an operator may have
+ * deleted the object or its link. ENXIO means that an MTU below 1280 has removed IPv6 from the link.
+ */
 const GONE: ReadonlySet<string | undefined> = new Set(["ENOENT", "ESRCH", "ENODEV", "EADDRNOTAVAIL", "ENXIO"]);
 
 function isAlreadyDeleted(operation: Operation, error: Error): boolean {

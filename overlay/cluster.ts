@@ -12,7 +12,7 @@ export interface Overlay {
   readonly enabled: boolean;
 }
 
-/** The addresses of one family of an overlay. */
+/** An overlay's IPv4 or IPv6 address range. */
 export interface OverlayRange {
   readonly subnet: Prefix;
   /** Prefix length of each node's subnet. */
@@ -51,11 +51,11 @@ export interface Cluster {
   readonly vni: number;
   /** UDP port of the tunnel. */
   readonly port: number;
-  /** MTU of bridges and containers, bytes; derived from link and path when undefined. */
+  /** MTU of bridges and containers in bytes. If undefined, it is derived from the link MTU and the path MTU. */
   readonly overlayMtu: number | undefined;
   /** MTU of the tunnel device in bytes. Defaults to the overlay MTU. */
   readonly vtepMtu: number | undefined;
-  /** Enabled overlays, and disabled ones in which a node has a subnet still. */
+  /** All enabled overlays, plus any disabled overlay in which a node still has a subnet. */
   readonly overlays: readonly Overlay[];
   readonly nodes: readonly ClusterNode[];
 }

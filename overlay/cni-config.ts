@@ -37,8 +37,8 @@ export const CAPABILITIES = { portMappings: true, ips: true, mac: true, bandwidt
 /**
  * Generates two CNI files per network and returns their contents by file name.
  * `<name>.conf` is for Mesos. It has one plugin and omits `cniVersion`, because Mesos parses only 0.2.0 results. The
- * conflist ({@link listFile}) is for Podman, containerd and others, and lets them pass port mappings, IP addresses and
- * a MAC address. Mesos ignores conflists, so both can share a directory.
+ * conflist ({@link conflistFileName}) is for Podman, containerd and others, and lets them pass port mappings,
+ * IP addresses and a MAC address. Mesos ignores conflists, so both can share a directory.
  * `dataDir` overrides the plugin's default lease directory.
  */
 export function cniFiles(networks: readonly LocalNetwork[], dataDir: string | undefined): Map<string, string> {

@@ -17,9 +17,9 @@ export interface CniFileChanges {
 }
 
 /**
- * Compares the directory with `wanted` (contents by file name). A missing directory is treated as empty. Changes only
- * files with the ownership marker, and the DC/OS overlay module's file for the same network, which the module rewrites
- * whenever its Mesos agent registers.
+ * Compares the directory with `wanted` (contents by file name). A missing directory is treated as empty. Only two kinds
+ * of existing files may change: files with the ownership marker, and the DC/OS overlay module's file for the same
+ * network. That module rewrites its file whenever the Mesos agent registers.
  */
 export function cniFileChanges(files: Files, dir: string, wanted: ReadonlyMap<string, string>): CniFileChanges {
   const write: { path: string; text: string }[] = [];

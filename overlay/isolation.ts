@@ -12,10 +12,10 @@ const DNS = {
 } as const;
 
 /**
- * Returns nft commands that replace the isolation table atomically, or none if no overlay is isolated.
- * The originating node filters by ingress bridge. There it can distinguish VIP and host port traffic from direct
- * access, and source address spoofing has no effect. Replies are accepted first. Non-container packets need one lookup,
- * and container packets a fixed number, regardless of the number of overlays.
+ * Returns nft commands that replace the isolation table atomically, or an empty list if no overlay is isolated.
+ * The originating node filters by ingress bridge, so source address spoofing has no effect. That node can also
+ * distinguish VIP and host port traffic from direct access. Replies are accepted first. A container packet needs a
+ * fixed number of set lookups, regardless of the number of overlays. Any other packet needs one lookup.
  * Isolation also blocks inbound connections from other overlays. Host processes can connect, which allows health
  * checks.
  */

@@ -17,8 +17,7 @@ export function prefixKey({ ip, length }: Prefix): string {
   return `${ipKey(ip)}/${length}`;
 }
 
-/** A route's slot: table, destination and metric, with the kernel's default metrics filled in (rtnetlink: 0 for IPv4,
- *  1024 for IPv6). */
+/** Identifies a route by table, destination and metric. The kernel's default metric is 0 for IPv4, 1024 for IPv6. */
 export function routeKey(route: Route): string {
   const priority = route.priority ?? (route.dst.ip.family === 4 ? 0 : 1024);
   return `${route.table ?? MAIN_TABLE} ${prefixKey(route.dst)} ${priority}`;

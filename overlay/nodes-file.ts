@@ -178,7 +178,7 @@ function readIdentity(
   return name === undefined || address === undefined ? undefined : { name, address, address6, pathMtu };
 }
 
-/** Explicit indices first, then the lowest free one for each other node in file order. */
+/** Assigns explicit indices first. Each remaining node then gets the lowest free index, in file order. */
 function assignIndices(sections: readonly Section[]): number[] {
   const owners = new Map<number, Section>();
   const explicit = sections.map((section) => section.integer("index", 0, 0xffffff));

@@ -30,7 +30,7 @@ export interface KernelState {
   readonly addresses: readonly LinkAddress[];
   /** IPv4 and IPv6 routes in the main table and table 42. */
   readonly routes: readonly Route[];
-  /** Both families. */
+  /** IPv4 and IPv6 policy routing rules. */
   readonly rules: readonly Rule[];
   /** Neighbor entries on the tunnel device. */
   readonly neighbors: readonly Neighbor[];
@@ -47,7 +47,7 @@ export interface Plan {
   /** One nftables transaction. Runs first so that isolated containers are never exposed. */
   readonly isolation: readonly string[];
   readonly links: readonly Operation[];
-  /** After the links, because some belong to a link. */
+  /** Applied after the link operations, because some sysctls belong to a link. */
   readonly sysctls: readonly Sysctl[];
   /** This node's own addresses and rules. */
   readonly local: readonly Operation[];
@@ -127,7 +127,10 @@ export function isOwnLink({ kind, alias }: Link): boolean {
   return (kind === "bridge" || kind === "vxlan") && alias?.startsWith(OWNER_ALIAS) === true;
 }
 
-/** Sets a bridge's MTU separately. An MTU given at creation does not stop it from tracking its ports' lowest MTU. */
+/**
+ * Plans the creation of a link. A bridge's MTU is set in a separate step: if the MTU is only given at creation, the
+ * kernel still changes it to the lowest MTU of the bridge's ports.
+ */
 function makeLink(spec: LinkSpec): Operation[] {
   if (spec.kind !== "bridge") return [{ do: "link.add", link: spec }];
   const { mtu, ...link } = spec;
@@ -188,8 +191,8 @@ function planSysctls(desired: DesiredState, observed: KernelState, replaced: Rea
 }
 
 /**
- * Enabling IPv6 forwarding drops learned default routes and ignores router advertisements unless accept_ra is 2. Set
- * that value first on links that currently accept them.
+ * When IPv6 forwarding is enabled, the kernel drops learned default routes and ignores router advertisements unless
+ * accept_ra is 2. Links that currently accept advertisements therefore get that value first.
  */
 function keepRouterAdvertisements(observed: KernelState): Sysctl[] {
   return observed.links

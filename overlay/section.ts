@@ -47,7 +47,7 @@ export class Section {
     return Object.keys(this.#values);
   }
 
-  /** Rejects all other keys, so that typos are not silently ignored. */
+  /** Rejects any key that is not in `keys`, so that typos are not silently ignored. */
   allow(keys: readonly string[]): void {
     for (const key of this.keys()) {
       if (!keys.includes(key)) this.problem(key, `is unknown; valid keys are ${keys.join(", ")}`);

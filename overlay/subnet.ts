@@ -62,14 +62,15 @@ export function vtepMac(oui: string, ip: Ip): string {
   return [oui, ...bytes.map((byte) => byte.toString(16).padStart(2, "0"))].join(":");
 }
 
-/** Number of subnets of `length` in `subnet`. */
+/** Returns how many blocks with the prefix length `length` fit in `subnet`. */
 export function blockCount(subnet: Prefix, length: number): bigint {
   return length < subnet.length ? 0n : 1n << BigInt(length - subnet.length);
 }
 
 /**
- * Returns the subnet at a zero-based index, or undefined if out of range. For example, /24 number 256 of 9.0.0.0/8 is
- * 9.1.0.0/24. The length need not be byte-aligned.
+ * Divides `subnet` into blocks with the prefix length `length` and returns the block at the zero-based `index`. Returns
+ * undefined if the index is out of range. For example, if 9.0.0.0/8 is divided into /24 blocks, index 256 is
+ * 9.1.0.0/24. The prefix length need not be a multiple of 8.
  */
 export function nthBlock(subnet: Prefix, length: number, index: number): Prefix | undefined {
   if (BigInt(index) >= blockCount(subnet, length)) return undefined;
@@ -87,7 +88,8 @@ export function rangeProblems({ subnet, nodeLength }: OverlayRange): string[] {
   }
   if (nodeLength > longest) {
     problems.push(
-      `has a node prefix /${nodeLength}, but each half of it must hold a gateway and a container: at most /${longest}`,
+      `has a node prefix /${nodeLength}, but the prefix length must be at most /${longest}: ` +
+        "the CNI and Docker halves of a node's subnet each need a gateway address and a container address",
     );
   }
   const unusable = unusableProblem(subnet);
@@ -99,7 +101,7 @@ export function rangeProblems({ subnet, nodeLength }: OverlayRange): string[] {
 export function unusableProblem(subnet: Prefix): string | undefined {
   const unusable = UNUSABLE.find(([space]) => overlaps(space, subnet));
   if (unusable === undefined) return undefined;
-  return `${formatPrefix(subnet)} overlaps ${formatPrefix(unusable[0])}, ${unusable[1]}`;
+  return `${formatPrefix(subnet)} overlaps ${formatPrefix(unusable[0])}, a special-purpose range: ${unusable[1]}`;
 }
 
 /** A named address space that must not overlap any other. */
@@ -109,7 +111,10 @@ export interface NamedPrefix {
   readonly prefix: Prefix;
 }
 
-/** Reports overlapping ranges in O(n log n): sorts by first address and compares each with the widest open range. */
+/**
+ * Reports overlapping ranges in O(n log n). Sorts the ranges by first address, then compares each range with the
+ * preceding range that extends furthest.
+ */
 export function overlapProblems(spaces: readonly NamedPrefix[]): Problem[] {
   const problems: Problem[] = [];
   const sorted = [...spaces].sort(byFirstAddress);
@@ -133,7 +138,7 @@ export function overlayOf(overlays: readonly Overlay[], ip: Ip): Overlay | undef
   });
 }
 
-/** An overlay's addresses of one family. */
+/** Returns the overlay's IPv4 or IPv6 range, or undefined if the overlay does not use that address family. */
 export function rangeOf(overlay: Overlay, family: Family): OverlayRange | undefined {
   return family === 4 ? overlay.v4 : overlay.v6;
 }

@@ -74,7 +74,7 @@ function vtepName(cluster: Cluster): string {
   return `vtep${cluster.vni}`;
 }
 
-/** First address of the lower half of a node's subnet: its containers' gateway, on the bridge. */
+/** Returns the containers' gateway address on the bridge: the first host address in the lower half of the subnet. */
 export function gatewayOf(subnet: Prefix): Prefix {
   const [lower] = halves(subnet);
   const ip = offsetIp(firstOf(lower), 1) ?? firstOf(lower);
@@ -176,7 +176,10 @@ function addOwn(draft: StateMaps, self: ClusterNode, dev: string, v6: boolean): 
   if (v6 && self.vtep.ip6 !== undefined) addAddress(draft, dev, self.vtep.ip6);
 }
 
-/** Skips IPv6 duplicate address detection: assigned addresses are unique, and it never finishes on an empty bridge. */
+/**
+ * Adds an address without IPv6 duplicate address detection. Assigned addresses are unique, and detection never finishes
+ * on a bridge without ports.
+ */
 function addAddress(draft: StateMaps, dev: string, address: Prefix): void {
   const spec: AddressSpec = address.ip.family === 6 ? { dev, address, noDad: true } : { dev, address };
   draft.addresses.set(addressKey(spec), spec);
@@ -292,7 +295,7 @@ function networkOf(overlay: Overlay, all: readonly Overlay[], self: ClusterNode,
   return { name: overlay.name, bridge: bridgeName("m", overlay.name), mtu, ranges, inside };
 }
 
-/** `own`: the overlays that have a bridge here. */
+/** Returns the required sysctls. `own` lists the overlays that have a bridge on this node. */
 function sysctlsFor(vtep: string, own: readonly Overlay[], v6: boolean): Sysctl[] {
   const list: Sysctl[] = [
     { path: "net/ipv4/ip_forward", value: "1" },

@@ -54,8 +54,8 @@ export function createJoinServer({ config, files, log, member, cluster }: Cluste
       if (known === undefined) {
         const remedy = "run `dcos-net status` on that node, and retry when it is healthy";
         throw new NetError("unavailable", {
-          tried: "admit a host",
-          said: "the contacted node has no overlay assignment yet",
+          tried: "add the host to the cluster",
+          said: "the node that created the token has no overlay assignment yet",
           remedy,
         });
       }
@@ -85,7 +85,7 @@ function rejectClone({ id }: JoinRequest, from: string, members: Iterable<KnownM
   const same = [...members].find((member) => member.id === id && member.status === "alive");
   if (same === undefined || parseEndpoint(same.address).host === from) return;
   throw new NetError("conflict", {
-    tried: "admit a host",
+    tried: "add the host to the cluster",
     said: `the node at ${parseEndpoint(same.address).host} already has ID ${id}: one host is a clone of the other`,
     remedy: "on the new host, run: dcos-net cleanup --state",
   });

@@ -48,7 +48,7 @@ export interface OverlayAssignment {
   readonly subnet6?: string;
   readonly isolated: boolean;
   readonly enabled: boolean;
-  /** Whether the node has the lower half for Mesos and CNI, and the upper half for Docker. */
+  /** Whether the subnet's lower half is assigned to Mesos and CNI, and whether its upper half is assigned to Docker. */
   readonly mesosBridge: boolean;
   readonly dockerBridge: boolean;
   /** The reason a requested subnet was not allocated, with a suggested fix. */

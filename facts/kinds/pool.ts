@@ -16,7 +16,7 @@ export interface PoolBody {
   readonly name: string;
   /** Time of the last write or deletion, as Unix time in milliseconds. */
   readonly at: number;
-  /** JSON; absent once it is deleted. */
+  /** The pool definition as JSON. Absent if the pool was deleted. */
   readonly document?: string;
 }
 

@@ -97,7 +97,7 @@ function vipTargets(
   );
 }
 
-/** The port after the last colon. */
+/** Parses the port number after the last colon of a VIP label's value. */
 function vipPortOf(label: string, value: string): number {
   const colon = value.lastIndexOf(":");
   const digits = value.slice(colon + 1);

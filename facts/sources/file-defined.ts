@@ -19,7 +19,7 @@ interface Definition {
  */
 export class DefinedTasks {
   readonly #files = new Map<string, readonly Task[]>();
-  /** The active definition of each task, by key. `#overruled` holds the others in order of precedence. */
+  /** The active definition of each task, by key. `#overridden` holds the other definitions in order of precedence. */
   readonly #active = new Map<string, Definition>();
   readonly #overruled = new Map<string, readonly Definition[]>();
   /** The last reported value of each task that may have changed. */
@@ -45,7 +45,7 @@ export class DefinedTasks {
     return this.#files.get(file) ?? [];
   }
 
-  /** Returns one overridden task for each file that has any. */
+  /** Returns the first overridden task of each file, by file name. */
   duplicates(): Map<string, DuplicateTask> {
     const found = new Map<string, DuplicateTask>();
     for (const [key, definitions] of this.#overruled) {

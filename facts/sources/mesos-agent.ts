@@ -71,7 +71,7 @@ export class MesosAgentSource implements Source {
   #seenAgent: number | bigint | undefined;
   /** Monotonic time of the last GET_AGENT. */
   #agentAt = Number.NEGATIVE_INFINITY;
-  /** Wall clock before the last GET_STATE, as `Task.at`. */
+  /** Time just before the last GET_STATE request, as Unix time in microseconds. */
   #moment = 0;
   #hasReported = false;
   /** Recent response times in milliseconds. */

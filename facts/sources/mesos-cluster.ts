@@ -12,7 +12,7 @@ import type { TaskDelta, TaskEnd } from "./source.ts";
 export interface MesosAgentEntry {
   readonly id: string;
   readonly hostname: string;
-  /** Address in the agent's libprocess id (`slave(1)@10.0.0.5:5051`), where the master reaches it. */
+  /** The address at which the master reaches the agent, taken from the libprocess PID (`slave(1)@10.0.0.5:5051`). */
   readonly pidAddress?: string;
 }
 

@@ -7,12 +7,14 @@ import { type MesosCluster, readAgent, readFramework, readTasks } from "./mesos-
 
 /** How long unconfirmed tasks remain published. */
 export interface GracePeriods {
-  /** Tasks of agents that the master expects back (`recovered_agents`) or lost contact with. Mesos itself waits 10
-   *  minutes for them (`--agent_reregister_timeout`). */
+  /**
+   * Applies if the master expects the task's agent to return (`recovered_agents`) or has lost contact with the agent.
+   * Mesos itself waits 10 minutes for such agents (`--agent_reregister_timeout`).
+   */
   readonly expectedMs: number;
-  /** Tasks of agents missing from a new snapshot. Such agents were removed or are about to reregister. */
+  /** Applies if the task's agent is missing from a new snapshot. The agent was removed or is about to reregister. */
   readonly unmentionedMs: number;
-  /** Tasks still missing after their agent has reregistered. */
+  /** Applies if the task is still missing after its agent has reregistered. */
   readonly registeredMs: number;
 }
 

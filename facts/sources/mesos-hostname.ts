@@ -50,7 +50,7 @@ export class Hostnames {
     return undefined;
   }
 
-  /** Evicts all other names. */
+  /** Evicts every cached name that is not in `hostnames`. */
   retain(hostnames: ReadonlySet<string>): void {
     for (const [hostname, { cancel }] of this.#entries) {
       if (hostnames.has(hostname)) continue;

@@ -24,7 +24,7 @@ export interface MesosMasterOptions {
 export interface MesosMasterStatus {
   /** Arrival of the current stream's snapshot, as Unix time in milliseconds. Undefined while not subscribed. */
   readonly since: number | undefined;
-  /** Wall clock of the last event, heartbeats included; undefined before the first. */
+  /** Arrival of the last event or heartbeat, as Unix time in milliseconds. Undefined before the first event. */
   readonly lastEvent: number | undefined;
   readonly events: number;
   /** Number of ended streams and failed connection attempts. */

@@ -25,7 +25,7 @@ export class RecordDecoder {
   }
 
   /**
-   * Yields the records that `piece` completes, which may share its memory. Throws a NetError `invalid` for a malformed
+   * Yields the records that `chunk` completes. They may alias `chunk`. Throws a NetError `invalid` for a malformed
    * or excessive length. Framing is then lost, so all later calls throw too.
    */
   *push(piece: Uint8Array): Generator<Uint8Array, void> {

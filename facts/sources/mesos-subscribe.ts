@@ -132,7 +132,7 @@ async function readChunks(
   }
 }
 
-/** The first event has the whole cluster, which may be a hundred megabytes. */
+/** Parses one event. The first event contains the whole cluster state, which can take 100 MB. */
 async function eventOf(record: Uint8Array, url: string): Promise<JsonObject> {
   if (record.length === 0) return {};
   try {

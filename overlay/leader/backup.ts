@@ -26,8 +26,8 @@ export function backupText({ epoch, network, records }: Allocations): string {
 }
 
 /**
- * Parses {@link backupText} output. Throws a NetError: `invalid` if malformed, `unsupported` for a newer format, or
- * `conflict` for duplicate allocations.
+ * Parses {@link serializeBackup} output. Throws a NetError: `invalid` if malformed, `unsupported` for a newer format,
+ * or `conflict` for duplicate allocations.
  */
 export function parseBackup(bytes: Uint8Array, source: string): Allocations {
   const { epoch, network, nodes } = parseStored(bytes, source);
@@ -40,7 +40,8 @@ export function parseBackup(bytes: Uint8Array, source: string): Allocations {
 }
 
 /**
- * Imports allocations into an empty store. Otherwise keeps the existing ones and throws a NetError `already-exists`.
+ * Imports allocations into an empty store. If the store is not empty, keeps its allocations and throws a NetError
+ * `already-exists`.
  */
 export async function restoreAllocations(
   store: LeaderStore,

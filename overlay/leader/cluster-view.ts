@@ -9,7 +9,7 @@ export interface ClusterFacts {
   readonly assignments: Iterable<Assignment>;
   /** Returns a node's self-reported addresses, which stay current while the masters are down. */
   readonly addressesOf: (node: string) => NodeAddresses | undefined;
-  /** VXLAN network identifier, UDP port, and MTU of bridges: settings of the node, as in the nodes file. */
+  /** The VXLAN network identifier, UDP port and bridge MTU. They have the same meaning as in the nodes file. */
   readonly vni: number;
   readonly port: number;
   readonly overlayMtu: number | undefined;

@@ -12,7 +12,7 @@ const MAX_OVERLAYS = 1000;
 /** The allocations made by a DC/OS master. */
 export interface DcosAllocations {
   readonly network: OverlayNetwork;
-  /** One for each node, with the id {@link dcosNodeId}. */
+  /** One record per node. {@link dcosNodeId} generates the IDs. */
   readonly records: readonly NodeRecord[];
 }
 
@@ -68,7 +68,7 @@ function recordOf(agent: Section): NodeRecord | undefined {
   };
 }
 
-/** An address that is written with the prefix length of its pool. */
+/** Reads a tunnel endpoint address and discards any prefix length. */
 function endpoint(section: Section, key: string) {
   const text = section.text(key);
   return text === undefined ? undefined : (tryParsePrefix(text)?.ip ?? tryParseIp(text));

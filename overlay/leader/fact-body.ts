@@ -12,8 +12,8 @@ export interface Tunnel {
 
 /**
  * Converts an assignment to a fact body. The body includes all overlay ranges, so a node can derive the configuration
- * from its own assignment. A rejected node receives the reason. Returns undefined if another node has taken its
- * address.
+ * from its own assignment. If the node was rejected, the body contains the reason. Returns undefined if another node
+ * has taken over this node's underlay address.
  */
 export function assignmentBody(
   assignment: Assignment,

@@ -46,7 +46,7 @@ export function fileStore(files: Files, path: string): LeaderStore {
   };
 }
 
-/** Epoch of the last term that used the file; 0 when none has. Throws as {@link LeaderStore.lead} does. */
+/** Returns the epoch of the last term that used the file, or 0 for a new store. Throws if the file is unreadable. */
 export function storedEpoch(files: Files, path: string): number {
   return readContent(files, path).epoch;
 }

@@ -42,7 +42,7 @@ export function take(taken: TakenNumbers, number: bigint): TakenNumbers {
   return taken.toSpliced(start, Number(joinsBefore) + Number(joinsAfter), range);
 }
 
-/** The list without `number`. Throws when it is not taken. */
+/** Returns the list without `number`. Throws if the number is not allocated. */
 export function release(taken: TakenNumbers, number: bigint): TakenNumbers {
   const position = lastStartingAtOrBelow(taken, number);
   const range = taken[position];

@@ -248,8 +248,8 @@ function attempt(draft: Draft, { apply, failed }: Operation): boolean {
 function aliveError(ids: readonly string[]): NetError {
   const more = ids.length > 10 ? ` and ${ids.length - 10} more` : "";
   return new NetError("busy", {
-    tried: "forget nodes",
-    said: `${ids.slice(0, 10).join(", ")}${more} may be alive and still using their addresses`,
+    tried: "remove nodes from the cluster",
+    said: `${ids.slice(0, 10).join(", ")}${more} may be alive and still using the allocated addresses`,
     remedy: "stop the agent on these nodes and wait until they are unreachable; no node was removed",
   });
 }

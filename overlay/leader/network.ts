@@ -32,9 +32,11 @@ export const DEFAULT_NETWORK = {
 } as const;
 
 /**
- * Validates a parsed `dcos_overlay_network`. In addition to the DC/OS checks, it rejects unknown keys, ranges too small
- * for one usable subnet, names unsafe for files or devices, overlapping ranges, and IPv6 overlays without
- * `vtep_subnet6`, which would be unreachable.
+ * Validates a parsed `dcos_overlay_network`. In addition to the DC/OS checks, it rejects:
+ * - unknown keys;
+ * - ranges that overlap or are too small for one usable subnet;
+ * - overlay names that are unsafe as file or device names;
+ * - IPv6 overlays if `vtep_subnet6` is missing, because they would be unreachable.
  * Throws a NetError `invalid` that names `source` and lists all invalid keys.
  */
 export function parseOverlayNetwork(

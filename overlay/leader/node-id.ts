@@ -4,8 +4,9 @@ import type { Files } from "../../lib/files.ts";
 import { isNodeId } from "./types.ts";
 
 /**
- * Loads the node ID from `path`, or generates a UUID with `fresh` and stores it durably. The file must survive reboots:
- * the leader uses the ID to recognize the node after an address or hostname change. Fails like {@link storedNodeId}.
+ * Loads the node ID from `path`, or creates an ID with `generateId` and stores it durably. The file must survive
+ * reboots: the leader uses the ID to recognize the node after an address or hostname change. Fails like {@link
+ * readNodeId}.
  */
 export async function nodeId(files: Files, path: string, fresh: () => string): Promise<string> {
   const stored = storedNodeId(files, path);

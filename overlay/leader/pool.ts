@@ -33,7 +33,7 @@ export function poolKey(family: Family, overlay?: string): string {
   return overlay === undefined ? `vtep_subnet${suffix}` : `overlay ${overlay} subnet${suffix}`;
 }
 
-/** Every pool of a configuration, empty, by key. */
+/** Creates the configuration's address pools with no blocks allocated, indexed by pool key. */
 export function emptyPools(network: OverlayNetwork): Map<string, Pool> {
   const pools = [endpoints(network.vtepSubnet, 4)];
   if (network.vtepSubnet6 !== undefined) pools.push(endpoints(network.vtepSubnet6, 6));
@@ -50,21 +50,21 @@ export function allocateBlock(pool: Pool): { readonly piece: Prefix; readonly re
   return { piece: blockAt(pool, number), rest: { ...pool, taken: take(pool.taken, number) } };
 }
 
-/** Returns an error message if `piece` is not a valid block of this pool. */
+/** Returns an error message if `block` is not a valid block of this pool. */
 export function blockProblem(pool: Pool, piece: Prefix): string | undefined {
   const number = numberOf(pool, piece);
   if (number !== undefined && number >= pool.min && number <= pool.max) return undefined;
   return `${formatPrefix(piece)} is not an allocatable /${pool.length} in ${formatPrefix(pool.space)}`;
 }
 
-/** Returns the pool with `piece` allocated, or undefined if that block is invalid or in use. */
+/** Returns the pool with `block` allocated, or undefined if that block is invalid or in use. */
 export function reserve(pool: Pool, piece: Prefix): Pool | undefined {
   const number = numberOf(pool, piece);
   if (number === undefined || blockProblem(pool, piece) !== undefined || isTaken(pool.taken, number)) return undefined;
   return { ...pool, taken: take(pool.taken, number) };
 }
 
-/** Returns the pool with `piece` released. Throws if it was not allocated, which indicates a bug. */
+/** Returns the pool with `block` released. Throws if it was not allocated, which indicates a bug. */
 export function releaseBlock(pool: Pool, piece: Prefix): Pool {
   const number = numberOf(pool, piece);
   if (number === undefined) throw new Error(`${formatPrefix(piece)} is not in pool ${pool.key}`);
@@ -100,7 +100,7 @@ function blockAt({ space, length }: Pool, number: bigint): Prefix {
   return { ip: { family, value: value + (number << BigInt(widthOf(family) - length)) }, length };
 }
 
-/** Returns undefined if `piece` has the wrong length or family, starts before the pool, or is misaligned. */
+/** Returns undefined if `block` has the wrong length or family, starts before the pool, or is misaligned. */
 function numberOf({ space, length }: Pool, piece: Prefix): bigint | undefined {
   const { family, value } = space.ip;
   if (piece.length !== length || piece.ip.family !== family || piece.ip.value < value) return undefined;

@@ -14,7 +14,7 @@ export interface NodeRecord {
   /** True if another node has taken over this address. */
   readonly superseded: boolean;
   readonly wish: AllocationRequest;
-  /** Uses the prefix lengths of the endpoint pools. */
+  /** The tunnel endpoint. The prefix lengths of its addresses come from the endpoint pools. */
   readonly vtep: { readonly ip: Ip; readonly ip6: Ip | undefined; readonly mac: string };
   /** By overlay name. */
   readonly subnets: ReadonlyMap<string, NodeSubnets>;
@@ -34,7 +34,7 @@ export interface Registry {
   readonly refusals: ReadonlyMap<string, readonly Refusal[]>;
 }
 
-/** One store update. A list of changes can be committed in parts, because every prefix leaves a consistent state. */
+/** One store update. A list of changes can be committed in parts, because the state is consistent after each change. */
 export type Change =
   | { readonly do: "put"; readonly record: NodeRecord }
   | { readonly do: "remove"; readonly id: string }

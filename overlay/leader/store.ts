@@ -20,8 +20,8 @@ export interface Term {
   readonly stored: StoredState;
   /**
    * Stores changes durably. Calls must not overlap. Rejects with a NetError `conflict` if another leader has started,
-   * or with another error if the store fails. Any prefix of the list may then be stored, so the caller must end the
-   * term and reload.
+   * or with another error if the store fails. After a failure, the changes may have been stored up to any point in the
+   * list, so the caller must end the term and reload.
    */
   commit(changes: readonly Change[]): Promise<void>;
   /** Resolves once this process knows that it no longer leads, with the reason. */

@@ -35,7 +35,7 @@ export function withChanges(state: StoredState, changes: readonly Change[]): Sto
   return { network, records: [...records.values()] };
 }
 
-/** A record as a JSON value. */
+/** Converts a node record to its stored JSON value. */
 export function storedRecord(record: NodeRecord): object {
   const { id, address, address6, superseded, wish, vtep } = record;
   const subnets = Object.fromEntries(
@@ -55,7 +55,7 @@ export function storedRecord(record: NodeRecord): object {
   };
 }
 
-/** Parses {@link storedRecord} output. Throws a NetError `invalid` that names the invalid field. */
+/** Parses {@link serializeRecord} output. Throws a NetError `invalid` that names the invalid field. */
 export function readRecord(value: unknown): NodeRecord {
   const record = object(value, "a record");
   const id = text(record["id"], "id");
@@ -96,7 +96,7 @@ export function storedNetwork(network: OverlayNetwork): object {
   };
 }
 
-/** Parses {@link storedNetwork} output. Throws a NetError `invalid` if it is malformed. */
+/** Parses {@link serializeNetwork} output. Throws a NetError `invalid` if it is malformed. */
 export function readNetwork(value: unknown): OverlayNetwork {
   return parseOverlayNetwork(value, "the stored overlay configuration");
 }

@@ -71,8 +71,10 @@ export function defaultAllocationRequest(role: "agent" | "master"): AllocationRe
   return { allocateSubnet: agent, mesosBridge: agent, dockerBridge: agent };
 }
 
-/** True for 1 to 128 letters, digits, `_`, `.`, `-`, the first a letter or digit: safe as a file name, a ZooKeeper path
- *  component and a metric label. */
+/**
+ * Returns true if the text has 1 to 128 letters, digits, `_`, `.` or `-` and starts with a letter or digit. Such an ID
+ * is safe as a file name, a ZooKeeper path component and a metric label.
+ */
 export function isNodeId(text: string): boolean {
   return /^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/.test(text);
 }
