@@ -3,7 +3,7 @@ import type { DropRule, Flow, Ruleset } from "../../diagnosis/firewall/ruleset.t
 import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
 import type { BlockingRule } from "../../diagnosis/observations.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { equalIp, formatIp } from "../../lib/address.ts";
+import { equalIp, formatIp, halves } from "../../lib/address.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
 
@@ -32,7 +32,9 @@ export class ForeignRules {
       this.#generation = generation;
     }
     if (this.#ruleset.chains.length === 0) return [];
-    const bridges = cluster.overlays.map(({ name }) => bridgeName("m", name));
+    const bridges = cluster.overlays.flatMap(({ name }) =>
+      overlayBridges(this.#kernel, name).map(({ bridge }) => bridge),
+    );
     const found = new Map<string, BlockingRule>();
     for (const { traffic, port, flow } of requiredFlows(this.#kernel, cluster, self, gossip)) {
       const { dropper, suspects } = evaluateRuleset(this.#ruleset, flow);
@@ -72,7 +74,7 @@ function requiredFlows(kernel: Kernel, cluster: Cluster, self: string, gossip: n
   return [
     ...bothWays("tunnel", "udp", cluster.port),
     ...(gossip === undefined ? [] : [...bothWays("gossip", "udp", gossip), ...bothWays("gossip", "tcp", gossip)]),
-    ...containerFlows(cluster, own, peer),
+    ...containerFlows(kernel, cluster, own, peer),
   ];
 }
 
@@ -80,19 +82,33 @@ function ends(from: ClusterNode, to: ClusterNode): Pick<Flow, "from" | "to"> {
   return { from: formatIp(from.address), to: formatIp(to.address) };
 }
 
+/** Lists an overlay's CNI bridge and, if it exists, its Docker bridge. Each uses one half of the node's subnet. */
+function overlayBridges(kernel: Kernel, overlay: string): { readonly bridge: string; readonly half: 0 | 1 }[] {
+  const cni = { bridge: bridgeName("m", overlay), half: 0 } as const;
+  const docker = { bridge: bridgeName("d", overlay), half: 1 } as const;
+  return kernel.link(docker.bridge) === undefined ? [cni] : [cni, docker];
+}
+
 /** Connections between containers of the two nodes, in both directions. */
-function containerFlows({ overlays, vni }: Cluster, own: ClusterNode, peer: ClusterNode): RequiredFlow[] {
+function containerFlows(
+  kernel: Kernel,
+  { overlays, vni }: Cluster,
+  own: ClusterNode,
+  peer: ClusterNode,
+): RequiredFlow[] {
   const tunnel = `vtep${vni}`;
   return overlays.flatMap(({ name }): RequiredFlow[] => {
     const [here, there] = [own, peer].map(({ subnets }) => subnets.get(name)?.v4);
     if (here === undefined || there === undefined) return [];
-    const bridge = bridgeName("m", name);
-    const [ours, theirs] = [here, there].map(({ ip }) => formatIp({ family: 4, value: ip.value + 2n }));
-    const [from, to] = [ours ?? "", theirs ?? ""];
-    return [
-      { hook: "forward", incoming: bridge, outgoing: tunnel, from, to, protocol: "tcp" } as const,
-      { hook: "forward", incoming: tunnel, outgoing: bridge, from: to, to: from, protocol: "tcp" } as const,
-    ].map((flow) => ({ traffic: "containers", flow }));
+    return overlayBridges(kernel, name).flatMap(({ bridge, half }): RequiredFlow[] => {
+      const [from = "", to = ""] = [here, there].map((subnet) =>
+        formatIp({ family: 4, value: halves(subnet)[half].ip.value + 2n }),
+      );
+      return [
+        { hook: "forward", incoming: bridge, outgoing: tunnel, from, to, protocol: "tcp" } as const,
+        { hook: "forward", incoming: tunnel, outgoing: bridge, from: to, to: from, protocol: "tcp" } as const,
+      ].map((flow) => ({ traffic: "containers", flow }));
+    });
   });
 }
 

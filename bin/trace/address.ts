@@ -104,12 +104,13 @@ function firewallHops({ kernel }: TraceContext, origin: TraceOrigin, { ip, ports
   const { dropper } = evaluateRuleset(kernel.enter(readForeignRules), flow);
   if (dropper === undefined) return [];
   const { family, table, chain, text } = dropper;
+  const match = `${ip.family === 4 ? "ip" : "ip6"} daddr ${formatIp(ip)}`;
   return [
     {
       hop: "filter",
       ok: false,
       text: `\`${text}\` in chain ${chain} (table ${family} ${table}) drops the traffic on this node`,
-      remedy: `allow the traffic: \`nft insert rule ${family} ${table} ${chain} ip daddr ${formatIp(ip)} accept\``,
+      remedy: `allow the traffic: \`nft insert rule ${family} ${table} ${chain} ${match} accept\``,
     },
   ];
 }

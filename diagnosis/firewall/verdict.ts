@@ -18,8 +18,6 @@ type VerdictStatement = readonly [kind: string, value: unknown];
 
 /** The nf_tables limit on chain nesting. */
 const MAX_DEPTH = 16;
-/** Address families whose base chains process IPv4 packets. */
-const FAMILIES = new Set(["ip", "inet"]);
 
 /**
  * Evaluates every base chain on the packet's hook. As in the kernel, `accept` ends only the current base chain
@@ -27,8 +25,10 @@ const FAMILIES = new Set(["ip", "inet"]);
  */
 export function evaluateRuleset(ruleset: Ruleset, flow: Flow): Verdict {
   const evaluator = new RulesetEvaluator(ruleset, flow);
+  // `ip` tables never see IPv6 packets. `ip6` tables are not evaluated.
+  const families = flow.to?.includes(":") ? ["inet"] : ["ip", "inet"];
   const bases = ruleset.chains
-    .filter(({ family, hook }) => hook === flow.hook && FAMILIES.has(family))
+    .filter(({ family, hook }) => hook === flow.hook && families.includes(family))
     .sort((a, b) => (a.priority ?? 0) - (b.priority ?? 0));
   for (const base of bases) if (evaluator.begin(base)) break;
   return { ...(evaluator.dropper && { dropper: evaluator.dropper }), suspects: evaluator.suspects };

@@ -42,7 +42,7 @@ export const FIREWALL_RULES: readonly DiagnosisRule[] = [
 ];
 
 /** Returns a command that allows the traffic. Uses the host's firewall manager so that the change persists. */
-function allowCommand(seen: BlockingRule): string {
+export function allowCommand(seen: BlockingRule): string {
   const { traffic, bridges, port } = seen;
   return traffic === "containers" ? allowBridgesCommand(seen, bridges) : allowPortCommand(seen, port ?? 0);
 }

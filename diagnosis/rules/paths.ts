@@ -2,6 +2,7 @@ import { age } from "../../lib/age.ts";
 import type { BlockingRule, MisroutedSubnet, PathObservation, UnreachableNode } from "../observations.ts";
 import { MAX_CLOCK_SKEW_MS } from "../paths/path.ts";
 import type { DiagnosisRule, RuleMatch } from "../rule.ts";
+import { allowCommand } from "./firewall.ts";
 
 /** Loss ratios at which clients start to notice (`degraded`) and at which transfers stall (`failing`). */
 const LOSS = { degraded: 0.05, failing: 0.1 } as const;
@@ -147,6 +148,12 @@ function withSuspect(found: Pick<RuleMatch, "cause" | "remedy">, droppers: reado
   const suspect = droppers.find(({ isCertain, traffic }) => !isCertain && traffic === "tunnel");
   if (suspect === undefined) return found;
   const { family, table, chain, handle, text } = suspect;
+  if (handle === undefined) {
+    return {
+      cause: `${found.cause}; the policy of chain ${chain} (table ${family} ${table}) on this host may be the cause`,
+      remedy: `allow the traffic: ${allowCommand(suspect)}`,
+    };
+  }
   return {
     cause: `${found.cause}; rule \`${text}\` on this host may be the cause`,
     remedy: `delete the rule: \`nft delete rule ${family} ${table} ${chain} handle ${handle}\``,

@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
+import { ForeignRules } from "../../agent/diagnosis/foreign-rules.ts";
 import { readForeignRules } from "../../diagnosis/firewall/read.ts";
 import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
 import { EchoSocket } from "../../kernel/echo.ts";
@@ -13,6 +14,7 @@ import { formatIp, parseIp, parsePrefix } from "../../lib/address.ts";
 import { eventually } from "../support/lab.ts";
 import { Namespaces } from "../support/namespaces.ts";
 import { skipBecause } from "../support/needs-root.ts";
+import { testCluster } from "../support/overlay-suite.ts";
 import { HANG_MS } from "../support/wait.ts";
 
 const [HERE, THERE] = [parseIp("10.9.0.1"), parseIp("10.9.0.2")];
@@ -95,6 +97,38 @@ describe("kernel queries for diagnosis", () => {
     expect(dropper).to.deep.include({ family: "inet", table: "other", chain: "site", text: "drop" });
     kernel.nftables.run([`delete rule inet other site handle ${dropper?.handle}`]);
     expect(evaluateRuleset(kernel.enter(readForeignRules), flow)).to.deep.equal({ suspects: [] });
+  });
+
+  it("reports a forward policy until Docker's bridge is allowed too", () => {
+    const host = namespaces.open("docker").kernel;
+    const cluster = testCluster(2);
+    const rules = new ForeignRules(host);
+    const blocked = () =>
+      rules.droppers(cluster, cluster.nodes[0]?.name ?? "", undefined).flatMap(({ bridges }) => bridges);
+    const allow = (bridge: string) =>
+      host.nftables.run(["iifname", "oifname"].map((way) => `insert rule ip filter FORWARD ${way} ${bridge} accept`));
+    host.nftables.run([
+      "add table ip filter",
+      "add chain ip filter FORWARD { type filter hook forward priority 0 ; policy drop ; }",
+    ]);
+    for (const bridge of blocked()) allow(bridge);
+    expect(blocked()).to.deep.equal([]);
+    host.apply([{ do: "link.add", link: { kind: "bridge", name: "d-dcos" } }]);
+    expect(blocked()).to.include("d-dcos");
+    allow("d-dcos");
+    expect(blocked()).to.deep.equal([]);
+  });
+
+  it("does not apply IPv4 tables to IPv6 traffic", () => {
+    const host = namespaces.open("families").kernel;
+    host.nftables.run([
+      "add table ip filter",
+      "add chain ip filter OUTPUT { type filter hook output priority 0 ; policy drop ; }",
+    ]);
+    const verdict = (to: string) =>
+      evaluateRuleset(host.enter(readForeignRules), { hook: "output", protocol: "tcp", to });
+    expect(verdict("9.0.1.2").dropper).to.include({ chain: "OUTPUT" });
+    expect(verdict("fd01:b::2")).to.deep.equal({ suspects: [] });
   });
 
   it("lists listening sockets with their addresses and dual-stack status", () => {

@@ -30,18 +30,18 @@ const MISSING: UnreachableNode = {
   answersPings: true,
   port: "no answer",
 };
-const DROPPER: BlockingRule = {
+const DROP_POLICY: BlockingRule = {
   family: "inet",
   table: "filter",
   chain: "input",
-  handle: 7,
-  text: "udp dport 64000 drop",
+  text: "policy drop",
   traffic: "tunnel",
   port: 64_000,
   program: "nftables",
   isCertain: true,
   bridges: ["m-dcos"],
 };
+const DROPPER: BlockingRule = { ...DROP_POLICY, handle: 7, text: "udp dport 64000 drop" };
 const CLUSTER = { isSettled: true, hasAssignment: true, hasDouble: false, others: 2 };
 const OVERLAY = { failuresInARow: 0, hasSucceeded: true, warnings: [], refusals: [], repairs: [] };
 const UPSTREAM = { upstream: "192.168.7.1:53", health: "good" as const };
@@ -213,6 +213,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       paths: [{ ...PATH, lost: 8 }],
       droppers: [{ ...DROPPER, isCertain: false, text: "numgen random mod 5 < 1 drop" }],
     },
+    { paths: [{ ...PATH, lost: 8 }], droppers: [{ ...DROP_POLICY, isCertain: false }] },
   ],
   "tunnel-narrow": [{ paths: [{ ...PATH, full: { bytes: 1450, passes: false } }] }],
   clock: [
