@@ -7,7 +7,7 @@ import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
 import type { Config } from "../../host/config.ts";
 import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
-import { readStatus, statusPath } from "../../host/status-file.ts";
+import { type AgentStatus, readStatus, statusPath } from "../../host/status-file.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
 import { stopService } from "../membership/service.ts";
@@ -43,11 +43,12 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   if (membership === undefined) throw noMembershipError(config, tried);
   const { cleanHost } = await import("../../agent/clean-host.ts");
   const options = { state: true, plugins: DEFAULT_PLUGIN_DIR, log: cleanupLog(app) };
+  const agent = readStatus(files, config.run_dir);
+  const peers = await listPeers(config);
   if (!force) {
-    await refuseLastMaster(config, tried);
+    if (config.role === "master") refuseLastMaster(peers, agent, tried);
     refuseUsed(await cleanHost({ config, kernel, files }, { ...options, dryRun: true, force }), tried);
   }
-  const agent = readStatus(files, config.run_dir);
   await stopService(agent?.process);
   const lock = holdRunDir(files, config.run_dir, process.pid, { tried, remedy: "stop the agent first" });
   let steps: CleanupStep[];
@@ -65,7 +66,7 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   // A stale status file would be reported as an agent failure.
   files.remove(statusPath(config.run_dir));
   const left = { node: agent?.node, steps };
-  const wasAlone = (agent?.cluster?.alive ?? 2) < 2;
+  const wasAlone = (peers?.length ?? countPeers(agent)) === 0;
   const rest = `To release its subnets, run this on the master: dcos-net node forget ${agent?.node}`;
   show(app.out, json, left, () => [
     ...stepLines(left.steps),
@@ -73,18 +74,41 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   ]);
 }
 
-/** The last master must stay, because only a master can allocate subnets to new nodes. */
-async function refuseLastMaster(config: Config, tried: string): Promise<void> {
-  if (config.role !== "master" || config.api_address === "") return;
-  const api = { address: config.api_address, port: config.api_port };
-  const nodes = (await requestApi(api, "/v1/nodes").catch(() => [])) as readonly NodeEntry[];
-  const alive = nodes.filter(({ status }) => status === "alive");
-  if (alive.length < 2 || alive.filter(({ role }) => role === "master").length > 1) return;
+/** Counts the other members in the agent's last status, including any that are down or have left. */
+function countPeers(agent: AgentStatus | undefined): number | undefined {
+  return agent?.cluster && agent.cluster.alive + agent.cluster.unreachable - 1;
+}
+
+/** The last master must stay, because it stores the allocations. A node that is merely down still uses its subnets. */
+function refuseLastMaster(
+  peers: readonly NodeEntry[] | undefined,
+  agent: AgentStatus | undefined,
+  tried: string,
+): void {
+  if (peers === undefined) {
+    if ((countPeers(agent) ?? 0) <= 0) return;
+    throw new NetError("unavailable", {
+      tried,
+      said: "the cluster may have other nodes, and the agent's API is unavailable to check for another master",
+      remedy: "start the agent with its API enabled, or use --force",
+    });
+  }
+  const alive = peers.filter(({ status }) => status === "alive");
+  if (peers.length === 0 || alive.some(({ role }) => role === "master")) return;
+  const down = peers.length === alive.length ? "" : `, ${peers.length - alive.length} unreachable`;
   throw new NetError("conflict", {
     tried,
-    said: `this node is the only master, so no host could join the remaining nodes (${alive.length - 1} alive)`,
-    remedy: "remove the other nodes first, or use --force",
+    said: `this node is the only master, so no host could join the remaining nodes (${alive.length} alive${down})`,
+    remedy:
+      "run `dcos-net leave` on the other nodes first, run `dcos-net node forget NODE` here for any that will not return, or use --force",
   });
+}
+
+/** Lists the other nodes that have not left. Returns undefined if the API is disabled or does not respond. */
+async function listPeers({ api_address: address, api_port: port }: Config): Promise<readonly NodeEntry[] | undefined> {
+  if (address === "") return undefined;
+  const reply = await requestApi({ address, port }, "/v1/nodes").catch(() => undefined);
+  return (reply as readonly NodeEntry[] | undefined)?.filter(({ self, status }) => self !== true && status !== "left");
 }
 
 function refuseUsed(steps: readonly CleanupStep[], tried: string): void {

@@ -3,6 +3,7 @@ import { JoinTokens } from "../../cluster/join/tokens.ts";
 import { ownAddresses } from "../../cluster/own-address.ts";
 import { addressCriteria } from "../../cluster/prepare.ts";
 import { parseSeeds } from "../../cluster/seeds.ts";
+import { formatEndpoint } from "../../gossip/endpoint.ts";
 import type { Config } from "../../host/config.ts";
 import { age, show, table } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
@@ -66,8 +67,8 @@ export function createInvitation(
 ): Invitation {
   const tokens = new JoinTokens(app.files, config.state_dir, Date.now);
   const { token, record } = tokens.create(ttlMs, uses, (count) => crypto.getRandomValues(new Uint8Array(count)));
-  const port = config.gossip_port === 62_501 ? "" : `:${config.gossip_port}`;
-  const command = `dcos-net join ${address}${port} --token ${token}`;
+  const seed = config.gossip_port === 62_501 ? address : formatEndpoint(address, config.gossip_port);
+  const command = `dcos-net join ${seed} --token ${token}`;
   return { token, id: record.id, expires: record.expires, command };
 }
 

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
-import { describeLab } from "../support/lab.ts";
-import { REPLY_SECONDS } from "../support/wait.ts";
+import { describeLab, eventually } from "../support/lab.ts";
+import { HANG_MS, REPLY_SECONDS } from "../support/wait.ts";
 
 const FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 /** Mirrors Debian's nftables.conf. */
@@ -177,7 +177,7 @@ describeLab("init and join", () => {
       it(title, async () => {
         const refusal = await b.refused(line(a.address, await make()));
         expect(refusal).to.contain(said);
-        const invitation = await a.must(commandIn(refusal, /with: (dcos-net token create)$/));
+        const invitation = await a.must(commandIn(refusal, /on that node: (dcos-net token create)$/));
         await b.must(`${commandIn(invitation, /^ {2}(dcos-net join .*)$/m)} --dry-run`);
       });
     }
@@ -236,6 +236,14 @@ describeLab("init and join", () => {
       await b.must(`dcos-net join ${a.address} --dry-run`, { stdin: `${token}\n` });
     });
 
+    it("is printed with brackets around an IPv6 address that has a custom port", async () => {
+      await a.must("ip address add fd00:7::11/64 dev eth0 nodad");
+      const env = { DCOS_NET_ADVERTISE_ADDRESS: "fd00:7::11", DCOS_NET_GOSSIP_PORT: "7000" };
+      const invitation = await a.must("dcos-net token create", { env });
+      await a.must("ip address delete fd00:7::11/64 dev eth0");
+      expect(invitation).to.contain("dcos-net join [fd00:7::11]:7000 --token");
+    });
+
     it("admits only the configured number of hosts", async () => {
       const once = await createToken("--uses 1");
       await b.must(line(a.address, once));
@@ -282,7 +290,7 @@ describeLab("init and join", () => {
     });
 
     it("keeps the settings that existed before init", async () => {
-      await a.must("dcos-net leave");
+      expect(await a.must("dcos-net leave")).to.contain("It was the only node.");
       expect(JSON.parse((await a.machine.read("/etc/dcos-net/config.json")) ?? "")).to.deep.equal({
         log_level: "debug",
       });
@@ -300,6 +308,24 @@ describeLab("init and join", () => {
         readonly vtep?: readonly string[];
       }[];
       for (const { vtep = [] } of peers) await b.must(`ping -c 1 -W ${REPLY_SECONDS} ${vtep[0]?.split("/")[0]}`);
+    });
+  });
+
+  describe("leave on the only master", () => {
+    it("is refused if the API cannot list the other nodes", async () => {
+      const refusal = await a.refused("dcos-net leave", { env: { DCOS_NET_API_PORT: "62081" } });
+      expect(refusal).to.contain("the agent's API is unavailable");
+    });
+
+    it("is refused until a node that is down has been forgotten", async () => {
+      const nodes = () => a.must("dcos-net node ls");
+      await b.must("kill $(cat /run/dcos-net/agent.pid)");
+      await eventually(HANG_MS, nodes, (listed) => listed.includes("unreachable"));
+      const refusal = await a.refused("dcos-net leave");
+      expect(refusal).to.contain("(0 alive, 1 unreachable)");
+      await a.must(`${commandIn(refusal, /`(dcos-net node forget) NODE`/)} node-b`);
+      await eventually(HANG_MS, nodes, (listed) => !listed.includes("node-b"));
+      await a.must("dcos-net leave");
     });
   });
 });
