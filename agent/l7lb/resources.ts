@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, rmdirSync, rmSync } from "node:fs";
 import type { Host } from "../../host/cleanup/host.ts";
 import { type ManagedResource, removeUnused } from "../../host/cleanup/resource.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";
@@ -44,8 +44,9 @@ async function removeBalancer(config: Config, pool: string): Promise<void> {
   if (!(await terminateProcesses(() => findMaster(`${run}/${pool}/haproxy.pid`), GRACE_MS))) {
     throw new NetError("busy", { tried: `stop the HAProxy of pool ${pool}`, said: "the process did not exit" });
   }
-  for (const name of GENERATED_FILES)
-    rmSync(`${config.state_dir}/l7/${pool}/${name}`, { recursive: true, force: true });
+  const state = `${config.state_dir}/l7/${pool}`;
+  for (const name of GENERATED_FILES) rmSync(`${state}/${name}`, { recursive: true, force: true });
+  if (existsSync(state) && readdirSync(state).length === 0) rmdirSync(state);
   rmSync(`${run}/${pool}`, { recursive: true, force: true });
   if (subdirectories(run).length === 0) rmSync(run, { recursive: true, force: true });
 }

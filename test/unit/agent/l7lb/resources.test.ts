@@ -33,6 +33,11 @@ describe("obsolete layer 7 load balancers", () => {
     expect(readdirSync(`${directory}/state/l7/acme`)).to.deep.equal(["account.pem"]);
   });
 
+  it("leave no empty directory behind", async () => {
+    await removeObsoleteBalancers(host, log, (pool) => pool === "acme");
+    expect(readdirSync(`${directory}/state/l7`)).to.deep.equal(["acme"]);
+  });
+
   it("do not include the pool of a running standalone load balancer", async () => {
     const lock = lockStandalone(host, "external");
     await removeObsoleteBalancers(host, log, () => false);
