@@ -27,9 +27,11 @@ export interface HostCleanup extends CleanupOptions {
 export async function cleanHost(host: Host, { state, plugins, log, ...options }: HostCleanup): Promise<CleanupStep[]> {
   const resources: ManagedResource[] = [];
   for (const feature of FEATURES.toReversed()) resources.push(...((await feature.resources?.(host, log)) ?? []));
-  // The CNI plugins work without an agent, so their resources belong to no feature.
-  resources.push(...containerResources(host), ...tableResources(host), ...pluginResources(host, plugins));
   const steps = await cleanUp(resources, options);
+  // The CNI plugins work without an agent, so their resources belong to no feature. List them only now, because
+  // removing a Docker network also removes its stale entries from the shared tables.
+  const shared = [...containerResources(host), ...tableResources(host), ...pluginResources(host, plugins)];
+  steps.push(...(await cleanUp(shared, options)));
   if (!state || !(options.dryRun || isClean(steps))) return steps;
   return [...steps, ...(await cleanUp(stateResources(host.config), options))];
 }

@@ -103,10 +103,16 @@ remove_empty_networks() {
   rm -rf "$leases/.dcos-net"
 }
 
-# Removes all state, settings and logs.
+# Removes all state, settings and logs. If resources are still in use, keeps the cleanup program and the Docker records,
+# because Docker cannot remove a network without its driver.
 after_purge() {
-  if [ -x "$cleanup_program" ]; then "$cleanup_program" cleanup || echo "reboot to remove the remaining network resources"; fi
-  rm -rf /etc/dcos-net /var/lib/dcos-net /var/log/dcos-net /run/dcos-net
+  if [ -x "$cleanup_program" ] && ! "$cleanup_program" cleanup; then
+    find /var/lib/dcos-net/ -mindepth 1 -maxdepth 1 ! -name cleanup ! -name docker -exec rm -rf {} +
+    echo "to finish the purge, stop all containers and run: $cleanup_program cleanup --state"
+  else
+    rm -rf /var/lib/dcos-net
+  fi
+  rm -rf /etc/dcos-net /var/log/dcos-net /run/dcos-net
   rm -rf "$local_units/$unit" "$local_units/$unit.d"
   # The cleanup has restored any links that `cni install` had replaced.
   unlink_plugins
